@@ -4,19 +4,26 @@ use std::collections::HashMap;
 
 use serde_json::{Value, json};
 
-use super::endpoint::{Body, Endpoint, Endpoints, FORM, JSON, shape, singular, variables};
+use super::endpoint::{
+    Body, Endpoint, Endpoints, FORM, JSON, Parameter, shape, singular, variables,
+};
+use super::harm::Harm;
+use super::ids::id_selector;
 use super::request::{Request, Sample};
-use super::schema::{Schema, entries, has_word, json_path, words};
+use super::schema::{Schema, has_word, json_path, words};
 use super::values;
 
 /// The most parents of a resource, and the most fields of all its requests. They also end circles.
 const PARENTS_MAX: usize = 4;
 const FIELDS_MAX: usize = 200;
 const DEPTH_MAX: usize = 6;
+/// Words in the names of headers that identify the caller.
+const CREDENTIALS: &str =
+    "authorization auth key apikey token secret password user username cookie session";
 /// The names of placeholders that firedrill fills itself.
 const RESERVED: &str = "id key run value from after user uuid attempt name password token";
 
-/// The requests that create objects, with the fewest parameters first.
+/// The harmless requests that create objects, with the fewest parameters first.
 #[derive(Default)]
 pub(super) struct Creators<'a> {
     /// By the shape of the path of their object.
@@ -31,21 +38,47 @@ impl<'a> Creators<'a> {
                 .all
                 .iter()
                 .copied()
-                .filter(|one| one.method == "post" && one.body().is_some()),
+                .filter(|one| one.can_create() && !one.ends_with_parameter())
+                .filter(|one| one.body().is_some() && Harm::of(one).is_none()),
         );
-        all.sort_by_key(|one| {
-            (has_word(one.path, "admin"), variables(one.path).count(), one.path.len())
-        });
+        all.sort_by_key(|one| (variables(one.path).count(), one.path.len()));
         let mut creators = Creators::default();
         for create in all {
             let read = endpoints.read_of(&create).map(|(read, _)| shape(read.path));
-            for item in read.into_iter().chain([shape(create.path) + "/{}"]) {
+            for item in read.into_iter().chain([create.collection() + "/{}"]) {
                 creators.by_item.entry(item).or_insert(create);
             }
             creators.by_noun.entry(create.noun()).or_insert(create);
         }
         creators
     }
+}
+
+/// The field of a write that gets `{value}`, and the one that identifies the object.
+pub(super) struct Roles<'a> {
+    pub text: &'a [&'a str],
+    /// The name of the read's parameter.
+    pub id: &'a str,
+}
+
+/// A parameter of a query that selects one object.
+pub(super) struct Filter<'a> {
+    pub name: &'a str,
+    pub value: String,
+}
+
+/// How the fields of one body are filled.
+struct Filling<'a> {
+    /// A text that differs between requests.
+    unique: &'a str,
+    /// The path of the field that gets `{value}`. Empty for a parent.
+    text: &'a [&'a str],
+    /// The path of the new object.
+    payload: &'a [&'a str],
+    /// The names that its id may have, separated by spaces.
+    ids: String,
+    /// A table fills its key and its defaults itself, although they are required.
+    is_table: bool,
 }
 
 /// Builds the requests of one resource.
@@ -61,16 +94,27 @@ pub(super) struct Builder<'a> {
     begun: Vec<&'a str>,
     names: Vec<String>,
     fields_left: usize,
+    /// The placeholder of the id in the body of the write.
+    sent_id: Option<&'static str>,
 }
 
 impl<'a> Builder<'a> {
     pub fn new(creators: &'a Creators<'a>, prefix: &'a str) -> Builder<'a> {
         let (prepare, bound, begun, names) = Default::default();
-        Builder { creators, prefix, prepare, bound, begun, names, fields_left: FIELDS_MAX }
+        Builder {
+            creators,
+            prefix,
+            prepare,
+            bound,
+            begun,
+            names,
+            fields_left: FIELDS_MAX,
+            sent_id: None,
+        }
     }
 
-    /// The request that creates an object. `text`: the field that gets `{value}`; without one, it is a parent.
-    pub fn create(&mut self, endpoint: &Endpoint<'a>, text: Option<&[&str]>) -> Request {
+    /// The request that creates an object. Without `roles`, it is a parent.
+    pub fn create(&mut self, endpoint: &Endpoint<'a>, roles: Option<&Roles>) -> Request {
         self.begun.push(endpoint.path);
         // The longest first, because one request may create what several parameters name.
         for (_, item) in Vec::from_iter(variables(endpoint.path)).into_iter().rev() {
@@ -81,8 +125,8 @@ impl<'a> Builder<'a> {
                 });
             }
         }
-        let unique = if text.is_some() { "{value}" } else { "{run}-{key}" };
-        let mut request = self.request(endpoint, "");
+        let unique = if roles.is_some() { "{value}" } else { "{run}-{key}" };
+        let mut request = self.request(endpoint, None);
         let is_table = endpoint.is_of_postgrest();
         if is_table {
             request.add("headers", "Prefer", Sample::text("return=representation"));
@@ -91,14 +135,28 @@ impl<'a> Builder<'a> {
             if media_type != FORM && !media_type.starts_with(JSON) {
                 request.add("headers", "Content-Type", Sample::text(media_type));
             }
-            let body = self.object(&schema, text.unwrap_or_default(), (unique, is_table), 0);
-            request.set(if media_type == FORM { "form" } else { "json" }, body);
+            let id = words(roles.map_or("", |roles| roles.id)).concat();
+            let filling = Filling {
+                unique,
+                text: roles.map_or(&[], |roles| roles.text),
+                payload: &endpoint.payload().map(|payload| payload.path).unwrap_or_default(),
+                ids: format!("id uuid uid guid {}id {id}", endpoint.noun()),
+                is_table,
+            };
+            match self.object(&schema, &[], &filling) {
+                Sample::Object(fields) if media_type == FORM => {
+                    for (name, value) in fields {
+                        request.add("form", &name, value.into_text());
+                    }
+                }
+                body => request.set(if media_type == FORM { "form" } else { "json" }, body),
+            }
         }
         request
     }
 
-    /// A request without a body. `query`: its first parameter.
-    pub fn request(&self, endpoint: &Endpoint<'a>, query: &str) -> Request {
+    /// A request without a body. `filter`: the first parameter of its query.
+    pub fn request(&self, endpoint: &Endpoint<'a>, filter: Option<&Filter>) -> Request {
         let (mut path, mut open) = (String::new(), None);
         let mut done = 0;
         for (name, item) in variables(endpoint.path) {
@@ -111,25 +169,26 @@ impl<'a> Builder<'a> {
                     .and_then(|one| values::example(&one.schema))
             };
             path += &self.bound.get(&shape(item)).cloned().unwrap_or_else(|| {
-                open = Some(format!("no request creates `{name}`; put in one that exists"));
+                open = Some(format!("the drill does not create `{name}`; put in one that exists"));
                 example().as_ref().map_or("1".into(), url_text)
             });
         }
         let mut target = format!("{}{path}{}", self.prefix, &endpoint.path[done..]);
-        let (mut pairs, mut headers) =
-            (Vec::from_iter((!query.is_empty()).then(|| query.to_string())), vec![]);
+        let pair = |name: &str, value: &str| format!("{}={value}", url_text(&name.into()));
+        let mut pairs = Vec::from_iter(filter.map(|filter| pair(filter.name, &filter.value)));
+        let mut headers = vec![];
         for one in endpoint.parameters().filter(|one| one.is_required) {
-            match (one.place, values::scalar(one.name, &one.schema, "{uuid}")) {
-                ("header", value)
-                    if one.name.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c)) =>
-                {
-                    headers.push((one.name, value))
+            if one.place == "header" {
+                headers.extend(header_value(&one).map(|value| (one.name, value)));
+            } else if one.place == "query" && filter.is_none_or(|filter| filter.name != one.name) {
+                match values::scalar(one.name, &one.schema, "{uuid}") {
+                    Sample::Plain(value) => pairs.push(pair(one.name, &url_text(&value))),
+                    Sample::Guess(value, _) => {
+                        pairs.push(pair(one.name, &url_text(&value)));
+                        open = Some(format!("the value of `{}` is made up", one.name));
+                    }
+                    _ => open = Some(format!("add the required parameter `{}`", one.name)),
                 }
-                ("query", Sample::Plain(value)) => {
-                    pairs.push(format!("{}={}", url_text(&one.name.into()), url_text(&value)))
-                }
-                ("query", _) => open = Some(format!("add the required parameter `{}`", one.name)),
-                _ => {}
             }
         }
         if !pairs.is_empty() {
@@ -167,8 +226,15 @@ impl<'a> Builder<'a> {
             let linked = linked
                 .map(|pointer| Sample::text(json_path("$", &Vec::from_iter(pointer.split('/')))));
             let parameter = read.and_then(|read| read.parameters().find(|one| one.name == name));
-            let is_number = parameter.is_some_and(|one| one.schema.kind() == "integer");
-            let selector = linked.unwrap_or_else(|| id_selector(create, name, is_number));
+            let schema = parameter.map(|one| one.schema);
+            let selector = linked.unwrap_or_else(|| id_selector(create, name, schema.as_ref()));
+            if let Some(id) = self.sent_id
+                && read.is_some()
+                && matches!(selector, Sample::Guess(..))
+            {
+                self.bind(part, id);
+                continue;
+            }
             let noun =
                 if part.len() >= last_variable_end(item) { create.noun() } else { name.into() };
             let placeholder = self.capture(request, &noun, selector);
@@ -207,31 +273,40 @@ impl<'a> Builder<'a> {
         Some(captured)
     }
 
-    /// An object with its required fields, and `{value}` at the path `text`. A table gives its key and its defaults
-    /// their values itself, although they are required.
-    fn object(
-        &mut self,
-        schema: &Schema<'a>,
-        text: &[&str],
-        (unique, is_table): (&str, bool),
-        depth: usize,
-    ) -> Sample {
-        let (required, mut fields) = (schema.required(), vec![]);
+    /// The object at a path of the body, with its required fields.
+    fn object(&mut self, schema: &Schema<'a>, path: &[&str], filling: &Filling) -> Sample {
+        let required = schema.required();
+        let is_new_object = filling.payload.starts_with(path);
+        let mut fields = vec![];
         for (name, field) in schema.properties() {
-            let rest =
-                text.split_first().filter(|(first, _)| **first == name).map(|(_, rest)| rest);
-            let is_key = field.text("description").contains("<pk/>")
-                && field.kind() == "integer"
-                && !field.text("description").contains("<fk ");
+            let path = [path, &[name]].concat();
+            let description = field.text("description");
+            let is_key = description.contains("<pk/>") && !description.contains("<fk ");
+            let has_default = !field.get("default").is_null();
             let is_generated = *field.get("readOnly") == true
-                || is_table && (is_key || !field.get("default").is_null());
-            let value = match rest {
-                Some([]) => Sample::text("{value}"),
-                Some(rest) => self.object(&field, rest, (unique, is_table), depth + 1),
-                None if !required.contains(name) || is_generated || self.fields_left == 0 => {
-                    continue;
+                || filling.is_table && (is_key && field.is_number() || has_default);
+            // Many descriptions mark no field as required, although the server needs a name.
+            let is_name = required.is_empty()
+                && ["name", "title"].contains(&name)
+                && values::is_free_text(name, &field);
+            let is_needed = required.contains(name)
+                || is_new_object && is_name
+                || path == ["data", "type"] && filling.payload == ["data", "attributes"]
+                || values::is_privilege(name) && *field.get("default") == true;
+            let is_id = is_key || has_word(&words(name).concat(), &filling.ids);
+            let value = if filling.text == path {
+                Sample::text("{value}")
+            } else if filling.text.starts_with(&path) || filling.payload.starts_with(&path) {
+                self.object(&field, &path, filling)
+            } else if !is_needed || is_generated || self.fields_left == 0 {
+                continue;
+            } else if is_new_object && is_id && field.can_be_id() {
+                if !filling.text.is_empty() {
+                    self.sent_id = Some(values::id_placeholder(&field));
                 }
-                None => self.value(name, &field, unique, depth + 1),
+                values::new_id(&field)
+            } else {
+                self.value(&field, &path, filling)
             };
             fields.push((name.to_string(), value));
         }
@@ -242,23 +317,29 @@ impl<'a> Builder<'a> {
         Sample::Object(fields)
     }
 
-    fn value(&mut self, name: &str, schema: &Schema<'a>, unique: &str, depth: usize) -> Sample {
+    fn value(&mut self, schema: &Schema<'a>, path: &[&str], filling: &Filling) -> Sample {
+        let name = path.last().copied().unwrap_or_default();
         self.fields_left = self.fields_left.saturating_sub(1);
         match schema.kind() {
-            "object" | "array" if depth > DEPTH_MAX => {
+            "object" | "array" if path.len() > DEPTH_MAX => {
                 Sample::Guess(Value::Null, "its schema is too deep, or contains itself".into())
             }
-            "object" => self.object(schema, &[], (unique, false), depth),
+            "object" if values::is_privilege(name) => {
+                Sample::Guess(json!({}), "add the fewest rights that the server accepts".into())
+            }
+            "array" if values::is_privilege(name) => Sample::List(vec![]),
+            _ if values::is_privilege(name) => values::scalar(name, schema, filling.unique),
+            "object" => self.object(schema, path, filling),
             "array"
                 if schema.item().kind() == "object"
                     || schema.get("minItems").as_u64() > Some(0) =>
             {
-                Sample::List(vec![self.value(name, &schema.item(), unique, depth + 1)])
+                Sample::List(vec![self.value(&schema.item(), &[path, &[name]].concat(), filling)])
             }
             "array" => Sample::List(vec![]),
-            _ => {
-                self.reference(name, schema).unwrap_or_else(|| values::scalar(name, schema, unique))
-            }
+            _ => self
+                .reference(name, schema)
+                .unwrap_or_else(|| values::scalar(name, schema, filling.unique)),
         }
     }
 
@@ -272,7 +353,7 @@ impl<'a> Builder<'a> {
             parts.len() > 1 && parts.pop_if(|last| has_word(last, "id uuid pk ids")).is_some();
         let noun = singular(attribute("table").unwrap_or(&parts.concat()));
         let (is_link, key) = (schema.text("format") == "uri", format!("field {noun}"));
-        let is_id = has_id || attribute("table").is_some();
+        let is_id = has_id || name == "id" || attribute("table").is_some();
         if !(is_id || is_link || schema.kind() == "integer" || schema.text("format") == "uuid") {
             return None;
         }
@@ -282,7 +363,7 @@ impl<'a> Builder<'a> {
             let selector = id_selector(
                 creator,
                 attribute("column").unwrap_or(if is_link { "url" } else { "id" }),
-                false,
+                Some(schema),
             );
             let placeholder =
                 self.add_parent(creator, |this, request| this.capture(request, &noun, selector));
@@ -298,7 +379,7 @@ impl<'a> Builder<'a> {
             is_id.then(|| {
                 Sample::Guess(
                     value,
-                    format!("no request creates this {noun}; it may have to exist"),
+                    format!("the drill does not create this {noun}; it may have to exist"),
                 )
             })
         };
@@ -321,52 +402,19 @@ fn url_text(value: &Value) -> String {
     text.bytes().map(encode).collect()
 }
 
-/// Where the answer of a request has the value of this parameter.
-pub(super) fn id_selector(create: &Endpoint, parameter: &str, is_number: bool) -> Sample {
-    if create.is_of_postgrest() {
-        return Sample::text(json_path("$[0]", &[parameter]));
+/// The value of a required header. `None`: the client sets it, or its name is invalid.
+fn header_value(header: &Parameter) -> Option<Sample> {
+    let name = header.name.to_lowercase();
+    let is_valid =
+        !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c));
+    if !is_valid || ["accept", "content-type", "content-length", "host"].contains(&name.as_str()) {
+        return None;
     }
-    let (answer, wanted) = (create.answer(), words(parameter));
-    let (last, noun) = (wanted.last().cloned().unwrap_or_default(), create.noun());
-    let fields = Vec::from_iter(
-        answer
-            .fields(2)
-            .into_iter()
-            .filter(|(_, field)| !["object", "array"].contains(&field.kind())),
-    );
-    let (by_name, by_number) =
-        ("slug login username name id uuid", format!("id {noun}id uuid pk number key"));
-    let find = |parents: &[String], names: &str| {
-        names.split_whitespace().find_map(|name| {
-            let is_at = |path: &[&str]| {
-                path.split_last().is_some_and(|(own, above)| {
-                    words(own).concat() == name
-                        && above.iter().map(|one| words(one).concat()).eq(parents.iter().cloned())
-                })
-            };
-            fields.iter().find(|(path, _)| is_at(path))
-        })
-    };
-    let usual = match last.as_str() {
-        "index" | "number" => "number index id",
-        _ if is_number || has_word(&last, "id pk uuid key") => &by_number,
-        _ => by_name,
-    };
-    let names = format!("{} {last} {usual}", wanted.concat());
-    let inside = || find(&[wanted.concat()], by_name).filter(|_| wanted.concat() != noun);
-    let mut wrappers = ["data", "result", "item", &noun].into_iter();
-    let found = inside()
-        .or_else(|| find(&[], &names))
-        .or_else(|| wrappers.find_map(|one| find(&[one.into()], &names)));
-    let has_location = entries(&create.response()["headers"])
-        .any(|(name, _)| name.eq_ignore_ascii_case("location"));
-    match found {
-        Some((path, _)) => Sample::text(json_path("$", path)),
-        None if has_location => Sample::Object(vec![("header".into(), Sample::text("Location"))]),
-        None if ["string", "integer"].contains(&answer.kind()) => Sample::text("$"),
-        None => Sample::Guess(
-            json!("$.id"),
-            format!("the description does not say where the answer has `{parameter}`"),
-        ),
-    }
+    Some(if has_word(header.name, "idempotency request correlation") {
+        Sample::text("{uuid}")
+    } else if has_word(header.name, CREDENTIALS) {
+        Sample::Env(values::variable(header.name))
+    } else {
+        values::scalar(header.name, &header.schema, "{uuid}").into_text()
+    })
 }

@@ -41,6 +41,11 @@ pub enum ApiError {
          back; write the two requests yourself (docs/http.md)"
     )]
     NoResource,
+    #[error(
+        "found only requests that may do harm; choose one with --resource, or write the two \
+         requests yourself (docs/http.md): {0}"
+    )]
+    OnlyHarmful(String),
     #[error("--resource {0} cannot be drilled; choose one of these: {1}")]
     UnknownResource(String, String),
 }

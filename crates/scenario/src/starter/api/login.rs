@@ -4,8 +4,11 @@ use serde_json::Value;
 
 use super::endpoint::{Endpoint, Endpoints, FORM};
 use super::request::{Request, Sample, comment};
+use super::resource::Resource;
 use super::schema::{entries, has_word, items, json_path};
 use super::values;
+
+const LABEL_GUESS: &str = "the word before the token is a guess";
 
 /// How the clients identify themselves.
 #[derive(Default)]
@@ -52,24 +55,29 @@ fn token_url(scheme: &Value) -> Option<&str> {
     })
 }
 
-/// The schemes that a request needs together. Of several choices, it takes the easiest.
-fn schemes<'a>(endpoint: &Endpoint<'a>) -> Vec<&'a Value> {
+/// The choices of a request, the easiest first. Each has the schemes that it needs together.
+fn choices<'a>(endpoint: &Endpoint<'a>) -> Vec<Vec<&'a Value>> {
     let (document, root) = (endpoint.document, &endpoint.document.root);
     let defined = root.get("securityDefinitions").unwrap_or(&root["components"]["securitySchemes"]);
     let choices = items(endpoint.operation.get("security").unwrap_or(&root["security"]));
     let choices = choices.map(|choice| {
         Vec::from_iter(entries(choice).map(|(name, _)| document.resolve(&defined[name])))
     });
-    choices.min_by_key(|all| all.iter().map(|scheme| kind_of(scheme)).max()).unwrap_or_default()
+    let mut choices = Vec::from_iter(choices);
+    choices.sort_by_key(|all| all.iter().map(|scheme| kind_of(scheme)).max());
+    choices
 }
 
-/// The word before the token in the header `Authorization`.
+/// The word before the token in the header `Authorization`. For an API key, it is a guess from the scheme's text.
 fn label(scheme: &Value) -> &'static str {
     let description = scheme["description"].as_str().unwrap_or_default();
-    let quoted = ["Token", "token", "JWT"]
-        .into_iter()
-        .find(|word| description.contains(&format!("\"{word}\"")));
-    quoted.filter(|_| scheme["type"] == "apiKey").unwrap_or("Bearer")
+    let is_shown = |word: &&str| {
+        let is_quoted =
+            ['"', '\'', '`'].iter().any(|quote| description.contains(&format!("{quote}{word}")));
+        let is_example = description.split(['\n', ':']).any(|line| matches!(Vec::from_iter(line.split_whitespace())[..], [first, _] if first == *word));
+        scheme["type"] == "apiKey" && (is_quoted || is_example)
+    };
+    ["Bearer", "Token", "token", "JWT"].into_iter().find(is_shown).unwrap_or("Bearer")
 }
 
 /// The request that gives a token for a name and a password.
@@ -80,12 +88,15 @@ fn token_request(endpoints: &Endpoints, prefix: &str) -> Option<Request> {
             && has_word(one.path, "login token signin authenticate")
     };
     endpoints.all.iter().filter(is_login).find_map(|endpoint| {
-        let (body, answer) = (endpoint.body()?, endpoint.answer().fields(2));
+        let (body, answer) = (endpoint.body()?, endpoint.answer().fields());
         let names = ["access_token", "accessToken", "token", "access", "auth_token", "key", "jwt"];
-        let (token, _) = names
-            .iter()
-            .find_map(|name| answer.iter().find(|(path, _)| path.last() == Some(name)))?;
-        let fields = body.schema.properties();
+        let (token, _) = names.iter().find_map(|name| {
+            answer
+                .iter()
+                .find(|(path, field)| path.last() == Some(name) && field.kind() == "string")
+        })?;
+        let payload = endpoint.payload()?;
+        let fields = payload.schema.properties();
         let user = ["username", "email", "login", "name"]
             .into_iter()
             .find(|name| fields.contains_key(name))?;
@@ -93,6 +104,7 @@ fn token_request(endpoints: &Endpoints, prefix: &str) -> Option<Request> {
             login_request(
                 prefix.to_string() + endpoint.path,
                 body.media_type == FORM,
+                &payload.path,
                 user,
                 json_path("$", token),
             )
@@ -100,23 +112,54 @@ fn token_request(endpoints: &Endpoints, prefix: &str) -> Option<Request> {
     })
 }
 
-fn login_request(path: String, is_form: bool, user: &str, token: String) -> Request {
+fn login_request(
+    path: String,
+    is_form: bool,
+    wrappers: &[&str],
+    user: &str,
+    token: String,
+) -> Request {
     let (mut request, body) = (Request::default(), if is_form { "form" } else { "json" });
     request.set("post", Sample::text(path));
-    request.add(body, user, Sample::Env("API_USER".into()));
-    request.add(body, "password", Sample::Env("API_PASSWORD".into()));
+    let mut fields = Sample::object([
+        (user, Sample::Env("API_USER".into())),
+        ("password", Sample::Env("API_PASSWORD".into())),
+    ]);
+    if !is_form {
+        for name in wrappers.iter().rev() {
+            fields = Sample::object([(name, fields)]);
+        }
+    }
+    request.set(body, fields);
     request.add("capture", "token", Sample::text(token));
     request
 }
 
 impl Login {
-    /// The login for the first of these requests that needs one.
-    pub fn of(requests: [&Endpoint; 2], endpoints: &Endpoints, prefix: &str) -> Login {
+    /// The login for a resource. A read that does not accept the key of the write gets another one.
+    pub fn of(resource: &mut Resource, endpoints: &Endpoints, prefix: &str) -> Login {
+        let of_write = choices(&resource.create);
+        let of_read = choices(&resource.read);
         let mut login = Login::default();
-        for scheme in
-            requests.into_iter().map(schemes).find(|all| !all.is_empty()).unwrap_or_default()
-        {
+        let mut easiest = of_write.first().into_iter().chain(of_read.first());
+        let Some(schemes) = easiest.find(|all| !all.is_empty()) else { return login };
+        for scheme in schemes {
             login.add(scheme, endpoints, prefix);
+        }
+        if !of_read.contains(schemes) {
+            for scheme in of_read
+                .iter()
+                .take(1)
+                .flatten()
+                .filter(|one| one["in"] == "header" && !schemes.contains(one))
+            {
+                let header = comment(scheme["name"].as_str().unwrap_or_default());
+                let variable = values::variable(&header) + "_FOR_READS";
+                login.advice.push(format!(
+                    "set {variable} to the header {header} of reads, which need another key"
+                ));
+                resource.fetch.add("headers", &header, Sample::Env(variable));
+            }
         }
         login
     }
@@ -126,7 +169,7 @@ impl Login {
         let of_oauth = token_url(scheme).map(|url| {
             let path = format!("/{}", url.trim_start_matches(['.', '/']));
             let path = if path.starts_with(prefix) { path } else { prefix.to_string() + &path };
-            let mut request = login_request(path, true, "username", "$.access_token".into());
+            let mut request = login_request(path, true, &[], "username", "$.access_token".into());
             request.add("form", "grant_type", Sample::text("password"));
             request
         });
@@ -134,11 +177,13 @@ impl Login {
             of_oauth.or_else(|| token_request(endpoints, prefix).filter(|_| kind == Kind::Bearer))
         {
             self.fields.set("login", request.into());
-            self.fields.add(
-                "headers",
-                "Authorization",
-                Sample::text(format!("{} {{token}}", label(scheme))),
-            );
+            let header = format!("{} {{token}}", label(scheme));
+            let header = if scheme["type"] == "apiKey" {
+                Sample::Guess(header.into(), LABEL_GUESS.into())
+            } else {
+                Sample::text(header)
+            };
+            self.fields.add("headers", "Authorization", header);
             let advice = "set API_USER and API_PASSWORD to those of a user that exists in the \
                           drilled system";
             return self.advice.push(advice.into());
@@ -163,6 +208,9 @@ impl Login {
         };
         let variable = values::variable(header);
         self.advice.push(format!("set {variable} to {value}"));
+        if kind == Kind::Bearer && scheme["type"] == "apiKey" {
+            self.advice.push(format!("CHECK: {LABEL_GUESS}"));
+        }
         self.fields.add("headers", header, Sample::Env(variable));
     }
 }

@@ -1,15 +1,19 @@
 //! Writes the workload for an API from its OpenAPI description, for `firedrill new --api`. Pure: the caller reads the
 //! files.
 //!
-//! `document`, `schema` and `endpoint` read the description. `resource` pairs a write with its read, `builder` and
-//! `values` fill these requests, `login` adds the credentials, and `request` writes the YAML.
+//! `document`, `schema` and `endpoint` read the description. `resource` pairs a write with its read, `builder`, `ids`
+//! and `values` fill these requests, and `harm` and `ranking` choose a pair. `login` adds the credentials, and
+//! `request` writes the YAML.
 //!
 //! Invariant: a text of the description never becomes a placeholder, a reference to a secret, or a line of its own.
 
 mod builder;
 mod document;
 mod endpoint;
+mod harm;
+mod ids;
 mod login;
+mod ranking;
 mod request;
 mod resource;
 mod schema;
@@ -27,13 +31,14 @@ use builder::Creators;
 use endpoint::{Endpoints, shape};
 use firedrill_record::shorten;
 use login::Login;
+use ranking::Mentions;
 use request::{Request, Sample, comment};
 use resource::Resource;
 use schema::{entries, items};
 
 pub use document::{ApiError, Document};
 
-/// How many other resources are named.
+/// How many other resources the scenario names. The terminal shows all.
 const LISTED_MAX: usize = 8;
 
 /// The workload for an API.
@@ -77,8 +82,28 @@ fn is_loopback(url: &Url) -> bool {
             .is_ok_and(|address: IpAddr| address.is_loopback() || address.is_unspecified())
 }
 
+/// The position of the resource with this path, or else of the first harmless one.
+fn choose(all: &[Resource], path: Option<&str>, prefix: &str) -> Result<usize, ApiError> {
+    if all.is_empty() {
+        return Err(ApiError::NoResource);
+    }
+    let labels = || Vec::from_iter(all.iter().map(Resource::label)).join(", ");
+    let Some(path) = path else {
+        return all
+            .iter()
+            .position(|one| one.harm.is_none())
+            .ok_or_else(|| ApiError::OnlyHarmful(labels()));
+    };
+    let end = shape(&format!("/{}", path.trim_start_matches('/')));
+    let is_same = |other: &str| shape(other) == end || prefix.to_string() + &shape(other) == end;
+    all.iter()
+        .position(|one| is_same(one.create.path))
+        .or_else(|| all.iter().position(|one| is_same(one.read.path)))
+        .ok_or_else(|| ApiError::UnknownResource(path.into(), labels()))
+}
+
 impl ApiWorkload {
-    /// Chooses the resource with this path, or else the one that most likely works without a change.
+    /// Chooses the resource with this path, or else the harmless one that users most likely create.
     pub fn new(document: &Document, path: Option<&str>) -> Result<ApiWorkload, ApiError> {
         let server = server_of(document);
         let prefix = server.as_ref().map_or("", |url| url.path().trim_end_matches('/'));
@@ -90,27 +115,28 @@ impl ApiWorkload {
                 .iter()
                 .filter_map(|one| Resource::of(*one, &endpoints, &creators, prefix)),
         );
-        all.sort_by_key(|resource| (resource.cost, resource.create.path.len()));
-        let list =
-            |all: &[Resource]| shorten::list(all.iter().map(|one| one.create.path), LISTED_MAX);
-        let is_chosen = |one: &Resource| {
-            let paths = [one.create.path, one.read.path].map(shape);
-            path.map(|path| shape(&format!("/{}", path.trim_start_matches('/')))).is_none_or(
-                |path| paths.iter().any(|own| *own == path || prefix.to_string() + own == path),
+        let mentions = Mentions::new(&endpoints);
+        all.sort_by_cached_key(|one| {
+            (
+                one.harm.is_some(),
+                one.cost as i64 - mentions.score(&one.create),
+                one.create.path.len(),
             )
-        };
-        let Resource { create, read, prepare, operations, .. } = match all
-            .iter()
-            .position(is_chosen)
-        {
-            Some(position) => all.remove(position),
-            None if all.is_empty() => return Err(ApiError::NoResource),
-            None => {
-                return Err(ApiError::UnknownResource(path.unwrap_or_default().into(), list(&all)));
-            }
-        };
+        });
+        let mut resource = all.remove(choose(&all, path, prefix)?);
         let Login { fields: mut client, advice: mut head } =
-            Login::of([&create, &read], &endpoints, prefix);
+            Login::of(&mut resource, &endpoints, prefix);
+        let Resource { create, read, prepare, insert, fetch, is_list, harm, .. } = resource;
+        if let Some(harm) = harm {
+            head.insert(
+                0,
+                format!(
+                    "warning: each write {harm}, also in `firedrill try`; use a disposable system"
+                ),
+            );
+        }
+        let read_name = if is_list { "elements" } else { "lookup" };
+        let operations = Sample::object([("insert", insert.into()), (read_name, fetch.into())]);
         if !prepare.is_empty() {
             client.set("prepare", Sample::List(prepare.into_iter().map(Sample::from).collect()));
         }
@@ -121,9 +147,6 @@ impl ApiWorkload {
         head.extend(Vec::from_iter(
             BTreeSet::from_iter(unnamed).into_iter().map(|name| format!("set {name}")),
         ));
-        head.extend(
-            (!all.is_empty()).then(|| format!("--resource chooses another: {}", list(&all))),
-        );
         let method = create.method.to_uppercase();
         let mut advice = vec![format!(
             "the drill writes with {method} {}, and reads with GET {}",
@@ -131,6 +154,12 @@ impl ApiWorkload {
         )];
         advice.extend(head.iter().cloned());
         advice.extend(whole.guesses().next().map(|_| "look at the lines with `# CHECK`".into()));
+        if !all.is_empty() {
+            advice.push("--resource chooses another:".into());
+            advice.extend(all.iter().map(|one| format!("  {}", one.label())));
+            let others = shorten::list(all.iter().map(Resource::label), LISTED_MAX);
+            head.push(format!("--resource chooses another: {others}"));
+        }
         Ok(ApiWorkload { client, head, server, advice })
     }
 

@@ -22,6 +22,24 @@ impl Sample {
         Sample::Plain(text.into().into())
     }
 
+    pub fn object<const N: usize>(fields: [(&str, Sample); N]) -> Sample {
+        Sample::Object(fields.into_iter().map(|(name, value)| (name.into(), value)).collect())
+    }
+
+    /// The value for a header or a form, which take only texts.
+    pub fn into_text(self) -> Sample {
+        let text = |value: Value| if value.is_string() { value } else { value.to_string().into() };
+        match self {
+            Sample::Plain(value) => Sample::Plain(text(value)),
+            Sample::Guess(value, reason) => Sample::Guess(text(value), reason),
+            Sample::Env(_) => self,
+            Sample::List(_) | Sample::Object(_) => Sample::Guess(
+                "".into(),
+                "write this list or object as the server expects it".into(),
+            ),
+        }
+    }
+
     /// Itself and all values in it.
     fn all(&self) -> Vec<&Sample> {
         let inner = match self {
@@ -115,10 +133,13 @@ impl Request {
         self.0.push((field.into(), value));
     }
 
-    /// Adds an entry to a field such as `headers`.
+    /// Adds an entry to a field such as `headers`, or replaces it.
     pub fn add(&mut self, field: &str, name: &str, value: Sample) {
         match self.0.iter_mut().find(|(other, _)| other == field) {
-            Some((_, Sample::Object(entries))) => entries.push((name.into(), value)),
+            Some((_, Sample::Object(entries))) => {
+                entries.retain(|(other, _)| other != name);
+                entries.push((name.into(), value));
+            }
             _ => self.set(field, Sample::Object(vec![(name.into(), value)])),
         }
     }

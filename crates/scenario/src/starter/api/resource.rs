@@ -1,27 +1,30 @@
-//! Pairs a request that creates something with the one that reads it back, and ranks such pairs.
+//! Pairs a request that creates something with the one that reads it back.
 
 use serde_json::{Value, json};
 
-use super::builder::{Builder, Creators, id_selector};
-use super::endpoint::{Endpoint, Endpoints, shape, variables};
+use super::builder::{Builder, Creators, Filter, Roles};
+use super::endpoint::{Endpoint, Endpoints, FORM, shape, variables};
+use super::harm::Harm;
+use super::ids::id_selector;
 use super::request::{Request, Sample};
-use super::schema::{Schema, has_word, json_path};
-use super::values::is_free_text;
+use super::schema::{Schema, has_word, json_path, words};
+use super::values::{id_placeholder, is_free_text};
 
 /// Words in the names of fields that hold what users write.
-const PROSE: &str = "text body content message note comment title subject";
-/// Words in the paths of requests that configure a service, or make it call others.
-const SETTINGS: &str = "\
-    admin hook hooks webhook webhooks key keys token tokens login auth oauth oauth2 session \
-    sessions mirror mirrors users accounts invitations emails payments rpc";
+const PROSE: &str = "text body content message msg note comment title subject";
+/// Words in the names of other fields that usually take any text.
+const LABELS: &str = "name description summary notes label";
 
 /// Something that a drill can write and read back.
 pub(super) struct Resource<'a> {
     pub create: Endpoint<'a>,
     pub read: Endpoint<'a>,
     pub prepare: Vec<Request>,
-    /// `insert`, and `lookup` or `elements`.
-    pub operations: Sample,
+    pub insert: Request,
+    /// The request of `read`.
+    pub fetch: Request,
+    pub is_list: bool,
+    pub harm: Option<Harm>,
     /// The lower, the more likely it works without a change.
     pub cost: usize,
 }
@@ -44,44 +47,83 @@ fn objects<'a>(read: &Endpoint<'a>, kind: &Read) -> Option<(String, Schema<'a>)>
             Some(("$[*]".into(), answer.item()))
         }
         _ => {
-            let (path, list) = answer
-                .fields(2)
+            let lists = answer
+                .fields()
                 .into_iter()
-                .find(|(_, field)| field.kind() == "array" && field.item().kind() == "object")?;
+                .filter(|(_, field)| field.kind() == "array" && field.item().kind() == "object");
+            let names = format!("data items results {}", read.subject());
+            let (path, list) = lists.min_by_key(|(path, _)| !has_word(&path.join(" "), &names))?;
             Some((json_path("$", &path) + "[*]", list.item()))
         }
     }
 }
 
-/// The field of the body that gets the value, where a read has it, and the cost of that choice.
+/// The field of the body that gets the value.
+struct TextField<'a> {
+    path: Vec<&'a str>,
+    /// Where a read has it.
+    selector: Sample,
+    cost: usize,
+}
+
 fn text_field<'a>(
     create: &Endpoint<'a>,
     (start, stored): &(String, Schema<'a>),
-) -> Option<(Vec<&'a str>, Sample, usize)> {
-    let (body, stored) = (create.body()?.schema, stored.fields(2));
-    let (required, has_one_field) = (body.required(), body.properties().len() == 1);
-    let choices = body.fields(2).into_iter().filter_map(|(path, field)| {
-        let (name, is_required) = (*path.last()?, required.contains(path[0]) || has_one_field);
-        (is_free_text(name, &field)
-            && (path.len() == 1 || is_required)
-            && !field.text("description").contains("<fk "))
-        .then_some(())?;
-        let selector = match stored
-            .iter()
-            .find(|(own, _)| *own == path)
-            .or(stored.iter().find(|(own, _)| own.last() == Some(&name)))
+) -> Option<TextField<'a>> {
+    let payload = create.payload()?;
+    let required = payload.schema.required();
+    let mut stored = stored.fields();
+    let is_undescribed = stored.is_empty();
+    stored.retain(|(_, field)| ["string", ""].contains(&field.kind()));
+    let wrappers = format!("data attributes result item {}", create.noun());
+    let choices = payload.schema.fields().into_iter().filter_map(|(inner, field)| {
+        let name = *inner.last()?;
+        let is_required = required.contains(inner[0]);
+        let path = [&payload.path[..], &inner].concat();
+        let is_form = create.body()?.media_type == FORM;
+        if !is_free_text(name, &field)
+            || field.text("description").contains("<fk ")
+            || inner.len() > 1 && !is_required
+            || is_form && path.len() > 1
         {
-            Some((own, _)) => Sample::text(json_path(start, own)),
-            None if stored.is_empty() => Sample::Guess(
-                json!(json_path(start, &path)),
-                "the description does not say what this answer has".into(),
-            ),
-            None => return None,
+            return None;
+        }
+        let is_prose = |name: &str| has_word(&words(name).concat(), PROSE);
+        let is_outside = |other: &[&str]| other.len() > 1 && !has_word(other[0], &wrappers);
+        let others = stored.iter().map(|(other, _)| other);
+        let same = others
+            .clone()
+            .filter(|other| other.last() == Some(&name))
+            .min_by_key(|other| (**other != path, is_outside(other)));
+        let selector = if let Some(same) = same {
+            Sample::text(json_path(start, same))
+        } else if is_undescribed {
+            let reason = "the description does not say what this answer has";
+            Sample::Guess(json!(json_path(start, &path)), reason.into())
+        } else if is_prose(name) {
+            let similar = others
+                .filter(|other| !is_outside(other))
+                .find(|other| other.last().is_some_and(|last| is_prose(last)))?;
+            Sample::Guess(
+                json!(json_path(start, similar)),
+                format!("the answer has no `{name}`; this field may have its text"),
+            )
+        } else {
+            return None;
         };
-        let cost = usize::from(!is_required) + 2 * usize::from(!has_word(name, PROSE));
-        Some((path, selector, cost))
+        let name_cost = if is_prose(name) {
+            0
+        } else if has_word(&words(name).concat(), LABELS) {
+            2
+        } else if has_word(name, PROSE) || has_word(name, LABELS) {
+            3
+        } else {
+            4
+        };
+        let cost = name_cost + usize::from(!is_required) + 3 * selector.guesses().count();
+        Some(TextField { path, selector, cost })
     });
-    choices.min_by_key(|(.., cost)| *cost)
+    choices.min_by_key(|choice| choice.cost)
 }
 
 impl<'a> Resource<'a> {
@@ -92,61 +134,77 @@ impl<'a> Resource<'a> {
         creators: &'a Creators<'a>,
         prefix: &'a str,
     ) -> Option<Resource<'a>> {
-        let is_put = create.method == "put";
+        let is_put = create.method == "put" && create.ends_with_parameter();
         // A PUT usually changes what a POST has created.
-        let collection = shape(create.path).strip_suffix("/{}").map(String::from);
-        if create.method == "get"
-            || is_put && collection.is_none_or(|path| endpoints.at("post", &path).is_some())
-        {
+        let has_post = endpoints.at("post", shape(create.path).trim_end_matches("/{}")).is_some();
+        if !create.can_create() && (!is_put || has_post) {
             return None;
         }
         let (read, kind) = match endpoints.read_of(&create) {
             Some((read, link)) => (read, Read::Item(link)),
+            None if create.method == "put" => return None,
             None => (
-                endpoints.at("get", create.path)?,
+                endpoints.at("get", &create.collection())?,
                 if create.is_of_postgrest() { Read::Row } else { Read::List },
             ),
         };
-        let (text, selector, text_cost) = text_field(&create, &objects(&read, &kind)?)?;
+        let text = text_field(&create, &objects(&read, &kind)?)?;
         let mut builder = Builder::new(creators, prefix);
-        if let Some((name, item)) = variables(create.path).last().filter(|_| is_put) {
-            let is_number =
-                create.parameters().any(|one| one.name == name && one.schema.kind() == "integer");
-            builder.bind(item, if is_number { "{id}" } else { "{uuid}" });
+        if is_put && let Some((name, item)) = variables(create.path).last() {
+            let parameter = create.parameters().find(|one| one.name == name);
+            builder.bind(item, parameter.map_or("{uuid}", |one| id_placeholder(&one.schema)));
         }
-        let (mut insert, mut query) = (builder.create(&create, Some(&text)), String::new());
-        match kind {
+        let is_list = matches!(kind, Read::List);
+        let id = match variables(read.path).last() {
+            Some((name, _)) if !is_list && read.ends_with_parameter() => name,
+            _ => "",
+        };
+        let mut insert = builder.create(&create, Some(&Roles { text: &text.path, id }));
+        let filter = match kind {
             Read::Item(link) => {
-                builder.capture_path(&create, &mut insert, read.path, (link, Some(&read)))
+                builder.capture_path(&create, &mut insert, read.path, (link, Some(&read)));
+                read.id_parameter().map(|parameter| {
+                    let selector = id_selector(&create, parameter.name, Some(&parameter.schema));
+                    let value = builder.capture(&mut insert, &create.noun(), selector);
+                    Filter { name: parameter.name, value }
+                })
             }
-            Read::Row => query = row_filter(&create, &mut builder, &mut insert, text[0])?,
-            Read::List => {}
+            Read::Row => Some(row_filter(&create, &mut builder, &mut insert, text.path[0])?),
+            Read::List => None,
+        };
+        let mut fetch = builder.request(&read, filter.as_ref());
+        fetch.set(if is_list { "values" } else { "value" }, text.selector);
+        if is_list && let Some(next) = next_page(&read) {
+            fetch.set("next", next);
         }
-        let (mut request, is_list) = (builder.request(&read, &query), matches!(kind, Read::List));
-        request.set(if is_list { "values" } else { "value" }, selector);
-        next_page(&read).filter(|_| is_list).into_iter().for_each(|next| request.set("next", next));
-        let name = if is_list { "elements" } else { "lookup" };
-        let operations =
-            Sample::Object(vec![("insert".into(), insert.into()), (name.into(), request.into())]);
-        let all = Sample::List(
-            builder.prepare.iter().cloned().map(Sample::from).chain([operations.clone()]).collect(),
-        );
-        let doubts = [
-            has_word(create.path, SETTINGS),
-            is_list,
-            is_put,
-            create.operation["deprecated"] == true,
-        ];
-        let open = all.guesses().count()
-            + all.variables().count()
-            + doubts.iter().filter(|is_so| **is_so).count();
+        let prepare = builder.prepare;
+        let requests = prepare.iter().chain([&insert, &fetch]).cloned().map(Sample::from);
+        // The user can correct a few guesses, so they must not outweigh the kind of object.
+        let guesses = Sample::List(requests.collect()).guesses().count().min(4);
+        let cost = text.cost
+            + guesses
+            + prepare.len().max(variables(create.path).count())
+            + 3 * usize::from(is_list)
+            + 2 * usize::from(is_put)
+            + 10 * usize::from(create.operation["deprecated"] == true);
         Some(Resource {
             create,
             read,
-            operations,
-            cost: text_cost + builder.prepare.len() + 5 * open,
-            prepare: builder.prepare,
+            prepare,
+            insert,
+            fetch,
+            is_list,
+            harm: Harm::of(&create),
+            cost,
         })
+    }
+
+    /// Its path for a list of candidates.
+    pub fn label(&self) -> String {
+        match self.harm {
+            Some(harm) => format!("{} ({harm})", self.create.path),
+            None => self.create.path.into(),
+        }
     }
 }
 
@@ -155,43 +213,52 @@ fn row_filter<'a>(
     create: &Endpoint<'a>,
     builder: &mut Builder<'a>,
     insert: &mut Request,
-    text: &str,
-) -> Option<String> {
+    text: &'a str,
+) -> Option<Filter<'a>> {
     let columns = create.body()?.schema.properties();
     let keys = Vec::from_iter(
         columns.into_iter().filter(|(_, column)| column.text("description").contains("<pk/>")),
     );
     let (column, value) = match keys[..] {
         [(key, _)] => {
-            (key, builder.capture(insert, &create.noun(), id_selector(create, key, false)))
+            (key, builder.capture(insert, &create.noun(), id_selector(create, key, None)))
         }
         _ => (text, "{value}".into()),
     };
     column
         .chars()
         .all(|c| c.is_ascii_alphanumeric() || c == '_')
-        .then(|| format!("{column}=eq.{value}"))
+        .then(|| Filter { name: column, value: format!("eq.{value}") })
 }
 
 /// How a list leads to its next page.
 fn next_page(read: &Endpoint) -> Option<Sample> {
-    let parameter = |names: &[&str]| {
-        read.parameters()
-            .find(|one| one.place == "query" && names.contains(&one.name))
-            .map(|one| Sample::text(one.name))
+    let parameter = |names: &str, has_type: fn(&Schema) -> bool| {
+        let mut all = read.parameters().filter(|one| one.place == "query" && has_type(&one.schema));
+        all.find(|one| has_word(&words(one.name).concat(), names)).map(|one| Sample::text(one.name))
     };
-    let fields = read.answer().fields(2);
-    let next = fields.iter().find(|(path, _)| path.iter().any(|name| has_word(name, "next")));
-    let next = next.map(|(path, field)| (Sample::text(json_path("$", path)), field.text("format")));
-    let object = |fields: Vec<(&str, Sample)>| {
-        Sample::Object(fields.into_iter().map(|(name, value)| (name.into(), value)).collect())
-    };
-    match (next, parameter(&["cursor", "after", "page_token", "pageToken"])) {
-        (Some((url, "uri")), _) => Some(url),
-        (Some((token, _)), Some(query)) => Some(object(vec![("token", token), ("query", query)])),
-        _ => parameter(&["offset", "skip"])
-            .map(|name| ("offset", name))
-            .or(parameter(&["page"]).map(|name| ("page", name)))
-            .map(|one| object(vec![one])),
+    let is_token =
+        |schema: &Schema| schema.can_be_id() && !schema.text("format").starts_with("date");
+    let cursor = parameter("cursor after pagetoken nexttoken startcursor", is_token);
+    for (path, field) in read.answer().fields() {
+        let name = path.join(" ");
+        if !has_word(&name, "next") || !is_token(&field) {
+            continue;
+        }
+        let selector = Sample::text(json_path("$", &path));
+        let is_url =
+            has_word(&format!("{name} {}", field.text("format")), "uri url link links href")
+                || field.text("example").contains('?');
+        if is_url && !field.is_number() {
+            return Some(selector);
+        }
+        if let Some(query) = cursor {
+            return Some(Sample::object([("token", selector), ("query", query)]));
+        }
     }
+    let is_count = |schema: &Schema| schema.is_number() || schema.kind().is_empty();
+    if let Some(name) = parameter("offset skip", is_count) {
+        return Some(Sample::object([("offset", name)]));
+    }
+    parameter("page pagenumber", is_count).map(|name| Sample::object([("page", name)]))
 }

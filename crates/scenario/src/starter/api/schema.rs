@@ -60,6 +60,22 @@ impl<'a> Schema<'a> {
         listed.unwrap_or(if self.get("properties").is_object() { "object" } else { "" })
     }
 
+    pub fn is_number(&self) -> bool {
+        ["integer", "number"].contains(&self.kind())
+    }
+
+    /// Whether its type suits an id or a cursor.
+    pub fn can_be_id(&self) -> bool {
+        !["object", "array", "boolean"].contains(&self.kind())
+    }
+
+    /// Whether it is an id in the form of a path, such as `notes/7`.
+    pub fn is_resource_name(&self) -> bool {
+        let description = self.text("description").to_lowercase();
+        description.contains("s/{") && has_word(&description, "format form name")
+            || description.contains("resource name of")
+    }
+
     /// The reference by which it has a name.
     pub fn name(&self) -> Option<&'a str> {
         self.get("$ref").as_str()
@@ -71,6 +87,8 @@ impl<'a> Schema<'a> {
 
     pub fn properties(&self) -> BTreeMap<&'a str, Schema<'a>> {
         let all = self.parts.iter().rev().flat_map(|part| entries(&part["properties"]));
+        // A name with braces would be taken for a placeholder.
+        let all = all.filter(|(name, _)| !name.contains('{'));
         all.map(|(name, schema)| (name, Schema::new(self.document, schema))).collect()
     }
 
@@ -82,22 +100,17 @@ impl<'a> Schema<'a> {
             .collect()
     }
 
-    /// Its fields, and then those of its objects down to this depth.
-    pub fn fields(&self, depth: usize) -> Vec<Field<'a>> {
-        let mut all = Vec::from_iter(
-            self.properties().into_iter().map(|(name, schema)| (vec![name], schema)),
-        );
-        let objects = all
-            .iter()
-            .filter(|(_, schema)| depth > 1 && schema.kind() == "object")
-            .take(NESTED_MAX);
-        let nested = objects.flat_map(|(path, schema)| {
-            schema
-                .fields(depth - 1)
-                .into_iter()
-                .map(move |(rest, field)| ([&path[..], &rest].concat(), field))
-        });
-        all.extend(Vec::from_iter(nested));
+    /// Its fields, then those of its objects, and then those in `data.attributes`.
+    pub fn fields(&self) -> Vec<Field<'a>> {
+        let children = |(path, schema): &Field<'a>| {
+            let all = schema.properties().into_iter();
+            Vec::from_iter(all.map(|(name, field)| ([&path[..], &[name]].concat(), field)))
+        };
+        let mut all = children(&(vec![], self.clone()));
+        let objects = all.iter().filter(|(_, schema)| schema.kind() == "object").take(NESTED_MAX);
+        all.extend(Vec::from_iter(objects.flat_map(children)));
+        let attributes = all.iter().find(|(path, _)| *path == ["data", "attributes"]);
+        all.extend(attributes.map(children).unwrap_or_default());
         all
     }
 }
