@@ -157,21 +157,20 @@ impl<'a> Builder<'a> {
 
     /// A request without a body. `filter`: the first parameter of its query.
     pub fn request(&self, endpoint: &Endpoint<'a>, filter: Option<&Filter>) -> Request {
-        let (mut path, mut open) = (String::new(), None);
+        let mut path = String::new();
+        let mut doubts = vec![];
         let mut done = 0;
         for (name, item) in variables(endpoint.path) {
             path += endpoint.path.get(done..item.len() - name.len() - 2).unwrap_or_default();
             done = item.len();
-            let example = || {
-                endpoint
-                    .parameters()
-                    .find(|one| one.name == name)
-                    .and_then(|one| values::example(&one.schema))
-            };
-            path += &self.bound.get(&shape(item)).cloned().unwrap_or_else(|| {
-                open = Some(format!("the drill does not create `{name}`; put in one that exists"));
-                example().as_ref().map_or("1".into(), url_text)
-            });
+            if let Some(placeholder) = self.bound.get(&shape(item)) {
+                path += placeholder;
+                continue;
+            }
+            doubts.push(format!("put in an existing `{name}`"));
+            let parameter = endpoint.parameters().find(|one| one.name == name);
+            let example = parameter.and_then(|one| values::example(&one.schema));
+            path += &example.as_ref().map_or("1".into(), url_text);
         }
         let mut target = format!("{}{path}{}", self.prefix, &endpoint.path[done..]);
         let pair = |name: &str, value: &str| format!("{}={value}", url_text(&name.into()));
@@ -185,9 +184,9 @@ impl<'a> Builder<'a> {
                     Sample::Plain(value) => pairs.push(pair(one.name, &url_text(&value))),
                     Sample::Guess(value, _) => {
                         pairs.push(pair(one.name, &url_text(&value)));
-                        open = Some(format!("the value of `{}` is made up", one.name));
+                        doubts.push(format!("the value of `{}` is made up", one.name));
                     }
-                    _ => open = Some(format!("add the required parameter `{}`", one.name)),
+                    _ => doubts.push(format!("add the required parameter `{}`", one.name)),
                 }
             }
         }
@@ -195,10 +194,12 @@ impl<'a> Builder<'a> {
             target += &format!("?{}", pairs.join("&"));
         }
         let mut request = Request::default();
-        request.set(
-            endpoint.method,
-            open.map_or_else(|| Sample::text(&target), |why| Sample::Guess(json!(target), why)),
-        );
+        let target = if doubts.is_empty() {
+            Sample::text(target)
+        } else {
+            Sample::Guess(target.into(), doubts.join("; "))
+        };
+        request.set(endpoint.method, target);
         headers.into_iter().for_each(|(name, value)| request.add("headers", name, value));
         request
     }
@@ -218,7 +219,9 @@ impl<'a> Builder<'a> {
         (link, read): (&Value, Option<&Endpoint<'a>>),
     ) {
         for (name, part) in variables(item) {
-            if self.bound.contains_key(&shape(part)) {
+            // The answer has the id of the new object, and not those of its parents.
+            let is_parent = shape(create.path).starts_with(&shape(part));
+            if is_parent || self.bound.contains_key(&shape(part)) {
                 continue;
             }
             let linked = link[name].as_str().or(link[format!("path.{name}")].as_str());
@@ -285,9 +288,8 @@ impl<'a> Builder<'a> {
             let has_default = !field.get("default").is_null();
             let is_generated = *field.get("readOnly") == true
                 || filling.is_table && (is_key && field.is_number() || has_default);
-            // Many descriptions mark no field as required, although the server needs a name.
-            let is_name = required.is_empty()
-                && ["name", "title"].contains(&name)
+            // Servers often need a title or a name that their description does not require.
+            let is_name = (name == "title" || name == "name" && required.is_empty())
                 && values::is_free_text(name, &field);
             let is_needed = required.contains(name)
                 || is_new_object && is_name
@@ -331,7 +333,7 @@ impl<'a> Builder<'a> {
             _ if values::is_privilege(name) => values::scalar(name, schema, filling.unique),
             "object" => self.object(schema, path, filling),
             "array"
-                if schema.item().kind() == "object"
+                if !schema.item().required().is_empty()
                     || schema.get("minItems").as_u64() > Some(0) =>
             {
                 Sample::List(vec![self.value(&schema.item(), &[path, &[name]].concat(), filling)])

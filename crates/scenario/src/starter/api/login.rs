@@ -64,7 +64,8 @@ fn choices<'a>(endpoint: &Endpoint<'a>) -> Vec<Vec<&'a Value>> {
         Vec::from_iter(entries(choice).map(|(name, _)| document.resolve(&defined[name])))
     });
     let mut choices = Vec::from_iter(choices);
-    choices.sort_by_key(|all| all.iter().map(|scheme| kind_of(scheme)).max());
+    // Where a login is optional, anonymous clients can rarely write.
+    choices.sort_by_key(|all| (all.is_empty(), all.iter().map(|scheme| kind_of(scheme)).max()));
     choices
 }
 
@@ -74,7 +75,10 @@ fn label(scheme: &Value) -> &'static str {
     let is_shown = |word: &&str| {
         let is_quoted =
             ['"', '\'', '`'].iter().any(|quote| description.contains(&format!("{quote}{word}")));
-        let is_example = description.split(['\n', ':']).any(|line| matches!(Vec::from_iter(line.split_whitespace())[..], [first, _] if first == *word));
+        let is_example = description.split(['\n', ':']).any(|line| {
+            let parts = Vec::from_iter(line.split_whitespace());
+            parts.len() == 2 && parts[0] == *word
+        });
         scheme["type"] == "apiKey" && (is_quoted || is_example)
     };
     ["Bearer", "Token", "token", "JWT"].into_iter().find(is_shown).unwrap_or("Bearer")
@@ -146,7 +150,7 @@ impl Login {
         for scheme in schemes {
             login.add(scheme, endpoints, prefix);
         }
-        if !of_read.contains(schemes) {
+        if !of_read.contains(schemes) && !of_read.iter().any(Vec::is_empty) {
             for scheme in of_read
                 .iter()
                 .take(1)

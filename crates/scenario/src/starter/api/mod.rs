@@ -30,8 +30,9 @@ use super::quote;
 use builder::Creators;
 use endpoint::{Endpoints, shape};
 use firedrill_record::shorten;
+use harm::Harm;
 use login::Login;
-use ranking::Mentions;
+use ranking::{Mentions, is_content};
 use request::{Request, Sample, comment};
 use resource::Resource;
 use schema::{entries, items};
@@ -40,6 +41,8 @@ pub use document::{ApiError, Document};
 
 /// How many other resources the scenario names. The terminal shows all.
 const LISTED_MAX: usize = 8;
+/// The fewest harmful resources of an API for administration. Other APIs have some too, such as users and roles.
+const ADMINISTRATIVE_MIN: usize = 8;
 
 /// The workload for an API.
 #[derive(Debug, Clone)]
@@ -82,6 +85,17 @@ fn is_loopback(url: &Url) -> bool {
             .is_ok_and(|address: IpAddr| address.is_loopback() || address.is_unspecified())
 }
 
+/// Where two thirds of many resources may do harm, the others are probably settings too, unless they are content.
+fn distrust_administrative_api(all: &mut [Resource]) {
+    let harmful = all.iter().filter(|one| one.harm.is_some()).count();
+    if harmful < ADMINISTRATIVE_MIN || 3 * harmful < 2 * all.len() {
+        return;
+    }
+    for resource in all.iter_mut().filter(|one| !is_content(&one.create.subject())) {
+        resource.harm.get_or_insert(Harm::Settings);
+    }
+}
+
 /// The position of the resource with this path, or else of the first harmless one.
 fn choose(all: &[Resource], path: Option<&str>, prefix: &str) -> Result<usize, ApiError> {
     if all.is_empty() {
@@ -108,6 +122,10 @@ impl ApiWorkload {
         let server = server_of(document);
         let prefix = server.as_ref().map_or("", |url| url.path().trim_end_matches('/'));
         let endpoints = Endpoints::new(document);
+        // Some descriptions repeat the path of the server in their paths.
+        let start = format!("{prefix}/");
+        let repeats = endpoints.all.iter().filter(|one| one.path.starts_with(&start)).count();
+        let prefix = if 2 * repeats > endpoints.all.len() { "" } else { prefix };
         let creators = Creators::new(&endpoints);
         let mut all = Vec::from_iter(
             endpoints
@@ -115,6 +133,7 @@ impl ApiWorkload {
                 .iter()
                 .filter_map(|one| Resource::of(*one, &endpoints, &creators, prefix)),
         );
+        distrust_administrative_api(&mut all);
         let mentions = Mentions::new(&endpoints);
         all.sort_by_cached_key(|one| {
             (
@@ -134,6 +153,8 @@ impl ApiWorkload {
                     "warning: each write {harm}, also in `firedrill try`; use a disposable system"
                 ),
             );
+        } else if !is_content(&create.subject()) {
+            head.insert(0, "CHECK: make sure that thousands of these objects do no harm".into());
         }
         let read_name = if is_list { "elements" } else { "lookup" };
         let operations = Sample::object([("insert", insert.into()), (read_name, fetch.into())]);

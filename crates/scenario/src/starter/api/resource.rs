@@ -148,6 +148,12 @@ impl<'a> Resource<'a> {
                 if create.is_of_postgrest() { Read::Row } else { Read::List },
             ),
         };
+        // A lookup needs a parameter for the id.
+        let has_id = read.id_parameter().is_some()
+            || variables(read.path).any(|(_, part)| !shape(create.path).starts_with(&shape(part)));
+        if matches!(kind, Read::Item(_)) && !has_id && !is_put {
+            return None;
+        }
         let text = text_field(&create, &objects(&read, &kind)?)?;
         let mut builder = Builder::new(creators, prefix);
         if is_put && let Some((name, item)) = variables(create.path).last() {
