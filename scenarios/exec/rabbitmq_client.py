@@ -43,8 +43,14 @@ class RabbitMQ(ClusterClient):
         self.attempts, self.get_lock = 0, asyncio.Lock()
 
     async def connect(self, node: str) -> AbstractConnection:
-        login: Json = {"login": self.user, "password": self.password, "virtualhost": self.vhost}
-        return await aio_pika.connect(host=node, ssl=bool(self.context), ssl_context=self.context, **login)
+        return await aio_pika.connect(
+            host=node,
+            login=self.user,
+            password=self.password,
+            virtualhost=self.vhost,
+            ssl=bool(self.context),
+            ssl_context=self.context,
+        )
 
     def close(self, connection: AbstractConnection) -> None:
         """Does not wait, because the node may not answer."""

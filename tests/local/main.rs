@@ -3,6 +3,7 @@
 
 mod apis;
 mod cancelled;
+mod client_programs;
 mod dependencies;
 mod deploys;
 mod disks;

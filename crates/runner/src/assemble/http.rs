@@ -40,7 +40,7 @@ pub(super) fn options(
     let mut variables: Vec<&str> = client.captures().map(|(name, _)| name).collect();
     variables.extend(["run", "value", "from", "after"].iter().filter(|_| client.has_run()));
     variables.extend(client.write_captures().chain(client.session_values()));
-    variables.extend(client.has_run().then_some("attempt"));
+    variables.extend(["attempt", "int32"].iter().filter(|_| client.has_run()));
     variables.extend(["name", "password"].iter().filter(|_| workload.model == Model::Access));
     variables
         .extend(["cursor", "cursor+1", "subscriber"].iter().filter(|_| client.publish.is_some()));

@@ -88,6 +88,7 @@ fn probe(
         let folder = scenario.sources.config_folder(spec.place);
         let folder = folder.filter(|folder| !folder.as_os_str().is_empty()).map(Path::to_path_buf);
         let env = CommandEnv {
+            sink: None,
             folder,
             run: run.map(String::from),
             guard: Some(binary.into()),

@@ -79,6 +79,7 @@ impl Fixture {
 
     pub fn commands<'a>(&'a self, systems: &'a Systems) -> CommandRunner<'a> {
         CommandRunner {
+            scenario: None,
             ending: Default::default(),
             context: &self.context,
             target: &*self.target,

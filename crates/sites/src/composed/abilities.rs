@@ -1,7 +1,6 @@
 //! The optional abilities of the target `sites`. Each passes its calls to the sites that have it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use futures::future::{BoxFuture, join_all};
 use tokio::sync::mpsc;

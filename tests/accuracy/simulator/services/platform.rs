@@ -3,7 +3,6 @@
 
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use firedrill::agent::calls::Report;
 use firedrill::agent::disks::protocol::{Done, Order, Processes};

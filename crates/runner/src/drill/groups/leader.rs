@@ -46,10 +46,28 @@ pub enum LeaderQuery {
 
 /// A [`LeaderQuery`] for running nodes.
 pub(super) enum Finder {
-    Command { argv: Vec<String>, env: CommandEnv, placeholders: Placeholders, book: AddressBook },
-    Http { client: DirectClient, path: String, book: AddressBook, times: AnswerTimes },
-    Label { target: Arc<dyn Target>, selector: String, nodes: Vec<NodeId> },
-    Lease { target: Arc<dyn Target>, name: String, book: AddressBook },
+    Command {
+        argv: Vec<String>,
+        env: Box<CommandEnv>,
+        placeholders: Placeholders,
+        book: AddressBook,
+    },
+    Http {
+        client: DirectClient,
+        path: String,
+        book: AddressBook,
+        times: AnswerTimes,
+    },
+    Label {
+        target: Arc<dyn Target>,
+        selector: String,
+        nodes: Vec<NodeId>,
+    },
+    Lease {
+        target: Arc<dyn Target>,
+        name: String,
+        book: AddressBook,
+    },
 }
 
 impl Finder {
@@ -63,7 +81,7 @@ impl Finder {
         Ok(match query.clone() {
             LeaderQuery::Command(argv) => Finder::Command {
                 argv,
-                env: context.command_env(&context.run),
+                env: context.command_env(&context.run).into(),
                 placeholders: placeholders.clone(),
                 book: book.view(Some(&group.nodes), &group.port),
             },

@@ -337,7 +337,10 @@ fn all_candidates_are_printed() {
 
 #[test]
 fn each_write_has_a_new_id() {
-    assert_has(&notes(json!({"id": {"type": "integer", "example": 1}})), &["id: \"{id}\" # CHECK"]);
+    assert_has(
+        &notes(json!({"id": {"type": "integer", "example": 1}})),
+        &["id: \"{int32}\" # CHECK"],
+    );
     let mut api = notes(json!({"noteId": string(), "slug": {"type": "string", "example": "a"}}));
     api["paths"]["/notes"]["post"]["responses"] = json!({});
     assert_has(&api, &["noteId: \"{uuid}\"", "slug: \"{value}\"", "get: \"/notes/{uuid}\""]);
@@ -349,7 +352,7 @@ fn put_creates_under_a_new_id() {
     api["paths"]["/notes/{id}"]["put"] = post(stored())["post"].take();
     api["paths"]["/notes/{id}"]["parameters"] =
         json!([{"name": "id", "in": "path", "schema": {"type": "integer"}}]);
-    assert_has(&api, &["put: \"/notes/{id}\"", "id: \"{id}\"", "get: \"/notes/{id}\""]);
+    assert_has(&api, &["put: \"/notes/{int32}\"", "id: \"{int32}\"", "get: \"/notes/{int32}\""]);
     api["paths"]["/notes"]["put"] = post(stored())["post"].take();
     api["paths"]["/notes"]["put"]["summary"] = "Create a note".into();
     assert_has(&api, &["put: \"/notes\""]);

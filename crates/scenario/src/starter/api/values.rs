@@ -54,14 +54,20 @@ fn least_privilege(schema: &Schema) -> Sample {
 /// The placeholder for an id that the client chooses.
 pub(super) fn id_placeholder(schema: &Schema) -> &'static str {
     let is_short = schema.get("maxLength").as_u64().is_some_and(|most| most < 36);
-    if schema.is_number() || is_short { "{id}" } else { "{uuid}" }
+    if schema.is_number() {
+        "{int32}"
+    } else if is_short {
+        "{id}"
+    } else {
+        "{uuid}"
+    }
 }
 
 /// The value of a field with such an id.
 pub(super) fn new_id(schema: &Schema) -> Sample {
     let placeholder = id_placeholder(schema);
-    let reason = if placeholder == "{id}" {
-        "a new id of up to 16 digits, in quotes; remove it if the server assigns ids".into()
+    let reason = if placeholder != "{uuid}" {
+        "a new id for each write; remove it if the server assigns ids".into()
     } else if !schema.text("pattern").is_empty() {
         format!("it must differ in each write, and match {}", schema.text("pattern"))
     } else {

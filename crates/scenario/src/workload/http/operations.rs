@@ -328,6 +328,7 @@ impl HttpClient {
                 self.session_values().filter(|name| *name == "user" || !is_step && list != "login"),
             );
             known.extend(["id", "uuid"].iter().chain(role.placeholders));
+            known.extend(self.has_run().then_some("int32"));
             if list == "login" {
                 known.extend(&of_login);
                 of_login.extend(request.capture.keys().map(String::as_str));
@@ -363,7 +364,7 @@ impl HttpClient {
     ) -> Option<Invalid> {
         let insert = self.operations.get("insert").filter(|_| self.reads_by_id());
         let is_sent = |name: &&str| insert.is_some_and(|insert| insert.uses(name) != Some(false));
-        let ids = ["id", "uuid"].into_iter().filter(is_sent);
+        let ids = ["id", "uuid", "int32"].into_iter().filter(is_sent);
         let mut own = self.write_captures().chain(role.placeholders.iter().copied()).chain(ids);
         if request.captured_url().is_some_and(|url| self.write_captures().all(|name| name != url)) {
             return Some(Invalid::LookupWithoutId(purpose.into()));

@@ -81,6 +81,20 @@ impl Placeholders<'_> {
         format!("{}-{}-4{}-a{}-{}", &hex[..8], &hex[8..12], &hex[13..16], &hex[17..20], &hex[20..])
     }
 
+    /// A large number below 2^31. A hash of that size would repeat, so it counts from a start that follows from the run.
+    fn int32(&self) -> u64 {
+        const RANGE: u64 = 500_000_000;
+        let run = text_of(&self.variables.get("run", self.key).unwrap_or_default());
+        let start =
+            Sha256::digest(run)[..4].iter().fold(0, |all, byte| all << 8 | u64::from(*byte));
+        let value = text_of(&self.get("value").unwrap_or_default());
+        let end = value.rsplit_once('-').map_or("", |(_, end)| end.trim_end_matches('z'));
+        match end.parse::<u64>() {
+            Ok(element) if value.matches('-').count() == 1 => 2 * RANGE + (start + element) % RANGE,
+            _ => RANGE + self.id % RANGE,
+        }
+    }
+
     fn get(&self, name: &str) -> Option<Value> {
         let argument = self.arguments.iter().find(|(other, _)| *other == name);
         let of_user = |user| match name {
@@ -93,6 +107,7 @@ impl Placeholders<'_> {
             .or_else(|| self.session?.get(name, self.key))
             .or_else(|| of_user(self.user?))
             .or_else(|| (name == "attempt").then(|| self.attempt.to_string().into()))
+            .or_else(|| (name == "int32").then(|| self.int32().into()))
     }
 }
 
@@ -245,6 +260,18 @@ mod tests {
         assert_eq!(Vec::from_iter(uuid.split('-').map(str::len)), [8, 4, 4, 4, 12]);
         assert!(uuid == fill("{uuid}", 7, 2) && uuid != fill("{uuid}", 8, 1));
         assert_eq!(fill("a={base64({value}{key})}&{key}", 0, 0), "a=Pz4%2FMg==&2");
+    }
+
+    #[test]
+    fn int32_is_a_json_number_that_follows_from_the_element() {
+        let fill = |value: &str, id| -> i32 {
+            let (variables, arguments) = (&Variables::default(), &[("value", value.into())]);
+            let (key, user, session) = (0, None, None);
+            let values = Placeholders { id, attempt: id, key, user, session, arguments, variables };
+            Template::json("int32").fill(values).parse().unwrap()
+        };
+        assert_eq!(fill("fd1v0-17", 1) + 1, fill("fd1v3-18z", 1 << 52));
+        assert!(fill("fd1v0-t1", 1 << 52) != fill("fd1v0-t2", 7) && fill("", 0) >= 500_000_000);
     }
 
     #[test]
