@@ -1,5 +1,5 @@
 //! Runs the scenarios of the exec clients for MongoDB and Kafka, and compares the lost writes that they report with
-//! what the servers' own tools find.
+//! what the servers' own tools find. Also runs the drills that `new --from` writes for these two and RabbitMQ.
 
 mod long {
     use std::collections::BTreeSet;
@@ -148,6 +148,54 @@ mod long {
         let lost = &sent - &stored;
         assert_eq!(reported, lost.len());
         lost.len()
+    }
+
+    /// The drill that `new --from` writes must pass, and must lose writes with these settings.
+    fn assert_pair(system: &str, addition: &str, unsafe_settings: &[&str]) {
+        run(Command::new(repository().join(".ci/python")).arg("install"));
+        run(Command::new(repository().join("scenarios/images/build")).arg(system));
+        let home = Home::new();
+        std::os::unix::fs::symlink(repository().join("scenarios"), home.path("scenarios")).unwrap();
+        home.run(&format!("new s.yaml --from scenarios/exec/docker/compose-{system}.yaml"))
+            .expect(0, &[]);
+        home.write("s.yaml", &(home.read("s.yaml") + addition));
+        let python = repository().join("target/python/bin");
+        for (settings, code, text) in
+            [(&[][..], 0, "PASS"), (unsafe_settings, 1, "FAIL lost-writes")]
+        {
+            let mut command = home.command("run s.yaml --yes");
+            command.env("PATH", format!("{}:{}", python.display(), std::env::var("PATH").unwrap()));
+            command
+                .args(settings.iter().map(|one| format!("--set=workload.client.exec.env.{one}")));
+            println!("{}", home.run_command(command).expect(code, &[text]).out);
+        }
+    }
+
+    #[test]
+    fn new_drill_of_kafka_fails_only_with_acks_1() {
+        if can_build_with("mvn") {
+            assert_pair("kafka", "", &["KAFKA_ACKS=1"]);
+        }
+    }
+
+    /// The image has no shell for `rs.initiate()`.
+    #[test]
+    fn new_drill_of_mongodb_fails_only_with_write_concern_1() {
+        if can_build_with("micromamba") {
+            let initiate = "initialize: [{run: [python3, scenarios/exec/mongodb_initiate.py, '{nodes.mongo1.client}']}]";
+            assert_pair("mongodb", initiate, &["MONGODB_WRITE_CONCERN=1"]);
+        }
+    }
+
+    #[test]
+    fn new_drill_of_rabbitmq_fails_only_with_transient_messages() {
+        if engine() {
+            assert_pair(
+                "rabbitmq",
+                "",
+                &["RABBITMQ_QUEUE_TYPE=classic", "RABBITMQ_PERSISTENT=false"],
+            );
+        }
     }
 
     #[test]

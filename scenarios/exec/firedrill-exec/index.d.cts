@@ -69,7 +69,7 @@ export class Client {
   address(node?: string | number | null, port?: string): { host: string; port: number };
   /** Creates the connections. Runs in each process, also in one that replaces a failed one during a fault. */
   start?(): Promise<void>;
-  /** Creates the initial state. Runs once, before the load. */
+  /** Creates the initial state. Runs before the load, and again if it throws. */
   prepare?(): Promise<void>;
   cleanup?(): Promise<void>;
   call?(call: Call, signal: AbortSignal): Promise<unknown>;

@@ -112,7 +112,7 @@ class Client:
         """Creates the connections. Runs in each process, also in one that replaces a failed one during a fault."""
 
     async def prepare(self) -> None:
-        """Creates the initial state. Runs once, before the load."""
+        """Creates the initial state. Runs before the load, and again if it raises an exception."""
 
     def address(self, node: str | int | None = None, port: str = "client") -> tuple[str, int]:
         """The current host and port of a node. A number chooses one of the nodes that have this port, in turn."""

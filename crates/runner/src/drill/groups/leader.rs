@@ -145,7 +145,7 @@ impl Finder {
         match self {
             Finder::Command { argv, env, placeholders, book } => {
                 let argv = placeholders.fill(argv, &Default::default())?;
-                let output = command::output(argv, COMMAND_TIMEOUT, env.clone()).await?;
+                let output = command::output(argv, COMMAND_TIMEOUT, CommandEnv::clone(env)).await?;
                 let pods = placeholders.target.orchestrator().map(Orchestrator::pod_names);
                 named_node(output.trim(), book, &pods.unwrap_or_default())
             }
