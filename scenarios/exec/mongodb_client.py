@@ -11,7 +11,6 @@ from firedrill_exec import Failed, Json, serve
 from firedrill_exec.cluster import ClusterClient
 from pymongo import AsyncMongoClient, timeout
 from pymongo.asynchronous.collection import AsyncCollection
-from pymongo.errors import PyMongoError
 
 Connection = AsyncMongoClient[Json]
 READ_PREFERENCES = ("primary", "primaryPreferred", "secondary", "secondaryPreferred", "nearest")
@@ -99,13 +98,12 @@ class MongoDB(ClusterClient):
         return max(primaries, key=lambda node: str(states[node].get("electionId")), default=None)
 
     async def standing(self, node: str) -> Json:
-        states = (await self.ask_all(self.state)).values()
-        written = [state["lastWrite"]["opTime"]["ts"] for state in states if "lastWrite" in state]
+        states = await self.ask_all(self.state)
+        if node not in states:
+            return {"absent": "does not answer"}
+        written = [state["lastWrite"]["opTime"]["ts"] for state in states.values() if "lastWrite" in state]
         await asyncio.sleep(0.5)
-        try:
-            state = await self.state(node)
-        except PyMongoError as error:
-            return {"absent": type(error).__name__}
+        state = await self.state(node)
         if not state["isWritablePrimary"] and not state["secondary"]:
             return {"behind": "neither primary nor secondary"}
         if written and state["lastWrite"]["opTime"]["ts"] < max(written):

@@ -85,25 +85,27 @@ class RabbitMQ(ClusterClient):
         self.current = connection, channel
 
     @contextlib.asynccontextmanager
-    async def channel(self) -> AsyncIterator[AbstractChannel]:
+    async def channel(self, lock: asyncio.Lock | None = None) -> AsyncIterator[AbstractChannel]:
         """The channel of the load. After an error or a time-out, the next call uses another node."""
-        while not (current := self.current):
-            if not self.connecting or self.connecting.done():
-                self.connecting = asyncio.create_task(self.reconnect())
+        async with contextlib.AsyncExitStack() as held:
             try:
-                await asyncio.shield(self.connecting)
+                # A call that has used up its time would time out on a good connection, and end it.
+                async with asyncio.timeout(self.timeout / 2):
+                    if lock:
+                        await held.enter_async_context(lock)
+                    while not (current := self.current) or current[1].is_closed:
+                        if not self.connecting or self.connecting.done():
+                            self.connecting = asyncio.create_task(self.reconnect())
+                        await asyncio.shield(self.connecting)
             except (Exception, asyncio.CancelledError) as error:
-                raise Failed(f"not connected: {error!r}") from error
-        used_at = asyncio.get_running_loop().time()
-        try:
-            yield current[1]
-        except BaseException:
-            # A call that has waited for the connection may time out at once.
-            has_hung = asyncio.get_running_loop().time() - used_at > self.timeout / 2
-            if self.current is current and (has_hung or current[1].is_closed):
-                self.current = None
-                self.close(current[0])
-            raise
+                raise Failed(f"not sent: {error!r}") from error
+            try:
+                yield current[1]
+            except BaseException:
+                if self.current is current:
+                    self.current = None
+                    self.close(current[0])
+                raise
 
     async def prepare(self) -> None:
         # A queue gets replicas only on the nodes that have already joined the cluster.
@@ -148,20 +150,13 @@ class RabbitMQ(ClusterClient):
 
     async def dequeue(self, name: str) -> Json:
         """A channel has one request at a time. Those that still wait have certainly taken no message."""
-        is_sent = False
-        try:
-            async with self.get_lock, self.channel() as channel:
-                queue = await channel.get_queue(name, ensure=False)
-                is_sent = not channel.is_closed
-                message = await queue.get(fail=False, timeout=None)
-                if not message:
-                    return None
-                await message.ack()
-                return json.loads(message.body)[1]
-        except (Exception, asyncio.CancelledError) as error:
-            if is_sent or isinstance(error, Failed):
-                raise
-            raise Failed(f"not sent: {error!r}") from error
+        async with self.channel(self.get_lock) as channel:
+            queue = await channel.get_queue(name, ensure=False)
+            message = await queue.get(fail=False, timeout=None)
+            if not message:
+                return None
+            await message.ack()
+            return json.loads(message.body)[1]
 
     async def read_stream(self, channel: AbstractChannel, key: int) -> Json:
         """Reads the replica on the channel's node. A stream does not tell its end, so this appends a marker."""
@@ -219,7 +214,11 @@ class RabbitMQ(ClusterClient):
             return {"unknown": "the target has no port `management`"}
         states = await self.ask_all(self.queue_state)
         if node not in states:
-            return {"absent": "does not answer"}
+            try:
+                await asyncio.wait_for(self.management(node, "whoami"), 0.7)
+            except (OSError, Failed):
+                return {"absent": "does not answer"}
+            return {"behind": "does not report its queue, as when it waits for a silent peer"}
         for other, state in states.items():
             if node not in map(self.names.get, state.get("online", self.names)):
                 return {"behind": f"its replica is offline according to {other}"}

@@ -73,7 +73,7 @@ fn mistakes_name_the_configuration_file_and_line() {
     home.write("s.yaml", SCENARIO);
     let missing = ["none.yaml: No such file", "--config expects a file with `probes`"];
     home.run("plan s.yaml --config none.yaml").expect(2, &missing);
-    home.run("plan s.yaml").expect(2, &["s.yaml:1:1: expected a `workload`, or `probes`"]);
+    home.run("plan s.yaml").expect(2, &["s.yaml:1:1: expected a `workload`, `tests`, or `probes`"]);
     let page = "probes: [{name: page, http: {url: 'http://localhost:1/'}}]\n";
     home.write("firedrill.yaml", page);
     home.run("plan s.yaml").expect(0, &["probes: page"]);

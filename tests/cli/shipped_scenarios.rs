@@ -81,6 +81,7 @@ fn containers(system: &str) -> Inventory {
         "redis" => &[("redis1", "dc1"), ("redis2", "dc2"), ("redis3", "dc3")],
         "docker" => &[("mongo1", "dc1"), ("mongo2", "dc2"), ("mongo3", "dc3")],
         "datacenters" => &[("api1", "dc1"), ("db1", "dc1"), ("api2", "dc2"), ("db2", "dc2")],
+        "own-tests" => &[("api", "dc1"), ("db", "dc1"), ("standby", "dc1")],
         "sites" => {
             &[("east-api", "east"), ("east-db", "east"), ("west-api", "west"), ("west-db", "west")]
         }

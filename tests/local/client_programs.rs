@@ -12,12 +12,12 @@ class Own(Client):
     async def prepare(self):
         self.attempts += 1
         assert self.attempts > 2, "not yet"
-        pathlib.Path(f"data/{self.run}").touch()
+        pathlib.Path("data").touch()
     async def call(self, call):
         await asyncio.to_thread(urllib.request.urlopen, "http://" + open("announced").read().strip())
         return {"values": []} if call["f"] == "elements" else "done"
     async def cleanup(self):
-        os.remove(f"data/{self.run}")
+        os.rename("data", "removed")
 
 asyncio.run(serve(Own))
 "#;
@@ -27,21 +27,34 @@ target:
   local:
     groups:
       db: {command: [sh, -c, 'echo {address.client} >announced; exec python3 -m http.server -b {listen.client.host} {listen.client.port}']}
-groups: {db: {client: {exec: {command: [python3, own.py]}}}}
 workload: {client: {exec: {command: [python3, own.py]}}, model: set, rate: 10/s, timeout: 20s}
 duration: 1s
 checks: [{availability: {at_least: 1%}}]
 "#;
 
-#[test]
-fn client_waits_for_its_server_follows_its_address_and_removes_its_data() {
+fn passed_drill(scenario: &str) -> Home {
     let home = Home::new();
     home.run("new a.yaml --client python").expect(0, &[]);
-    std::fs::create_dir(home.path("data")).unwrap();
     home.write("own.py", CLIENT);
-    home.write("s.yaml", SCENARIO);
-    home.run("run s.yaml").expect(0, &["PASS"]);
-    assert_eq!(std::fs::read_dir(home.path("data")).unwrap().count(), 0);
+    home.write("s.yaml", scenario);
+    home.run("run s.yaml --yes").expect(0, &["PASS"]);
+    home
+}
+
+#[test]
+fn client_waits_for_its_server_and_follows_its_announced_address() {
+    assert!(passed_drill(SCENARIO).path("data").exists());
+}
+
+#[test]
+fn client_of_a_group_removes_what_it_has_prepared() {
+    let server = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let home = passed_drill(&format!(
+        "name: own\ntarget: {{external: {{nodes: {{db: '{}'}}}}}}\ntests: [{{run: ['true']}}]\n\
+         groups: {{db: {{client: {{exec: {{command: [python3, own.py]}}}}}}}}",
+        server.local_addr().unwrap()
+    ));
+    assert!(home.path("removed").exists());
 }
 
 #[test]

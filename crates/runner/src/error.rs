@@ -261,7 +261,7 @@ pub(crate) enum GroupError {
     Interrupted,
     #[error("no leader is known")]
     NoLeader,
-    #[error("firedrill needs `sh` in the container, to clean up there after a crash: {0}")]
+    #[error("firedrill needs a shell in the container, to clean up there after a crash: {0}")]
     NoShell(String),
     #[error("a server refuses to tell its role; {0}")]
     RoleRefused(String),

@@ -122,7 +122,7 @@ impl<'a> Blame<'a> {
         }
     }
 
-    /// Names the faults during the last run of a program. It may have stopped at its first error, so the latest is first.
+    /// Names the faults during a program's last run. It may have stopped at its first error, so the latest is first.
     fn add_test(&mut self, run: &'a Run, finding: &Finding) {
         for program in run.tests.iter().filter(|program| Some(program.label()) == finding.object) {
             let period = [program.last_start, program.to];

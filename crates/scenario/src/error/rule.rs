@@ -288,7 +288,8 @@ impl RuleError {
             }
             Self::InvalidAlertReceiver(_) => "for example 0.0.0.0:9099",
             Self::NothingObserved => {
-                "with a `workload`, clients generate the load; without one, your `tests` or the users do"
+                "with a `workload`, clients generate the load; without one, your `tests` or the \
+                 users do"
             }
             Self::CheckWithoutWorkload(_) => {
                 "add a `workload`, or judge a probe: `probe: {name: NAME}`"

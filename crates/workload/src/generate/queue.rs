@@ -1,6 +1,6 @@
 //! Queues: as many enqueues as dequeues. Each element is unique within the drill.
 //!
-//! With a backlog, calls come in pairs of an enqueue and a dequeue, in random order, so that each queue keeps its length.
+//! With a backlog, calls come in pairs of an enqueue and a dequeue, in random order. So each queue keeps its length.
 
 use super::{ModelGenerator, Random, for_each_key};
 use firedrill_record::history::{Call, Key, Process};

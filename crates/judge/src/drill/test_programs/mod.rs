@@ -101,3 +101,36 @@ pub(crate) fn not_tested(run: &Run) -> Option<String> {
     let programs = without_fault(run);
     (!programs.is_empty()).then(|| text::without_fault(&programs))
 }
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::*;
+    use crate::fixtures::{ms, record};
+
+    pub(crate) fn all() -> Vec<Finding> {
+        let finding = |outcome| {
+            let mut program = TestProgram::default();
+            (program.outcome, program.to, program.expects_faults) = (outcome, ms(2e3), true);
+            let mut run = Run::from(record("requests"));
+            run.tests.push(program);
+            missing_fault(&run).unwrap_or_else(|| cases(&run).remove(0).finding)
+        };
+        let missing = TestOutcome::NotStarted("no such program".into());
+        [TestOutcome::Exited(0), TestOutcome::Exited(1), missing, TestOutcome::Running]
+            .map(finding)
+            .into()
+    }
+
+    #[test]
+    fn only_an_exit_code_is_a_failure() {
+        let expected = [
+            (Code::NoFaultDuringTests, "before any fault was in effect"),
+            (Code::TestFailed, "before any fault; `firedrill try` runs it without faults"),
+            (Code::TestNotStarted, "it did not start: no such program"),
+            (Code::TestNotFinished, "the record does not have its end"),
+        ];
+        for (finding, (code, text)) in all().iter().zip(expected) {
+            assert!(finding.code == code && finding.summary.ends_with(text), "{finding:?}");
+        }
+    }
+}

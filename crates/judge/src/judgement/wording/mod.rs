@@ -66,6 +66,7 @@ fn explanations_are_described() {
 fn every_code_has_a_snapshot() {
     let mut all = [deliveries::all(), drills::all(), objects::all()].concat();
     all.extend(crate::drill::actions::tests::all());
+    all.extend(crate::drill::test_programs::tests::all());
     all.extend(crate::faults::calls::tests::all());
     all.extend(crate::faults::deploys::tests::all());
     all.extend(crate::faults::disks::tests::all());

@@ -2,6 +2,8 @@
 
 use super::Component;
 
+/// The usual ports of HTTP, the most likely first.
+pub(super) const HTTP_PORTS: [u16; 5] = [80, 8080, 8000, 3000, 5000];
 /// Web servers and proxies. Their configuration files name the servers behind them.
 pub(super) const PROXIES: &str = "nginx haproxy traefik caddy envoy httpd lb proxy gateway";
 /// Texts in those files.

@@ -2,8 +2,7 @@
 
 use super::Component;
 use super::database::OTHER_PROGRAMS;
-use super::evidence::{has_word, is_listed};
-use super::recognize::HTTP_PORTS;
+use super::evidence::{HTTP_PORTS, has_word, is_listed};
 use crate::starter::shipped;
 
 /// A server for which `new` writes a client program.

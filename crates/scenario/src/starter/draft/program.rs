@@ -35,7 +35,8 @@ pub(super) fn group_comment(group: &DraftGroup) -> Option<String> {
     Some(format!(
         "  # `firedrill new {product}.yaml --client {product}` writes this one. See \
          docs/kafka-mongodb-rabbitmq.md.\n  \
-         # {name}: {{port: {port}, client: {{exec: {{command: [python3, {product}-client.py]}}}}}}\n"
+         # {name}: {{port: {port}, client: {{exec: {{command: \
+         [python3, {product}-client.py]}}}}}}\n"
     ))
 }
 
@@ -103,8 +104,8 @@ impl Draft {
         let with_login =
             group.components.iter().find(|one| one.password(profile.passwords).is_some());
         let Some(server) = with_login.or(group.components.first()) else { return };
-        self.text += "      # Set these as your application does. docs/kafka-mongodb-rabbitmq.md has \
-                      all settings.\n      env:\n";
+        self.text += "      # Set these as your application does. \
+                      docs/kafka-mongodb-rabbitmq.md has all settings.\n      env:\n";
         for (name, value, comment) in product.settings(server, group.size()) {
             let setting = format!("{prefix}_{name}: {}", quote(&value));
             self.text += &format!("        {setting:<33} # {comment}\n");
@@ -150,9 +151,10 @@ impl Draft {
                 "  - {{after: previous, for: 30s, inject: {{partition: {{isolate: {nodes}}}}}}}\n"
             );
         }
-        self.text += "\nblast_radius: {nodes: 1}\n\n# See `firedrill list checks`.\nchecks:\n  \
-                      - recovery: {within: 90s, from: heal}   # without `from`: during the fault\n  \
-                      - lost-writes\n";
+        self.text += "\n\
+            blast_radius: {nodes: 1}\n\n# See `firedrill list checks`.\nchecks:\n  \
+            - recovery: {within: 90s, from: heal}   # without `from`: during the fault\n  \
+            - lost-writes\n";
         if has_leader {
             self.text += "  - redundancy: {within: 2m}\n";
         }

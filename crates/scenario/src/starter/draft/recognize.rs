@@ -2,7 +2,7 @@
 
 use super::Component;
 use super::database::{Database, is_database_port};
-use super::evidence::{PROXIES, has_word, is_listed};
+use super::evidence::{HTTP_PORTS, PROXIES, has_word, is_listed};
 use super::products::Product;
 use crate::fault::NODE_KEYWORDS;
 
@@ -30,8 +30,6 @@ const SIDE_SERVICES: &str = "keycloak minio elasticsearch cadvisor exporter";
 const FRONTS: &str = "nginx haproxy traefik caddy envoy pgpool pgbouncer proxysql";
 /// Words in the names of services that serve the files of a page.
 const STATIC_SITES: &str = "frontend front client static assets spa www site docs landing vite";
-/// The usual ports of HTTP, the most likely first.
-pub(super) const HTTP_PORTS: [u16; 5] = [80, 8080, 8000, 3000, 5000];
 /// Words that tell the members of one group apart.
 const ROLES: &[&str] =
     &["primary", "master", "replica", "slave", "standby", "secondary", "leader", "follower"];

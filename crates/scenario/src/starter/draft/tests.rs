@@ -80,9 +80,7 @@ fn port_and_login_come_from_the_variables() {
         with("mariadb", 3306, &[("MARIADB_RANDOM_ROOT_PASSWORD", "1"), ("MARIADB_USER", "u")]);
     assert!(text.contains("{mysql: {user: u}}"), "{text}");
     let unknown_port = [service("db", "postgres", &[5433])];
-    assert!(
-        Draft::new(Path::new("s"), &Origin::Namespace("n".into()), &unknown_port, None).is_err()
-    );
+    assert!(draft(&unknown_port).skeleton.is_some());
 }
 
 #[test]
@@ -339,8 +337,8 @@ fn rabbitmq_has_a_leader_only_with_the_management_plugin() {
 #[test]
 fn application_needs_no_library() {
     for image in ["", "acme/kafka-orders", "acme/rest-api"] {
-        let all = [service("api", image, &[4000]), service("log", "apache/kafka", &[9092])];
-        assert_has(&all, &["{client: {api: 4000}}", "# log: {port: 9092, client: {exec:"]);
+        let all = [service("api", image, &[8000]), service("log", "apache/kafka", &[9092])];
+        assert_has(&all, &["{client: {api: 8000}}", "# log: {port: 9092, client: {exec:"]);
         assert_eq!(draft(&all).files, []);
     }
 }

@@ -81,7 +81,7 @@ impl Placeholders<'_> {
         format!("{}-{}-4{}-a{}-{}", &hex[..8], &hex[8..12], &hex[13..16], &hex[17..20], &hex[20..])
     }
 
-    /// A large number below 2^31. A hash of that size would repeat, so it counts from a start that follows from the run.
+    /// A large number below 2^31. A hash of that size would repeat, so it counts from a hash of the run.
     fn int32(&self) -> u64 {
         const RANGE: u64 = 500_000_000;
         let run = text_of(&self.variables.get("run", self.key).unwrap_or_default());
