@@ -137,11 +137,12 @@ class Kafka(ClusterClient):
                 connection.close()
                 raise
             self.connections[node] = connection
-            return response.to_object()
+            return response
 
     async def metadata(self, node: str) -> Json:
         """Returns a node's view of the cluster, and learns which broker that node is."""
-        view = await self.ask(node, MetadataRequest([self.watched_topic], allow_auto_topic_creation=False))
+        request = MetadataRequest([self.watched_topic], allow_auto_topic_creation=False)
+        view = (await self.ask(node, request)).to_object()
         for broker in view["brokers"]:
             number, address = broker["node_id"], (broker["host"], broker["port"])
             known = self.brokers.get(number) or self.node_at(*address)
@@ -152,7 +153,7 @@ class Kafka(ClusterClient):
     async def is_broker(self, node: str, number: int) -> bool:
         """A broker describes only its own settings."""
         response = await self.ask(node, DescribeConfigsRequest([(BROKER_RESOURCE, str(number), ["broker.id"])]))
-        code = response["resources"][0]["error_code"]
+        code = response.resources[0][0]
         if code != errors.InvalidRequestError.errno:
             check(code, f"cannot ask {node} for its number")
         return not code
@@ -183,14 +184,15 @@ class Kafka(ClusterClient):
             return await self.call(call)  # it has no copy that could differ
         while True:
             request = FetchRequest(0, 0, FETCH_BYTES, 0, [(self.run, [(number, offset, FETCH_BYTES)])])
-            found = (await self.ask(node, request))["topics"][0]["partitions"][0]
-            check(found["error_code"])
-            batches = MemoryRecords(found["message_set"])
+            _, partitions = (await self.ask(node, request)).topics[0]
+            _, code, end, *_, data = partitions[0]
+            check(code)
+            batches = MemoryRecords(data)
             while batches.has_next():
                 batch = batches.next_batch()
                 records.extend(batch)
                 offset = batch.next_offset
-            if offset >= found["highwater_offset"]:
+            if offset >= end:
                 return to_reply(call, records)
 
 

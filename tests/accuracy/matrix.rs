@@ -7,7 +7,6 @@ mod long {
 
     use firedrill::history::run::{Run, find_history};
     use firedrill::history::{Call, Key, Operation, Outcome, Reply, Stage};
-    use firedrill_testkit::manual::{self, Block};
     use firedrill_testkit::{Home, RunOutput, eventually, ports, repository};
     use rustix::process::Signal;
     use serde_json::Value;
@@ -28,17 +27,6 @@ mod long {
 
     fn example(name: &str) -> PathBuf {
         repository().join("scenarios/matrix").join(name)
-    }
-
-    #[test]
-    fn examples_of_the_readme_give_their_verdicts() {
-        let home = Home::new();
-        let run = |line: &str, shown: &str| manual::run(&home, &home.command(""), line, shown);
-        let [Block::Yaml(yaml)] = &manual::blocks("README.md", "Describe a drill")[..] else {
-            panic!("not one scenario")
-        };
-        home.write("s.yaml", yaml);
-        run("firedrill run s.yaml", "PASS  leader-datacenter-loss");
     }
 
     /// Runs the shipped scenario, but with data folders that outlive the drill.

@@ -126,7 +126,7 @@ impl Component {
         let program = self.program().unwrap_or_default();
         let is_other = has_word(program, OTHER_PROGRAMS) || is_listed(program, "mongo mongosh");
         let is_controller = self.kafka_setting("PROCESS_ROLES") == Some("controller");
-        if is_other || is_controller || self.is_product_tool() || self.is_database_tool() {
+        if is_controller || self.is_product_tool() || self.is_database_tool() {
             return None;
         }
         if self.kafka_setting("ADVERTISED_LISTENERS").is_some() {
@@ -135,6 +135,10 @@ impl Component {
         let has_http = self.ports.iter().any(|port| HTTP_PORTS.contains(port));
         [Product::Kafka, Product::MongoDb, Product::RabbitMq].into_iter().find(|product| {
             let Profile { words, port, .. } = product.profile();
+            if is_other {
+                // A script may start the server, and end with another program.
+                return is_listed(self.image_name(), words) && self.ports.contains(&port);
+            }
             let is_named = is_listed(self.image_name(), words) || is_listed(program, words);
             let is_like = has_word(self.image_name(), words) && self.ports.is_empty();
             !self.is("zookeeper")

@@ -325,6 +325,8 @@ fn product_is_known_by_its_port_and_gets_its_login() {
     let all = [with_env(service("db", "", &[27017]), &login)];
     assert_has(&all, &["  MONGODB_USER: chat", "  MONGODB_PASSWORD: {file: ", "{nodes: db/one"]);
     assert_eq!(draft(&all).password_files, [("my drill-db.password".into(), "s3cret".into())]);
+    let command = "sh -c mongod & ./initiate; sleep infinity".into();
+    assert_has(&[Component { command, ..service("db", "mongo", &[27017]) }], &["MONGODB_"]);
 }
 
 #[test]
