@@ -19,6 +19,7 @@ from aio_pika.abc import AbstractChannel, AbstractConnection
 from firedrill_exec import Failed, Json, serve
 from firedrill_exec.cluster import ClusterClient
 
+RECONNECT_SECONDS = 0.2
 STREAM_PREFETCH = 1000
 
 
@@ -73,6 +74,7 @@ class RabbitMQ(ClusterClient):
     async def reconnect(self) -> None:
         """Connects to the next node, and declares the queues, as an application does."""
         node = self.nodes[self.attempts % len(self.nodes)]
+        await asyncio.sleep(RECONNECT_SECONDS if self.attempts else 0)
         self.attempts += 1
         with contextlib.ExitStack() as on_error:
             async with asyncio.timeout(self.timeout):

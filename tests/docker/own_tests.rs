@@ -35,7 +35,7 @@ impl Drop for Server {
 fn address_outlasts_a_restart_on_another_port() {
     let Some(server) = Server::start() else { return };
     let home = Home::new();
-    let run = home.command("run s.yaml --yes");
+    let run = || home.command("run s.yaml --yes");
     own_tests::address_outlasts_its_node(
         &home,
         &server.target(),
@@ -55,7 +55,7 @@ fn nothing_stays_in_a_container_after_sigkill() {
         &home,
         &server.target(),
         "all",
-        home.command("run s.yaml --yes"),
+        || home.command("run s.yaml --yes"),
         |line| {
             let output =
                 Command::new("docker").args(["exec", &server.0, "sh", "-c", line]).output();

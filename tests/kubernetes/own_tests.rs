@@ -10,11 +10,11 @@ fn address_follows_a_replaced_pod_and_nothing_stays_in_it() {
     };
     cluster.load_busybox();
     // The pod gets a shell, which reaps orphans, and starts slowly enough to be seen down.
-    let manifest = web_server("Deployment", "web", "", "")
+    let manifest = web_server("Deployment", "web", "", "env: [{name: PATH, value: /bin}]")
         .replace("replicas: 2", "replicas: 1")
         .replace(
             "exec /busybox",
-            "/busybox mkdir -p /bin /tmp; /busybox --install /bin; /bin/sleep 2; /busybox",
+            "/busybox mkdir -p /bin /tmp; /busybox --install -s /bin; /bin/sleep 2; /busybox",
         )
         .replace("-h /'", "-h / & wait'");
     let members = cluster.system(&manifest, "deployments/web");
@@ -31,7 +31,7 @@ fn address_follows_a_replaced_pod_and_nothing_stays_in_it() {
             &target(clients),
             "web-1",
             "{kill: {nodes: all}}",
-            members.command("run s.yaml"),
+            || members.command("run s.yaml"),
         );
         for file in ["address", "done"] {
             std::fs::remove_file(home.path(file)).unwrap();
@@ -41,7 +41,7 @@ fn address_follows_a_replaced_pod_and_nothing_stays_in_it() {
         home,
         &target("auto"),
         "all",
-        members.command("run s.yaml"),
+        || members.command("run s.yaml"),
         |line| {
             // The line must be a single argument.
             members

@@ -21,6 +21,8 @@ pub struct Impact {
     pub nodes: Vec<String>,
     /// The number of faults by type, over all runs.
     pub faults: BTreeMap<String, usize>,
+    /// Whether the drill may end before it has injected them all.
+    pub has_open_end: bool,
     /// The faults of the first run, each with its victims and times.
     pub victims: Vec<String>,
     /// How long a run lasts.
@@ -51,6 +53,7 @@ fn paragraph(impact: &Impact) -> Vec<String> {
     let kinds = kinds.collect::<Vec<_>>().join(", ");
     let faults = match impact.faults.values().sum() {
         0 => "none".to_string(),
+        count if impact.has_open_end => format!("up to {}: {kinds}", plural(count, "fault")),
         count => format!("{}: {kinds}", plural(count, "fault")),
     };
     let mut lines = wrap("", &title);
@@ -89,6 +92,7 @@ mod tests {
             place: "docker engine unix:///run/docker.sock on vm1".into(),
             nodes: (1..=22).map(|n| format!("n{n}")).collect(),
             faults: [("kill".into(), 3), ("partition".into(), 6)].into(),
+            has_open_end: false,
             victims: vec![],
             duration: "30s".into(),
             guards: vec![],

@@ -44,7 +44,7 @@ impl RunReport {
         } else if record.header.workload.has_clients() {
             outage_of_clients(record, &rule, &recoveries, &judgement.cases)
         } else if !run.tests.is_empty() && figures.get(Metric::Recovery).is_none() {
-            OutageText::new("not measured", "that needs a `workload` next to the tests")
+            OutageText::new("not measured", "that needs a workload next to the tests")
         } else {
             outage_of_probes(record, &figures, &judged)
         };

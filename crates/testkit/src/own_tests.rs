@@ -7,8 +7,14 @@ use std::process::Command;
 use crate::{Home, eventually, exists};
 
 /// A test passes on the address of `node`, a web server, and waits. That address must refuse while `fault` has the node
-/// down, and then serve again. `run`: the command that runs `s.yaml`.
-pub fn address_outlasts_its_node(home: &Home, target: &str, node: &str, fault: &str, run: Command) {
+/// down, and then serve again. `run` returns the command that runs `s.yaml`.
+pub fn address_outlasts_its_node(
+    home: &Home,
+    target: &str,
+    node: &str,
+    fault: &str,
+    run: impl Fn() -> Command,
+) {
     let script = "echo $ADDRESS >new; mv new address; until [ -e done ]; do sleep 0.1; done";
     home.write(
         "s.yaml",
@@ -18,7 +24,7 @@ tests: [{{run: [sh, -c, '{script}'], env: {{ADDRESS: '{{nodes.{node}.client}}'}}
 faults: [{{at: 1s, for: 4s, inject: {fault}}}]"
         ),
     );
-    let mut drill = home.start_command(run);
+    let mut drill = home.start_command(run());
     eventually("the test runs", || exists(&home.path("address")));
     let address = home.read("address").trim().to_string();
     eventually("the port refuses", || match TcpStream::connect(&address) {
@@ -40,7 +46,7 @@ pub fn nothing_stays_in_the_node(
     home: &Home,
     target: &str,
     node: &str,
-    run: Command,
+    run: impl Fn() -> Command,
     shell: impl Fn(&str) -> String,
 ) {
     let fault = "inject: [touch, /tmp/fault], prove: [test, -e, /tmp/fault], heal: [sh, -c, 'rm /tmp/fault; echo heal >>/tmp/log']";
@@ -63,7 +69,7 @@ faults:
             if state.trim() == expected { Ok(()) } else { Err(state) }
         });
     };
-    let mut drill = home.start_command(run);
+    let mut drill = home.start_command(run());
     drill.wait_for("fault 2: injected in");
     expect("it's $x heal /tmp/fault 2");
     home.kill_all(drill);

@@ -62,15 +62,17 @@ pub(super) fn timeline(page: Page, run: &Run, limit: usize, is_live: bool) -> Op
     Some(Timeline { axis, from, origin, ticks: axis.ticks(), bands, outages, rows })
 }
 
-/// Covers the load, the faults, the samples and the deliveries, but not the start and the end of the nodes.
+/// Covers the load, the tests, the faults, the samples and the deliveries, but not the nodes' start and end.
 fn axis(run: &Run) -> Option<Axis> {
     let record = &run.record;
     let load = record.operations.iter().filter(|o| o.stage == Stage::Load);
     let load = load.flat_map(|o| [o.invoked, o.returned.unwrap_or(o.invoked)]);
     let changes = record.faults.iter().flat_map(|f| [&f.injected, &f.healed]).flatten();
     let subscribers = run.subscriptions.iter().flat_map(|all| &all.subscribers);
+    let tests = run.tests.iter().filter(|test| test.runs > 0);
     let times = load
         .chain(run.actions.iter().map(|action| action.at))
+        .chain(tests.flat_map(|test| [test.from, test.to.max(test.from)]))
         .chain(record.dropped.iter().copied())
         .chain(changes.flat_map(|change| [change.issued, change.effective]))
         .chain(record.probe_samples().map(|sample| sample.at))

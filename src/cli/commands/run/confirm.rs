@@ -144,6 +144,7 @@ fn summary(prepared: &Prepared, until: Option<&str>) -> Impact {
         place: prepared.platform.describe(),
         nodes: prepared.plan.inventory.nodes().iter().map(|node| node.id.to_string()).collect(),
         faults: BTreeMap::new(),
+        has_open_end: plan.certain_faults().len() < plan.faults.len(),
         victims,
         duration: until.map_or(duration, |until| format!("until {until}")),
         guards: scenario.guards.iter().map(describe_guard).collect(),

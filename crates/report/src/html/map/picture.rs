@@ -11,7 +11,7 @@ use crate::html::nodes::{Span, states};
 use crate::traffic::{per_second, rate_of};
 use firedrill_record::history::run::{NodeState, Run};
 use firedrill_record::history::traffic::{FaultedLink, Period, Route, Volume};
-use firedrill_record::history::{FaultSpan, NodeEvent, NodeEventKind, Time};
+use firedrill_record::history::{FaultSpan, LoadClock, NodeEvent, NodeEventKind, Time};
 use firedrill_record::inventory::NodeId;
 
 const ARROWS_MAX: usize = 60;
@@ -114,7 +114,7 @@ impl<'a> Painter<'a> {
         let busiest = links[0].values().map(|link| link.earlier_rate).fold(1.0, f64::max);
         let picture = |(phase, links): (&Phase, &BTreeMap<(usize, usize), Link>)| {
             let (name, period) = (phase.name, self.period(phase));
-            let [from, to] = [phase.from, phase.to].map(Time::as_secs_f64);
+            let [from, to] = [phase.from, phase.to].map(Time::as_secs_f64).map(LoadClock::seconds);
             let time = format!("{from:.1} to {:.1} s", to.max(from));
             if period.0.is_empty() {
                 return Picture { name, time, boxes: vec![], arrows: vec![], omitted: 0 };

@@ -44,8 +44,8 @@ pub(crate) fn note(prepared: &Prepared) -> Option<String> {
     let nodes = moving_nodes(prepared);
     nodes.first()?;
     Some(format!(
-        "the address of {} may change, so the tests get a forwarded port of this machine, which \
-         refuses connections while the node is down",
+        "the address of {} may change, so for each of its ports, the tests get a forwarded one of \
+         this machine, which refuses connections while the node is down",
         shorten::list(Vec::from_iter(nodes.iter().map(NodeId::as_str)), 5)
     ))
 }
