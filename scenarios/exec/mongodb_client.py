@@ -11,6 +11,7 @@ from firedrill_exec import Failed, Json, serve
 from firedrill_exec.cluster import ClusterClient
 from pymongo import AsyncMongoClient, timeout
 from pymongo.asynchronous.collection import AsyncCollection
+from pymongo.errors import OperationFailure
 
 Connection = AsyncMongoClient[Json]
 READ_PREFERENCES = ("primary", "primaryPreferred", "secondary", "secondaryPreferred", "nearest")
@@ -86,7 +87,15 @@ class MongoDB(ClusterClient):
         return "done"
 
     async def replica(self, node: str, call: Json) -> Json:
-        return await finish(self.elements(self.servers[node], call["key"]), self.timeout)
+        server = self.servers[node]
+        try:
+            return await finish(self.elements(server, call["key"]), self.timeout)
+        except OperationFailure:
+            # After a fault, a server may no longer accept the login of a connection that the driver keeps.
+            if self.servers[node] is server:
+                self.servers[node] = self.connect([node], directConnection=True)
+                await server.close()
+            raise
 
     async def elements(self, connection: Connection, key: int) -> Json:
         return {"values": [found["element"] async for found in self.collection(connection).find({"key": key})]}

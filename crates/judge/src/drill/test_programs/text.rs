@@ -12,7 +12,7 @@ pub fn describe(program: &TestProgram) -> String {
         TestOutcome::Exited(0) if runs > 1 => format!("exit code 0 in all {runs} runs"),
         TestOutcome::Exited(code) if runs > 1 => format!("exit code {code} in run {runs}"),
         TestOutcome::Exited(code) => format!("exit code {code} after {time}"),
-        TestOutcome::TimedOut => format!("still running at its `timeout` of {time}"),
+        TestOutcome::TimedOut => format!("still running at its `timeout`, ended after {time}"),
         TestOutcome::NotStarted(why) => format!("it did not start: {why}"),
         TestOutcome::Ended(why) => format!("no result after {time}: {why}"),
         TestOutcome::Running => "the record does not have its end".into(),

@@ -72,9 +72,10 @@ fn unmeasured(run: &Run) -> Option<String> {
     Some(text::unmeasured(question, nodes))
 }
 
-/// The nodes that had at most health checks before a fault stopped them, and those that served callers only before it.
+/// The nodes that had at most health checks whenever a fault stopped them, and those that served only before it.
 fn unused_nodes(run: &Run) -> Option<String> {
     let (mut before, mut after) = (BTreeSet::new(), BTreeSet::from_iter(untested_nodes(run)));
+    let mut used = BTreeSet::new();
     // Other clients follow a leader, so a node that returns as a follower gets no operation.
     let is_balanced = run.record.header.workload.client == "http";
     for window in Window::all(&run.record) {
@@ -99,7 +100,10 @@ fn unused_nodes(run: &Run) -> Option<String> {
             let has_answered = answered(run, node, Time::ZERO..issued);
             if !has_answered && !talks(&was_busy) {
                 before.insert(node.as_str());
-            } else if later.length() > RETURN_TIME
+                continue;
+            }
+            used.insert(node.as_str());
+            if later.length() > RETURN_TIME
                 && !run.refusing_nodes().contains(&node)
                 && !may_be_standby(run, node)
                 && later.measures(node)
@@ -115,6 +119,7 @@ fn unused_nodes(run: &Run) -> Option<String> {
             }
         }
     }
+    before.retain(|node| !used.contains(node));
     after.extend(dropped_out(run).into_iter().flatten().map(NodeId::as_str));
     (before.len() + after.len() > 0).then(|| text::unused_nodes(before, after))
 }

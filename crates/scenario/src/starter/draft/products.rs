@@ -121,7 +121,7 @@ impl Component {
         has_word(self.image_name(), TOOLS) && has_word(&self.image, makers)
     }
 
-    /// The product of which it is a server that clients connect to.
+    /// Its product, if it is a server that clients connect to.
     pub(super) fn product(&self) -> Option<Product> {
         let program = self.program().unwrap_or_default();
         let is_other = has_word(program, OTHER_PROGRAMS) || is_listed(program, "mongo mongosh");
