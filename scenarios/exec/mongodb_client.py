@@ -91,7 +91,7 @@ class MongoDB(ClusterClient):
         try:
             return await finish(self.elements(server, call["key"]), self.timeout)
         except OperationFailure:
-            # After a fault, a server may no longer accept the login of a connection that the driver keeps.
+            # A server that recovers its users after a restart ends their logins, and the driver keeps the connections.
             if self.servers[node] is server:
                 self.servers[node] = self.connect([node], directConnection=True)
                 await server.close()

@@ -12,6 +12,7 @@ import json
 import statistics
 import uuid
 from collections.abc import AsyncIterator
+from typing import NamedTuple
 from urllib.parse import quote
 
 import aio_pika
@@ -21,6 +22,12 @@ from firedrill_exec.cluster import ClusterClient
 
 RECONNECT_SECONDS = 0.2
 STREAM_PREFETCH = 1000
+
+
+class Session(NamedTuple):
+    connection: AbstractConnection
+    publisher: AbstractChannel
+    consumer: AbstractChannel  # on a shared channel, a request that hangs would hold back all messages
 
 
 class RabbitMQ(ClusterClient):
@@ -38,7 +45,7 @@ class RabbitMQ(ClusterClient):
         self.has_management_tls = self.is_on("MANAGEMENT_TLS", bool(self.context))
         self.has_management = any("management" in ports for ports in self.endpoints.values())
         self.names: dict[str, str] = {}  # the node of each name such as rabbit@host
-        self.current: tuple[AbstractConnection, AbstractChannel] | None = None
+        self.current: Session | None = None
         self.connecting: asyncio.Task[None] | None = None
         self.closing: set[asyncio.Task[None]] = set()
         self.attempts, self.get_lock = 0, asyncio.Lock()
@@ -83,30 +90,30 @@ class RabbitMQ(ClusterClient):
                 confirms = self.has_confirms
                 channel = await connection.channel(publisher_confirms=confirms, on_return_raises=confirms)
                 await self.declare(channel)
+                self.current = Session(connection, channel, await connection.channel())
             on_error.pop_all()
-        self.current = connection, channel
 
     @contextlib.asynccontextmanager
-    async def channel(self, lock: asyncio.Lock | None = None) -> AsyncIterator[AbstractChannel]:
-        """The channel of the load. After an error or a time-out, the next call uses another node."""
+    async def channel(self, is_consumer: bool = False) -> AsyncIterator[AbstractChannel]:
+        """A channel of the load. After an error or a time-out, the next call uses another node."""
         async with contextlib.AsyncExitStack() as held:
             try:
                 # A call that has used up its time would time out on a good connection, and end it.
                 async with asyncio.timeout(self.timeout / 2):
-                    if lock:
-                        await held.enter_async_context(lock)
-                    while not (current := self.current) or current[1].is_closed:
+                    if is_consumer:
+                        await held.enter_async_context(self.get_lock)
+                    while not (current := self.current) or current.publisher.is_closed:
                         if not self.connecting or self.connecting.done():
                             self.connecting = asyncio.create_task(self.reconnect())
                         await asyncio.shield(self.connecting)
             except (Exception, asyncio.CancelledError) as error:
                 raise Failed(f"not sent: {error!r}") from error
             try:
-                yield current[1]
+                yield current.consumer if is_consumer else current.publisher
             except BaseException:
                 if self.current is current:
                     self.current = None
-                    self.close(current[0])
+                    self.close(current.connection)
                 raise
 
     async def prepare(self) -> None:
@@ -152,7 +159,7 @@ class RabbitMQ(ClusterClient):
 
     async def dequeue(self, name: str) -> Json:
         """A channel has one request at a time. Those that still wait have certainly taken no message."""
-        async with self.channel(self.get_lock) as channel:
+        async with self.channel(is_consumer=True) as channel:
             queue = await channel.get_queue(name, ensure=False)
             message = await queue.get(fail=False, timeout=None)
             if not message:

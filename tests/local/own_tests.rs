@@ -115,3 +115,20 @@ fn each_list_refuses_the_fields_of_others() {
         home_with(&format!("{KILLS}{rest}")).run("plan s.yaml").expect(2, &[error]);
     }
 }
+
+#[test]
+fn pause_between_faults_counts_from_a_slow_heal() {
+    let home = home_with(
+        "tests: [{run: [sh, -c, 'until grep -qs ihi log; do sleep 0.1; done'], timeout: 2m}]
+faults:
+  - every: 1s
+    for: 1s
+    inject: {command: {inject: [sh, -c, 'touch on; printf i >>log'], prove: [test, -e, 'on'], heal: [sh, -c, 'sleep 3; rm on; printf h >>log']}}",
+    );
+    let output = home.run("run s.yaml").expect(0, &[]);
+    let text = format!("{}{}", output.out, output.err);
+    assert!(
+        text.find("fault 1: healed").unwrap() < text.find("fault 2: injecting").unwrap(),
+        "{text}"
+    );
+}

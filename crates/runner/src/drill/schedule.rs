@@ -202,6 +202,10 @@ impl Schedule<'_> {
         }
         while let Some((_, fault)) = timeline.next_fault().filter(|(at, _)| *at <= now) {
             let fault = &fault.clone();
+            if timeline.waits_for_pause(fault, now) {
+                timeline.shift(TICK);
+                break;
+            }
             for reached in timeline.reach(fault.id) {
                 context.emit(EventKind::Admitted(Box::new(planned_span(reached))));
                 runbook::announce(context, reached);

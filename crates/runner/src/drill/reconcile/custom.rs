@@ -19,6 +19,8 @@ use firedrill_record::inventory::NodeId;
 const COMMAND_LIMIT: Duration = Duration::from_secs(600);
 /// How long a heal waits for the `prove` command to report whether the fault is still active.
 const LAST_PROOF_LIMIT: Duration = Duration::from_secs(5);
+/// What runc says if it cannot start a program. The exit code 127 may also come from the middle of a script.
+const NO_PROGRAM: &str = "executable file not found";
 
 impl Reconciler {
     /// The node in whose container the commands of a fault run.
@@ -58,7 +60,19 @@ impl Reconciler {
             argv: custom.inject.clone(),
             env: self.marked.clone(),
         };
-        execution.run(custom.timeout.unwrap_or(COMMAND_LIMIT)).await.map(drop)
+        let result = execution.run(custom.timeout.unwrap_or(COMMAND_LIMIT)).await;
+        // The container lacks the program, so there is nothing to heal.
+        if result.as_ref().is_err_and(|error| error.to_string().contains(NO_PROGRAM)) {
+            self.remove_trap(custom).await;
+        }
+        result.map(drop)
+    }
+
+    async fn remove_trap(&self, custom: &UserCommand) {
+        let trap = self.traps.lock().remove(custom);
+        if let Some(trap) = trap {
+            trap.remove().await;
+        }
     }
 
     async fn run_heal(&self, custom: &UserCommand) -> Result<(), GroupError> {
@@ -66,10 +80,7 @@ impl Reconciler {
             return Ok(()); // `inject` has not run
         }
         self.run_apart(custom, &custom.heal, custom.timeout.unwrap_or(COMMAND_LIMIT)).await?;
-        let trap = self.traps.lock().remove(custom);
-        if let Some(trap) = trap {
-            trap.remove().await;
-        }
+        self.remove_trap(custom).await;
         Ok(())
     }
 

@@ -398,6 +398,23 @@ impl Timeline {
         &self.planned[first..self.recorded]
     }
 
+    /// Whether a fault without a planned end to its series would cut short its pause after a slow heal. The tests could
+    /// then never finish.
+    pub fn waits_for_pause(&self, fault: &PlannedFault, now: Time) -> bool {
+        let is_unreached = (self.recorded..self.planned.len()).contains(&(fault.id as usize));
+        if !is_unreached || self.is_requested(fault.id) {
+            return false;
+        }
+        let Some((_, Entry { span, state, .. })) = self.entries.range(..fault.id).next_back()
+        else {
+            return false;
+        };
+        let Some(pause) = fault.at.checked_sub(span.planned_at + span.planned_for) else {
+            return false;
+        };
+        span.healed.as_ref().map_or(state.is_active(), |healed| now < healed.effective + pause)
+    }
+
     /// Leaves out the planned faults that the drill has not reached, because the tests have ended.
     pub fn drop_unreached(&mut self) {
         // A rolling restart goes on to its end.

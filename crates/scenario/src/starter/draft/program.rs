@@ -20,7 +20,7 @@ fn beside(scenario: &Path, name: &str) -> String {
 }
 
 /// Formats `SERVICE: PORT` for the members that have such a port. They may differ.
-fn ports(group: &DraftGroup, port: fn(&Component) -> Option<u16>) -> String {
+fn ports(group: &DraftGroup, port: impl Fn(&Component) -> Option<u16>) -> String {
     let mut entries = vec![];
     for member in &group.components {
         entries.extend(port(member).map(|port| format!("{}: {port}", quote(&member.name))));
@@ -124,7 +124,9 @@ impl Draft {
 
     /// Completes the target, and writes the faults and the checks.
     pub(super) fn program_drill(&mut self, group: &DraftGroup) {
-        let (product, management) = (group.product(), ports(group, Component::management_port));
+        // Often only one member publishes this port.
+        let management = group.components.iter().find_map(|one| one.management_port());
+        let (product, management) = (group.product(), ports(group, |_| management));
         let clients = ports(group, Component::program_port);
         self.text += &format!("    ports:\n      client: {{{clients}}}\n");
         let is_rabbitmq = product == Some(Product::RabbitMq);

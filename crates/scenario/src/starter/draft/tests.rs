@@ -334,6 +334,8 @@ fn rabbitmq_has_a_leader_only_with_the_management_plugin() {
     let cluster = |image| [Component { replicas: 3, ..service("mq", image, &[]) }];
     assert_has(&cluster("rabbitmq:4-management"), &["  management: {mq: 15672}", "mq/leader"]);
     assert_has(&cluster("rabbitmq:4"), &["# management: {mq: 15672}", "mq/one"]);
+    let pair = [service("mq1", "rabbitmq", &[15672]), service("mq2", "rabbitmq", &[])];
+    assert_has(&pair, &["  management: {mq1: 15672, mq2: 15672}"]);
 }
 
 #[test]
