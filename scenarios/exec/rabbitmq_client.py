@@ -138,6 +138,7 @@ class RabbitMQ(ClusterClient):
                 raise Failed(f"{node} is not in a cluster with {self.nodes[0]}") from error
         if self.has_management:
             await self.learn_name(node)
+            await self.management(node, "nodes")  # needs the tag `monitoring`
 
     async def cleanup(self) -> None:
         async with self.channel() as channel:
@@ -231,6 +232,10 @@ class RabbitMQ(ClusterClient):
         for other, state in states.items():
             if node not in map(self.names.get, state.get("online", self.names)):
                 return {"behind": f"its replica is offline according to {other}"}
+        # After a long partition, the queues may work again while the nodes remain separate clusters.
+        for other in await self.management(node, "nodes"):
+            if self.names.get(other["name"]) in states and not other["running"]:
+                return {"behind": f"is no longer in one cluster with {other['name']}"}
         return "full"
 
 
