@@ -27,15 +27,7 @@ mod demotions;
 #[cfg(feature = "etcd")]
 pub mod etcd;
 pub mod exec;
-#[cfg(any(
-    feature = "etcd",
-    feature = "http",
-    feature = "mqtt",
-    feature = "mysql",
-    feature = "nats",
-    feature = "postgres",
-    feature = "redis"
-))]
+#[allow(dead_code)] // without features, only `exec` uses it
 mod failure;
 mod health;
 #[cfg(any(feature = "mysql", feature = "postgres", feature = "redis"))]
