@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::platform::{Behavior, Platform};
 use crate::simulator::{Millis, drill};
 use firedrill::check::Code;
+use firedrill::history::FaultSpan;
 use firedrill::history::run::Run;
 
 const ENDLESS: &str = "faults: [{every: 5s..20s, for: 2s..5s, inject: {kill: {nodes: db}}}]";
@@ -49,13 +50,16 @@ fn load_seconds(run: &Run) -> f64 {
 #[test]
 fn same_faults_go_on_for_as_long_as_the_suite_and_keep_their_length() {
     let (longest, _) = run(300.0, 0, "", ENDLESS);
+    // Each pause counts from the end of a heal, so faults start later than planned.
+    let began = longest.record.load.unwrap().began;
+    let start = |fault: &FaultSpan| fault.injected.as_ref().unwrap().issued.since(began);
     for seconds in (21..90).step_by(3).map(f64::from) {
         let (run, codes) = run(seconds, 0, "", ENDLESS);
         assert_eq!(codes, []);
-        let due = longest.record.faults.iter().filter(|one| one.planned_at.as_secs_f64() < seconds);
+        let due = longest.record.faults.iter().filter(|one| start(one).as_secs_f64() < seconds);
         assert_eq!(Vec::from_iter(&run.record.faults), Vec::from_iter(due), "{seconds} s");
         let last = run.record.faults.last().unwrap();
-        let end = seconds.max((last.planned_at + last.planned_for).as_secs_f64());
+        let end = seconds.max((start(last) + last.planned_for).as_secs_f64());
         assert!((end..end + 0.3).contains(&load_seconds(&run)), "{seconds} s");
     }
 }
