@@ -52,9 +52,11 @@ impl std::fmt::Debug for Exchange {
 
 /// Runs an operation, and returns what its client has noted.
 pub async fn capture<T>(operation: impl Future<Output = T>) -> (T, Exchange) {
-    CURRENT
-        .scope(RefCell::default(), async { (operation.await, CURRENT.with(RefCell::take)) })
-        .await
+    let run = async {
+        let result = operation.await;
+        (result, CURRENT.with(RefCell::take))
+    };
+    CURRENT.scope(RefCell::default(), run).await
 }
 
 /// Changes the exchange of the current operation. `None`: this task runs none.
@@ -71,7 +73,9 @@ pub fn note_value(value: String) -> String {
 /// The part of a request or an answer that is kept. `redact` removes the secrets that only the client knows.
 pub fn excerpt(head: &str, body: &[u8], redact: impl FnOnce(&str) -> String) -> String {
     let body = String::from_utf8_lossy(&body[..body.len().min(SEARCHED)]);
-    shorten::text(scrub(&redact(&format!("{head} {body}"))).trim(), KEPT)
+    // The secrets go first, because a part of one would not be recognized after the cut.
+    let redacted = redact(&format!("{head} {body}"));
+    shorten::text(scrub(&redacted).trim(), KEPT)
 }
 
 #[cfg(test)]

@@ -5,25 +5,20 @@ use serde_json::{Value, json};
 
 use crate::error::SettingError;
 use crate::topology::{Role, Subject};
+use firedrill_record::history::FaultKind;
 use firedrill_scenario::fault::{self, At, Spec};
 use firedrill_scenario::{Diagnostic, Scenario, flow_yaml, name_hint};
 
-/// Faults that destroy data, take several steps, or have no selection of nodes.
-const NOT_EXPLORABLE: [&str; 8] = [
-    "deploy",
-    "disaster",
-    "restore-copy",
-    "scale",
-    "rollout-restart",
-    "rolling-restart",
-    "surge",
-    "switchover",
-];
-/// Faults that may leave wrong data behind, or take the memory of a whole machine.
-const RISKY: [&str; 3] = ["corrupt", "clock-skew", "memory-stress"];
 /// The fields that select nodes.
 const SELECTORS: [&str; 9] =
     ["to", "nodes", "isolate", "halves", "majorities-ring", "zone", "zones", "between", "bridge"];
+
+/// False for the faults that destroy data, take several steps, or have no selection of nodes.
+fn is_explorable(kind: FaultKind) -> bool {
+    use FaultKind::*;
+    !kind.is_restore()
+        && !matches!(kind, Deploy | Scale | RolloutRestart | RollingRestart | Surge | Switchover)
+}
 
 /// A fault without its nodes.
 #[derive(Debug, Clone)]
@@ -39,10 +34,10 @@ pub(crate) struct Kind {
 
 impl Kind {
     fn new(rank: u8, name: &str, parameters: Value) -> Kind {
-        let selector = match name {
-            "partition" => "isolate",
-            "dependency" => "to",
-            "datacenter-loss" | "datacenter-partition" => "zone",
+        let selector = match FaultKind::of(name) {
+            FaultKind::Partition => "isolate",
+            FaultKind::Dependency => "to",
+            FaultKind::DatacenterLoss | FaultKind::DatacenterPartition => "zone",
             _ => "nodes",
         };
         let mut label = name.to_string();
@@ -53,9 +48,10 @@ impl Kind {
         Kind { label, rank, name: name.into(), parameters, selector }
     }
 
-    /// Whether a running system gets it only on request.
+    /// Whether a running system gets it only on request. It may leave wrong data behind, or take all memory.
     pub fn is_risky(&self) -> bool {
-        RISKY.contains(&self.name.as_str())
+        let kind = FaultKind::of(&self.name);
+        matches!(kind, FaultKind::Corrupt | FaultKind::ClockSkew | FaultKind::MemoryStress)
     }
 
     /// The fault as a scenario has it. `None`: this kind does not apply to such nodes.
@@ -164,7 +160,7 @@ fn parse(entry: &Value, names: &[String]) -> Result<Vec<Kind>, SettingError> {
     let name = name.to_lowercase();
     if !names.contains(&name) {
         return Err(SettingError::UnknownFault(name));
-    } else if NOT_EXPLORABLE.contains(&name.as_str()) {
+    } else if !is_explorable(FaultKind::of(&name)) {
         return Err(SettingError::NotExplorable(name));
     }
     if name == "datacenter-loss" && parameters.is_none() {

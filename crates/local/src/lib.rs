@@ -35,7 +35,7 @@ use tokio_util::sync::CancellationToken;
 use address::{Addresses, NODES_MAX, PORTS_MAX};
 use error::{Error, NodeError};
 use firedrill_agent::process::{self, Launch, Roster, Spawner};
-use firedrill_agent::proxy::{Fronts, Listeners, Meter, Survey, Switchboard};
+use firedrill_agent::proxy::{Fronts, Survey, Switchboard};
 use firedrill_core::condition::{Calls, Condition, Drive, Life, Links, Peer, Replaced};
 use firedrill_core::secret::files;
 use firedrill_record::history::traffic::Reading;
@@ -151,6 +151,8 @@ impl Local {
         let target = Arc::new(self.allocate()?);
         #[cfg(feature = "agents")]
         target.attach_disks(&self.options).await?;
+
+        // A server may announce these addresses, and the clients must know their node.
         let book = self.handle.book();
         for (node, ports) in &target.addresses {
             for (name, port) in ports {
@@ -163,6 +165,7 @@ impl Local {
             target.set_calls(node, calls, &self.options);
         }
         self.handle.begin(target.clone());
+
         // Start all nodes concurrently, because some become ready only after others.
         let warm = target.nodes.iter().filter(|(id, _)| !self.options.standbys.contains(*id));
         let starts = warm.map(|(_, node)| node.set_life(Life::Running, true));
@@ -185,51 +188,46 @@ impl Local {
         let switchboard = Arc::new(Switchboard::new(&ids));
         let fronts = Fronts::new(switchboard.clone(), roster.clone()).map_err(Error::Thread)?;
         let addresses = address::allocate(options, &fronts)?;
-        let (ending, meter) = (CancellationToken::new(), &switchboard.meter);
-        let serve = |(name, host): (&String, &(String, u16))| {
-            Ok((name.clone(), fronts.serve_host(host.clone())?))
-        };
-        let hosts: BTreeMap<_, _> =
-            options.hosts.iter().map(serve).collect::<Result<_, _>>().map_err(Error::Proxy)?;
+        let mut hosts = BTreeMap::new();
+        for (name, host) in &options.hosts {
+            hosts.insert(name.clone(), fronts.serve_host(host.clone()).map_err(Error::Proxy)?);
+        }
         let proxies = address::servers_of_proxies(options, &addresses, &hosts);
-        let survey = Survey::new(meter.clone(), roster.clone(), ids.into_iter().collect(), proxies);
-        let node = |id, group| {
-            self.node(
-                id,
-                group,
-                (&addresses, &hosts),
-                &spawner,
-                (&roster, meter, fronts.listeners()),
-                &ending,
-            )
-        };
-        let nodes = options.nodes().map(|(id, _, group)| Ok((id.clone(), node(id, group)?)));
-        let nodes = nodes.collect::<Result<BTreeMap<_, _>, TargetError>>()?;
-        Ok(RunningTarget {
+        let meter = switchboard.meter.clone();
+        let survey = Survey::new(meter, roster.clone(), ids.into_iter().collect(), proxies);
+        let mut target = RunningTarget {
             addresses,
             hosts,
             switchboard,
             fronts,
             survey: Arc::new(survey.into()),
-            nodes,
-            ending,
+            nodes: BTreeMap::new(),
+            ending: CancellationToken::new(),
             replaced: Mutex::default(),
             silent: Mutex::default(),
             stalled: Mutex::default(),
             #[cfg(feature = "agents")]
             disk_agent: Default::default(),
-        })
+        };
+
+        // A node's command may contain the address of any other node, so the nodes come last.
+        for (id, _, group) in options.nodes() {
+            let node = self.create_node(id, group, &target, &spawner, &roster)?;
+            target.nodes.insert(id.clone(), node);
+        }
+        Ok(target)
     }
 
-    fn node(
+    /// Creates the folders of a node, and fills in the placeholders of its command.
+    fn create_node(
         &self,
         id: &NodeId,
         group: &Group,
-        (addresses, hosts): (&Addresses, &BTreeMap<String, SocketAddr>),
+        target: &RunningTarget,
         spawner: &Spawner,
-        (roster, meter, listeners): (&Arc<Roster>, &Arc<Meter>, &Arc<Listeners>),
-        ending: &CancellationToken,
+        roster: &Arc<Roster>,
     ) -> Result<LocalNode, TargetError> {
+        let RunningTarget { addresses, hosts, switchboard, fronts, ending, .. } = target;
         let options = &self.options;
         let failed = |error: NodeError| TargetError::of_node(id, error);
         let make = |folder: PathBuf| match files::create_folder(&folder) {
@@ -239,6 +237,7 @@ impl Local {
         let data = make(options.data.join(id.as_str()))?;
         make(firedrill_target::provider::backups_in(&options.data))?;
         let logs = make(options.folder.join("nodes"))?;
+
         let values = Values { options, addresses, hosts, data: &data };
         let fill =
             |template| values.fill(template, id, group).map_err(|e| TargetError::of_node(id, e));
@@ -259,8 +258,8 @@ impl Local {
             stop_timeout: group.stop_timeout,
             spawner: spawner.clone(),
             roster: roster.clone(),
-            meter: meter.clone(),
-            listeners: listeners.clone(),
+            meter: switchboard.meter.clone(),
+            listeners: fronts.listeners().clone(),
             notices: self.handle.notices.clone(),
             ending: ending.clone(),
             state: Default::default(),
@@ -394,10 +393,11 @@ impl Target for Local {
             let local = target.node(node)?;
             target.connect(node, condition);
             target.set_calls(node, &condition.calls, &self.options);
-            match condition.drive.stall.is_healthy() {
-                true => target.stalled.lock().remove(node),
-                false => target.stalled.lock().insert(node.clone()),
-            };
+            if condition.drive.stall.is_healthy() {
+                target.stalled.lock().remove(node);
+            } else {
+                target.stalled.lock().insert(node.clone());
+            }
             let life = match condition.life {
                 Life::Crashed => Life::Killed, // this target does not restart processes
                 life => life,
@@ -457,22 +457,25 @@ impl Versions for Local {
 /// Returns the first error in the options.
 fn check(options: &Options) -> Result<(), Error> {
     let names: BTreeSet<&NodeId> = options.nodes().map(|(id, ..)| id).collect();
-    let plain = |name: &str| {
+    let is_plain = |name: &str| {
         !name.is_empty()
             && !name.starts_with('.')
             && name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
     };
     let found = options.nodes().count();
     if found == 0 {
-        Err(Error::NoNodes)
-    } else if found > NODES_MAX {
-        Err(Error::TooManyNodes { limit: NODES_MAX, found })
-    } else if names.len() < found {
-        Err(Error::DuplicateNode)
-    } else {
-        options.groups.iter().try_for_each(check_group)?;
-        let invalid = names.into_iter().find(|id| !plain(id.as_str()));
-        invalid.map_or(Ok(()), |id| Err(Error::InvalidName(id.clone())))
+        return Err(Error::NoNodes);
+    }
+    if found > NODES_MAX {
+        return Err(Error::TooManyNodes { limit: NODES_MAX, found });
+    }
+    if names.len() < found {
+        return Err(Error::DuplicateNode);
+    }
+    options.groups.iter().try_for_each(check_group)?;
+    match names.into_iter().find(|id| !is_plain(id.as_str())) {
+        Some(id) => Err(Error::InvalidName(id.clone())),
+        None => Ok(()),
     }
 }
 

@@ -52,9 +52,14 @@ impl Agents {
     /// Fails if the socket of the prober cannot be opened.
     pub fn new() -> std::io::Result<(Agents, Losses)> {
         let (started, losses) = mpsc::unbounded_channel();
-        let (addresses, shutdown, traffic, calls) = Default::default();
-        let agents =
-            Agents { addresses, prober: Prober::bind()?, shutdown, traffic, calls, started };
+        let agents = Agents {
+            addresses: NodeAddresses::default(),
+            prober: Prober::bind()?,
+            shutdown: CancellationToken::new(),
+            traffic: TrafficMeter::default(),
+            calls: CallCollector::default(),
+            started,
+        };
         Ok((agents, Losses(losses)))
     }
 
@@ -77,7 +82,8 @@ impl Agents {
         place: NetworkLocation,
         ports: &'a BTreeMap<String, u16>,
     ) -> Wiring<'a> {
-        let (collector, addresses) = (&self.calls, &self.addresses);
+        let collector = &self.calls;
+        let addresses = &self.addresses;
         Wiring { node, collector, links, place, addresses, ports, cluster: None }
     }
 
@@ -93,7 +99,10 @@ impl Agents {
 
     /// See [`crate::Network::agent`].
     pub async fn running(nodes: &impl Topology, id: &NodeId) -> Option<Arc<Agent>> {
-        let node = nodes.network_node(id).await.filter(|node| node.place.running)?;
+        let node = nodes.network_node(id).await?;
+        if !node.place.running {
+            return None;
+        }
         node.agent.filter(|agent| !agent.gone.is_cancelled())
     }
 
@@ -151,9 +160,11 @@ impl NodeAgents {
 
     /// Adds a lapse for each fault that a lost network agent held. `why`: how it was lost.
     pub fn note_gap(&mut self, why: &str, held: Vec<String>) {
-        let describe =
-            |what| format!("{why}: {what} were unaffected until a new agent applied the faults");
-        self.lapses.extend(held.into_iter().map(describe));
+        for what in held {
+            self.lapses.push(format!(
+                "{why}: {what} were unaffected until a new agent applied the faults"
+            ));
+        }
     }
 
     /// Completes a proof that was measured on a copy of this state. If it holds, the healed network faults that it

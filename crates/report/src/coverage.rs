@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::Status;
 use firedrill_judge::not_tested::was_felt;
-use firedrill_record::history::FaultSpan;
 use firedrill_record::history::run::{GroupRecord, NodeState, Run};
+use firedrill_record::history::{FaultKind, FaultSpan};
 use firedrill_record::inventory::NodeId;
 use firedrill_record::shorten;
 
@@ -80,20 +80,21 @@ impl PartKind {
 
 /// The kind of failure that a fault is for a node. `None`: it has no column.
 fn failure(run: &Run, fault: &FaultSpan, node: &NodeId) -> Option<&'static str> {
+    use FaultKind::*;
     let is_cut_off = || {
         let mut own = run.changes.iter().filter(|c| c.fault == fault.id && c.node == *node);
         own.any(|change| change.state == Some(NodeState::CutOff))
     };
-    Some(match fault.fault.as_str() {
-        "datacenter-loss" if is_cut_off() => "partition",
-        "kill" | "crash" | "power-loss" | "machine-off" | "datacenter-loss" => "kill",
-        "partition" | "reject" | "machine-cut" | "datacenter-partition" => "partition",
-        "pause" => "pause",
-        "latency" | "loss" | "bandwidth" => "latency",
-        "stop" | "restart" | "rolling-restart" | "rollout-restart" | "evict" | "drain" => "restart",
-        "cpu-stress" | "cpu-limit" | "memory-stress" | "memory-limit" | "process-limit"
-        | "io-throttle" | "disk-full" | "disk-stall" => "limits",
-        "deploy" => "deploy",
+    Some(match fault.kind() {
+        DatacenterLoss if is_cut_off() => "partition",
+        Kill | Crash | PowerLoss | MachineOff | DatacenterLoss => "kill",
+        Partition | Reject | MachineCut | DatacenterPartition => "partition",
+        Pause => "pause",
+        Latency | Loss | Bandwidth => "latency",
+        Stop | Restart | RollingRestart | RolloutRestart | Evict | Drain => "restart",
+        CpuStress | CpuLimit | MemoryStress | MemoryLimit | ProcessLimit | IoThrottle
+        | DiskFull | DiskStall => "limits",
+        Deploy => "deploy",
         _ => return None,
     })
 }
@@ -169,7 +170,7 @@ impl Coverage {
                 let is_whole = nodes.iter().all(|node| fault.nodes.contains(node));
                 let node = nodes.iter().find(|node| is_whole && is_felt(fault, node))?;
                 match failure(run, fault, node)? {
-                    "partition" if fault.fault != "datacenter-loss" => Some("partition"),
+                    "partition" if fault.kind() != FaultKind::DatacenterLoss => Some("partition"),
                     "kill" | "partition" => (!is_spared).then_some("loss"),
                     _ => None,
                 }
@@ -184,7 +185,7 @@ impl Coverage {
             }));
         }
         parts.push(part(PartKind::Data, "backups", "", &|fault| {
-            matches!(fault.fault.as_str(), "disaster" | "restore-copy").then_some("restore")
+            fault.kind().is_restore().then_some("restore")
         }));
         let names = BTreeSet::from_iter(groups.iter().map(|(name, ..)| name));
         let system = match header.labels.get(SYSTEM_LABEL) {

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use crate::from_record::generalize_reason;
 use crate::layout::{count, millis};
-use crate::logs::{self, Excerpt, Logs, Search};
+use crate::logs::{self, Excerpt, Logs, Search, TellingPattern};
 use crate::{CaseReport, RunReport, Status};
 use firedrill_consistency::describe;
 use firedrill_consistency::names::Names;
@@ -55,25 +55,38 @@ pub struct Diagnosis {
     pub logs: Logs,
 }
 
+/// The operations of the load. If the steady state never held, they include the warm-up, which shows why.
 fn load(record: &Record) -> impl Iterator<Item = &Operation> {
-    let began = record.load.filter(|_| record.steady.is_none_or(|steady| steady.held));
-    let began = began.map_or(Time::ZERO, |load| load.began);
+    let was_steady = record.steady.is_none_or(|steady| steady.held);
+    let began = match record.load {
+        Some(load) if was_steady => load.began,
+        _ => Time::ZERO,
+    };
     record.operations.iter().filter(move |o| o.stage == Stage::Load && o.invoked >= began)
 }
 
-/// For each kind of error from this time, its first operation and its count. The most frequent kind is first.
-pub(crate) fn errors(record: &Record, from: Time) -> Vec<(&str, &Operation, u64)> {
+/// The operations whose errors differ only in details, such as the name of a node.
+pub(crate) struct ErrorKind<'a> {
+    pub reason: &'a str,
+    pub first: &'a Operation,
+    pub count: u64,
+}
+
+/// The kinds of errors since this time. The most frequent kind is first.
+pub(crate) fn errors(record: &Record, from: Time) -> Vec<ErrorKind<'_>> {
     // Operations share the texts of their errors, so each text is generalized only once.
-    let (mut kinds, mut known) = (BTreeMap::new(), BTreeMap::new());
+    let mut kinds = BTreeMap::new();
+    let mut known = BTreeMap::new();
     for operation in load(record).filter(|o| o.returned.is_some_and(|at| at >= from)) {
         if let Outcome::Fail(error) | Outcome::Unknown(error) = &operation.outcome {
-            let kind =
-                known.entry(error.as_ptr()).or_insert_with(|| generalize_reason(record, error));
-            kinds.entry(*kind).or_insert((operation, 0)).1 += 1;
+            let reason =
+                *known.entry(error.as_ptr()).or_insert_with(|| generalize_reason(record, error));
+            let new = ErrorKind { reason, first: operation, count: 0 };
+            kinds.entry(reason).or_insert(new).count += 1;
         }
     }
-    let mut kinds = Vec::from_iter(kinds.into_iter().map(|(kind, (o, count))| (kind, o, count)));
-    kinds.sort_by_key(|(.., count)| Reverse(*count));
+    let mut kinds = Vec::from_iter(kinds.into_values());
+    kinds.sort_by_key(|kind| Reverse(kind.count));
     kinds.truncate(ERRORS_MAX);
     kinds
 }
@@ -95,16 +108,21 @@ pub(crate) fn slowest(record: &Record) -> Vec<&Operation> {
 
 /// The operations that show why a case failed, the most telling first.
 pub(crate) fn violations<'a>(case: &CaseReport, record: &'a Record) -> Vec<&'a Operation> {
+    if case.status != Status::Fail {
+        return vec![];
+    }
     let operations = &record.operations;
     let find = |id| operations.get(operations.binary_search_by_key(id, |o| o.id).ok()?);
     let mut all = Vec::from_iter(case.operations.iter().filter_map(find));
     match case.code {
-        _ if case.status != Status::Fail => all.clear(),
         Code::LatencyTooHigh => all = slowest(record),
         Code::AvailabilityTooLow | Code::RecoveryTooSlow | Code::NotRecovered => {
             let fault = record.faults.iter().find(|fault| Some(fault.id + 1) == case.fault);
             let from = fault.and_then(|fault| Some(fault.injected.as_ref()?.issued));
-            all = errors(record, from.unwrap_or_default()).into_iter().map(|kind| kind.1).collect();
+            all = errors(record, from.unwrap_or_default())
+                .into_iter()
+                .map(|kind| kind.first)
+                .collect();
         }
         _ if is_loss(case.code) => all.retain(|o| !o.call.is_read()),
         Code::Duplicate if all.iter().any(|o| !o.call.is_read()) => {
@@ -120,7 +138,7 @@ pub(crate) fn violations<'a>(case: &CaseReport, record: &'a Record) -> Vec<&'a O
 /// The IDs of the operations whose texts the reports show.
 pub fn shown_operations(report: &RunReport, record: &Record) -> BTreeSet<u64> {
     let of_cases = report.cases.iter().flat_map(|case| violations(case, record));
-    let errors = errors(record, Time::ZERO).into_iter().map(|(_, first, _)| first);
+    let errors = errors(record, Time::ZERO).into_iter().map(|kind| kind.first);
     of_cases.chain(errors).chain(slowest(record)).map(|operation| operation.id).collect()
 }
 
@@ -138,15 +156,17 @@ pub(crate) fn instant(record: &Record, at: Time) -> String {
 
 /// The faults that were active during an operation, or else the nearest change of one.
 fn faults(record: &Record, operation: &Operation) -> String {
-    let (from, to) = (operation.invoked, operation.returned.unwrap_or(operation.invoked));
+    let from = operation.invoked;
+    let to = operation.returned.unwrap_or(operation.invoked);
     let active = record.faults.iter().filter(|fault| {
         fault.injected.as_ref().is_some_and(|change| change.issued <= to)
             && fault.healed.as_ref().is_none_or(|change| change.effective >= from)
     });
-    match describe::joined(Vec::from_iter(active.map(describe::fault)).into_iter()) {
-        none if none.is_empty() => format!("none; it was {}", describe::place(record, from)),
-        active => active,
+    let active = Vec::from_iter(active.map(describe::fault));
+    if active.is_empty() {
+        return format!("none; it was {}", describe::place(record, from));
     }
+    describe::joined(active.into_iter())
 }
 
 /// The nodes that were last seen as the leaders, for the workload and for each group.
@@ -171,7 +191,9 @@ fn without_tags(answer: &str) -> String {
             text = format!("{text} {part}");
         }
     }
-    let text = ENTITIES.iter().fold(text, |text, (entity, plain)| text.replace(entity, plain));
+    for (entity, plain) in ENTITIES {
+        text = text.replace(entity, plain);
+    }
     let mut words = Vec::from_iter(text.split_whitespace());
     words.dedup();
     words.join(" ")
@@ -189,14 +211,18 @@ impl Diagnosis {
     pub(crate) fn trace_link(&self, operation: &Operation) -> Option<String> {
         let trace = &self.exchanges.get(&operation.id)?.trace;
         let is_id = trace.len() == 32 && trace.bytes().all(|byte| byte.is_ascii_hexdigit());
-        self.trace_url.as_ref().filter(|_| is_id).map(|url| url.replace("{trace}", trace))
+        if !is_id {
+            return None;
+        }
+        Some(self.trace_url.as_ref()?.replace("{trace}", trace))
     }
 
     /// The facts of an operation, each with its label. Those that are unknown are left out.
     pub(crate) fn story(&self, run: &Run, operation: &Operation) -> Vec<(&'static str, String)> {
         let Exchange { value, request, answer, .. } =
             self.exchanges.get(&operation.id).cloned().unwrap_or_default();
-        let (record, took) = (&run.record, millis(latency(operation).as_secs_f64() * 1e3));
+        let record = &run.record;
+        let took = millis(latency(operation).as_secs_f64() * 1e3);
         let result = match &operation.outcome {
             Outcome::Ok(_) if !operation.call.is_read() => format!("acknowledged after {took}"),
             Outcome::Ok(reply) => {
@@ -231,27 +257,30 @@ impl Diagnosis {
 
     /// The most telling operation of a case in a few lines, if its client has noted any text.
     pub(crate) fn facts(&self, case: &CaseReport, record: &Record) -> Vec<String> {
-        let first = violations(case, record).into_iter().next();
-        let Some((operation, exchange)) = first.and_then(|o| Some((o, self.exchanges.get(&o.id)?)))
-        else {
-            return vec![];
-        };
+        let Some(operation) = violations(case, record).into_iter().next() else { return vec![] };
+        let Some(exchange) = self.exchanges.get(&operation.id) else { return vec![] };
         let sent = if exchange.request.is_empty() { &exchange.value } else { &exchange.request };
         let to = operation.node.as_ref().map(|node| format!(" to {node}")).unwrap_or_default();
         let at = instant(record, operation.invoked);
-        let name = match () {
-            () if is_loss(case.code) => "a lost write",
-            () if case.code == Code::Duplicate && !operation.call.is_read() => "a repeated write",
-            () if case.code == Code::LatencyTooHigh => "the slowest operation",
-            () if operation.outcome.is_ok() => "this operation",
-            () => "the first of the most frequent errors",
+        let name = if is_loss(case.code) {
+            "a lost write"
+        } else if case.code == Code::Duplicate && !operation.call.is_read() {
+            "a repeated write"
+        } else if case.code == Code::LatencyTooHigh {
+            "the slowest operation"
+        } else if operation.outcome.is_ok() {
+            "this operation"
+        } else {
+            "the first of the most frequent errors"
         };
-        let all = [
-            Some(format!("{name} was sent{to} at {at}: {sent}")),
-            (!exchange.answer.is_empty()).then(|| format!("its answer: {}", exchange.answer)),
-            self.trace_link(operation).map(|url| format!("its trace: {url}")),
-        ];
-        all.into_iter().flatten().collect()
+        let mut lines = vec![format!("{name} was sent{to} at {at}: {sent}")];
+        if !exchange.answer.is_empty() {
+            lines.push(format!("its answer: {}", exchange.answer));
+        }
+        if let Some(url) = self.trace_link(operation) {
+            lines.push(format!("its trace: {url}"));
+        }
+        lines
     }
 
     /// Its request and its answer alone. An error is worth showing even without a text of the client.
@@ -266,42 +295,52 @@ impl Diagnosis {
             }
             Outcome::Ok(_) => String::new(),
         };
-        let call = describe::call(&operation.call, &Names::default());
+
+        let mut sent = if request.is_empty() { value } else { request };
         // The error of an HTTP request names it.
-        let call =
-            Some(call).filter(|_| is_loss(case.code) || !error.is_empty() && !error.contains(" /"));
-        let sent = [request, value].into_iter().chain(call).find(|text| !text.is_empty());
-        let to = operation.node.as_ref().map(|node| format!("{node}: ")).unwrap_or_default();
-        let got = if answer.is_empty() || operation.outcome.is_ok() && !error.is_empty() {
-            error
-        } else {
-            without_tags(&answer)
-        };
-        let all = [sent.map(|text| to + &text), Some(got), self.trace_link(operation)];
-        all.into_iter().flatten().filter(|text| !text.is_empty()).collect()
+        let error_needs_call = !error.is_empty() && !error.contains(" /");
+        if sent.is_empty() && (is_loss(case.code) || error_needs_call) {
+            sent = describe::call(&operation.call, &Names::default());
+        }
+        if !sent.is_empty()
+            && let Some(node) = &operation.node
+        {
+            sent = format!("{node}: {sent}");
+        }
+
+        let is_slow = operation.outcome.is_ok() && !error.is_empty();
+        let result = if answer.is_empty() || is_slow { error } else { without_tags(&answer) };
+        let mut lines = vec![sent, result];
+        lines.extend(self.trace_link(operation));
+        lines.retain(|line| !line.is_empty());
+        lines
     }
 
     /// The most telling lines of the logs, after the errors that successful backups and restores have printed.
     pub(crate) fn log_lines(&self, run: &Run) -> Vec<String> {
-        let printed = run.steps.iter().rev().flat_map(|step| {
+        let mut printed = BTreeSet::new();
+        for step in &run.steps {
             let name = if step.stage == StepStage::Backup { "a backup" } else { "a restore" };
-            let alarming = step.output.lines().filter(|line| logs::is_alarming(line));
-            alarming.take(1).map(move |line| format!("{name} succeeded, but printed: {line}"))
-        });
-        let mut printed = Vec::from_iter(BTreeSet::from_iter(printed));
-        printed.truncate(OUTPUT_LINES_MAX);
+            if let Some(line) = step.output.lines().find(|line| logs::is_alarming(line)) {
+                printed.insert(format!("{name} succeeded, but printed: {line}"));
+            }
+        }
+        let mut lines = Vec::from_iter(printed.into_iter().take(OUTPUT_LINES_MAX));
+
         let mut logged = Vec::from_iter(self.logs.most_telling().take(LOG_LINES_MAX));
-        logged.sort_by_key(|(new, ..)| (!new.has_value, new.shown().0));
-        let logged = logged.into_iter().map(|(new, nodes, times)| {
-            let times = if times > 1 && !new.has_value {
+        logged.sort_by_key(|one| (!one.pattern.has_value, one.pattern.shown().0));
+        for TellingPattern { pattern, nodes, times } in logged {
+            let times = if times > 1 && !pattern.has_value {
                 format!(" ({} times)", count(times))
             } else {
                 String::new()
             };
-            let (nodes, (at, title)) = (shorten::list(nodes, 3), new.shown());
-            format!("{nodes}, {}{times}: {title}", LoadClock::text(at.as_secs_f64(), 1))
-        });
-        printed.into_iter().chain(logged).take(LOG_LINES_MAX).collect()
+            let (at, title) = pattern.shown();
+            let at = LoadClock::text(at.as_secs_f64(), 1);
+            lines.push(format!("{}, {at}{times}: {title}", shorten::list(nodes, 3)));
+        }
+        lines.truncate(LOG_LINES_MAX);
+        lines
     }
 }
 
@@ -320,7 +359,10 @@ impl RunReport {
     /// Removes what the system has answered and logged.
     #[must_use]
     pub fn without_diagnosis(mut self) -> RunReport {
-        self.cases.iter_mut().for_each(|case| (case.facts, case.example) = (vec![], vec![]));
+        for case in &mut self.cases {
+            case.facts.clear();
+            case.example.clear();
+        }
         RunReport { log_lines: vec![], ..self }
     }
 }

@@ -11,8 +11,8 @@ use firedrill_judge::protection::ProtectionCheck;
 use firedrill_judge::regions;
 use firedrill_judge::spec::{self, Delivery, Since, When};
 use firedrill_judge::{Case, CaseKind, Code, Judgement, RunCheck, Spec, Verdict};
-use firedrill_record::history::Record;
 use firedrill_record::history::run::Run;
+use firedrill_record::history::{FaultKind, Record};
 use firedrill_record::quantity::{Ratio, Span};
 
 /// What the outage is, unless its note says something else.
@@ -263,7 +263,7 @@ fn loss(record: &Record, figures: &KeyFigures, judged: &[Judged]) -> Headline {
         if limit.status == Status::Fail && !is_beyond {
             limit.text += "; the check failed for another reason";
         } else if limit.status == Status::Pass
-            && record.faults.iter().any(|f| f.fault == "disaster")
+            && record.faults.iter().any(|f| f.kind() == FaultKind::Disaster)
         {
             limit.text += ", apart from the disaster's loss";
         }

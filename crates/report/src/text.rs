@@ -15,7 +15,7 @@ use super::runs::repetitions;
 use super::sentences::{describe_verdict, describe_workload};
 use super::{explain, operations, suite_names};
 use crate::regions::describe_sides;
-use firedrill_record::history::LoadClock;
+use firedrill_record::history::{FaultKind, LoadClock};
 use firedrill_record::shell::shell_quote;
 
 pub use super::layout::Colour;
@@ -208,7 +208,7 @@ fn fault_rows(fault: &FaultReport, all_proofs: bool) -> Vec<(f64, String, Vec<St
     let name = format!("fault {}: {}", u64::from(fault.id) + 1, one_line(&fault.what));
     let mut rows = vec![];
     for (change, verb) in [(&fault.injected, "injected"), (&fault.healed, "healed")] {
-        let has_change = verb != "healed" || fault.fault != "switchover";
+        let has_change = verb != "healed" || FaultKind::of(&fault.fault) != FaultKind::Switchover;
         let Some(change) = change.as_ref().filter(|_| has_change) else { continue };
         let took = layout::millis(change.seconds() * 1e3);
         let proofs = change.proof.iter().filter(|_| all_proofs);

@@ -18,16 +18,6 @@ use firedrill_scenario::{FaultRequest, OnDemand, Scenario, plan};
 
 const NAME_MAX: usize = 100;
 const NOTE_MAX: usize = 1_000;
-/// The faults whose end belongs to the event, so that a caller expects them to end by themselves.
-const SELF_ENDING: [&str; 7] = [
-    "damage",
-    "restart",
-    "rolling-restart",
-    "rollout-restart",
-    "disaster",
-    "restore-copy",
-    "switchover",
-];
 
 /// Why a request is not carried out.
 #[derive(Debug, thiserror::Error)]
@@ -229,7 +219,7 @@ impl Session {
             }
             last = self.wait_until(span.id, FaultState::Healed).await?;
         }
-        if !SELF_ENDING.contains(&last.span.fault.as_str()) {
+        if !last.span.kind().includes_its_end() {
             self.record_expiry(&last, by).await;
         }
         match last.span.healed.as_ref().and_then(|change| change.unproven.as_ref()) {

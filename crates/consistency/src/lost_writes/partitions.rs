@@ -21,8 +21,7 @@ pub(super) struct Partitions {
 impl Partitions {
     pub fn of(record: &Record) -> Partitions {
         let is_application = ["http", "exec"].contains(&record.header.workload.client.as_str());
-        let cuts =
-            record.faults.iter().filter(|one| is_application && one.fault.ends_with("partition"));
+        let cuts = record.faults.iter().filter(|one| is_application && one.kind().is_partition());
         let times = cuts.filter_map(|cut| {
             let end = cut.healed.as_ref().map_or(NEVER, |heal| heal.effective + MERGE_TIME);
             Some(cut.injected.as_ref()?.issued - REPLICATION_LAG..end)

@@ -191,6 +191,7 @@ impl Condition {
     }
     /// Returns true if no fault is set.
     pub fn is_healthy(&self) -> bool {
+        // Calls that are only recorded are no fault.
         let calls = Calls { faults: [].into(), ..self.calls.clone() };
         *self == Condition { calls, ..Condition::default() }
     }

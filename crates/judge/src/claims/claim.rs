@@ -15,30 +15,33 @@ use firedrill_record::history::Record;
 
 /// What a record shows of a requirement: a violation, a doubt, or that it is met.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Evaluation(Verdict, Code);
+pub struct Evaluation {
+    verdict: Verdict,
+    code: Code,
+}
 
 impl Evaluation {
     /// Runs a check that has its own rule.
     pub fn by(check: &dyn Check, record: &Record, names: &Names) -> (Evaluation, Finding) {
         let finding = check.check_named(record, names);
-        (Evaluation(finding.verdict, finding.code), finding)
+        (Evaluation { verdict: finding.verdict, code: finding.code }, finding)
     }
 
     pub fn code(self) -> Code {
-        self.1
+        self.code
     }
 
     pub fn is_met(self) -> bool {
-        self.0 == Verdict::Pass
+        self.verdict == Verdict::Pass
     }
 
     pub fn is_violation(self) -> bool {
-        self.0 == Verdict::Fail
+        self.verdict == Verdict::Fail
     }
 
     /// Orders evaluations from the best to the worst.
     pub fn rank(self) -> Verdict {
-        self.0
+        self.verdict
     }
 }
 
@@ -46,17 +49,17 @@ impl Evaluation {
 impl From<Code> for Evaluation {
     fn from(code: Code) -> Evaluation {
         let code = if code.verdict() == Verdict::Pass { Code::Undecided } else { code };
-        Evaluation(code.verdict(), code)
+        Evaluation { verdict: code.verdict(), code }
     }
 }
 
 impl PartialEq<Code> for Evaluation {
     fn eq(&self, code: &Code) -> bool {
-        self.1 == *code
+        self.code == *code
     }
 }
 
-const MET: Evaluation = Evaluation(Verdict::Pass, Code::Ok);
+const MET: Evaluation = Evaluation { verdict: Verdict::Pass, code: Code::Ok };
 
 /// Why the record allows no pass: a code whose verdict is inconclusive, and its sentence.
 pub type Doubt = (Code, String);
@@ -93,8 +96,14 @@ impl<T: PartialOrd + Copy> Claim<T> {
 
     /// Removes the upper bound, if there is a doubt. An earlier doubt that prevents a pass stays the reason.
     pub fn unbounded(self, doubt: Option<Code>) -> Claim<T> {
-        let doubt = doubt.filter(|_| self.worst.is_some_and(|worst| worst <= self.limit));
-        doubt.map_or(self, |doubt| Claim { worst: None, doubt, ..self })
+        match doubt {
+            Some(doubt) if self.is_worst_within_limit() => Claim { worst: None, doubt, ..self },
+            _ => self,
+        }
+    }
+
+    fn is_worst_within_limit(&self) -> bool {
+        self.worst.is_some_and(|worst| worst <= self.limit)
     }
 
     /// Removes the witnesses, if there is a doubt.
@@ -104,13 +113,16 @@ impl<T: PartialOrd + Copy> Claim<T> {
 
     /// Applies the rule. `violation`: the code if even the best value misses the limit.
     pub fn judge(self, violation: Code) -> Evaluation {
-        match self.worst {
-            _ if self.best > self.limit => violation.into(),
-            Some(worst) if worst <= self.limit => {
-                self.without_witnesses.map_or(MET, Evaluation::from)
-            }
-            _ => self.doubt.into(),
+        if self.best > self.limit {
+            return violation.into();
         }
+        if !self.is_worst_within_limit() {
+            return self.doubt.into();
+        }
+        if let Some(doubt) = self.without_witnesses {
+            return doubt.into();
+        }
+        MET
     }
 }
 
@@ -124,9 +136,11 @@ impl Claim<usize> {
 /// Combines the results of all faults: the first of the worst ones decides. Returns its evaluation, and the result
 /// itself unless all are met.
 pub fn combine<T>(results: &[T], evaluate: impl Fn(&T) -> Evaluation) -> (Evaluation, Option<&T>) {
-    let deciding = results.iter().rev().max_by_key(|result| evaluate(result).rank());
-    let deciding = deciding.filter(|result| !evaluate(result).is_met());
-    (deciding.map_or(MET, evaluate), deciding)
+    // Of equal elements, `max_by_key` returns the last one.
+    match results.iter().rev().max_by_key(|result| evaluate(result).rank()) {
+        Some(worst) if !evaluate(worst).is_met() => (evaluate(worst), Some(worst)),
+        _ => (MET, None),
+    }
 }
 
 #[cfg(test)]

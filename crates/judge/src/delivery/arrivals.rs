@@ -11,7 +11,7 @@ use super::{DeliveryCheck, DeliveryGuarantee, Facts, Order, gaps};
 use crate::spec::Since;
 use crate::times::window::Window;
 use firedrill_record::history::deliveries::{Delivery, Role, Stored, Subscriber};
-use firedrill_record::history::{FaultSpan, Key, Message, Outcome, Time};
+use firedrill_record::history::{FaultKind, FaultSpan, Key, Message, Outcome, Time};
 
 /// A message may be on its way to a device for this long while the device goes offline. Real users leave at such
 /// moments too, but what happens then is not an effect of a fault.
@@ -221,7 +221,8 @@ impl Inspection<'_> {
         // Between its steps, a deploy disturbs nothing.
         let steps =
             self.facts.replacements.iter().filter(|[_, to]| *to >= last).map(|[from, _]| *from);
-        let faults = self.facts.record.faults.iter().filter(|fault| fault.fault != "deploy");
+        let faults =
+            self.facts.record.faults.iter().filter(|fault| fault.kind() != FaultKind::Deploy);
         let faults =
             faults.filter(|f| f.healed.as_ref().is_none_or(|healed| healed.effective >= last));
         faults

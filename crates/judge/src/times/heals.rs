@@ -4,23 +4,9 @@
 use std::collections::BTreeMap;
 
 use firedrill_record::history::run::{NodeState, Run};
-use firedrill_record::history::{FaultSpan, NodeEventKind, Time};
+use firedrill_record::history::{FaultKind, FaultSpan, NodeEventKind, Time};
 use firedrill_record::inventory::NodeId;
 
-/// The faults that act only on the processes of their nodes.
-const PROCESS_FAULTS: [&str; 11] = [
-    "kill",
-    "stop",
-    "pause",
-    "cpu-stress",
-    "memory-stress",
-    "cpu-limit",
-    "memory-limit",
-    "process-limit",
-    "io-throttle",
-    "clock-skew",
-    "dns",
-];
 const NEVER: Time = Time(u64::MAX);
 
 /// The first time at which service could return through the heal of a fault. `None`: at once.
@@ -28,15 +14,18 @@ const NEVER: Time = Time(u64::MAX);
 /// `nodes` are those that the fault changes, and `links` the ends of its links; a peer is `None` if it is not a node.
 /// `runs_at` returns when a node runs, at the heal or after it.
 pub fn heal_takes_effect<'a, T: Ord>(
-    fault: &str,
+    fault: FaultKind,
     nodes: impl Iterator<Item = &'a NodeId>,
     links: impl Iterator<Item = (&'a NodeId, Option<&'a NodeId>)>,
     runs_at: impl Fn(&NodeId) -> T,
 ) -> Option<T> {
+    use FaultKind::*;
     match fault {
         // Its heal also brings back nodes and machines.
-        "datacenter-loss" => None,
-        _ if PROCESS_FAULTS.contains(&fault) => nodes.map(runs_at).min(),
+        DatacenterLoss => None,
+        // These act only on the processes of their nodes.
+        Kill | Stop | Pause | CpuStress | MemoryStress | CpuLimit | MemoryLimit | ProcessLimit
+        | IoThrottle | ClockSkew | Dns => nodes.map(runs_at).min(),
         _ => links.filter_map(|(node, peer)| peer.map(&runs_at).max(Some(runs_at(node)))).min(),
     }
 }
@@ -63,7 +52,7 @@ impl Heals {
             };
             Some((
                 fault.id,
-                heal_takes_effect(&fault.fault, times.keys().copied(), links, runs_at)?,
+                heal_takes_effect(fault.kind(), times.keys().copied(), links, runs_at)?,
             ))
         };
         let faults = run.record.faults.iter();

@@ -5,23 +5,15 @@ use std::ops::Range;
 use crate::times::heals::Heals;
 use crate::times::load::Load;
 use firedrill_record::abilities::is_orchestrated;
-use firedrill_record::history::{Change, FaultSpan, NodeEventKind, Record, Time};
+use firedrill_record::history::{Change, FaultKind, FaultSpan, NodeEventKind, Record, Time};
 use firedrill_record::inventory::NodeId;
-
-/// The faults that restore a backup.
-const RESTORES: [&str; 2] = ["disaster", "restore-copy"];
 
 /// Whether the end of a fault belongs to the event, or the platform of this target brings its nodes back. The heal of
 /// such a fault is no help that a real incident would lack.
-pub fn ends_by_itself(fault: &str, target: &str, nodes: &[NodeId]) -> bool {
-    match fault {
-        "restart" | "rolling-restart" | "rollout-restart" | "evict" | "damage" | "switchover" => {
-            true
-        }
-        // The cluster replaces a pod at once, and the heal only waits for that.
-        "kill" | "stop" | "crash" => is_orchestrated(target, nodes),
-        _ => RESTORES.contains(&fault),
-    }
+pub fn ends_by_itself(fault: FaultKind, target: &str, nodes: &[NodeId]) -> bool {
+    // The cluster replaces a pod at once, and the heal only waits for that.
+    let is_replaced = fault.ends_processes() && is_orchestrated(target, nodes);
+    is_replaced || fault == FaultKind::Evict || fault.includes_its_end()
 }
 
 /// A fault that was injected.
@@ -55,8 +47,8 @@ impl<'a> Window<'a> {
 
     /// Whether the fault would have ended without firedrill.
     pub fn ends_by_itself(&self) -> bool {
-        ends_by_itself(&self.fault.fault, &self.record.header.target, &self.fault.nodes)
-            || self.fault.fault == "crash" && self.was_restarted_before_heal()
+        ends_by_itself(self.fault.kind(), &self.record.header.target, &self.fault.nodes)
+            || self.fault.kind() == FaultKind::Crash && self.was_restarted_before_heal()
     }
 
     /// The heal of a crash starts the nodes that no supervisor has started.
@@ -99,7 +91,9 @@ impl<'a> Window<'a> {
     pub fn has_witness(&self, load: &Load) -> bool {
         let (from, to) = match &self.fault.healed {
             // What it has moved stays there.
-            _ if self.fault.fault == "switchover" => (self.injected.issued, load.ended_at),
+            _ if self.fault.kind() == FaultKind::Switchover => {
+                (self.injected.issued, load.ended_at)
+            }
             Some(heal) if !self.ends_by_itself() => (self.injected.effective, heal.issued),
             _ => (self.injected.issued, self.end()),
         };
@@ -109,7 +103,7 @@ impl<'a> Window<'a> {
     /// The first fault that no operation of a load has met. All later operations meet the data of a restore.
     pub fn first_without_witness(load: &Load<'a>) -> Option<&'a FaultSpan> {
         let unmet = Window::all(load.record).filter(|window| !window.has_witness(load));
-        unmet.map(|window| window.fault).find(|fault| !RESTORES.contains(&fault.fault.as_str()))
+        unmet.map(|window| window.fault).find(|fault| !fault.kind().is_restore())
     }
 }
 

@@ -87,11 +87,16 @@ pub(crate) async fn find(
     if selection.sites().contains(&Site::new(SYSTEM_NAMESPACE)) {
         return Err(SetupError::SystemNamespace(SYSTEM_NAMESPACE));
     }
-    let (mut pods, mut terminating_pods) = (BTreeMap::new(), BTreeSet::new());
-    let (mut label_selector, mut rollout_blockers) = (String::new(), BTreeMap::new());
+
+    // Two sources may select the same pod.
+    let mut pods = BTreeMap::new();
+    let mut terminating_pods = BTreeSet::new();
+    let mut label_selector = String::new();
+    let mut rollout_blockers = BTreeMap::new();
     let mut managers = BTreeMap::new();
     for source @ PodSource { site, selector, .. } in &selection.sources {
-        let (cluster, runner_pod) = (cluster.at(site), runner_pod_name(&site.namespace));
+        let cluster = cluster.at(site);
+        let runner_pod = runner_pod_name(&site.namespace);
         let lookup_failed = |lookup, e| lookup_error(selection, site, lookup, e);
         let mut labels =
             if let PodSelector::Labels(text) = selector { text.clone() } else { String::new() };
@@ -101,19 +106,24 @@ pub(crate) async fn find(
             let Controller { metadata, spec, .. } = found
                 .map_err(|e| lookup_failed(Lookup::Controller(id.kind, id.name.clone()), e))?;
             is_standby = selection.may_scale_to_zero && spec.replicas == Some(0);
-            rollout_blockers.extend(rollout_blocker(&spec).map(|blocker| (id.clone(), blocker)));
-            managers.extend(managers::reconciler(&metadata).map(|name| (id, name)));
+            if let Some(blocker) = rollout_blocker(&spec) {
+                rollout_blockers.insert(id.clone(), blocker);
+            }
+            if let Some(name) = managers::reconciler(&metadata) {
+                managers.insert(id, name);
+            }
             // The API server accepts only valid selectors.
             labels = Selector::try_from(spec.selector).unwrap_or_default().to_string();
         }
+
         let listed = list_pods(&cluster, &labels, |pod| {
             !is_firedrill_pod(pod, runner_pod.as_deref()) && selector.selects_listed(pod)
         });
         let listed = listed.await.map_err(|e| lookup_failed(Lookup::Pods, e))?;
         let (ended, live): (Vec<Pod>, Vec<Pod>) = listed.into_iter().partition(is_terminating);
-        if let Some(error) =
-            missing_pods_error(selector, &live, &site.namespace, runner_pod.as_deref())
-                .filter(|_| !is_standby)
+        if !is_standby
+            && let Some(error) =
+                missing_pods_error(selector, &live, &site.namespace, runner_pod.as_deref())
         {
             return Err(error);
         }
@@ -123,24 +133,20 @@ pub(crate) async fn find(
             label_selector = labels;
         }
     }
-    let (pods, terminating_pods) =
-        (Vec::from_iter(pods.into_values()), Vec::from_iter(terminating_pods));
+
+    let pods = Vec::from_iter(pods.into_values());
     let named = keep_apart(name_nodes(&pods, selection), &cluster.site());
     if let Some([(node, _), _]) = named.windows(2).find(|pair| pair[0].0 == pair[1].0) {
         return Err(SetupError::DuplicateNode(node.clone()));
     }
+
+    // The list of Kubernetes nodes needs a permission for the whole cluster, so it is read only if necessary.
     let lacks_zone = |(name, pod): &(String, &Pod)| {
         listed_zone(selection, name, pod).is_none() && label(pod, &selection.zone_label).is_none()
     };
     let needs_machines = zone_need == ZoneNeed::OfMachines || named.iter().any(lacks_zone);
-    let machine_list = match needs_machines {
-        true => match cluster.machines().list(&ListParams::default()).await {
-            Ok(all) => Some(all.items),
-            Err(e) if is_forbidden(&e) && zone_need == ZoneNeed::None => None,
-            Err(e) => return Err(lookup_error(selection, &cluster.site(), Lookup::Zones, e)),
-        },
-        false => None,
-    };
+    let machine_list =
+        if needs_machines { list_machines(cluster, selection, zone_need).await? } else { None };
     let labels = |keys: &[&str]| zone_labels(machine_list.as_deref().unwrap_or_default(), keys);
     let nodes = assign_zones(selection, named, &labels(&[&selection.zone_label]))?;
     let placements = nodes.iter().map(|found| (found.state.machine.as_str(), found.zone.as_str()));
@@ -155,8 +161,21 @@ pub(crate) async fn find(
         label_selector,
         rollout_blockers,
         managers,
-        terminating_pods,
+        terminating_pods: Vec::from_iter(terminating_pods),
     })
+}
+
+/// Lists the Kubernetes nodes. `None`: the account may not do that, and the drill can do without their zones.
+async fn list_machines(
+    cluster: &Cluster,
+    selection: &PodSelection,
+    zone_need: ZoneNeed,
+) -> Result<Option<Vec<Node>>, SetupError> {
+    match cluster.machines().list(&ListParams::default()).await {
+        Ok(all) => Ok(Some(all.items)),
+        Err(e) if is_forbidden(&e) && zone_need == ZoneNeed::None => Ok(None),
+        Err(e) => Err(lookup_error(selection, &cluster.site(), Lookup::Zones, e)),
+    }
 }
 
 /// The zone that the scenario gives a node, by its name or that of its pod.
@@ -190,12 +209,14 @@ fn assign_zones(
         let nodes = named.iter().map(|(name, _)| name.clone()).collect();
         return Err(SetupError::UnknownNodeInZones { node: unknown.clone(), nodes });
     }
-    let found = named.into_iter().map(|(name, pod)| {
+    let mut found = vec![];
+    for (name, pod) in named {
         if selection.container_of(pod).is_none() {
             let container = selection.named_container(pod).unwrap_or_default().into();
             return Err(SetupError::NoSuchContainer { pod: name, container });
         }
         let state = selection.state(pod);
+        // The scenario's zone comes first, then the pod's label, then that of its Kubernetes node.
         let machine_zone = || labels.get(&state.machine).cloned().flatten();
         let zone = listed_zone(selection, &name, pod).cloned();
         let origin = Origin { has_fixed_zone: zone.is_some(), ..selection.origin(pod) };
@@ -205,27 +226,30 @@ fn assign_zones(
         let has_generated_name =
             origin.workload.as_ref().is_some_and(|(kind, _)| renames_pods(kind));
         let node = NodeId::new(name);
-        Ok(FoundNode { node, zone, has_generated_name, pending_reason, state, origin })
-    });
-    found.collect()
+        found.push(FoundNode { node, zone, has_generated_name, pending_reason, state, origin });
+    }
+    Ok(found)
 }
 
 fn age(pod: &Pod) -> Duration {
-    let created_at = pod.metadata.creation_timestamp.as_ref();
-    let age = created_at.map(|created_at| Timestamp::now().duration_since(created_at.0));
-    age.and_then(|age| Duration::try_from(age).ok()).unwrap_or_default()
+    let Some(created_at) = &pod.metadata.creation_timestamp else { return Duration::ZERO };
+    Duration::try_from(Timestamp::now().duration_since(created_at.0)).unwrap_or_default()
 }
 
 /// Why a rollout would not replace the pods of a controller.
 fn rollout_blocker(spec: &ControllerSpec) -> Option<RolloutBlocker> {
     let update = spec.update_strategy.clone().unwrap_or_default();
-    let all = [
-        (update.type_.as_deref() == Some("OnDelete"), RolloutBlocker::OnDelete),
-        (update.rolling_update.partition > 0, RolloutBlocker::Partition),
-        (spec.paused == Some(true), RolloutBlocker::Paused),
-        (spec.revision_history_limit == Some(0), RolloutBlocker::NoHistory),
-    ];
-    all.into_iter().find_map(|(applies, blocker)| applies.then_some(blocker))
+    if update.type_.as_deref() == Some("OnDelete") {
+        Some(RolloutBlocker::OnDelete)
+    } else if update.rolling_update.partition > 0 {
+        Some(RolloutBlocker::Partition)
+    } else if spec.paused == Some(true) {
+        Some(RolloutBlocker::Paused)
+    } else if spec.revision_history_limit == Some(0) {
+        Some(RolloutBlocker::NoHistory)
+    } else {
+        None
+    }
 }
 
 pub(crate) async fn list_pods(
@@ -233,7 +257,8 @@ pub(crate) async fn list_pods(
     label_selector: &str,
     keep: impl Fn(&Pod) -> bool,
 ) -> Result<Vec<Pod>, kube::Error> {
-    let (pods, mut all) = (cluster.pods(), vec![]);
+    let pods = cluster.pods();
+    let mut all = vec![];
     let mut params = ListParams::default().labels(label_selector).limit(PAGE_SIZE);
     loop {
         let page = pods.list(&params).await?;
@@ -257,10 +282,10 @@ fn missing_pods_error(
         let exists =
             |name: &String| found.iter().any(|pod| pod.metadata.name.as_ref() == Some(name));
         let missing = names.iter().find(|name| !exists(name))?;
-        return Some(match runner_pod == Some(missing) {
-            true => SetupError::RunnerPodSelected { pod: missing.clone() },
-            false => SetupError::NoSuchPod { namespace, pod: missing.clone() },
-        });
+        if runner_pod == Some(missing) {
+            return Some(SetupError::RunnerPodSelected { pod: missing.clone() });
+        }
+        return Some(SetupError::NoSuchPod { namespace, pod: missing.clone() });
     }
     found.is_empty().then(|| SetupError::NoPods { namespace, selector: selector.clone() })
 }
@@ -299,24 +324,23 @@ fn name_nodes<'a>(pods: &'a [Pod], selection: &PodSelection) -> Vec<(String, &'a
     let daemon_set = |pod: &Pod| workload(pod).filter(|(kind, _)| kind == Kind::DaemonSet.name());
     let mut sorted: Vec<&Pod> = pods.iter().collect();
     // A node of a DaemonSet has the same number in each drill.
-    sorted.sort_by_key(|pod| {
-        (daemon_set(pod).and_then(|_| pod.spec.as_ref()?.node_name.clone()), name(pod))
+    sorted.sort_by_key(|pod| match &pod.spec {
+        Some(spec) if daemon_set(pod).is_some() => (spec.node_name.clone(), name(pod)),
+        _ => (None, name(pod)),
     });
-    let mut named: Vec<(String, &Pod)> = sorted
-        .into_iter()
-        .map(|pod| {
-            let controller = deployment(pod).or_else(|| Some(daemon_set(pod)?.1));
-            match controller.filter(|_| !selection.origin(pod).is_by_name) {
-                Some(controller) => {
-                    let count =
-                        counts.entry((Site::of(&pod.metadata), controller.clone())).or_default();
-                    *count += 1;
-                    (format!("{controller}-{count}"), pod)
-                }
-                None => (name(pod), pod),
-            }
-        })
-        .collect();
+    let mut named = vec![];
+    for pod in sorted {
+        let controller = deployment(pod).or_else(|| daemon_set(pod).map(|(_, name)| name));
+        if let Some(controller) = controller
+            && !selection.origin(pod).is_by_name
+        {
+            let count = counts.entry((Site::of(&pod.metadata), controller.clone())).or_default();
+            *count += 1;
+            named.push((format!("{controller}-{count}"), pod));
+        } else {
+            named.push((name(pod), pod));
+        }
+    }
     named.sort_by(|(a, _), (b, _)| a.cmp(b));
     named
 }
@@ -325,10 +349,13 @@ fn name_nodes<'a>(pods: &'a [Pod], selection: &PodSelection) -> Vec<(String, &'a
 fn keep_apart<'a>(named: Vec<(String, &'a Pod)>, own: &Site) -> Vec<(String, &'a Pod)> {
     let mut all = vec![];
     for same in named.chunk_by(|a, b| a.0 == b.0) {
-        all.extend(same.iter().map(|(name, pod)| match same.len() {
-            1 => (name.clone(), *pod),
-            _ => (Site::of(&pod.metadata).qualify(name, own), *pod),
-        }));
+        if let [only] = same {
+            all.push(only.clone());
+            continue;
+        }
+        for (name, pod) in same {
+            all.push((Site::of(&pod.metadata).qualify(name, own), *pod));
+        }
     }
     all.sort_by(|(a, _), (b, _)| a.cmp(b));
     all

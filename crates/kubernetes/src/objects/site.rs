@@ -23,7 +23,10 @@ impl Site {
 
     /// The site and the name of an object that is written as NAMESPACE/NAME, or as NAME if it is in this site.
     pub fn resolve<'a>(&self, text: &'a str) -> (Site, &'a str) {
-        text.split_once('/').map_or((self.clone(), text), |(site, name)| (Site::new(site), name))
+        match text.split_once('/') {
+            Some((namespace, name)) => (Site::new(namespace), name),
+            None => (self.clone(), text),
+        }
     }
 
     /// The name of an object of this site as seen from another one. As in DNS, it is NAME.NAMESPACE if they differ.

@@ -13,6 +13,7 @@ pub mod encoding;
 mod entries;
 mod error;
 mod events;
+mod fault_kind;
 pub mod file;
 pub mod foreign;
 pub mod geography;
@@ -37,6 +38,7 @@ pub mod traffic;
 pub mod transactions;
 
 pub use detail::{Delay, DelaySource, Detail, END_OF_PLAN, Timing};
+pub use fault_kind::FaultKind;
 pub use membership::{Members, Membership};
 pub use operation::{
     Call, Key, Message, OPENING_BALANCE, Operation, Outcome, Process, Reply, Stage, Step,

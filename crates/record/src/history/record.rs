@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::FaultKind;
 use super::orchestrator::Noticed;
 use super::{Operation, Sample, Time};
 use crate::inventory::{Inventory, NodeId};
@@ -185,6 +186,11 @@ pub struct FaultSpan {
 }
 
 impl FaultSpan {
+    /// Returns its kind.
+    pub fn kind(&self) -> FaultKind {
+        FaultKind::of(&self.fault)
+    }
+
     /// Returns the position in the plan, from 1, for display.
     pub fn number(&self) -> u64 {
         u64::from(self.id) + 1
@@ -202,7 +208,7 @@ impl FaultSpan {
 
     /// Returns when a change of this fault was complete, if it takes effect with its first node, as a deploy does.
     pub fn late_completion(&self, change: &Change) -> Option<Time> {
-        matches!(self.fault.as_str(), "deploy" | "switchover").then_some(change.measured)
+        matches!(self.kind(), FaultKind::Deploy | FaultKind::Switchover).then_some(change.measured)
     }
 }
 

@@ -6,6 +6,7 @@ use super::Page;
 use crate::layout::{date, instant, length, millis};
 use crate::sentences::describe_workload;
 use crate::{Applied, FaultReport, RunReport, commands};
+use firedrill_record::history::FaultKind;
 
 /// `limit`: the maximum length of lists.
 pub(super) fn audit(page: Page, limit: usize) -> Value {
@@ -87,7 +88,7 @@ fn fault(page: Page, fault: &FaultReport) -> Value {
         },
         "changes": changes.map(|change| [change.node.as_str(), &change.what]).collect::<Vec<_>>(),
         "injected": fault.injected.as_ref().map(applied),
-        "has_heal": fault.fault != "switchover",
+        "has_heal": fault.kind() != FaultKind::Switchover,
     "healed": fault.healed.as_ref().map(applied),
         "noticed": fault.noticed,
     })

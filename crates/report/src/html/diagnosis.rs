@@ -50,7 +50,7 @@ pub(super) fn stories(case: &CaseReport, run: &Run, diagnosis: &Diagnosis) -> Ve
 /// The first operation of each kind of error, and the slowest ones if they have traces.
 pub(super) fn errors(Run { record, .. }: &Run, diagnosis: &Diagnosis) -> Vec<Value> {
     let errors = diagnosis::errors(record, Time::ZERO).into_iter();
-    let errors = errors.map(|(kind, first, times)| (count(times), kind.to_string(), first));
+    let errors = errors.map(|kind| (count(kind.count), kind.reason.to_string(), kind.first));
     let slowest = diagnosis::slowest(record).into_iter();
     let slowest = slowest.filter(|operation| diagnosis.trace_link(operation).is_some()).map(|o| {
         let took = millis(diagnosis::latency(o).as_secs_f64() * 1e3);

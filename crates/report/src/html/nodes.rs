@@ -7,7 +7,7 @@ use super::lane::{Bar, Lane};
 use super::row::{Row, active_time};
 use firedrill_record::history::deploys::DeployFact;
 use firedrill_record::history::run::{NodeState, Run};
-use firedrill_record::history::{FaultSpan, NodeEvent, NodeEventKind};
+use firedrill_record::history::{FaultKind, FaultSpan, NodeEvent, NodeEventKind};
 use firedrill_record::inventory::{Node, NodeId};
 
 /// The maximum number of lanes. Nodes that a fault affects come first.
@@ -140,7 +140,9 @@ fn state_during(run: &Run, fault: &FaultSpan, node: &NodeId) -> Option<NodeState
     fault.nodes.contains(node).then(|| match fault.what.split(' ').next() {
         Some("kill" | "stop" | "crash" | "evict") => NodeState::Down,
         Some("pause") => NodeState::Paused,
-        _ if ["partition", "datacenter-loss"].contains(&fault.fault.as_str()) => NodeState::CutOff,
+        _ if matches!(fault.kind(), FaultKind::Partition | FaultKind::DatacenterLoss) => {
+            NodeState::CutOff
+        }
         _ => NodeState::Degraded,
     })
 }

@@ -4,6 +4,7 @@
 //! Invariants: logs never change a verdict. What is kept of a log has a fixed limit, and has passed through `mask`.
 
 mod entries;
+mod node_patterns;
 mod pattern;
 #[cfg(test)]
 mod tests;
@@ -11,6 +12,7 @@ mod wanted;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap};
+use std::ops::Range;
 
 use aho_corasick::{AhoCorasick, MatchKind};
 
@@ -20,6 +22,7 @@ use firedrill_core::transcript::mask;
 use firedrill_record::history::run::{Run, Stage};
 use firedrill_record::history::{self, Time};
 use firedrill_record::shorten;
+use node_patterns::NodePatterns;
 pub(crate) use pattern::Severity;
 pub use wanted::Wanted;
 pub(crate) use wanted::wanted;
@@ -28,9 +31,6 @@ pub(crate) use wanted::wanted;
 const SAMPLE_MAX: usize = 6_000;
 /// A log that exceeds its part of the sample is sampled in this many equal times, and after each change of a fault.
 const SLICES: usize = 50;
-/// How many different patterns of a node are known, and how many new ones are kept of each severity.
-const KNOWN_MAX: usize = 100_000;
-const NEW_MAX: usize = 200;
 /// How many entries of a node are kept for each value.
 const MENTIONS_MAX: usize = 20;
 /// How many bytes of a line are read for its pattern and searched for secrets, and how many characters are kept.
@@ -91,6 +91,13 @@ impl NewPattern {
     }
 }
 
+/// A new pattern that may explain a failure, with all nodes that have it, and its count on all of them.
+pub(crate) struct TellingPattern<'a> {
+    pub pattern: &'a NewPattern,
+    pub nodes: Vec<&'a str>,
+    pub times: u64,
+}
+
 /// What is kept of the logs.
 #[derive(Debug, Clone, Default)]
 pub struct Logs {
@@ -108,9 +115,11 @@ pub struct Logs {
 /// What to look for in the logs of a run.
 #[derive(Debug)]
 pub struct Search {
-    /// The first operation, the first injection, and the end of what the drill observed. Without an injection, there is
-    /// no steady state to compare with, so the first two are zero.
-    times: [Time; 3],
+    /// From the first operation to the first injection. Without an injection, there is no steady state to compare with,
+    /// so both ends are zero.
+    steady_state: Range<Time>,
+    /// The end of what the drill observed.
+    end: Time,
     /// The starts of the injections and heals, in order.
     changes: Vec<Time>,
     texts: Vec<Wanted>,
@@ -128,15 +137,6 @@ pub struct Search {
 /// Whether a line sounds like an error or a warning.
 pub(crate) fn is_alarming(line: &str) -> bool {
     pattern::severity(line.as_bytes()) > Severity::Info
-}
-
-/// When a node first had a pattern.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Seen {
-    AtStart,
-    InSteadyState,
-    /// With its position in [`Logs::patterns`].
-    Later(usize),
 }
 
 impl Search {
@@ -161,9 +161,10 @@ impl Search {
             .match_kind(MatchKind::LeftmostLongest)
             .build(texts.iter().map(|one| &one.text));
         Search {
-            times: [load, injection, end.unwrap_or(Time(u64::MAX))],
+            steady_state: load..injection,
+            end: end.unwrap_or(Time(u64::MAX)),
             changes,
-            searcher: searcher.ok().filter(|_| !texts.is_empty()),
+            searcher: if texts.is_empty() { None } else { searcher.ok() },
             texts,
             focus: vec![],
             harmless: record.faults.iter().filter_map(active).collect(),
@@ -206,8 +207,10 @@ impl Search {
         let text =
             mask(&plain(String::from_utf8_lossy(&line[..line.len().min(LINE_READ)]).trim_end()));
         let start = shorten::text(&text, LINE_KEPT);
-        let later = self.find(line).find(|found| !start.contains(*found));
-        later.map_or(start.clone(), |found| format!("{start} {found} ..."))
+        match self.find(line).find(|found| !start.contains(*found)) {
+            Some(later) => format!("{start} {later} ..."),
+            None => start,
+        }
     }
 
     /// Like [`Search::shown`], for a line that stands for its pattern.
@@ -222,7 +225,9 @@ impl Search {
     fn excerpt(&self, node: &str, entry: &Entry, severity: Option<Severity>) -> Excerpt {
         let (first, rest) = entry.lines.split_at(entry.lines.len().min(TRACE_MAX));
         let mut lines = Vec::from_iter(first.iter().map(|line| self.shown(line.text)));
-        lines.extend(rest.last().map(|last| format!("[...]\n{}", self.shown(last.text))));
+        if let Some(last) = rest.last() {
+            lines.push(format!("[...]\n{}", self.shown(last.text)));
+        }
         let text = lines.join("\n").trim_end().into();
         Excerpt { at: entry.lines[0].at, node: node.into(), text, severity }
     }
@@ -231,78 +236,33 @@ impl Search {
 impl Logs {
     /// Adds the log of a node.
     pub fn add(&mut self, node: &str, lines: &[Line], search: &Search) {
-        let [load, injection, end] = search.times;
-        let lines = &lines[..lines.iter().rposition(|line| line.at <= end).map_or(0, |at| at + 1)];
+        let count = lines.iter().rposition(|line| line.at <= search.end).map_or(0, |at| at + 1);
+        let lines = &lines[..count];
         let mut sampler = Sampler::new(lines, search);
-        let (mut known, mut json_patterns) = (HashMap::new(), HashMap::new());
-        let (mut counts, mut omitted) = ([0; 3], 0);
+        let mut node_patterns = NodePatterns::new(node, search);
+        let mut omitted = 0;
         for entry in entries::split(lines).filter(|entry| !entry.title.is_empty()) {
-            let (at, title) = (entry.lines[0].at, &entry.title[..entry.title.len().min(LINE_READ)]);
-            let mut hash = pattern::hash(title);
-            // Parsing is slow, and lines with the same words have the same fields.
-            if title.starts_with(b"{") {
-                let parse =
-                    || pattern::json_title(title).map_or(hash, |t| pattern::hash(t.as_bytes()));
-                (json_patterns.len() >= KNOWN_MAX).then(|| json_patterns.clear());
-                hash = *json_patterns.entry(hash).or_insert_with(parse);
-            }
-            let mut seen = known.get(&hash).copied();
-            if at < injection && known.len() < KNOWN_MAX {
-                known.insert(hash, if at < load { Seen::AtStart } else { Seen::InSteadyState });
-            } else if at >= injection && matches!(seen, None | Some(Seen::AtStart)) {
-                let title = pattern::json_title(title).map_or(title.into(), String::into_bytes);
-                let severity = pattern::severity(&title);
-                let is_noise = search.changes.is_empty() && severity == Severity::Info;
-                if counts[severity as usize] < NEW_MAX && !is_noise {
-                    counts[severity as usize] += 1;
-                    self.patterns.push(NewPattern {
-                        hash,
-                        first: search.excerpt(node, &entry, Some(severity)),
-                        title: search.title(&title),
-                        count: 0,
-                        has_value: false,
-                        is_from_start: seen.is_some(),
-                        in_focus: None,
-                        weight: pattern::weight(&title),
-                        is_concerned: search.concerned.contains(node),
-                    });
-                    seen = Some(Seen::Later(self.patterns.len() - 1));
-                    known.extend(seen.map(|seen| (hash, seen)));
-                } else if known.len() < KNOWN_MAX {
-                    known.insert(hash, Seen::InSteadyState);
-                }
-            }
-            let mut new = match seen {
-                Some(Seen::Later(position)) => self.patterns.get_mut(position),
-                _ => None,
-            };
-            let shown = || {
-                let title = pattern::json_title(title).map_or(title.into(), String::into_bytes);
-                Some((at, search.title(&title)))
-            };
-            if let Some(new) = &mut new {
-                new.count += 1;
-                if new.in_focus.is_none() && search.is_in_focus(at) {
-                    new.in_focus = shown();
-                }
-            }
-            let severity = new.as_ref().and_then(|new| new.first.severity);
-            for text in entry.lines.iter().flat_map(|line| search.find(line.text)) {
-                if let Some(new) = new.as_mut().filter(|new| !new.has_value) {
-                    (new.has_value, new.in_focus) = (true, shown());
-                }
+            let at = entry.lines[0].at;
+            let texts = Vec::from_iter(entry.lines.iter().flat_map(|line| search.find(line.text)));
+            let severity = node_patterns.add(&entry, !texts.is_empty());
+            for text in texts {
                 let all = self.mentions.entry(text.clone()).or_default();
                 if all.iter().filter(|other| other.node == node).count() < MENTIONS_MAX {
                     all.push(search.excerpt(node, &entry, severity));
                     all.dedup();
                 }
             }
-            match sampler.takes(at, new.is_some()) {
-                true => self.sample.push(search.excerpt(node, &entry, severity)),
-                false => omitted += 1,
+            if sampler.takes(at, severity.is_some()) {
+                self.sample.push(search.excerpt(node, &entry, severity));
+            } else {
+                omitted += 1;
             }
         }
-        self.omitted.extend((omitted > 0).then(|| (node.into(), omitted)));
+        self.patterns.extend(node_patterns.new_patterns);
+        if omitted > 0 {
+            self.omitted.push((node.into(), omitted));
+        }
+
         self.sample.sort_by_key(|excerpt| excerpt.at);
         self.mentions.values_mut().for_each(|all| all.sort_by_key(|excerpt| excerpt.at));
         self.patterns.sort_by_key(|new| {
@@ -314,7 +274,9 @@ impl Logs {
     /// Adds the output of a test to the sample. It has no steady state, so none of its lines is new.
     pub fn add_output(&mut self, name: &str, lines: &[Line], search: &Search) {
         let first = lines.len().saturating_sub(search.sample_max);
-        self.omitted.extend((first > 0).then(|| (name.into(), first)));
+        if first > 0 {
+            self.omitted.push((name.into(), first));
+        }
         for line in &lines[first..] {
             self.sample.push(Excerpt {
                 at: line.at,
@@ -326,39 +288,47 @@ impl Logs {
         self.sample.sort_by_key(|excerpt| excerpt.at);
     }
 
-    /// The most telling new patterns, each with all nodes that have it, and its count on all of them.
-    pub(crate) fn most_telling(&self) -> impl Iterator<Item = (&NewPattern, Vec<&str>, u64)> {
-        let same = |new: &NewPattern| {
-            let hash = new.hash;
-            self.patterns.iter().filter(move |other| other.hash == hash)
-        };
-        let leader = self
+    /// The new patterns that may explain a failure, the most telling first.
+    pub(crate) fn most_telling(&self) -> impl Iterator<Item = TellingPattern<'_>> {
+        let new_leader = self
             .patterns
             .iter()
             .find(|new| new.weight > 1 && new.in_focus.is_some() && !new.is_from_start);
-        // A harmless line would only mislead.
-        let is_telling = move |new: &NewPattern| {
-            // One line is enough for a new leader, and the warnings around that are routine.
-            let is_notable = match leader {
-                Some(first) if new.weight > 0 => first == new || first.first.node != new.first.node,
-                Some(_) => {
-                    new.first.severity == Some(Severity::Error) && !new.title.contains("WARN")
-                }
-                None => new.weight > 0 || new.first.severity > Some(Severity::Info),
-            } && !new.title.contains("he above exception");
-            let is_in_time = new.in_focus.is_some() || self.has_coarse_times;
-            new.has_value || is_in_time && is_notable && !new.is_from_start
-        };
-        let is_best = move |new: &&NewPattern| same(new).next() == Some(new) && is_telling(new);
-        self.patterns.iter().filter(is_best).map(move |new| {
-            let own =
-                || same(new).filter(|other| other.in_focus.is_some() == new.in_focus.is_some());
-            (
-                new,
-                own().map(|other| other.first.node.as_str()).collect(),
-                own().map(|other| other.count).sum(),
-            )
+        self.patterns.iter().filter_map(move |pattern| {
+            // Of all nodes that have a pattern, the first one speaks for the others.
+            let mut same =
+                Vec::from_iter(self.patterns.iter().filter(|other| other.hash == pattern.hash));
+            if same.first() != Some(&pattern) || !self.is_telling(pattern, new_leader) {
+                return None;
+            }
+            same.retain(|other| other.in_focus.is_some() == pattern.in_focus.is_some());
+            Some(TellingPattern {
+                pattern,
+                nodes: same.iter().map(|other| other.first.node.as_str()).collect(),
+                times: same.iter().map(|other| other.count).sum(),
+            })
         })
+    }
+
+    /// Whether a pattern is worth showing. A harmless line would only mislead.
+    fn is_telling(&self, new: &NewPattern, new_leader: Option<&NewPattern>) -> bool {
+        if new.has_value {
+            return true;
+        }
+        let is_in_time = new.in_focus.is_some() || self.has_coarse_times;
+        // Python puts these words between two stack traces.
+        if !is_in_time || new.is_from_start || new.title.contains("he above exception") {
+            return false;
+        }
+        let Some(leader) = new_leader else {
+            return new.weight > 0 || new.first.severity > Some(Severity::Info);
+        };
+        // One line is enough for a new leader, and the warnings around that are routine.
+        if new.weight > 0 {
+            leader == new || leader.first.node != new.first.node
+        } else {
+            new.first.severity == Some(Severity::Error) && !new.title.contains("WARN")
+        }
     }
 }
 
@@ -376,9 +346,10 @@ struct Sampler<'a> {
 impl<'a> Sampler<'a> {
     fn new(lines: &[Line], search: &'a Search) -> Sampler<'a> {
         let slices = SLICES.min(search.sample_max / 4).max(1);
-        let quota = match lines.len() <= search.sample_max {
-            true => usize::MAX,
-            false => (search.sample_max / (2 * (slices + search.changes.len()))).max(1),
+        let quota = if lines.len() <= search.sample_max {
+            usize::MAX
+        } else {
+            (search.sample_max / (2 * (slices + search.changes.len()))).max(1)
         };
         let span =
             lines.first().zip(lines.last()).map_or(0, |(a, b)| b.at.0.saturating_sub(a.at.0));
@@ -389,7 +360,8 @@ impl<'a> Sampler<'a> {
     fn takes(&mut self, at: Time, is_new: bool) -> bool {
         let slice = (at.0 / self.length, self.changes.partition_point(|change| *change <= at));
         if slice > self.slice {
-            (self.slice, self.counts) = (slice, [0; 2]);
+            self.slice = slice;
+            self.counts = [0; 2];
         }
         self.counts[usize::from(is_new)] += 1;
         self.counts[usize::from(is_new)] <= self.quota

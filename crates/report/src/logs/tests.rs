@@ -17,7 +17,7 @@ fn logs(all: &[(u64, &str)], texts: &[&str]) -> Logs {
 }
 
 fn titles(logs: &Logs) -> Vec<(&str, u64)> {
-    logs.most_telling().map(|(new, _, count)| (new.title.as_str(), count)).collect()
+    logs.most_telling().map(|one| (one.pattern.title.as_str(), one.times)).collect()
 }
 
 #[test]
@@ -135,7 +135,7 @@ fn lines_from_the_time_of_the_failure_are_shown_with_a_promotion_first() {
     let lines = all.map(|(at, text)| Line { at: Time(at * 1_000_000_000), text: text.as_bytes() });
     let mut logs = Logs::default();
     logs.add("n1", &lines, &search);
-    let shown = Vec::from_iter(logs.most_telling().map(|(new, ..)| new.shown().1));
+    let shown = Vec::from_iter(logs.most_telling().map(|one| one.pattern.shown().1));
     assert_eq!(shown, ["INFO: promoted self to leader", "ERROR no route to pg3"]);
 }
 

@@ -20,9 +20,9 @@ use super::traffic::TrafficRecorder;
 use crate::error::{Abort, GroupError};
 use firedrill_core::event::EventKind;
 use firedrill_record::history::runbook::Phase;
-use firedrill_record::history::{Change, FaultSpan};
+use firedrill_record::history::{Change, FaultKind, FaultSpan};
 use firedrill_record::inventory::{Inventory, NodeId};
-use firedrill_scenario::fault::{Effect, Leaders, Procedure, Spec};
+use firedrill_scenario::fault::{Effect, Leader, Leaders, Procedure, Spec};
 use firedrill_scenario::plan::PlannedFault;
 
 /// How long to look for the leader before giving up on a fault that targets it.
@@ -84,7 +84,8 @@ impl Faults<'_> {
     }
 
     async fn bind_and_inject(&self, fault: PlannedFault) -> CompletedChange {
-        let (id, reconciler) = (fault.id, self.reconciler);
+        let id = fault.id;
+        let reconciler = self.reconciler;
         if id == 0 {
             self.observers.traffic.warn_of_unreached_groups().await;
         }
@@ -92,28 +93,20 @@ impl Faults<'_> {
         if !matches!(fault.by_runner.as_deref(), Some(Spec::Deploy(_) | Spec::Surge(_))) {
             self.deploys.disturb().await;
         }
+
         let issued = self.context.now();
         let effect = match self.bind(&fault).await {
             Ok(effect) => effect,
             Err(reason) => {
-                let (effective, unproven) = (self.context.now(), Some(reason));
+                let effective = self.context.now();
+                let unproven = Some(reason);
                 let change =
                     Change { issued, effective, measured: effective, evidence: vec![], unproven };
                 return CompletedChange { id, kind: Kind::Unbound(change), result: Ok(()) };
             }
         };
-        let inventory = self.inventory.moved(&reconciler.moved_zones());
-        self.runbooks.record_leaders(&fault);
-        if let Some(zone) = fault.lost_zone(&effect, &inventory) {
-            self.runbooks.lost_zones.add(id, zone, &effect.victims);
-            self.observers.traffic.record_spared(zone, &effect.conditions).await;
-        }
-        self.observers.traffic.record_resets(id, &effect.conditions);
-        if fault.has_default_how {
-            self.observers.traffic.record_default_loss(id, &effect.conditions);
-        }
-        self.context.emit(EventKind::Injecting { id, what: effect.what.clone() });
-        self.observers.probes.all().for_each(|probe| probe.mark_fault(true));
+        self.announce(&fault, &effect).await;
+
         let mut result = Ok(());
         let change = match Procedure::of(fault.by_runner.as_deref()) {
             Procedure::Conditions => reconciler.inject(id, effect.clone()).await,
@@ -123,8 +116,8 @@ impl Faults<'_> {
             }
             Procedure::Switchover(spec) => {
                 reconciler.inject(id, effect.clone()).await;
-                let change;
-                (change, result) = Box::pin(self.runbooks.switch_over(&fault, spec)).await;
+                let (change, steps) = Box::pin(self.runbooks.switch_over(&fault, spec)).await;
+                result = steps;
                 change
             }
             Procedure::Deploy(spec) => {
@@ -139,6 +132,23 @@ impl Faults<'_> {
         };
         self.runbooks.note_injection(&fault, &effect, &change);
         CompletedChange { id, kind: Kind::Injection(reconciler.observed(effect), change), result }
+    }
+
+    /// Records what a fault is about to do, while its nodes still run.
+    async fn announce(&self, fault: &PlannedFault, effect: &Effect) {
+        let id = fault.id;
+        let inventory = self.inventory.moved(&self.reconciler.moved_zones());
+        self.runbooks.record_leaders(fault);
+        if let Some(zone) = fault.lost_zone(effect, &inventory) {
+            self.runbooks.lost_zones.add(id, zone, &effect.victims);
+            self.observers.traffic.record_spared(zone, &effect.conditions).await;
+        }
+        self.observers.traffic.record_resets(id, &effect.conditions);
+        if fault.has_default_how {
+            self.observers.traffic.record_default_loss(id, &effect.conditions);
+        }
+        self.context.emit(EventKind::Injecting { id, what: effect.what.clone() });
+        self.observers.probes.all().for_each(|probe| probe.mark_fault(true));
     }
 
     /// Runs the failover or the failback of a fault.
@@ -156,11 +166,14 @@ impl Faults<'_> {
     async fn bind(&self, fault: &PlannedFault) -> Result<Effect, String> {
         let mut leaders = find_leaders(self.systems, fault).await;
         // People who ask for a follower mean one that runs.
-        let all = leaders.iter_mut().flat_map(|all| all.values_mut());
-        for leader in all.filter(|_| fault.planned_line().is_none()) {
-            let members =
-                leader.members.get_or_insert_with(|| self.inventory.ids().cloned().collect());
-            members.retain(|node| self.reconciler.is_running(node));
+        if fault.planned_line().is_none()
+            && let Ok(leaders) = &mut leaders
+        {
+            for leader in leaders.values_mut() {
+                let members =
+                    leader.members.get_or_insert_with(|| self.inventory.ids().cloned().collect());
+                members.retain(|node| self.reconciler.is_running(node));
+            }
         }
         self.systems.all().for_each(|system| system.roster.freeze());
         let inventory = self.inventory.moved(&self.reconciler.moved_zones());
@@ -183,6 +196,7 @@ impl Faults<'_> {
             Procedure::Disk(_) => Box::pin(self.disks.heal(id)).await,
             Procedure::Restore(_) => Some(Box::pin(self.restores.heal(id)).await),
         };
+        // A fault without a heal of its own ends with its conditions.
         let change = match change {
             Some(change) => change,
             None => self.lift(id).await,
@@ -213,7 +227,8 @@ impl Faults<'_> {
         let CompletedChange { id, kind, result } = done;
         let is_change = !matches!(kind, Kind::Steps(_));
         self.record(timeline, id, kind);
-        result.map(|()| is_change.then_some(id))
+        result?;
+        Ok(is_change.then_some(id))
     }
 
     /// Sends new subscribers to the nodes of a fault, or else to all, unless a runbook keeps them down.
@@ -239,47 +254,56 @@ impl Faults<'_> {
 
     fn record(&self, timeline: &mut Timeline, id: u32, kind: Kind) {
         match kind {
-            Kind::Steps(proof) => {
-                if let Some((proof, span)) = proof.zip(timeline.span(id)) {
-                    self.record_late_proof(span.clone(), proof);
-                }
-                if let Some(span) =
-                    timeline.end_steps(id, self.context.now()).and_then(|()| timeline.span(id))
-                {
-                    self.test_restored(&span.nodes);
-                }
-            }
-            Kind::Heal(mut change) => {
-                // A switchover has no heal that could split its outage.
-                let switchover = timeline.span(id).filter(|span| span.fault == "switchover");
-                if let Some(injected) = switchover.and_then(|span| span.injected.as_ref()) {
-                    change.issued = injected.issued;
-                }
-                let has_failback = timeline
-                    .active()
-                    .any(|fault| fault.id == id && fault.has_steps(Phase::Failback));
-                let Some(span) = timeline.end_heal(id, change) else { return };
-                if !has_failback {
-                    self.test_restored(&span.nodes);
-                }
-                self.context.emit(EventKind::Healed(Box::new(span)));
-            }
-            Kind::Injection(effect, change) => {
-                let (lead, has_failed) = (self.rate.heal_lead(id), self.deploys.has_stopped(id));
-                let Some(span) = timeline.end_injection(id, change, &effect, lead, has_failed)
-                else {
-                    return;
-                };
-                self.observers.probes.samples.request_all();
-                self.observers.traffic.record_scope(id, &effect.conditions);
-                self.observers.calls.record_rule(id, &effect.conditions);
-                let (fault, conditions) = (Box::new(span), Some(effect.conditions));
-                self.context.emit(EventKind::Injected { fault, conditions });
-            }
+            Kind::Injection(effect, change) => self.record_injection(timeline, id, effect, change),
             Kind::Unbound(change) => {
                 let Some(span) = timeline.abandon_injection(id, change) else { return };
                 self.context.emit(EventKind::Injected { fault: Box::new(span), conditions: None });
             }
+            Kind::Heal(change) => self.record_heal(timeline, id, change),
+            Kind::Steps(proof) => self.record_steps(timeline, id, proof),
+        }
+    }
+
+    fn record_injection(&self, timeline: &mut Timeline, id: u32, effect: Effect, change: Change) {
+        let lead = self.rate.heal_lead(id);
+        let has_failed = self.deploys.has_stopped(id);
+        let Some(span) = timeline.end_injection(id, change, &effect, lead, has_failed) else {
+            return;
+        };
+        self.observers.probes.samples.request_all();
+        self.observers.traffic.record_scope(id, &effect.conditions);
+        self.observers.calls.record_rule(id, &effect.conditions);
+        let conditions = Some(effect.conditions);
+        self.context.emit(EventKind::Injected { fault: Box::new(span), conditions });
+    }
+
+    fn record_heal(&self, timeline: &mut Timeline, id: u32, mut change: Change) {
+        // A switchover has no heal that could split its outage.
+        if let Some(span) = timeline.span(id)
+            && span.kind() == FaultKind::Switchover
+            && let Some(injected) = &span.injected
+        {
+            change.issued = injected.issued;
+        }
+        let has_failback =
+            timeline.active().any(|fault| fault.id == id && fault.has_steps(Phase::Failback));
+        let Some(span) = timeline.end_heal(id, change) else { return };
+        if !has_failback {
+            self.test_restored(&span.nodes);
+        }
+        self.context.emit(EventKind::Healed(Box::new(span)));
+    }
+
+    fn record_steps(&self, timeline: &mut Timeline, id: u32, proof: Option<Change>) {
+        if let Some(proof) = proof
+            && let Some(span) = timeline.span(id)
+        {
+            self.record_late_proof(span.clone(), proof);
+        }
+        if timeline.end_steps(id, self.context.now()).is_some()
+            && let Some(span) = timeline.span(id)
+        {
+            self.test_restored(&span.nodes);
         }
     }
 }
@@ -288,15 +312,17 @@ impl Faults<'_> {
 async fn find_leaders(systems: &Systems, fault: &PlannedFault) -> Result<Leaders, Abort> {
     let mut leaders = Leaders::new();
     for group in fault.leaders() {
-        let found = async {
-            let system = systems.get(group.as_deref()).ok_or(GroupError::NoLeader)?;
-            Ok(system.with_members(system.await_leader(LEADER_LIMIT).await?))
-        };
-        let leader = found.await.map_err(|error| match group.clone() {
-            Some(group) => Abort::Group { group, error },
-            None => Abort::failed(error),
-        })?;
+        let leader =
+            find_leader(systems, group.as_deref()).await.map_err(|error| match group.clone() {
+                Some(group) => Abort::Group { group, error },
+                None => Abort::failed(error),
+            })?;
         leaders.insert(group, leader);
     }
     Ok(leaders)
+}
+
+async fn find_leader(systems: &Systems, group: Option<&str>) -> Result<Leader, GroupError> {
+    let system = systems.get(group).ok_or(GroupError::NoLeader)?;
+    Ok(system.with_members(system.await_leader(LEADER_LIMIT).await?))
 }

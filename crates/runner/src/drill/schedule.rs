@@ -25,8 +25,8 @@ use super::timeline::{Ending, TICK, Timeline, planned_span};
 use crate::control::{Commands, Injection, Request, Steering};
 use crate::error::Abort;
 use firedrill_core::event::EventKind;
-use firedrill_record::history::LoadSpan;
 use firedrill_record::history::action::ActionKind;
+use firedrill_record::history::{LoadSpan, Time};
 
 /// How many ticks pass between two progress events.
 const TICKS_PER_PROGRESS: u32 = 3;
@@ -57,7 +57,7 @@ enum Needs {
 impl Schedule<'_> {
     /// Runs the plan, and heals all faults before it returns. `Err`: why it ended early.
     pub async fn run(mut self, commands: &mut Commands, alarm: &Alarm) -> Result<(), Abort> {
-        let (context, faults) = (self.context, self.faults);
+        let Schedule { context, faults, .. } = self;
         if commands.steering == Steering::OpenEnded {
             self.timeline.keep_open();
         }
@@ -65,46 +65,52 @@ impl Schedule<'_> {
             self.timeline.set_limits(scenario.max_hold.0, scenario.recover.0);
         }
         let result = self.follow_plan(commands, alarm).await;
+
         faults.deploys.ending.cancel();
         faults.runbooks.commands.ending.cancel();
-        if let (Err(Abort::Interrupted), Some((_, Some(by)))) = (&result, context.stop.cause.get())
+        if matches!(result, Err(Abort::Interrupted))
+            && let Some((_, Some(by))) = context.stop.cause.get()
         {
             context.record_action(Some(by), ActionKind::Stop);
         }
-        // A change in progress is completed, but no other fault waits for that: a command may take long.
-        let heal = async {
-            loop {
-                let active = faults.reconciler.active_faults().into_iter();
-                for fault in active.filter_map(|id| self.timeline.begin_heal(id)) {
-                    self.changes.push(Box::pin(faults.heal(fault)));
-                }
-                let Some(done) = self.changes.next().await else { break };
-                // The drill already has a reason to end.
-                let _ = faults.complete(self.timeline, done);
-            }
-        };
         tokio::select! {
             biased;
             () = context.stop.hard.cancelled() => Err(Abort::Interrupted),
-            () = heal => result,
+            () = self.heal_all() => result,
+        }
+    }
+
+    /// Heals each active fault. A change in progress is completed, but no other fault waits for that, because a command
+    /// may take long.
+    async fn heal_all(&mut self) {
+        loop {
+            for id in self.faults.reconciler.active_faults() {
+                if let Some(fault) = self.timeline.begin_heal(id) {
+                    self.changes.push(Box::pin(self.faults.heal(fault)));
+                }
+            }
+            let Some(done) = self.changes.next().await else { return };
+            // The drill already has a reason to end.
+            let _ = self.faults.complete(self.timeline, done);
         }
     }
 
     async fn follow_plan(&mut self, commands: &mut Commands, alarm: &Alarm) -> Result<(), Abort> {
-        let (context, admission, readiness) = (self.context, self.admission, self.steady.readiness);
+        let Schedule { context, admission, .. } = *self;
         // One at a time, because the ID of a fault selects its random nodes.
         let mut requested = FuturesUnordered::new();
         let mut tick = tokio::time::interval(TICK);
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        let (mut ticks, load_start) = (0u32, self.timeline.origin());
+        let mut ticks = 0u32;
+        let load_start = self.timeline.origin();
         loop {
             self.stalls.notice();
             if !self.tests.is_running() {
                 self.timeline.drop_unreached();
             }
             let next = self.timeline.next();
-            if next.is_none() && self.changes.is_empty() && requested.is_empty() && self.has_ended()
-            {
+            let is_idle = next.is_none() && self.changes.is_empty() && requested.is_empty();
+            if is_idle && self.has_ended() {
                 return Ok(());
             }
             let wake = next.unwrap_or(self.timeline.end().max(context.now() + TICK));
@@ -145,20 +151,28 @@ impl Schedule<'_> {
                 }
                 _ = tick.tick() => {
                     ticks += 1;
-                    self.steady.audience.follow(self.timeline);
-                    let now = context.now();
-                    if ticks.is_multiple_of(TICKS_PER_PROGRESS) {
-                        context.emit(readiness.progress(now.since(load_start)));
-                    }
-                    readiness.check_guards(self.timeline.counts_from(), now)?;
-                    self.health.check()?;
-                    if commands.steering != Steering::None && ticks % TICKS_PER_PROGRESS == 1 {
-                        let status = status::describe(self.timeline, readiness, context.now());
-                        context.emit(EventKind::Status(Box::new(status)));
-                    }
+                    self.on_tick(ticks, load_start, commands)?;
                 }
             }
         }
+    }
+
+    /// Checks the guards and the drill's own health, and reports the progress on some of the ticks.
+    fn on_tick(&mut self, ticks: u32, load_start: Time, commands: &Commands) -> Result<(), Abort> {
+        let context = self.context;
+        let readiness = self.steady.readiness;
+        self.steady.audience.follow(self.timeline);
+        let now = context.now();
+        if ticks.is_multiple_of(TICKS_PER_PROGRESS) {
+            context.emit(readiness.progress(now.since(load_start)));
+        }
+        readiness.check_guards(self.timeline.counts_from(), now)?;
+        self.health.check()?;
+        if commands.steering != Steering::None && ticks % TICKS_PER_PROGRESS == 1 {
+            let status = status::describe(self.timeline, readiness, context.now());
+            context.emit(EventKind::Status(Box::new(status)));
+        }
+        Ok(())
     }
 
     /// Whether the load may end, given that no change is due or in progress.
@@ -183,24 +197,41 @@ impl Schedule<'_> {
 
     /// Starts all changes that are due.
     fn start_due_changes(&mut self) -> Result<Needs, Abort> {
+        self.stalls.notice();
+        let now = self.context.now();
+        // It comes before the heals, so that a stall does not heal a fault that the next one was to overlap.
+        if let Some((due, fault)) = self.timeline.next_fault()
+            && due <= now
+        {
+            let id = fault.id;
+            self.stalls.delay_fault(self.timeline, id, due);
+        }
+        self.start_due_heals(now)?;
+        self.start_due_faults(now)
+    }
+
+    fn start_due_heals(&mut self, now: Time) -> Result<(), Abort> {
+        for (due, id) in self.timeline.heal_times() {
+            if due > now {
+                continue;
+            }
+            self.timeline.check_heal(id)?;
+            let Some(fault) = self.timeline.begin_heal(id) else { continue };
+            if self.timeline.is_held(id) {
+                self.context.record_action(None, ActionKind::HoldExpired { fault: id });
+            }
+            self.changes.push(Box::pin(self.faults.heal(fault)));
+        }
+        Ok(())
+    }
+
+    /// Starts the faults in their order, until one has to wait.
+    fn start_due_faults(&mut self, now: Time) -> Result<Needs, Abort> {
         let Schedule { context, faults, admission, steady, .. } = *self;
         let (timeline, readiness) = (&mut *self.timeline, steady.readiness);
-        self.stalls.notice();
-        let now = context.now();
-        // It comes before the heals, so that a stall does not heal a fault that the next one was to overlap.
-        if let Some((due, fault)) = timeline.next_fault().filter(|(at, _)| *at <= now) {
-            let id = fault.id;
-            self.stalls.delay_fault(timeline, id, due);
-        }
-        for (_, id) in timeline.heal_times().into_iter().filter(|(at, _)| *at <= now) {
-            timeline.check_heal(id)?;
-            let Some(fault) = timeline.begin_heal(id) else { continue };
-            if timeline.is_held(id) {
-                context.record_action(None, ActionKind::HoldExpired { fault: id });
-            }
-            self.changes.push(Box::pin(faults.heal(fault)));
-        }
-        while let Some((_, fault)) = timeline.next_fault().filter(|(at, _)| *at <= now) {
+        while let Some((due, fault)) = timeline.next_fault()
+            && due <= now
+        {
             let fault = &fault.clone();
             if timeline.waits_for_pause(fault, now) {
                 timeline.shift(TICK);
@@ -210,29 +241,27 @@ impl Schedule<'_> {
                 context.emit(EventKind::Admitted(Box::new(planned_span(reached))));
                 runbook::announce(context, reached);
             }
-            if !(Gates { context, readiness, admission }).pass(timeline, fault)? {
+            let gates = Gates { context, readiness, admission };
+            if !gates.pass(timeline, fault)? {
                 continue;
             }
-            let (id, is_due) = (fault.id, timeline.turn(fault).is_some_and(|at| at <= now));
+            let id = fault.id;
+            let is_due = timeline.turn(fault).is_some_and(|at| at <= now);
             if timeline.waits_for_unplanned(fault) {
                 timeline.shift(TICK);
                 break;
             }
+
+            // The first fault needs the steady state.
             let is_first = !timeline.has_injected();
             if is_first && self.preflight.is_due(timeline, id, now) {
                 return Ok(Needs::Preflight);
             }
             if is_first && !steady.check(timeline, &mut self.wait, id)? {
-                readiness.rate.check_delay(timeline.planned(), timeline.origin())?;
-                if readiness.rate.has_risen(now) {
-                    self.wait.needs_restart = false;
-                    break;
-                }
-                timeline.count_from_origin();
-                context
-                    .emit(EventKind::LoadMoved(LoadSpan { began: timeline.origin(), ended: None }));
+                self.restart_steady_state(now)?;
                 break;
             }
+            // A later fault waits until the system has recovered from the previous change.
             if !is_first
                 && is_due
                 && let Some(why) = readiness.objection(timeline.last_change(), now)
@@ -240,6 +269,7 @@ impl Schedule<'_> {
                 steady.postpone(timeline, &mut self.wait, id, why)?;
                 break;
             }
+
             if !is_due {
                 timeline.reschedule(id);
             } else if let Some(fault) = timeline.begin_injection(id) {
@@ -247,5 +277,19 @@ impl Schedule<'_> {
             }
         }
         Ok(Needs::Nothing)
+    }
+
+    /// Lets the load count from a later start, after the first fault was postponed. A rate that has risen prevents that.
+    fn restart_steady_state(&mut self, now: Time) -> Result<(), Abort> {
+        let rate = self.steady.readiness.rate;
+        rate.check_delay(self.timeline.planned(), self.timeline.origin())?;
+        if rate.has_risen(now) {
+            self.wait.needs_restart = false;
+            return Ok(());
+        }
+        self.timeline.count_from_origin();
+        let load = LoadSpan { began: self.timeline.origin(), ended: None };
+        self.context.emit(EventKind::LoadMoved(load));
+        Ok(())
     }
 }

@@ -111,12 +111,7 @@ impl Drill {
         if let Some(scenario) = self.scenario() {
             test_programs::announce(&self.context, scenario);
         }
-        let hooks = async {
-            self.reserve_files()?;
-            Hooks::register(&self.context, &self.options.hooks, self.options.protection.as_ref())
-                .await
-        };
-        let hooks = match self.announce_abort(hooks.await) {
+        let hooks = match self.announce_abort(self.register_hooks().await) {
             Ok(hooks) => hooks,
             Err(abort) => return (Some(abort), vec![]), // nothing was changed
         };
@@ -128,7 +123,15 @@ impl Drill {
             self.search.search_output().await;
         }
         let torn_down = hooks.tear_down().await;
-        (result.and_then(|()| self.announce_abort(torn_down)).err(), left_behind)
+        if result.is_ok() {
+            result = self.announce_abort(torn_down);
+        }
+        (result.err(), left_behind)
+    }
+
+    async fn register_hooks(&self) -> Result<Hooks<'_>, Abort> {
+        self.reserve_files()?;
+        Hooks::register(&self.context, &self.options.hooks, self.options.protection.as_ref()).await
     }
 
     /// Runs the stages that need the nodes. The caller shuts the nodes down.
@@ -150,11 +153,12 @@ impl Drill {
         systems: &Systems,
         commands: &mut Commands,
     ) -> Result<(), Abort> {
-        let (context, options) = (&self.context, &self.options);
+        let Drill { context, options, .. } = self;
         let clients = Box::pin(self.create_clients(inventory, systems)).await?;
         let protection = options.protection.as_ref();
         let credentials = Credentials::register(context, protection, &systems.workload).await?;
         clients.commands.initialize(&options.hooks.initialize).await?;
+
         let cleanup = Cleanup { context, checks: options.final_reads.cleanup.as_ref() };
         cleanup.announce_data(systems).await;
         if let Err(abort) = context.unless_stopped(self.prepare_clients(systems)).await.flatten() {
@@ -166,6 +170,8 @@ impl Drill {
             return Err(abort);
         }
         cleanup.announce_data(systems).await; // an exec client names its data only now
+
+        // The data is removed after an error, too.
         let result = Box::pin(self.load_and_read(&clients, inventory, commands)).await;
         credentials.remove().await;
         for system in systems.with_clients().filter(|system| system.is_written()) {
@@ -181,33 +187,47 @@ impl Drill {
         inventory: &Inventory,
         commands: &mut Commands,
     ) -> Result<(), Abort> {
-        let (context, systems) = (&self.context, clients.systems);
+        let context = &self.context;
+        let systems = clients.systems;
         let invariants = &self.options.hooks.invariants;
         invariants::require(&clients.commands, invariants).await?;
+
+        // These tasks run in the background.
         let rosters = systems.with_clients().map(|s| s.roster.watch(s.driver.clone()));
         let rosters = join_all(rosters).await;
         let _leaders = Vec::from_iter(systems.all().filter_map(|s| s.watch_leader(context)));
         let (catch_up, members) = self.watch_members(systems);
         let markers = Vec::from_iter(systems.with_clients().filter_map(markers::write));
+
         let mut healed = None;
         let loaded = Box::pin(self.run_load(clients, inventory, &members, commands, &mut healed));
         let loaded = loaded.await;
+
+        // Each observer completes its record, even if the load has ended with an error.
         drop(markers);
         commands.reject_waiting();
         let loaded = clients.audience.drain(loaded.is_ok()).await.and(loaded);
         Box::pin(clients.calls.end(loaded.is_ok(), healed)).await;
-        systems.with_clients().for_each(|s| s.roster.record(&context.bus, s.client_group()));
+        for system in systems.with_clients() {
+            system.roster.record(&context.bus, system.client_group());
+        }
         rosters.iter().for_each(JoinHandle::abort);
-        let summary = loaded.as_ref().ok().and_then(Option::as_ref);
-        let calls = summary.map_or(&[][..], |summary| &summary.final_calls);
-        let caught_up = catch_up.wait(healed.filter(|_| loaded.is_ok()), calls, &self.nodes).await;
+        let caught_up = match &loaded {
+            Ok(Some(summary)) => catch_up.wait(healed, &summary.final_calls, &self.nodes),
+            Ok(None) => catch_up.wait(healed, &[], &self.nodes),
+            Err(_) => catch_up.wait(None, &[], &self.nodes),
+        };
+        let caught_up = caught_up.await;
         let summary = loaded?;
         caught_up?;
+
         self.read_data(clients, summary, healed).await?;
         invariants::record(&clients.commands, invariants, self.is_tryout).await?;
         self.set_links(&clients.reconciler, &[]).await?;
-        let degraded = members.iter().find_map(|poll| poll.objection(None));
-        degraded.map_or_else(|| self.health().check(), |why| Err(Abort::StillDegraded(why)))
+        if let Some(reason) = members.iter().find_map(|poll| poll.objection(None)) {
+            return Err(Abort::StillDegraded(reason));
+        }
+        self.health().check()
     }
 
     /// Runs the workload, if there is one, and the planned faults. All faults are healed when it returns, even after an
@@ -222,12 +242,16 @@ impl Drill {
     ) -> Result<Option<Summary>, Abort> {
         let Drill { context, options, monitor, nodes, search, .. } = self;
         let Clients { systems, reconciler, audience, calls, reads, .. } = clients;
-        let (target, has_clients) = (self.target.as_ref(), options.load.workload.is_some());
-        let (workload, end) = (&options.record.header.workload, CancellationToken::new());
+        let target = self.target.as_ref();
+        let has_clients = options.load.workload.is_some();
+        let workload = &options.record.header.workload;
+        let end = CancellationToken::new();
 
         let runbooks = Runbooks::new(&clients.commands, reconciler, options.admission.as_deref());
         context.unless_stopped(runbooks.find_programs()).await??;
-        options.plan.certain_faults().iter().for_each(|fault| runbook::announce(context, fault));
+        for fault in options.plan.certain_faults() {
+            runbook::announce(context, fault);
+        }
 
         // Prepare all that measures.
         let subscribers = (audience, monitor, &self.reach());
@@ -250,12 +274,18 @@ impl Drill {
         context.emit(EventKind::LoadStarted(LoadSpan { began: start, ended: None }));
         probes.start(&end);
         let mut rate = LoadRate::new(context, monitor, load.source.remote(), workload.rate);
-        options.load.pace.iter().for_each(|pace| rate.start(pace, start));
-        let sink = reads.ledger.clone().map_or(monitor.clone() as Arc<dyn Sink>, |all| all);
+        if let Some(pace) = &options.load.pace {
+            rate.start(pace, start);
+        }
+        let sink: Arc<dyn Sink> = match &reads.ledger {
+            Some(ledger) => ledger.clone(),
+            None => monitor.clone(),
+        };
         load.start(start, rate.pace.clone(), sink, end.clone());
 
-        // Wait for the steady state, and follow the plan.
-        let (rate, samples) = (&rate, &*probes.samples);
+        // Create the parts that decide when a fault starts, and those that carry it out.
+        let rate = &rate;
+        let samples = &*probes.samples;
         let readiness = &Readiness {
             options: &options.readiness,
             has_clients,
@@ -282,6 +312,8 @@ impl Drill {
             rate,
             observers: Observers { source, audience, probes, traffic, calls, search, primaries },
         };
+
+        // Follow the plan. Its end also ends the load and all observers.
         let schedule = async {
             let mut timeline = Timeline::new(&options.plan, start);
             let extension = Extension {
@@ -312,6 +344,8 @@ impl Drill {
             protection::follow(backups, reads, search, &end).await;
             probes.record_tls_limits();
         };
+
+        // The observers run next to the schedule. A second Ctrl-C cancels them.
         let hard = &context.stop.hard;
         let (result, ..) = tokio::join!(
             biased;
@@ -326,8 +360,11 @@ impl Drill {
             Box::pin(end.run_until_cancelled(clients.entries.compare(monitor, reconciler))),
             Box::pin(end.run_until_cancelled(names::follow(context, &options.load.names))),
         );
+
         let summary = load.finish().await;
-        driver.notes().into_iter().for_each(|note| context.emit(EventKind::Note(note)));
+        for note in driver.notes() {
+            context.emit(EventKind::Note(note));
+        }
         for node in driver.avoided_nodes() {
             context.emit(EventKind::Geography(GeographyFact::Avoided(node)));
         }
@@ -344,24 +381,25 @@ impl Drill {
         tests: &TestPrograms<'_>,
         commands: &mut Commands,
     ) -> Result<(), Abort> {
-        let (context, options, health) = (&self.context, &self.options, self.health());
+        let Drill { context, options, .. } = self;
+        let health = self.health();
         if self.is_tryout {
             return context
                 .unless_stopped(steady.try_out(&options.plan, health, tests))
                 .await
                 .flatten();
         }
-        let (prepared, readiness) = (options.admission.as_ref(), steady.readiness);
+        let prepared = options.admission.as_ref();
+        let readiness = steady.readiness;
         let admission = &Admission { context, prepared, target: self.target.as_ref(), readiness };
         let preflight = Preflight::new(context, options.protection.as_ref());
         let monitor = readiness.has_clients.then_some(readiness.monitor);
-        let (stalls, changes) =
-            (Stalls::new(context, monitor, timeline.origin()), Default::default());
+        let stalls = Stalls::new(context, monitor, timeline.origin());
         let schedule = Schedule {
             context,
             timeline,
             faults,
-            changes,
+            changes: Default::default(),
             admission,
             steady,
             wait: Default::default(),
@@ -382,13 +420,16 @@ impl Drill {
         healed: Option<Time>,
     ) -> Result<(), Abort> {
         let Drill { context, options, monitor, nodes, .. } = self;
-        // The subscribers have read all messages.
-        if let Some(mut summary) = summary.filter(|_| options.load.messaging.is_none()) {
+        // Messages need no final reads, because the subscribers have read them.
+        if let Some(mut summary) = summary
+            && options.load.messaging.is_none()
+        {
             if self.is_tryout {
                 // One read is enough, but all queues are emptied.
                 summary.final_calls.dedup_by(|later, _| later.is_read());
             }
-            let (workload, options) = (&options.record.header.workload, &options.final_reads);
+            let workload = &options.record.header.workload;
+            let options = &options.final_reads;
             let reads = FinalReads { context, options, workload, monitor, nodes, reads, entries };
             reads.run(&systems.workload, summary, healed).await?;
         }
@@ -410,48 +451,31 @@ impl Drill {
     ) -> Result<Drill, HistoryError> {
         let clock = Clock::start();
         options.record.header.began = jiff::Timestamp::now().to_string();
-        let (record, plan) = (&options.record, &options.plan);
-        let group = |group: &Arc<Group>| {
-            let client = group.client.as_ref().map(|client| client.name.into());
-            GroupRecord::new(group.name.clone(), group.nodes.clone(), client)
-        };
-        let start = Start {
-            header: record.header.clone(),
-            load: plan.certain_load(),
-            ends_with_tests: plan.open_end.is_some(),
-            faults: plan.certain_faults().iter().map(planned_span).collect(),
-            notes: record.notes.clone(),
-            groups: options.groups.all.iter().map(group).collect(),
-            requests: record.requests.clone(),
-        };
-        let bus = Arc::new(Bus::new(clock, Recorder::create(&record.folder, &start)?, subscribers));
-        bus.emit(EventKind::Started(Box::new(start)));
-        record
-            .tolerated_stall
-            .into_iter()
-            .for_each(|time| bus.emit(EventKind::ToleratedStall(time)));
-        for fault in &plan.faults {
-            let hypothesis = |text| EventKind::Hypothesis { id: fault.id, text };
-            fault.expect.clone().into_iter().for_each(|text| bus.emit(hypothesis(text)));
-        }
-        let (run, folder) = (record.header.run.clone(), record.folder.clone());
-        let (journal, guard) = (safety.journal.clone(), safety.guard.clone());
+        let bus = start_record(&options, clock, subscribers)?;
+
         let checker = options.load.live_checker.take();
         let (checker, alarm) = checker.map(|checker| live_checker::start(checker, clock)).unzip();
         let mut monitor = Monitor::new(bus.clone(), checker).with_regions(&options.groups.regions);
         monitor.exchanges = options.record.exchanges.clone();
-        let monitor = Arc::new(monitor);
-        let context = Context { run, folder, clock, bus, stop, journal, guard };
+
+        let context = Context {
+            run: options.record.header.run.clone(),
+            folder: options.record.folder.clone(),
+            clock,
+            bus,
+            stop,
+            journal: safety.journal.clone(),
+            guard: safety.guard.clone(),
+        };
         let search = Search::new(context.clone(), target.clone(), options.protection.clone());
-        let (nodes, alarm) = (Arc::default(), alarm.unwrap_or_default());
         Ok(Drill {
             options,
             context,
             target,
             safety,
-            nodes,
-            monitor,
-            alarm,
+            nodes: Arc::default(),
+            monitor: Arc::new(monitor),
+            alarm: alarm.unwrap_or_default(),
             search,
             is_tryout: false,
         })
@@ -459,21 +483,27 @@ impl Drill {
 
     /// Starts or finds the nodes, and the agents that the plan needs.
     pub async fn start_nodes(&self) -> Result<Inventory, Abort> {
-        let (context, target) = (&self.context, self.target.as_ref());
+        let context = &self.context;
+        let target = self.target.as_ref();
         context.emit(EventKind::Stage(Stage::Startup));
         self.nodes.watch(context, target);
         context.journal(target.restores_start()).await?;
         target.keep_addresses(self.options.book.clone());
         let inventory = context.unless_stopped(target.start()).await?.map_err(Abort::failed)?;
         nodes::watch_client_path(context, target);
+
+        // The agents start now, so that no injection has to wait for one.
         let mut upcoming = self.options.traffic.agents_for.clone();
         upcoming.extend(self.options.plan.upcoming());
         let agents = wait::announce("the agents of the faults".into(), target.prepare(upcoming));
         context.unless_stopped(agents).await?.map_err(Abort::failed)?;
+
         context.emit(EventKind::NodesReady(inventory.clone()));
         self.options.book.complete(&inventory);
-        for node in self.scenario().iter().flat_map(|scenario| scenario.standbys(&inventory)) {
-            self.options.book.add_standby(&node, []);
+        if let Some(scenario) = self.scenario() {
+            for node in scenario.standbys(&inventory) {
+                self.options.book.add_standby(&node, []);
+            }
         }
         Ok(inventory)
     }
@@ -497,19 +527,26 @@ impl Drill {
     ) -> Result<Clients<'a>, Abort> {
         let Drill { context, options, target, monitor, .. } = self;
         let reconciler = Reconciler::new(context, target.clone(), inventory, self.nodes.clone());
-        if let Some(scenario) = self.scenario().filter(|scenario| scenario.has_runbook()) {
+        if let Some(scenario) = self.scenario()
+            && scenario.has_runbook()
+        {
             reconciler
                 .keep_standbys(scenario.standbys(inventory), scenario.target.is_created())
                 .await?;
             self.nodes.record_standbys(context);
         }
         self.set_links(&reconciler, &options.plan.links).await?;
+
+        // All values of this run contain the mark. It identifies them in calls and on disks.
         let mark = systems.workload.driver.mark().unwrap_or_else(|| protection::mark(&context.run));
         let calls = Calls::new(context, target.network(), monitor, self.scenario());
         calls.watch(&reconciler, options.plan.watched.clone(), mark.clone()).await?;
         let protection = options.protection.as_ref();
-        protection.map_or(Ok(()), protection::Options::create_backup_folder)?;
+        if let Some(protection) = protection {
+            protection.create_backup_folder()?;
+        }
         self.search.begin(mark).await;
+
         let workload = (&systems.workload, &options.record.header.workload);
         let reads = Reads::new(context, protection, workload, monitor);
         let audience = Audience::new(context, options.load.messaging.as_ref());
@@ -532,7 +569,10 @@ impl Drill {
             return Ok(());
         };
         self.context.emit(EventKind::Geography(GeographyFact::Links(change.clone())));
-        change.unproven.map_or(Ok(()), |why| Err(Abort::Links(why)))
+        match change.unproven {
+            Some(reason) => Err(Abort::Links(reason)),
+            None => Ok(()),
+        }
     }
 
     /// Waits until the systems answer, and tests that an exec client reaches the nodes.
@@ -542,7 +582,7 @@ impl Drill {
         self.reach().program(systems.workload.driver.as_ref()).await
     }
 
-    /// Also returns the polls that are a part of the steady state.
+    /// Starts to poll the members of each system. Also returns the polls that are a part of the steady state.
     fn watch_members(&self, systems: &Systems) -> (CatchUp<'_>, Vec<LatestPoll>) {
         let steady = self.scenario().map(|scenario| &scenario.steady_state);
         let wait = steady.filter(|steady| steady.members == Some(true)).map(|steady| steady.wait.0);
@@ -576,11 +616,12 @@ impl Drill {
         end
     }
 
+    /// Fails if this process may not open enough files for its subscribers.
     pub fn reserve_files(&self) -> Result<(), Abort> {
         let Options { load, record, plan, .. } = &self.options;
+        let Some(messaging) = &load.messaging else { return Ok(()) };
         let (workers, nodes) = (record.header.workload.workers, plan.inventory.nodes().len());
-        let mut messaging = load.messaging.iter();
-        messaging.try_for_each(|all| all.reserve_files(workers, nodes, load.generators.is_some()))
+        messaging.reserve_files(workers, nodes, load.generators.is_some())
     }
 
     fn announce_abort<T>(&self, result: Result<T, Abort>) -> Result<T, Abort> {
@@ -597,30 +638,60 @@ impl Drill {
     }
 
     pub fn commands<'a>(&'a self, systems: &'a Systems) -> CommandRunner<'a> {
-        let (context, target, seed) = (&self.context, self.target.as_ref(), self.options.plan.seed);
         let backups = self.options.protection.as_ref().map(protection::Options::backups);
         let keeps_backup_stdout = self.scenario().is_some_and(Scenario::shows_logs);
         CommandRunner {
-            context,
-            target,
+            context: &self.context,
+            target: self.target.as_ref(),
             systems,
             scenario: self.scenario(),
-            seed,
+            seed: self.options.plan.seed,
             backups,
             keeps_backup_stdout,
-            ending: context.stop.soft.child_token(),
+            ending: self.context.stop.soft.child_token(),
         }
     }
 
     pub fn health(&self) -> Health<'_> {
-        let (context, target) = (&self.context, self.target.as_ref());
-        let generators = self.options.load.generators.as_deref();
         Health {
-            context,
-            target,
+            context: &self.context,
+            target: self.target.as_ref(),
             nodes: &self.nodes,
             watchdog: self.safety.watchdog.as_ref(),
-            generators,
+            generators: self.options.load.generators.as_deref(),
         }
     }
+}
+
+/// Creates the record, and writes the facts that are known before the drill. Returns the bus for all later events.
+fn start_record(
+    options: &Options,
+    clock: Clock,
+    subscribers: Vec<Subscriber>,
+) -> Result<Arc<Bus>, HistoryError> {
+    let Options { record, plan, groups, .. } = options;
+    let group_record = |group: &Arc<Group>| {
+        let client = group.client.as_ref().map(|client| client.name.into());
+        GroupRecord::new(group.name.clone(), group.nodes.clone(), client)
+    };
+    let start = Start {
+        header: record.header.clone(),
+        load: plan.certain_load(),
+        ends_with_tests: plan.open_end.is_some(),
+        faults: plan.certain_faults().iter().map(planned_span).collect(),
+        notes: record.notes.clone(),
+        groups: groups.all.iter().map(group_record).collect(),
+        requests: record.requests.clone(),
+    };
+    let bus = Arc::new(Bus::new(clock, Recorder::create(&record.folder, &start)?, subscribers));
+    bus.emit(EventKind::Started(Box::new(start)));
+    if let Some(length) = record.tolerated_stall {
+        bus.emit(EventKind::ToleratedStall(length));
+    }
+    for fault in &plan.faults {
+        if let Some(text) = fault.expect.clone() {
+            bus.emit(EventKind::Hypothesis { id: fault.id, text });
+        }
+    }
+    Ok(bus)
 }

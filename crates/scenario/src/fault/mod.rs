@@ -11,8 +11,8 @@
 //! descriptions say "machine" for a Kubernetes node.
 //!
 //! To add a fault, put a struct with its parameters into the file of its family. Implement `PerNodeFault` if it affects
-//! each node separately, otherwise `effect` and `describe`. Then add a variant to [`Spec`], and its name to
-//! `Spec::parts`.
+//! each node separately, otherwise `effect` and `describe`. Then add a variant to [`Spec`] and to the record's
+//! `FaultKind`, and its name to `Spec::parts`.
 //!
 //! May use `error`, `values` and `system`.
 
@@ -219,7 +219,8 @@ impl<'a> Parts<'a> {
     }
 
     fn process(name: &'static str, process: &'a Process, life: Life) -> Parts<'a> {
-        let (nodes, description) = (&process.nodes, format!("{name} {}", process.nodes));
+        let nodes = &process.nodes;
+        let description = format!("{name} {}", process.nodes);
         let effect = move |selector: &mut Selector| process.effect(selector, name, life);
         Parts::new(name, from_ref(nodes), description, effect)
     }
@@ -251,7 +252,7 @@ impl<'a> Parts<'a> {
 }
 
 impl Spec {
-    /// The only place, besides the enum, that lists all faults.
+    /// The name, the description and the effect of each fault.
     fn parts(&self) -> Parts<'_> {
         match self {
             Spec::Kill(k) => Parts::per_node("kill", k),
@@ -300,13 +301,13 @@ impl Spec {
                 Parts::new("dependency", d.from.as_slice(), description, |s| d.effect(s))
             }
             Spec::DatacenterLoss(d) => {
-                let (zone, description) =
-                    ([Nodes::Zone(d.zone.clone())], d.describe(&d.zone.to_string()));
+                let zone = [Nodes::Zone(d.zone.clone())];
+                let description = d.describe(&d.zone.to_string());
                 Parts::new("datacenter-loss", &zone, description, |s| d.effect(s))
             }
             Spec::DatacenterPartition(d) => {
-                let (zone, description) =
-                    ([Nodes::Zone(d.zone.clone())], d.describe(&d.zone.to_string()));
+                let zone = [Nodes::Zone(d.zone.clone())];
+                let description = d.describe(&d.zone.to_string());
                 Parts::new("datacenter-partition", &zone, description, |s| d.effect(s))
             }
             Spec::Evict(e) => {
@@ -333,7 +334,8 @@ impl Spec {
                 Parts::new("rollout-restart", &nodes, r.describe(), |s| r.effect(s))
             }
             Spec::Disaster(d) => {
-                let (process, verb) = (Process { nodes: d.nodes.clone() }, "destroy the data of");
+                let process = Process { nodes: d.nodes.clone() };
+                let verb = "destroy the data of";
                 let effect = move |s: &mut Selector| process.effect(s, verb, Life::Killed);
                 Parts::new("disaster", from_ref(&d.nodes), format!("{verb} {}", d.nodes), effect)
             }
@@ -381,10 +383,11 @@ impl Spec {
 
     /// The nodes that it can select with any seed and leader. `None`: any.
     pub fn candidates(&self, inventory: &Inventory, groups: &Groups) -> Option<BTreeSet<NodeId>> {
-        match self.parts().selections {
-            all if all.is_empty() => None,
-            all => Nodes::Union(all).candidates(inventory, groups),
+        let selections = self.parts().selections;
+        if selections.is_empty() {
+            return None;
         }
+        Nodes::Union(selections).candidates(inventory, groups)
     }
 
     /// Selects the nodes and returns the effect on them. Fails if a node or zone does not exist, or if there are not

@@ -496,3 +496,12 @@ fn scaling_down_removes_highest_numbers() {
     assert_eq!(names_of(&scaled(12)), Vec::<&str>::new());
     assert!(scaled(12).conditions.values().all(|c| c.controller.replicas == Some(12)));
 }
+
+#[test]
+fn each_fault_has_a_kind() {
+    use firedrill_record::history::FaultKind;
+    for entry in catalogue() {
+        assert_ne!(FaultKind::of(&entry.name), FaultKind::Other, "{}", entry.name);
+    }
+    assert_eq!(FaultKind::of("flood"), FaultKind::Other);
+}

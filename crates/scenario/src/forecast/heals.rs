@@ -7,15 +7,16 @@ use crate::plan::{Plan, PlannedFault, all_leaders};
 use firedrill_core::condition::{Life, Peer};
 use firedrill_judge::{ends_by_itself, heal_takes_effect};
 use firedrill_record::abilities::{Abilities, kind_of};
+use firedrill_record::history::FaultKind;
 use firedrill_record::inventory::{Groups, NodeId};
 
 /// Whether only firedrill's heal ends a fault.
 pub fn needs_heal(fault: &PlannedFault, plan: &Plan) -> bool {
     let effects = fault.possible_effects(&plan.inventory).into_iter();
-    !ends_by_itself(&fault.fault, &plan.target, &Vec::from_iter(effects.flat_map(|e| e.victims)))
+    !ends_by_itself(fault.kind(), &plan.target, &Vec::from_iter(effects.flat_map(|e| e.victims)))
         && fault.by_runner.as_ref().is_none_or(|spec| spec.needs_length())
         // Whether a restart policy brings a container back shows only in the drill.
-        && !(fault.fault == "crash" && Abilities::of(&plan.target).may_restart_crashes())
+        && !(fault.kind() == FaultKind::Crash && Abilities::of(&plan.target).may_restart_crashes())
 }
 
 /// When the heal of a fault takes effect at the earliest, if the faults that overlap it find the same leaders.
@@ -45,7 +46,7 @@ pub fn effect_time(fault: &PlannedFault, plan: &Plan, groups: &Groups) -> Durati
             stops.map(|(end, _)| *end).fold(heal, Duration::max)
         };
         let effect = bind(fault)?;
-        heal_takes_effect(&fault.fault, effect.conditions.keys(), links(&effect), runs_at)
+        heal_takes_effect(fault.kind(), effect.conditions.keys(), links(&effect), runs_at)
     };
     let needed = active.iter().chain([&fault]).flat_map(|fault| fault.leaders()).collect();
     let all = all_leaders(&needed, &plan.inventory, groups).unwrap_or_default();

@@ -20,12 +20,9 @@ use firedrill_judge::delivery::MessageCheck;
 use firedrill_judge::spec::{Latency, Recovery, Since};
 use firedrill_judge::{RunCheck, ScopedCheck};
 use firedrill_judge::{Spec, Timeouts};
-use firedrill_record::history::{RateCurve, Time};
+use firedrill_record::history::{FaultKind, RateCurve, Time};
 use firedrill_record::quantity::Span;
 
-/// The faults whose own work takes an unknown time in addition to their `for`.
-const OUTLASTS_PLAN: [&str; 5] =
-    ["switchover", "deploy", "rollout-restart", "disaster", "restore-copy"];
 /// With fewer planned operations, a fault may meet none.
 const OPERATIONS_MIN: f64 = 2.0;
 /// With fewer registers, the load cannot keep one unchanged across a fault.
@@ -183,7 +180,7 @@ fn hidden_loss(workload: &Workload) -> Option<String> {
 fn too_few_operations(workload: &Workload, plan: &Plan) -> Option<String> {
     let corners = workload.rate.corners().map(|(at, rate)| (Time::after_start(at), rate));
     let curve = RateCurve::new(corners)?;
-    let timed = plan.faults.iter().filter(|fault| !OUTLASTS_PLAN.contains(&fault.fault.as_str()));
+    let timed = plan.faults.iter().filter(|fault| !outlasts_plan(fault.kind()));
     let counts = timed.map(|fault| {
         let factor = match fault.by_runner.as_deref() {
             Some(fault::Spec::Surge(surge)) => surge.factor,
@@ -209,9 +206,7 @@ fn no_time_for_window(
         let waits = |next: &PlannedFault| {
             next.gate.is_some() || scenario.steady_state.before == Before::Each
         };
-        if next.is_some_and(waits)
-            || fault.steps().next().is_some()
-            || OUTLASTS_PLAN.contains(&fault.fault.as_str())
+        if next.is_some_and(waits) || fault.steps().next().is_some() || outlasts_plan(fault.kind())
         {
             return None;
         }
@@ -221,4 +216,10 @@ fn no_time_for_window(
     });
     let (fault, next, gap) = gaps.min_by_key(|(.., gap)| *gap)?;
     (gap < rule.window.0).then(|| text::no_time_for_window(name, rule, fault, next, gap))
+}
+
+/// Whether the work of a fault takes an unknown time in addition to its `for`.
+fn outlasts_plan(kind: FaultKind) -> bool {
+    kind.is_restore()
+        || matches!(kind, FaultKind::Switchover | FaultKind::Deploy | FaultKind::RolloutRestart)
 }

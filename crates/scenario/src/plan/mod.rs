@@ -36,6 +36,7 @@ use serde::{Deserialize, Serialize};
 use crate::ZoneLink;
 use crate::fault::{At, CommandStep, Effect, Leaders, Runbook, SeededRng, Selector, Spec, runbook};
 use firedrill_core::condition::Condition;
+use firedrill_record::history::FaultKind;
 use firedrill_record::history::runbook::Phase;
 use firedrill_record::inventory::{Groups, Inventory, NodeId};
 
@@ -192,6 +193,11 @@ impl StoredSpec {
 }
 
 impl PlannedFault {
+    /// Returns its kind.
+    pub fn kind(&self) -> FaultKind {
+        FaultKind::of(&self.fault)
+    }
+
     /// Its line in the scenario. `None`: it was admitted during the drill.
     pub fn planned_line(&self) -> Option<u32> {
         (self.line > 0).then_some(self.line)
@@ -210,7 +216,7 @@ impl PlannedFault {
 
     /// The zone that it takes down with this effect, if it is the loss of one.
     pub fn lost_zone<'a>(&self, effect: &Effect, inventory: &'a Inventory) -> Option<&'a str> {
-        let victim = effect.victims.first().filter(|_| self.fault == "datacenter-loss")?;
+        let victim = effect.victims.first().filter(|_| self.kind() == FaultKind::DatacenterLoss)?;
         Some(&inventory.get(victim.as_str())?.zone)
     }
 

@@ -71,6 +71,20 @@ struct State {
     notes: BTreeSet<String>,
 }
 
+impl State {
+    /// The paths of a node to a destination. A node that was down, or that cannot resolve a name now, may do so later.
+    /// So it gets the paths of the neighbour that knows the most addresses.
+    fn best_paths(&self, node: &NodeId, neighbours: &[NodeId], to: usize) -> Option<&Paths> {
+        let paths_of = |node: &NodeId| self.paths.get(&(node.clone(), to));
+        if let Some(paths) = paths_of(node)
+            && !paths.gateways.is_empty()
+        {
+            return Some(paths);
+        }
+        neighbours.iter().filter_map(paths_of).max_by_key(|paths| paths.gateways.len())
+    }
+}
+
 /// The question whether an address leads past a fault.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Trace {
@@ -96,17 +110,30 @@ fn is_cut(links: &[Link; 2]) -> bool {
 
 impl Between {
     pub fn new(layout: Arc<Layout>, sites: Vec<RunningSite>, urls: Vec<String>) -> Between {
-        let (book, observer, end, state, traces, turns) = Default::default();
-        Between { layout, sites, book, observer, end, urls, state, traces, turns }
+        Between {
+            layout,
+            sites,
+            book: Mutex::default(),
+            observer: Mutex::default(),
+            end: CancellationToken::new(),
+            urls,
+            state: Mutex::default(),
+            traces: Arc::default(),
+            turns: RwLock::default(),
+        }
     }
 
     pub fn report(&self, event: SiteEvent) {
-        self.observer.lock().iter().for_each(|observer| observer(event.clone()));
+        if let Some(observer) = &*self.observer.lock() {
+            observer(event);
+        }
     }
 
     fn note(&self, text: String) {
         let is_new = self.state.lock().notes.insert(text.clone());
-        is_new.then(|| self.report(SiteEvent::Note(text)));
+        if is_new {
+            self.report(SiteEvent::Note(text));
+        }
     }
 
     async fn agent(&self, node: &NodeId) -> Option<Arc<Agent>> {
@@ -115,16 +142,23 @@ impl Between {
         site.unless_gone(site.target.network()?.agent(&name)).await.ok()?
     }
 
+    /// The agent of a node, unless a change keeps the node busy.
+    async fn idle_agent(&self, node: &NodeId) -> Option<Arc<Agent>> {
+        timeout(AGENT_TIMEOUT, self.agent(node)).await.ok()?
+    }
+
     /// Resolves a destination at a node, and tests its new addresses.
     async fn refresh(&self, node: &NodeId, agent: &Agent, to: usize) {
-        let (destination, locations) =
-            (&self.layout.destinations[to], self.book.lock().locations());
-        let servers =
-            destination.nodes.iter().filter_map(|node| locations.get(node)).flat_map(|at| {
-                let ports = at.ports.values().chain(at.published.keys());
-                ports.flat_map(|port| at.hosts.iter().map(|host| SocketAddr::new(*host, *port)))
-            });
-        let (key, servers) = ((node.clone(), to), Vec::from_iter(servers));
+        let destination = &self.layout.destinations[to];
+        let locations = self.book.lock().locations();
+        let mut servers = vec![];
+        for location in destination.nodes.iter().filter_map(|node| locations.get(node)) {
+            for port in location.ports.values().chain(location.published.keys()) {
+                servers.extend(location.hosts.iter().map(|host| SocketAddr::new(*host, *port)));
+            }
+        }
+        // The tests take time, so they run on a copy, without the lock.
+        let key = (node.clone(), to);
         let mut paths = self.state.lock().paths.get(&key).cloned().unwrap_or_default();
         paths.refresh(agent, &destination.addresses, &servers).await;
         self.state.lock().paths.insert(key, paths);
@@ -135,7 +169,7 @@ impl Between {
         if !self.state.lock().histories.contains_key(&site) {
             return false;
         }
-        let Ok(Some(agent)) = timeout(AGENT_TIMEOUT, self.agent(node)).await else { return false };
+        let Some(agent) = self.idle_agent(node).await else { return false };
         let lookups = self.layout.destinations.iter().map(async |destination| {
             let names = (0..LOOKUPS).flat_map(|_| &destination.addresses);
             let answers = join_all(Vec::from_iter(names.map(|name| resolve(&agent, name)))).await;
@@ -170,57 +204,31 @@ impl Between {
     /// Whether a node of one of these sites has had an answer from the other.
     fn has_path(&self, a: usize, b: usize) -> bool {
         self.state.lock().paths.iter().any(|((node, to), paths)| {
-            let ends =
-                (self.layout.find(node).map(|(site, _)| site), self.layout.destinations[*to].site);
-            [(Some(a), b), (Some(b), a)].contains(&ends) && paths.answering().next().is_some()
+            let Some((from, _)) = self.layout.find(node) else { return false };
+            let ends = (from, self.layout.destinations[*to].site);
+            (ends == (a, b) || ends == (b, a)) && paths.answering().next().is_some()
         })
     }
 
     fn no_path(&self, a: usize, b: usize) -> Unsupported {
-        let [first, second] = [a.min(b), a.max(b)].map(|site| self.layout.sites[site].name.clone());
-        let addresses =
-            [a.min(b), a.max(b)].into_iter().flat_map(|site| self.layout.addresses_of(site));
-        Unsupported::NoPath(
-            first,
-            second,
-            Vec::from_iter(addresses.map(ToString::to_string)).join(", "),
-        )
+        let sites = [a.min(b), a.max(b)];
+        let [first, second] = sites.map(|site| self.layout.sites[site].name.clone());
+        let addresses = sites.into_iter().flat_map(|site| self.layout.addresses_of(site));
+        let addresses = Vec::from_iter(addresses.map(ToString::to_string));
+        Unsupported::NoPath(first, second, addresses.join(", "))
     }
 
     /// Tests all paths that are new, and fails if a fault between one of these sites and destinations cannot work.
     pub async fn prepare(&self, pairs: &BTreeSet<(usize, usize)>) -> Result<(), Unsupported> {
-        let nodes = self
-            .layout
-            .sites
-            .iter()
-            .enumerate()
-            .flat_map(|(at, site)| site.nodes.iter().map(move |node| (at, node)));
-        let tests = nodes.map(async |(site, node)| {
-            let Some(agent) = self.agent(node).await else { return Ok(()) };
-            if !agent.hello.knows_gateways && pairs.iter().any(|(own, _)| *own == site) {
-                return Err(Unsupported::OldAgent(node.clone()));
+        let mut tests = vec![];
+        for (at, site) in self.layout.sites.iter().enumerate() {
+            for node in &site.nodes {
+                tests.push(self.prepare_node(at, node, pairs));
             }
-            let others =
-                self.layout.destinations.iter().enumerate().filter(|(_, one)| one.site != site);
-            let new = others
-                .filter(|(to, _)| !self.state.lock().paths.contains_key(&(node.clone(), *to)));
-            join_all(new.map(|(to, _)| self.refresh(node, &agent, to))).await;
-            let state = self.state.lock();
-            let faulted = pairs.iter().filter(|(own, _)| *own == site);
-            let mut gateways = faulted
-                .filter_map(|(_, to)| state.paths.get(&(node.clone(), *to)))
-                .flat_map(|paths| &paths.gateways);
-            match gateways.find(|one| {
-                agent.hello.addresses.iter().any(|own| (one.first..=one.last).contains(own))
-            }) {
-                Some(one) => Err(Unsupported::OwnAddress(
-                    format!("from {} to {}", one.first, one.last),
-                    node.clone(),
-                )),
-                None => Ok(()),
-            }
-        });
+        }
         join_all(tests).await.into_iter().collect::<Result<(), _>>()?;
+
+        // A name may get other addresses, so its callers keep a history of them.
         for (site, to) in pairs {
             let mut addresses = self.layout.destinations[*to].addresses.iter();
             if addresses.any(|address| matches!(address.host, Host::Name(_))) {
@@ -239,6 +247,42 @@ impl Between {
         Ok(())
     }
 
+    /// Tests the new paths of one node, and fails if its agent cannot apply the faults of its site.
+    async fn prepare_node(
+        &self,
+        site: usize,
+        node: &NodeId,
+        pairs: &BTreeSet<(usize, usize)>,
+    ) -> Result<(), Unsupported> {
+        let Some(agent) = self.agent(node).await else { return Ok(()) };
+        let faulted = Vec::from_iter(pairs.iter().filter(|(from, _)| *from == site));
+        if !agent.hello.knows_gateways && !faulted.is_empty() {
+            return Err(Unsupported::OldAgent(node.clone()));
+        }
+
+        let mut tests = vec![];
+        for (to, destination) in self.layout.destinations.iter().enumerate() {
+            let is_known = self.state.lock().paths.contains_key(&(node.clone(), to));
+            if destination.site != site && !is_known {
+                tests.push(self.refresh(node, &agent, to));
+            }
+        }
+        join_all(tests).await;
+
+        // A fault at a range with the node's own address would also hit the traffic within its site.
+        let state = self.state.lock();
+        for (_, to) in faulted {
+            let Some(paths) = state.paths.get(&(node.clone(), *to)) else { continue };
+            for Gateway { first, last, .. } in &paths.gateways {
+                if agent.hello.addresses.iter().any(|address| (first..=last).contains(&address)) {
+                    let range = format!("from {first} to {last}");
+                    return Err(Unsupported::OwnAddress(range, node.clone()));
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// Notes the faults that a node gets, and returns them by the addresses that their destinations have when they
     /// begin. [`Between::known_gateways`] has the other addresses.
     pub async fn request(
@@ -247,6 +291,7 @@ impl Between {
         remote: RemoteLinks,
         condition: &Condition,
     ) -> GatewayLinks {
+        // Resolve each destination once more before its fault begins.
         let before = self.state.lock().requested.get(node).cloned().unwrap_or_default();
         let has_faults = |all: &RemoteLinks, to: &usize| {
             all.get(to).is_some_and(|links| links.iter().any(Link::has_faults))
@@ -266,31 +311,26 @@ impl Between {
                  running"
             ));
         }
+
         let state = &mut *self.state.lock();
         state.healed.entry(node.clone()).or_default().extend(before.keys());
         state.requested.insert(node.clone(), remote.clone());
-        match cuts_clients(&condition.links) {
-            true => state.cut_from_clients.insert(node.clone()),
-            false => state.cut_from_clients.remove(node),
-        };
-        if state.cut_from_clients.is_empty()
-            && !state.requested.values().flat_map(RemoteLinks::values).any(is_cut)
-        {
+        if cuts_clients(&condition.links) {
+            state.cut_from_clients.insert(node.clone());
+        } else {
+            state.cut_from_clients.remove(node);
+        }
+        // After the last heal, forget the traces, so that the next cut repeats them.
+        let has_cuts = state.requested.values().flat_map(RemoteLinks::values).any(is_cut);
+        if !has_cuts && state.cut_from_clients.is_empty() {
             state.traced.retain(|trace| trace.kind == Kind::Other);
         }
+
         let mut all = GatewayLinks::new();
         for (to, links) in remote {
-            // A node that was down, or that cannot resolve a name now, may do so later.
-            let known = self.layout.sites[site]
-                .nodes
-                .iter()
-                .filter_map(|one| state.paths.get(&(one.clone(), to)));
-            let own = state.paths.get(&(node.clone(), to)).filter(|own| !own.gateways.is_empty());
-            let gateways = own
-                .or(known.max_by_key(|paths| paths.gateways.len()))
-                .into_iter()
-                .flat_map(|paths| &paths.gateways);
-            all.extend(gateways.map(|gateway| (*gateway, links)));
+            if let Some(paths) = state.best_paths(node, &self.layout.sites[site].nodes, to) {
+                all.extend(paths.gateways.iter().map(|gateway| (*gateway, links)));
+            }
         }
         all
     }
@@ -368,13 +408,13 @@ impl Between {
 
     /// Measures the faults of a node's paths, and those that have ended since its last proof.
     pub async fn prove(&self, node: &NodeId) -> Proof {
-        let (mut due, site) =
-            (RemoteLinks::new(), self.layout.find(node).map_or(0, |(site, _)| site));
+        let mut due = RemoteLinks::new();
+        let site = self.layout.find(node).map_or(0, |(site, _)| site);
         let is_cut_from_clients = {
             let mut state = self.state.lock();
-            due.extend(
-                state.healed.remove(node).into_iter().flatten().map(|to| (to, Default::default())),
-            );
+            for to in state.healed.remove(node).unwrap_or_default() {
+                due.insert(to, Default::default());
+            }
             due.extend(state.requested.get(node).into_iter().flatten());
             // A silent container answers no test.
             due.retain(|to, _| {
@@ -391,18 +431,14 @@ impl Between {
             }
             let paths = self.state.lock().paths.get(&(node.clone(), *to)).cloned();
             let (Some(agent), Some(paths)) = (&agent, paths) else { return vec![] };
-            paths
-                .prove(
-                    agent,
-                    &format!("{node} -> {}", self.layout.sites[destination.site].name),
-                    *links,
-                )
-                .await
+            let label = format!("{node} -> {}", self.layout.sites[destination.site].name);
+            paths.prove(agent, &label, *links).await
         });
         let mut measurements = join_all(measurements).await.concat();
         if is_cut_from_clients && self.sites[site].is_forwarded {
             measurements.push(confirmed(format!("clients -> {node}: firedrill forwards nothing")));
         }
+        // A heal waits for the running traces, so that its proof has their lapses.
         if !is_cut_from_clients && !due.values().flatten().any(Link::has_faults) {
             drop(self.traces.write().await);
         }
@@ -424,7 +460,10 @@ impl Between {
                 None => whole.unmeasured.extend(site.nodes.iter().cloned()),
             }
         }
-        let (locations, mut state) = (self.book.lock().locations(), self.state.lock());
+
+        // Attribute the traffic with a gateway to the nodes behind it.
+        let locations = self.book.lock().locations();
+        let mut state = self.state.lock();
         let State { paths, servers, histories, .. } = &mut *state;
         servers.join(&mut whole, &locations, |caller, to, volume: Volume| {
             let mut own = paths.range_mut((caller.clone(), 0)..=(caller.clone(), usize::MAX));
@@ -433,70 +472,87 @@ impl Between {
                 let others = history.into_iter().flat_map(|history| history.of(*at));
                 paths.gateways.iter().chain(others).any(|one| one.contains(to))
             })?;
+            // The system's own traffic also proves a path.
             if volume.received > 0 && paths.answering().next().is_none() {
                 paths.tested.insert(to, Some(Duration::ZERO));
             }
             Some(&self.layout.destinations[*at].nodes)
         });
-        let used =
-            whole.flows.iter().filter(|(_, volume)| volume.messages > 0 && volume.received > 0);
-        let calls = used
-            .filter_map(|(route, _)| traffic::outside_call(route))
-            .filter(|(_, to)| to.port() != DNS_PORT);
-        let mut all = vec![];
-        for (node, to) in calls {
-            let faults = state.requested.get(node).into_iter().flatten();
-            for (kind, faults) in [Kind::Cut, Kind::Other].map(|kind| (kind, faults.clone())) {
-                let own = faults.filter(|(_, links)| is_cut(links) == (kind == Kind::Cut));
-                let behind = own.flat_map(|(at, _)| self.layout.destinations[*at].nodes.clone());
-                all.push((node.clone(), kind, to.to_string(), BTreeSet::from_iter(behind)));
-            }
-        }
-        for node in &state.cut_from_clients {
-            let one = |to: &String| {
-                (node.clone(), Kind::CutOfClients, to.clone(), state.cut_from_clients.clone())
-            };
-            all.extend(self.urls.iter().map(one));
-        }
-        for (node, kind, to, behind) in all.into_iter().filter(|(.., behind)| !behind.is_empty()) {
-            let site = self.layout.find(&node).map_or(0, |(site, _)| site);
-            let (trace, known) = (Trace { kind, site, to, behind }, &mut state.traced);
-            if known.iter().filter(|other| other.kind == kind).count() < TRACES_MAX
-                && known.insert(trace.clone())
-            {
-                let (this, running) = (self.clone(), self.traces.clone().read_owned());
-                runtime::spawn(self.end.clone().run_until_cancelled_owned(async move {
-                    let _running = running.await;
-                    this.trace(node, trace).await;
-                }));
+
+        for (node, trace) in self.possible_bypasses(&state, &whole) {
+            let count = state.traced.iter().filter(|other| other.kind == trace.kind).count();
+            if count < TRACES_MAX && state.traced.insert(trace.clone()) {
+                self.spawn_trace(node, trace);
             }
         }
         whole
     }
 
-    /// Adds a lapse to a node if an address leads past its fault. During a cut, names an address that leads to no node.
-    async fn trace(&self, node: NodeId, Trace { kind, site, to, behind }: Trace) -> Option<()> {
-        let is_of_clients = kind == Kind::CutOfClients;
-        let agent = async |node: &NodeId| timeout(AGENT_TIMEOUT, self.agent(node)).await.ok()?;
-        let caller =
-            if is_of_clients { Caller::Clients } else { Caller::Node(agent(&node).await?) };
-        let address = tokio::net::lookup_host(&to).await.ok()?.next()?;
-        let (mut ports, locations) =
-            (self.state.lock().servers.served.clone(), self.book.lock().locations());
+    /// The addresses in use that may lead past a fault, each with the node that has the fault.
+    fn possible_bypasses(&self, state: &State, reading: &Reading) -> Vec<(NodeId, Trace)> {
+        let mut all = vec![];
+        let mut add = |node: &NodeId, kind, to, behind: BTreeSet<NodeId>| {
+            if !behind.is_empty() {
+                let site = self.layout.find(node).map_or(0, |(site, _)| site);
+                all.push((node.clone(), Trace { kind, site, to, behind }));
+            }
+        };
+        for (route, volume) in &reading.flows {
+            let Some((node, to)) = traffic::outside_call(route) else { continue };
+            if volume.messages == 0 || volume.received == 0 || to.port() == DNS_PORT {
+                continue;
+            }
+            let mut behind_cuts = BTreeSet::new();
+            let mut behind_others = BTreeSet::new();
+            for (at, links) in state.requested.get(node).into_iter().flatten() {
+                let behind = if is_cut(links) { &mut behind_cuts } else { &mut behind_others };
+                behind.extend(self.layout.destinations[*at].nodes.clone());
+            }
+            add(node, Kind::Cut, to.to_string(), behind_cuts);
+            add(node, Kind::Other, to.to_string(), behind_others);
+        }
+        for node in &state.cut_from_clients {
+            for url in &self.urls {
+                add(node, Kind::CutOfClients, url.clone(), state.cut_from_clients.clone());
+            }
+        }
+        all
+    }
+
+    fn spawn_trace(self: &Arc<Self>, node: NodeId, trace: Trace) {
+        let this = self.clone();
+        let running = self.traces.clone().read_owned();
+        runtime::spawn(self.end.clone().run_until_cancelled_owned(async move {
+            let _running = running.await;
+            this.trace(node, trace).await;
+        }));
+    }
+
+    /// The ports of all nodes at which a connection to this port of a gateway may arrive.
+    async fn listeners(&self, gateway_port: u16) -> Vec<Listener> {
+        let mut ports = self.state.lock().servers.served.clone();
+        let locations = self.book.lock().locations();
         for (node, at) in locations {
-            let all =
-                at.ports.into_values().chain(at.published.into_keys()).chain([address.port()]);
+            let all = at.ports.into_values().chain(at.published.into_keys()).chain([gateway_port]);
             ports.extend(all.map(|port| (node.clone(), port)));
         }
         let listeners = ports.into_iter().map(async |(node, port)| {
-            Some(Listener {
-                site: self.layout.find(&node)?.0,
-                agent: agent(&node).await?,
-                node,
-                port,
-            })
+            let (site, _) = self.layout.find(&node)?;
+            Some(Listener { site, agent: self.idle_agent(&node).await?, node, port })
         });
-        let listeners = Vec::from_iter(join_all(listeners).await.into_iter().flatten());
+        join_all(listeners).await.into_iter().flatten().collect()
+    }
+
+    /// Adds a lapse to a node if an address leads past its fault. During a cut, names an address that leads to no node.
+    async fn trace(&self, node: NodeId, Trace { kind, site, to, behind }: Trace) -> Option<()> {
+        let is_of_clients = kind == Kind::CutOfClients;
+        let caller = if is_of_clients {
+            Caller::Clients
+        } else {
+            Caller::Node(self.idle_agent(&node).await?)
+        };
+        let address = tokio::net::lookup_host(&to).await.ok()?.next()?;
+        let listeners = self.listeners(address.port()).await;
         let found = trace(&caller, address, &listeners, &self.turns).await;
         if found.is_none()
             && let Some(cluster) = self.sites[site].target.orchestrator()
@@ -531,7 +587,9 @@ impl Between {
                      `gateways` there, or to the `nodes` of an external site",
                     self.layout.sites[site].name
                 );
-                state.notes.insert(text.clone()).then(|| self.report(SiteEvent::Note(text)));
+                if state.notes.insert(text.clone()) {
+                    self.report(SiteEvent::Note(text));
+                }
                 return None;
             }
             _ => return None,

@@ -57,7 +57,9 @@ impl Split {
     /// The condition for which the target of the site has to prepare.
     pub fn unresolved(mut self) -> Condition {
         let all = self.remote.into_values().reduce(|a, b| [a[0].join(b[0]), a[1].join(b[1])]);
-        self.local.links.gateways.extend(all.map(|links| (UNRESOLVED, links)));
+        if let Some(links) = all {
+            self.local.links.gateways.insert(UNRESOLVED, links);
+        }
         self.local
     }
 }
@@ -72,26 +74,21 @@ pub(super) fn cuts_clients(links: &Links) -> bool {
 impl Layout {
     /// `nodes`: those of each site, by their own names.
     pub fn new(target: &Target, nodes: impl Iterator<Item = Vec<NodeId>>) -> Layout {
-        let (Target::Sites(specs), mut layout) = (target, Layout::default()) else {
-            return Layout::default();
-        };
+        let mut layout = Layout::default();
+        let Target::Sites(specs) = target else { return layout };
         for (site, ((name, spec), nodes)) in specs.iter().zip(nodes).enumerate() {
             let nodes = Vec::from_iter(nodes.iter().map(|node| node.qualified(name)));
-            match &spec.external {
-                Some(external) => {
-                    layout.destinations.extend(external.nodes.iter().map(|(node, address)| {
-                        Destination {
-                            site,
-                            nodes: vec![NodeId::new(node).qualified(name)],
-                            addresses: vec![address.value.clone()],
-                        }
-                    }))
+            if let Some(external) = &spec.external {
+                for (node, address) in external.nodes.iter() {
+                    layout.destinations.push(Destination {
+                        site,
+                        nodes: vec![NodeId::new(node).qualified(name)],
+                        addresses: vec![address.value.clone()],
+                    });
                 }
-                None => {
-                    let addresses =
-                        spec.gateways.iter().map(|address| address.value.clone()).collect();
-                    layout.destinations.push(Destination { site, nodes: nodes.clone(), addresses });
-                }
+            } else {
+                let addresses = spec.gateways.iter().map(|address| address.value.clone()).collect();
+                layout.destinations.push(Destination { site, nodes: nodes.clone(), addresses });
             }
             let zone = spec.zone.as_deref().unwrap_or(name).clone();
             let is_external = spec.target().is_some_and(|own| own.kind() == TargetKind::External);
@@ -117,23 +114,57 @@ impl Layout {
         node: &NodeId,
         condition: &Condition,
     ) -> Result<Split, Unsupported> {
-        let (own, links) = (&self.sites[site], &condition.links);
+        let own = &self.sites[site];
+        let links = &condition.links;
         if own.is_external {
             // Its callers apply the faults of its links. Only a fault that is meant for the node itself remains.
-            let is_alone = |peer: &Peer| matches!(peer, Peer::Outside(_));
-            let (mut from, mut to) = (links.from.clone(), links.to.clone());
-            [&mut from, &mut to].into_iter().for_each(|all| all.retain(|peer, _| is_alone(peer)));
-            let links = Links { from, to, ..Links::default() };
+            let mut links =
+                Links { from: links.from.clone(), to: links.to.clone(), ..Links::default() };
+            links.from.retain(|peer, _| matches!(peer, Peer::Outside(_)));
+            links.to.retain(|peer, _| matches!(peer, Peer::Outside(_)));
             return Ok(Split {
                 local: Condition { links, ..condition.clone() },
                 remote: [].into(),
             });
         }
+
+        let remote = self.remote_links(site, node, links)?;
+        // A cut of single ports works only within a site.
+        let ports = |all: &BTreeMap<Peer, BTreeSet<Port>>| {
+            let kept = within(&own.name, all);
+            if kept.len() == all.len() { Ok(kept) } else { Err(Unsupported::Ports) }
+        };
+        // Other hosts include those of other sites, whose callers apply a delay or a loss, too.
+        let has_faults = remote.values().flatten().any(Link::has_faults);
+        let others = |link: Link| if has_faults { link.delivery_only() } else { link };
+        let links = Links {
+            from: within(&own.name, &links.from),
+            to: within(&own.name, &links.to),
+            ports_from: ports(&links.ports_from)?,
+            ports_to: ports(&links.ports_to)?,
+            from_others: others(links.from_others),
+            to_others: others(links.to_others),
+            ..links.clone()
+        };
+        let calls = self.calls(site, node, &condition.calls)?;
+        Ok(Split { local: Condition { links, calls, ..condition.clone() }, remote })
+    }
+
+    /// The faults of the links from a node of this site to the other sites.
+    fn remote_links(
+        &self,
+        site: usize,
+        node: &NodeId,
+        links: &Links,
+    ) -> Result<RemoteLinks, Unsupported> {
+        let own = &self.sites[site];
         let mut remote = RemoteLinks::new();
-        for (at, destination) in
-            self.destinations.iter().enumerate().filter(|(_, one)| one.site != site)
-        {
+        for (at, destination) in self.destinations.iter().enumerate() {
+            if destination.site == site {
+                continue;
+            }
             let other = &self.sites[destination.site];
+            // All nodes of a destination share its addresses, so they must have the same faults.
             let mut all = destination.nodes.iter().cloned().map(Peer::Node).map(|peer| {
                 [&links.to, &links.from].map(|all| all.get(&peer).copied().unwrap_or_default())
             });
@@ -153,53 +184,12 @@ impl Layout {
             }
             remote.insert(at, first);
         }
-        let ports = |all: &BTreeMap<Peer, BTreeSet<Port>>| {
-            Some(within(&own.name, all))
-                .filter(|kept| kept.len() == all.len())
-                .ok_or(Unsupported::Ports)
-        };
-        // Other hosts include those of other sites, whose callers apply a delay or a loss, too.
-        let has_faults = remote.values().flatten().any(Link::has_faults);
-        let others = |link: Link| if has_faults { link.delivery_only() } else { link };
-        let links = Links {
-            from: within(&own.name, &links.from),
-            to: within(&own.name, &links.to),
-            ports_from: ports(&links.ports_from)?,
-            ports_to: ports(&links.ports_to)?,
-            from_others: others(links.from_others),
-            to_others: others(links.to_others),
-            ..links.clone()
-        };
-        let calls = self.calls(site, node, &condition.calls)?;
-        Ok(Split { local: Condition { links, calls, ..condition.clone() }, remote })
+        Ok(remote)
     }
 
     /// The rules for the calls of a node, with the servers that its site knows.
     pub fn calls(&self, site: usize, node: &NodeId, calls: &Calls) -> Result<Calls, Unsupported> {
-        let known = |to: &Dependency| {
-            let Server::Nodes(all) = &to.server else { return Ok(to.clone()) };
-            let here = BTreeSet::from_iter(
-                all.iter().filter_map(|one| one.within(&self.sites[site].name)),
-            );
-            let is_it =
-                |one: &&Destination| self.sites[one.site].is_external && all.iter().eq(&one.nodes);
-            match self.destinations.iter().find(is_it).and_then(|one| one.addresses.first()) {
-                Some(Address { host, port }) => {
-                    let own = port.and_then(std::num::NonZeroU16::new).map(Port::Number);
-                    let port =
-                        to.port.clone().filter(|port| matches!(port, Port::Number(_))).or(own);
-                    Ok(Dependency {
-                        server: Server::Host(host.to_string()),
-                        port,
-                        name: to.name.clone(),
-                    })
-                }
-                None if here.is_empty() => {
-                    Err(Unsupported::DependencyElsewhere(to.name.clone(), node.clone()))
-                }
-                None => Ok(Dependency { server: Server::Nodes(here), ..to.clone() }),
-            }
-        };
+        let known = |to: &Dependency| self.dependency_at(site, node, to);
         let mut local = Calls::default();
         for mut fault in calls.faults.iter().cloned() {
             fault.to = known(&fault.to)?;
@@ -211,6 +201,37 @@ impl Layout {
         }
         local.proxied.extend(calls.proxied.iter().flat_map(known));
         Ok(local)
+    }
+
+    /// A dependency as a node of this site reaches it: an external node by its address, and others by their names.
+    fn dependency_at(
+        &self,
+        site: usize,
+        node: &NodeId,
+        to: &Dependency,
+    ) -> Result<Dependency, Unsupported> {
+        let Server::Nodes(servers) = &to.server else { return Ok(to.clone()) };
+        let external = self
+            .destinations
+            .iter()
+            .find(|one| self.sites[one.site].is_external && servers.iter().eq(&one.nodes));
+        if let Some(Address { host, port }) = external.and_then(|one| one.addresses.first()) {
+            let port = match to.port {
+                Some(Port::Number(number)) => Some(number),
+                _ => port.and_then(std::num::NonZeroU16::new),
+            };
+            return Ok(Dependency {
+                server: Server::Host(host.to_string()),
+                port: port.map(Port::Number),
+                name: to.name.clone(),
+            });
+        }
+        let site = &self.sites[site].name;
+        let here = BTreeSet::from_iter(servers.iter().filter_map(|server| server.within(site)));
+        if here.is_empty() {
+            return Err(Unsupported::DependencyElsewhere(to.name.clone(), node.clone()));
+        }
+        Ok(Dependency { server: Server::Nodes(here), ..to.clone() })
     }
 }
 

@@ -114,7 +114,8 @@ pub struct Summary {
 impl Summary {
     /// The result of a load that had these shares.
     pub fn sum(summaries: Vec<Summary>) -> Summary {
-        let (mut all, mut known) = (Summary::default(), HashSet::new());
+        let mut all = Summary::default();
+        let mut known = HashSet::new();
         for part in summaries {
             all.started += part.started;
             all.ok += part.ok;
@@ -127,9 +128,12 @@ impl Summary {
             all.max_wake_delay = all.max_wake_delay.max(part.max_wake_delay);
             all.ended = all.ended.max(part.ended);
             all.next_process = all.next_process.max(part.next_process);
-            let calls = part.final_calls.into_iter();
-            all.final_calls
-                .extend(calls.filter(|call| known.insert(serde_json::to_vec(call).ok())));
+            // Several shares may have written the same object, which is read only once.
+            for call in part.final_calls {
+                if known.insert(serde_json::to_vec(&call).ok()) {
+                    all.final_calls.push(call);
+                }
+            }
         }
         all
     }
@@ -160,7 +164,9 @@ pub async fn run_with(
     shared.schedule.get_mut().pace.clone_from(&workers.pace);
     shared.region = workers.is_region.then_some(workers.share.index);
     let shared = Arc::new(Shared { pace: workers.pace, reserve: workers.reserve, ..shared });
-    let (mut tasks, mut watch) = (JoinSet::new(), JoinSet::new());
+
+    let mut tasks = JoinSet::new();
+    let mut watch = JoinSet::new();
     for session in workers.ready {
         tasks.spawn(work(Arc::clone(&shared), session));
     }
@@ -168,6 +174,8 @@ pub async fn run_with(
     if shared.region.is_none_or(|index| index == 0) {
         watch.spawn(saturation::watch(Arc::clone(&shared), options.workers));
     }
+
+    // Until all workers have ended, drop the starts that none of them takes.
     let mut stopped = false;
     loop {
         let expiry = shared.drop_expired();
@@ -268,7 +276,9 @@ impl Shared {
         self.counts.dropped.fetch_add(dropped.len() as u64, Ordering::Relaxed);
         for &intended in dropped {
             self.sink.dropped(intended);
-            self.region.into_iter().for_each(|region| self.sink.dropped_in(region, intended));
+            if let Some(region) = self.region {
+                self.sink.dropped_in(region, intended);
+            }
         }
     }
 
@@ -287,7 +297,8 @@ impl Shared {
 
     /// Claims the next start. Returns it with the time of the claim.
     fn claim(&self, was_busy: bool) -> (Claim, Time) {
-        let (now, mut dropped) = (self.clock.now(), vec![]);
+        let now = self.clock.now();
+        let mut dropped = vec![];
         let mut schedule = self.schedule();
         if was_busy {
             schedule.finish(now);
@@ -305,17 +316,19 @@ impl Shared {
     /// the load is over.
     async fn next_start(&self, mut was_busy: bool) -> Option<Time> {
         let intended = loop {
-            let turn = match &self.pace {
-                Some(_) => Some(self.await_horizon(std::mem::take(&mut was_busy)).await),
-                None => None,
-            };
-            let claim = self.claim(std::mem::take(&mut was_busy));
+            let mut turn = None;
+            if self.pace.is_some() {
+                turn = Some(self.await_horizon(was_busy).await);
+                was_busy = false;
+            }
+            let (claim, now) = self.claim(was_busy);
+            was_busy = false;
             drop(turn);
             match claim {
-                (Claim::Start(intended), now) if intended <= now => return Some(intended),
-                (Claim::Start(intended), _) => break intended,
-                (Claim::Behind, _) => tokio::task::yield_now().await,
-                (Claim::Over, _) => return None,
+                Claim::Start(intended) if intended <= now => return Some(intended),
+                Claim::Start(intended) => break intended,
+                Claim::Behind => tokio::task::yield_now().await,
+                Claim::Over => return None,
             }
         };
         tokio::select! {
@@ -324,10 +337,11 @@ impl Shared {
             () = self.closed.cancelled() => {}
         }
         let mut schedule = self.schedule();
-        schedule.is_still_due(intended).then(|| {
-            schedule.begin(self.clock.now());
-            intended
-        })
+        if !schedule.is_still_due(intended) {
+            return None;
+        }
+        schedule.begin(self.clock.now());
+        Some(intended)
     }
 
     /// Waits until this worker is the first idle one, and the next start is near.
@@ -346,12 +360,14 @@ impl Shared {
     async fn attempt(&self, session: &mut Session, intended: Time) {
         let mut failed = self.operate(session, intended, None).await;
         for _ in 0..self.retries().max {
-            let Some(call) = failed.filter(|call| call.is_read() || !self.retries().resend) else {
-                return;
-            };
+            let Some(call) = failed else { return };
+            if !call.is_read() && self.retries().resend {
+                return; // `invoke` has already sent it again
+            }
             let Some(due) = self.back_off().await else { return };
             // A write gets a new value, because the first one may still take effect.
-            failed = self.operate(session, due, Some(call).filter(Call::is_read)).await;
+            let repeated = if call.is_read() { Some(call) } else { None };
+            failed = self.operate(session, due, repeated).await;
         }
     }
 
@@ -362,25 +378,36 @@ impl Shared {
     /// Waits until a retry is due, and returns that time. `None`: the load is over.
     async fn back_off(&self) -> Option<Time> {
         let due = self.clock.now() + self.retries().backoff;
-        self.closed.run_until_cancelled(self.clock.sleep_until(due)).await.map(|()| due)
+        self.closed.run_until_cancelled(self.clock.sleep_until(due)).await?;
+        Some(due)
     }
 
     /// Carries out a call, and sends a write again if the retries say so. It fails only if all attempts have failed.
     async fn invoke(&self, session: &mut Session, call: &Call) -> Outcome {
-        let (mut outcome, Retries { max, resend, .. }) =
-            (session.invoke(call).await, self.retries());
+        let mut outcome = session.invoke(call).await;
+        let Retries { max, resend, .. } = self.retries();
+        if !resend || call.is_read() {
+            return outcome;
+        }
         let mut uncertain = None;
-        for _ in (0..max).filter(|_| resend && !call.is_read()) {
+        for _ in 0..max {
             if outcome.is_ok() || self.back_off().await.is_none() {
                 break;
             }
             session.prepare_resend(&outcome);
-            if matches!(outcome, Outcome::Unknown(_)) && uncertain.replace(outcome).is_none() {
-                self.counts.resent.fetch_add(1, Ordering::Relaxed);
+            if matches!(outcome, Outcome::Unknown(_)) {
+                if uncertain.is_none() {
+                    self.counts.resent.fetch_add(1, Ordering::Relaxed);
+                }
+                uncertain = Some(outcome);
             }
             outcome = session.invoke(call).await;
         }
-        uncertain.filter(|_| matches!(outcome, Outcome::Fail(_))).unwrap_or(outcome)
+        match outcome {
+            // An earlier attempt may still take effect.
+            Outcome::Fail(_) => uncertain.unwrap_or(outcome),
+            _ => outcome,
+        }
     }
 
     /// Waits until a new client has started. Other workers make the starts in the meantime.
@@ -414,16 +441,19 @@ impl Shared {
             stage: Stage::Load,
             call: session.choose_request(&call),
         });
+
         let (outcome, exchange) = exchange::capture(self.invoke(session, &call)).await;
         let returned = self.clock.now().max(intended);
         self.sink.returned(id, intended, returned, outcome.clone());
         if exchange != Exchange::default() {
             self.sink.exchanged(id, exchange, &outcome, returned.since(intended));
         }
-        match outcome.is_ok() && self.sessions.driver().retire_publisher(&call) {
+
+        if outcome.is_ok() && self.sessions.driver().retire_publisher(&call) {
             // The generator replaces a publisher after an unknown outcome.
-            true => self.generator().observe(&call, &Outcome::Unknown("retired".into())),
-            false => self.generator().observe(&call, &outcome),
+            self.generator().observe(&call, &Outcome::Unknown("retired".into()));
+        } else {
+            self.generator().observe(&call, &outcome);
         }
         self.reserve.finish(&call, number, &outcome);
         let count = match outcome {
@@ -435,12 +465,13 @@ impl Shared {
         if session.renew(&outcome) && session.is_starting() {
             self.await_client(session).await;
         }
-        (!outcome.is_ok()).then_some(call)
+        if outcome.is_ok() { None } else { Some(call) }
     }
 
     fn summary(&self) -> Summary {
         let load = |count: &AtomicU64| count.load(Ordering::Relaxed);
-        let (ok, failed) = (load(&self.counts.ok), load(&self.counts.failed));
+        let ok = load(&self.counts.ok);
+        let failed = load(&self.counts.failed);
         let unknown = load(&self.counts.unknown);
         Summary {
             started: ok + failed + unknown,
@@ -460,11 +491,14 @@ impl Shared {
 }
 
 async fn work(shared: Arc<Shared>, session: Session) {
-    let (mut was_busy, mut kept) = (false, shared.put_aside(session));
+    let mut was_busy = false;
+    let mut kept = shared.put_aside(session);
     while let Some(intended) = shared.next_start(was_busy).await {
         was_busy = true;
-        shared.pace.iter().for_each(|pace| pace.add_started(1));
-        // Each idle worker has left one.
+        if let Some(pace) = &shared.pace {
+            pace.add_started(1);
+        }
+        // If workers share their clients, each idle worker has left one.
         let next = || shared.turns.as_ref()?.lock().pop(shared.clock.now());
         let Some(mut session) = kept.or_else(next) else { return };
         shared.attempt(&mut session, intended).await;

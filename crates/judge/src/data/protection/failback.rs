@@ -7,7 +7,7 @@ use super::Injected;
 use super::writes::{Missing, Write, Writes};
 use firedrill_record::history::run::Run;
 use firedrill_record::history::runbook::Phase;
-use firedrill_record::history::{NodeEventKind, Time};
+use firedrill_record::history::{FaultKind, NodeEventKind, Time};
 use firedrill_record::inventory::NodeId;
 
 /// The missing writes of the time in which the fault's nodes were away, the oldest first.
@@ -26,7 +26,9 @@ pub(super) fn lost_writes<'a>(
     };
     // Another fault may lose the same writes within its own limit. A switchover is a part of the way back.
     let is_other = |other: &&Injected| {
-        other.span.id != fault.span.id && other.span.fault != "switchover" && !other.is_copy()
+        other.span.id != fault.span.id
+            && other.span.kind() != FaultKind::Switchover
+            && !other.is_copy()
     };
     let is_own = |missing: &&Missing| {
         missing.faults.is_some_and(|[first, last]| {

@@ -27,7 +27,7 @@ use crate::claims::requirement::{Drill, Requirement};
 use crate::{Code, Finding, Measurement};
 use firedrill_record::history::protection::Place;
 use firedrill_record::history::run::Run;
-use firedrill_record::history::{FaultSpan, Record, Time};
+use firedrill_record::history::{FaultKind, FaultSpan, Record, Time};
 use firedrill_record::quantity::Span;
 
 /// A check of the protection of data.
@@ -184,11 +184,11 @@ struct Injected<'a> {
 
 impl Injected<'_> {
     fn is_disaster(self) -> bool {
-        self.span.fault == "disaster"
+        self.span.kind() == FaultKind::Disaster
     }
 
     fn is_copy(self) -> bool {
-        self.span.fault == "restore-copy"
+        self.span.kind() == FaultKind::RestoreCopy
     }
 }
 

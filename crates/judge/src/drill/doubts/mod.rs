@@ -33,20 +33,27 @@ pub fn decide(check: &dyn Requirement, drill: Drill) -> Finding {
     };
     let drill = Drill { record: part.record.as_ref().unwrap_or(drill.record), ..drill };
     let mut measured = evidence::require(check.subject(), drill.record, check.measure(drill));
+
     let doubts = Doubts { check, drill, stalls: check.stalls(&drill.run.record) };
-    let doubt = match measured.evaluation {
-        met if met.is_met() => doubts.of_pass(&measured),
-        violation if violation.is_violation() => doubts.of_failure(),
-        open => doubts.cause_of(open.code()),
+    let doubt = if measured.evaluation.is_met() {
+        doubts.of_pass(&measured)
+    } else if measured.evaluation.is_violation() {
+        doubts.of_failure()
+    } else {
+        doubts.cause_of(measured.evaluation.code())
     };
+
     measured.evidence.extend(part.remark);
     if let Some((code, reason)) = doubt {
-        (measured.evaluation, measured.summary) = (code.into(), measured.summary + &reason);
+        measured.evaluation = code.into();
+        measured.summary += &reason;
     } else if measured.evaluation.is_violation() {
         measured.evidence.extend(actions::changes_of_plan(drill.run));
     } else if measured.evaluation.is_met() {
-        measured.summary +=
-            &doubts.hiding_stall().map_or_else(|| text::stalls(&doubts.stalls), text::tolerated);
+        measured.summary += &match doubts.hiding_stall() {
+            Some(length) => text::tolerated(length),
+            None => text::stalls(&doubts.stalls),
+        };
     }
     measured.into_finding()
 }
@@ -66,44 +73,61 @@ impl Doubts<'_> {
 
     /// Why the drill may have missed a violation.
     fn of_pass(&self, measured: &Measurement) -> Option<Doubt> {
-        let (run, average) = (self.drill.run, self.check.average());
+        let run = self.drill.run;
+        let average = self.check.average();
+        // An average over a part of the drill says nothing about the whole.
         let is_aborted = run.record.end.as_ref().is_some_and(|end| end.aborted.is_some());
-        let aborted =
-            average.filter(|_| is_aborted).map(|_| (Code::TooShort, text::ABORTED.into()));
-        let stalled = || {
-            let stall = self.hiding_stall().filter(|length| *length > run.tolerated_stall);
-            // The runner's own errors can lengthen the faulted phase, and so improve its share.
-            let best = (self.check.subject() == Subject::Service)
-                .then(|| saturation::best_case(self.drill.record));
-            let is_helped =
-                || best.flatten().is_some_and(|best| self.evaluate(&best).is_violation());
-            (stall.is_some() || is_helped()).then(|| (Code::RunnerBusy, text::stood_still(stall)))
-        };
-        let diluted = || {
-            let added =
-                actions::needed_time(self.drill, average?, measured, |other| self.evaluate(other))?;
-            Some((Code::TooUncertain, text::diluted(added)))
-        };
-        aborted.or_else(stalled).or_else(diluted)
+        if is_aborted && average.is_some() {
+            return Some((Code::TooShort, text::ABORTED.into()));
+        }
+
+        let stall = self.hiding_stall().filter(|length| *length > run.tolerated_stall);
+        if stall.is_some() || self.is_helped_by_saturation() {
+            return Some((Code::RunnerBusy, text::stood_still(stall)));
+        }
+
+        // Healthy time that people have added improves an average.
+        let added =
+            actions::needed_time(self.drill, average?, measured, |other| self.evaluate(other))?;
+        Some((Code::TooUncertain, text::diluted(added)))
+    }
+
+    /// The runner's own errors can lengthen the faulted phase, and so improve its share.
+    fn is_helped_by_saturation(&self) -> bool {
+        if self.check.subject() != Subject::Service {
+            return false;
+        }
+        let best = saturation::best_case(self.drill.record);
+        best.is_some_and(|best| self.evaluate(&best).is_violation())
     }
 
     /// Returns the longest of the stalls that can have hidden a violation.
     fn hiding_stall(&self) -> Option<Duration> {
-        let (whole, stalls) = (&self.drill.run.record, &self.stalls);
+        let whole = &self.drill.run.record;
+        let stalls = &self.stalls;
         if self.check.subject() == Subject::Service {
             let worst = saturation::worst_case(self.drill.record, stalls)?;
-            return (!self.evaluate(&worst).is_met()).then(|| stalls.longest());
+            if self.evaluate(&worst).is_met() {
+                return None;
+            }
+            return Some(stalls.longest());
         }
-        let hidden = stalls::hidden_faults(whole, stalls).into_iter().map(|(_, time)| time);
-        // Without load, replicas and queues catch up, so a fault right after a stall has nothing to lose.
-        let starts = Window::all(whole).map(|window| window.injected.issued);
-        let starts = starts.filter(|_| self.check.subject() != Subject::Monitoring);
-        let times = hidden.chain(starts.map(|at| at - MISSED_START..at));
-        let in_faults = times.flat_map(|time| stalls.touching(time.start, time.end)).map(length);
         // A probe also has limits between the faults.
-        let long = Some(stalls.longest())
-            .filter(|length| self.check.subject() == Subject::Monitoring && *length > SHORT_STALL);
-        in_faults.chain(long).max()
+        let is_monitoring = self.check.subject() == Subject::Monitoring;
+        if is_monitoring && stalls.longest() > SHORT_STALL {
+            return Some(stalls.longest());
+        }
+
+        let hidden = stalls::hidden_faults(whole, stalls);
+        let mut times = Vec::from_iter(hidden.into_iter().map(|(_, time)| time));
+        if !is_monitoring {
+            // Without load, replicas and queues catch up, so a fault right after a stall has nothing to lose.
+            for window in Window::all(whole) {
+                let start = window.injected.issued;
+                times.push(start - MISSED_START..start);
+            }
+        }
+        times.iter().flat_map(|time| stalls.touching(time.start, time.end)).map(length).max()
     }
 
     /// Why a violation may say nothing about the system.
@@ -112,7 +136,8 @@ impl Doubts<'_> {
         if self.check.subject() == Subject::Service {
             if !whole.faults.is_empty() && Window::all(whole).next().is_none() {
                 return Some((Code::FaultNotInjected, text::NONE_INJECTED.into()));
-            } else if Load::from_record(whole).is_some_and(|load| overload(&load).is_some()) {
+            }
+            if Load::from_record(whole).is_some_and(|load| overload(&load).is_some()) {
                 return Some((Code::RunnerBusy, text::OVERLOADED.into()));
             }
         }
@@ -131,29 +156,33 @@ impl Doubts<'_> {
     /// Takes one kind of firedrill's trouble after the other out of the record, and names that which is `enough`.
     fn own_trouble(&self, is_enough: fn(Evaluation) -> bool) -> Option<Doubt> {
         let Drill { run, record, .. } = self.drill;
+        // Each repair starts from the result of the previous ones. It returns `None` if it has nothing to repair.
         let mut best = None;
-        let mut improve = |better: &dyn Fn(&Record) -> Option<Record>, reason: String| {
-            let better = best.insert(better(best.as_ref().unwrap_or(record))?);
-            is_enough(self.evaluate(better)).then_some((Code::RunnerBusy, reason))
+        let mut is_explained_by = |repair: &dyn Fn(&Record) -> Option<Record>| {
+            let Some(better) = repair(best.as_ref().unwrap_or(record)) else { return false };
+            is_enough(self.evaluate(best.insert(better)))
         };
         if self.check.subject() != Subject::Service {
-            return improve(
-                &|record| self.check.without_stalls(record),
-                text::PROXIES_STALLED.into(),
-            );
+            if is_explained_by(&|record| self.check.without_stalls(record)) {
+                return Some((Code::RunnerBusy, text::PROXIES_STALLED.into()));
+            }
+            return None;
         }
-        let stalls = Intervals::from_iter(
-            self.stalls.iter().filter(|stall| length(stall) > run.tolerated_stall),
-        );
+
+        let long_stalls = self.stalls.iter().filter(|stall| length(stall) > run.tolerated_stall);
+        let stalls = Intervals::from_iter(long_stalls);
         let (errors, clients) = (run.calls.proxy_errors(), ClientDelays::from_record(&run.record));
-        improve(
-            &|record| saturation::without_stalls(record, &stalls),
-            text::changed_drill(record, &stalls),
-        )
-        .or_else(|| {
-            improve(&|record| proxy_errors::best_case(&errors, record), text::proxy_failed(&errors))
-        })
-        .or_else(|| improve(&saturation::best_case, text::SATURATED.into()))
-        .or_else(|| improve(&|record| clients.best_case(record), text::CLIENT_SLOW.into()))
+        let reason = if is_explained_by(&|record| saturation::without_stalls(record, &stalls)) {
+            text::changed_drill(record, &stalls)
+        } else if is_explained_by(&|record| proxy_errors::best_case(&errors, record)) {
+            text::proxy_failed(&errors)
+        } else if is_explained_by(&saturation::best_case) {
+            text::SATURATED.into()
+        } else if is_explained_by(&|record| clients.best_case(record)) {
+            text::CLIENT_SLOW.into()
+        } else {
+            return None;
+        };
+        Some((Code::RunnerBusy, reason))
     }
 }

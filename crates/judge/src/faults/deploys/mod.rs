@@ -11,7 +11,7 @@ use crate::times::window::Window;
 use crate::{Case, CaseKind, Code, Finding};
 use firedrill_record::history::deploys::{DeployFact, DeployStep};
 use firedrill_record::history::run::Run;
-use firedrill_record::history::{FaultSpan, NodeEventKind, Time};
+use firedrill_record::history::{FaultKind, FaultSpan, NodeEventKind, Time};
 use firedrill_record::inventory::NodeId;
 pub use phases::{Phase, phases};
 pub use steps::in_steps;
@@ -162,7 +162,7 @@ impl<'a> Deploy<'a> {
     /// The faults that can keep a correct version from running. Another deploy and a surge are normal operation.
     fn other_faults(&self) -> impl Iterator<Item = Window<'a>> {
         Window::all(&self.run.record)
-            .filter(|other| !["deploy", "surge"].contains(&&*other.fault.fault))
+            .filter(|other| !matches!(other.fault.kind(), FaultKind::Deploy | FaultKind::Surge))
     }
 
     fn judge(&self, has_checks: bool, counts_deaths: bool) -> Finding {

@@ -22,7 +22,7 @@ use crate::drill::doubts::decide;
 use crate::{Code, Finding, Measurement};
 use firedrill_record::history::run::Run;
 use firedrill_record::history::scaling::{ALL_NODES, GroupSize, Obstacle, SizeSample};
-use firedrill_record::history::{RateCurve, Record, Time};
+use firedrill_record::history::{FaultKind, RateCurve, Record, Time};
 use firedrill_record::quantity::Span;
 
 pub use demand::Demand;
@@ -290,7 +290,7 @@ impl Course<'_> {
 
     /// Why a verdict may say nothing about the autoscaler.
     fn doubt(&self, record: &Record, evaluation: Evaluation) -> Option<(Code, &'static str)> {
-        let mut scales = record.faults.iter().filter(|fault| fault.fault == "scale");
+        let mut scales = record.faults.iter().filter(|fault| fault.kind() == FaultKind::Scale);
         if scales.any(|fault| fault.injected.is_some()) {
             return Some((Code::Undecided, text::SCALED_BY_FAULT));
         }

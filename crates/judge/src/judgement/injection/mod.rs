@@ -6,7 +6,7 @@ mod text;
 use crate::drill::actions;
 use crate::{Case, CaseKind, Code, Finding, RunCheck};
 use firedrill_record::history::run::Run;
-use firedrill_record::history::{Change, FaultSpan};
+use firedrill_record::history::{Change, FaultKind, FaultSpan};
 
 /// Returns the cases of a fault: its injection, and any heal. Without checks, a fault may end at any time.
 pub fn cases(run: &Run, fault: &FaultSpan, checks: &[RunCheck], has_checks: bool) -> Vec<Case> {
@@ -37,7 +37,7 @@ pub fn cases(run: &Run, fault: &FaultSpan, checks: &[RunCheck], has_checks: bool
     }
     let ended_early =
         crate::judgement::early_end::ended_early(run, fault, checks).filter(|_| has_checks);
-    let healed = (fault.fault != "switchover")
+    let healed = (fault.kind() != FaultKind::Switchover)
         .then(|| case(CaseKind::Heal, fault.healed.as_ref(), ended_early));
     [injected].into_iter().chain(healed).collect()
 }

@@ -369,7 +369,7 @@ fn injected(run: &Run) -> impl Iterator<Item = (&FaultSpan, Time)> {
 
 /// The injected faults that restore a backup.
 fn restores(run: &Run) -> impl Iterator<Item = (&FaultSpan, Time)> {
-    injected(run).filter(|(fault, _)| matches!(fault.fault.as_str(), "disaster" | "restore-copy"))
+    injected(run).filter(|(fault, _)| fault.kind().is_restore())
 }
 
 /// The backups that succeeded, each with its end and the size of the files that it changed.

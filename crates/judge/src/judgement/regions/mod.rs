@@ -110,8 +110,8 @@ pub fn sides(run: &Run) -> Vec<Side> {
         ),
         None => Some(Region::of(regions, write.process)?.name.clone()),
     };
-    for cut in Window::all(record)
-        .filter(|one| !regions.is_empty() && one.fault.fault.ends_with("partition"))
+    for cut in
+        Window::all(record).filter(|one| !regions.is_empty() && one.fault.kind().is_partition())
     {
         let time =
             cut.injected.effective..cut.fault.healed.as_ref().map_or(cut.end(), |heal| heal.issued);

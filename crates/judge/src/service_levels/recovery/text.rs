@@ -197,8 +197,8 @@ fn occasion(time: &Downtime) -> &'static str {
 }
 
 fn describe_heal(fault: &FaultSpan) -> String {
-    match (fault.fault.as_str(), &fault.nodes[..]) {
-        ("kill" | "stop" | "crash", [node]) => format!("firedrill restarted {node}"),
+    match &fault.nodes[..] {
+        [node] if fault.kind().ends_processes() => format!("firedrill restarted {node}"),
         _ => format!("firedrill healed fault {}", fault.number()),
     }
 }
