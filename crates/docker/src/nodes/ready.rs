@@ -217,10 +217,12 @@ impl Member {
             return Ok(Ok(()));
         };
         let name = &context.options.ready_port;
-        Ok(Err(match self.ports.contains_key(name) {
-            true => NotReady::NamedPortClosed { address, name: name.clone(), port },
-            false => NotReady::PortClosed { address },
-        }))
+        // Only a number for all services may be meant for others.
+        let is_for_all = matches!(context.options.ports.get(name), Some(PortNumber::Same(_)));
+        if is_for_all && self.ports.contains_key(name) {
+            return Ok(Err(NotReady::NamedPortClosed { address, name: name.clone(), port }));
+        }
+        Ok(Err(NotReady::PortClosed { address }))
     }
 }
 
