@@ -33,7 +33,7 @@ mod long {
         let (home, page) = (&members.home, "docs/first-drill.md");
         let adapt = |text: &str| {
             let text = text.replace(" chat", &format!(" {}", members.namespace));
-            text.replace("registry.example.com/firedrill/agent:0.1.2", &members.cluster.image)
+            text.replace("registry.example.com/firedrill/agent:0.1.3", &members.cluster.image)
         };
         for block in manual::blocks(page, "Drill a Deployment") {
             match block {

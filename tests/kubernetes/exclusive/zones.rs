@@ -96,7 +96,7 @@ mod long {
             let names = ["chat-ingress", "chat-app", "chat-data"].into_iter().zip(&all);
             let text =
                 names.fold(text, |text, (name, members)| text.replace(name, &members.namespace));
-            text.replace("firedrill/agent:0.1.2", &cluster.image)
+            text.replace("firedrill/agent:0.1.3", &cluster.image)
         };
         all[1].apply(&edit(read("namespaces.yaml")));
         all[1].home.write("s.yaml", &read("chat-zone-lost.yaml"));

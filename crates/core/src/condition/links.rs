@@ -121,6 +121,16 @@ impl Links {
         all.any(Link::has_faults) || !rest.is_healthy()
     }
 
+    /// Returns true if some packets are dropped or refused, and not only delayed or changed.
+    pub fn stops_packets(&self) -> bool {
+        if self.confined || !self.ports_from.is_empty() || !self.ports_to.is_empty() {
+            return true;
+        }
+        let others = [&self.from_others, &self.to_others];
+        let mut all = self.from.values().chain(self.to.values()).chain(others);
+        all.any(|link| link.delivery != Delivery::Pass || !is_none(&link.loss))
+    }
+
     /// Adds the distances to other zones. Unlike in [`Links::join`], the delays add up.
     pub fn add_distances(&mut self, distances: &Links) {
         for (own, added) in [(&mut self.from, &distances.from), (&mut self.to, &distances.to)] {

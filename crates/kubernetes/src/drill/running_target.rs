@@ -53,7 +53,12 @@ impl RunningTarget {
         let (shared, routes) = (Arc::new(context), Arc::new(Routing::default()));
         let (context, routing) = (|| shared.clone(), || routes.clone());
         let (needs_agents, forwards) = Default::default();
-        let network = Arc::new(PodNetwork { context: context(), routing: routing(), needs_agents });
+        let network = Arc::new(PodNetwork {
+            context: context(),
+            routing: routing(),
+            needs_agents,
+            has_old_agents: false.into(),
+        });
         let backends =
             Arc::new(Backends { context: context(), routing: routing(), book, forwards });
         RunningTarget {

@@ -158,6 +158,9 @@ impl Kubernetes {
             member.refresh(&mut state);
             if is_network_affected {
                 let agent = member.network_agent(&target.context, &mut state).await?;
+                if !agent.hello.knows_silence {
+                    target.network.has_old_agents.store(true, Ordering::Release);
+                }
                 // The agent reports this when it starts, which is before the first fault.
                 let old = too_old(&condition, &agent.hello);
                 if let Some(error) = cannot_shape(&condition, &agent.hello.shaping).or(old) {
@@ -375,6 +378,10 @@ impl Network for Kubernetes {
             let mut state = member.state.lock().await;
             member.set_silent(&target.context, &mut state, is_silent).await
         })
+    }
+
+    fn has_old_agent(&self, _node: &NodeId) -> bool {
+        self.handle.up().is_ok_and(|target| target.network.has_old_agents.load(Ordering::Acquire))
     }
 
     fn agent<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<Arc<Agent>>> {

@@ -143,7 +143,7 @@ impl Faults<'_> {
             self.runbooks.lost_zones.add(id, zone, &effect.victims);
             self.observers.traffic.record_spared(zone, &effect.conditions).await;
         }
-        self.observers.traffic.record_resets(id, &effect.conditions);
+        self.observers.traffic.record_shortcomings(id, &effect.conditions);
         if fault.has_default_how {
             self.observers.traffic.record_default_loss(id, &effect.conditions);
         }

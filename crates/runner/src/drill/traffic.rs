@@ -112,12 +112,16 @@ impl<'a> TrafficRecorder<'a> {
         }
     }
 
-    /// Records whether the target cannot hide a silent end from all callers.
-    pub fn record_resets(&self, fault: u32, conditions: &BTreeMap<NodeId, Condition>) {
+    /// Records whether the target makes a fault milder for callers than the real event.
+    pub fn record_shortcomings(&self, fault: u32, conditions: &BTreeMap<NodeId, Condition>) {
         let Some(network) = self.target.network() else { return };
         let mut silent = conditions.iter().filter(|(_, condition)| condition.ends_silently());
         if silent.any(|(node, _)| network.reveals_silent_end(node)) {
             self.record(TrafficObservation::ResetByHost(fault));
+        }
+        let mut cut = conditions.iter().filter(|(_, condition)| condition.links.stops_packets());
+        if cut.any(|(node, _)| network.has_old_agent(node)) {
+            self.record(TrafficObservation::OldAgent(fault));
         }
     }
 

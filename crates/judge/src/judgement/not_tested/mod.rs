@@ -84,6 +84,8 @@ pub enum NotTestedCode {
     UnmovedLeader,
     /// A program of `tests` has met no fault.
     TestWithoutFault,
+    /// The agent's image is of 0.1.2 or earlier, whose cuts end connections sooner than real ones.
+    OldAgent,
 }
 
 impl NotTestedCode {
@@ -114,6 +116,7 @@ impl NotTestedCode {
             NotTestedCode::SilentLoss => "silent-loss",
             NotTestedCode::UnmovedLeader => "unmoved-leader",
             NotTestedCode::TestWithoutFault => "test-without-fault",
+            NotTestedCode::OldAgent => "old-agent",
         }
     }
 }
@@ -154,6 +157,7 @@ pub fn list(run: &Run, checks: &[RunCheck], judgement: &Judgement) -> Vec<NotTes
         (NotTestedCode::UnreadDamage, unread_damage(run, &passed)),
         (NotTestedCode::SameVersion, same_version(run)),
         (NotTestedCode::SilentLoss, silent_loss(run)),
+        (NotTestedCode::OldAgent, old_agent(run)),
         (NotTestedCode::UnmovedLeader, unmoved_leader(run)),
         (NotTestedCode::TestWithoutFault, test_programs::not_tested(run)),
         (
@@ -282,6 +286,12 @@ fn silent_loss(run: &Run) -> Option<String> {
     }
     by_host.retain(|fault| run.traffic.reset_by_host.contains(&fault.id));
     (!by_host.is_empty()).then(|| text::reset_by_host(&by_host))
+}
+
+fn old_agent(run: &Run) -> Option<String> {
+    let mut faults = Vec::from_iter(injected(run).map(|(fault, _)| fault));
+    faults.retain(|fault| run.traffic.by_old_agents.contains(&fault.id));
+    (!faults.is_empty()).then(|| text::old_agent(&faults))
 }
 
 fn same_version(run: &Run) -> Option<String> {

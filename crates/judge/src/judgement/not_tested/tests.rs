@@ -147,3 +147,11 @@ fn loss_without_how_has_not_tested_silence() {
     run.traffic.reset_by_host = std::mem::take(&mut run.traffic.killed_by_default);
     assert_eq!(codes(&run, &["recovery: {within: 1s}"]), ["silent-loss"]);
 }
+
+#[test]
+fn cut_by_an_old_agent_is_not_tested() {
+    let mut run = run(10, &["partition"]);
+    assert!(codes(&run, &["recovery: {within: 1s}"]).is_empty());
+    run.traffic.by_old_agents.insert(0);
+    assert_eq!(codes(&run, &["recovery: {within: 1s}"]), ["old-agent"]);
+}

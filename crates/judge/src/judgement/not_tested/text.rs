@@ -126,6 +126,14 @@ pub fn reset_by_host(all: &[&FaultSpan]) -> String {
     )
 }
 
+pub fn old_agent(all: &[&FaultSpan]) -> String {
+    format!(
+        "a network that fails like a real one: an agent of 0.1.2 or earlier applied {}, and its \
+         cuts end connections early; build the agent's image again",
+        faults(all)
+    )
+}
+
 pub fn idle_links(all: &[&FaultSpan]) -> String {
     let faults = faults(all);
     format!(
