@@ -53,8 +53,8 @@ impl<'a> NodePatterns<'a> {
         }
     }
 
-    /// Counts the next entry. Returns the severity of its pattern, if that is new. `has_value`: whether the entry has the
-    /// value of a violation.
+    /// Counts the next entry. Returns the severity of its pattern, if that is new. `has_value`: whether the entry has
+    /// the value of a violation.
     pub fn add(&mut self, entry: &Entry, has_value: bool) -> Option<Severity> {
         let at = entry.lines[0].at;
         let position = self.position_of_new(entry)?;

@@ -228,7 +228,8 @@ impl Schedule<'_> {
     /// Starts the faults in their order, until one has to wait.
     fn start_due_faults(&mut self, now: Time) -> Result<Needs, Abort> {
         let Schedule { context, faults, admission, steady, .. } = *self;
-        let (timeline, readiness) = (&mut *self.timeline, steady.readiness);
+        let timeline = &mut *self.timeline;
+        let readiness = steady.readiness;
         while let Some((due, fault)) = timeline.next_fault()
             && due <= now
         {
@@ -279,7 +280,7 @@ impl Schedule<'_> {
         Ok(Needs::Nothing)
     }
 
-    /// Lets the load count from a later start, after the first fault was postponed. A rate that has risen prevents that.
+    /// After the first fault was postponed, lets the load count from a later start, unless its rate has risen.
     fn restart_steady_state(&mut self, now: Time) -> Result<(), Abort> {
         let rate = self.steady.readiness.rate;
         rate.check_delay(self.timeline.planned(), self.timeline.origin())?;

@@ -620,7 +620,8 @@ impl Drill {
     pub fn reserve_files(&self) -> Result<(), Abort> {
         let Options { load, record, plan, .. } = &self.options;
         let Some(messaging) = &load.messaging else { return Ok(()) };
-        let (workers, nodes) = (record.header.workload.workers, plan.inventory.nodes().len());
+        let workers = record.header.workload.workers;
+        let nodes = plan.inventory.nodes().len();
         messaging.reserve_files(workers, nodes, load.generators.is_some())
     }
 

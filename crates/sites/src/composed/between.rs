@@ -291,7 +291,7 @@ impl Between {
         remote: RemoteLinks,
         condition: &Condition,
     ) -> GatewayLinks {
-        // Resolve each destination once more before its fault begins.
+        // Resolve each destination again before its fault begins.
         let before = self.state.lock().requested.get(node).cloned().unwrap_or_default();
         let has_faults = |all: &RemoteLinks, to: &usize| {
             all.get(to).is_some_and(|links| links.iter().any(Link::has_faults))
