@@ -35,7 +35,7 @@ fn invalid_arguments_are_reported_before_anything_runs() {
     refused(&home, "run s.yaml --out s.yaml/reports", &["error: cannot write s.yaml/reports: "]);
     refused(&home, "check s.yaml", &["s.yaml:1: not a line of a history"]);
     refused(&home, "check empty", &["no history.jsonl in this folder"]);
-    refused(&home, "heal nowhere", &["no run `nowhere`"]);
+    refused(&home, "heal nowhere --machine", &["no run `nowhere`"]);
 }
 
 #[test]
