@@ -249,7 +249,9 @@ mod tests {
 
     #[tokio::test]
     async fn only_agents_of_known_versions_are_accepted() {
-        for (version, is_accepted) in [("0.1.0", true), ("0.1.2", true), ("0.2.0", false)] {
+        for (version, is_accepted) in
+            [("0.1.0", true), ("0.1.1", true), ("0.1.2", true), ("0.2.0", false)]
+        {
             let lines = Box::pin(futures::stream::iter([Ok(format!("{version:?}"))]));
             let (input, lease) = (Box::pin(tokio::io::sink()), Duration::from_secs(9));
             let error = AgentConnection::<TestProtocol>::handshake(lines, input, lease).await.err();

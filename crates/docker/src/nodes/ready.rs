@@ -217,7 +217,7 @@ impl Member {
             return Ok(Ok(()));
         };
         let name = &context.options.ready_port;
-        // Only a number for all services may be meant for others.
+        // If the scenario gives all services the same port, this service may not have it.
         let is_for_all = matches!(context.options.ports.get(name), Some(PortNumber::Same(_)));
         if is_for_all && self.ports.contains_key(name) {
             return Ok(Err(NotReady::NamedPortClosed { address, name: name.clone(), port }));

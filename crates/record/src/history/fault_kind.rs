@@ -78,7 +78,7 @@ impl FaultKind {
         matches!(self, Self::Kill | Self::Stop | Self::Crash)
     }
 
-    /// Whether its end is a part of the event, as the start is of a restart.
+    /// Whether the real event also ends by itself, as a restart does.
     pub fn includes_its_end(self) -> bool {
         let is_restart =
             matches!(self, Self::Restart | Self::RollingRestart | Self::RolloutRestart);

@@ -118,7 +118,7 @@ pub struct Search {
     /// From the first operation to the first injection. Without an injection, there is no steady state to compare with,
     /// so both ends are zero.
     steady_state: Range<Time>,
-    /// The end of what the drill observed.
+    /// When the drill's cleanup began. Later lines are ignored.
     end: Time,
     /// The starts of the injections and heals, in order.
     changes: Vec<Time>,
@@ -295,7 +295,7 @@ impl Logs {
             .iter()
             .find(|new| new.weight > 1 && new.in_focus.is_some() && !new.is_from_start);
         self.patterns.iter().filter_map(move |pattern| {
-            // Of all nodes that have a pattern, the first one speaks for the others.
+            // A pattern that several nodes have is listed only once.
             let mut same =
                 Vec::from_iter(self.patterns.iter().filter(|other| other.hash == pattern.hash));
             if same.first() != Some(&pattern) || !self.is_telling(pattern, new_leader) {

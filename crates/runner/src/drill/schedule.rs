@@ -262,7 +262,7 @@ impl Schedule<'_> {
                 self.restart_steady_state(now)?;
                 break;
             }
-            // A later fault waits until the system has recovered from the previous change.
+            // A later fault waits for the guards, and for the steady state if the scenario asks for that.
             if !is_first
                 && is_due
                 && let Some(why) = readiness.objection(timeline.last_change(), now)
