@@ -139,17 +139,26 @@ pub(crate) fn reach(run: &Run) -> Reach {
     }
 }
 
-/// Whether no operation failed before a fault, and several right after it. Another system would not have
-/// noticed. The idle second can hide a load, because a client library may still be starting then.
+/// Whether no operation failed before a fault, and several right after it; or the same for operations that hung.
+/// Another system would not have noticed. The idle second can hide a load, because a client library may still be
+/// starting then.
 fn has_felt_fault(load: &Load) -> bool {
-    let errors = |from, to| {
-        let sent = load.between(from, to).iter().filter_map(Point::operation);
-        sent.filter(|operation| !operation.outcome.is_ok()).count()
-    };
     let window = Rule::default().window;
     let timeout = load.record.header.workload.timeout.0;
-    Window::all(load.record).any(|Window { injected, .. }| {
-        errors(load.started_at, injected.issued - timeout) == 0
-            && errors(injected.effective, injected.effective + window) > 1
-    })
+    let begins_with_fault = |is_sign: &dyn Fn(&Point) -> bool| {
+        let count = |from, to| {
+            let sent = load.between(from, to).iter().filter(|point| !point.is_dropped());
+            sent.filter(|point| is_sign(point)).count()
+        };
+        Window::all(load.record).any(|Window { injected, .. }| {
+            count(load.started_at, injected.issued - timeout) == 0
+                && count(injected.effective, injected.effective + window) > 1
+        })
+    };
+    // A hang means something only if most operations are fast.
+    let is_slow = |point: &Point| point.duration() > window;
+    let before = load.between(load.started_at, load.first_fault);
+    let was_fast = 2 * before.iter().filter(|point| is_slow(point)).count() < before.len();
+    begins_with_fault(&|point| !point.is_ok())
+        || was_fast && begins_with_fault(&|point| is_slow(point) && !load.has_met_stall(point))
 }

@@ -186,6 +186,22 @@ fn load_must_add_traffic_to_that_of_an_idle_system() {
 }
 
 #[test]
+fn load_that_hangs_with_a_fault_has_reached_the_nodes() {
+    let with_hang = |time: std::ops::Range<f64>| {
+        let mut run = run(&["n2"], &[(route("clients", "n2"), 80), (route("n1", "n2"), 900)]);
+        run.traffic.add(Idle(sample(0, &[(route("clients", "n2"), 113)])));
+        for operation in &mut run.record.operations {
+            if (ms(time.start)..ms(time.end)).contains(&operation.invoked) {
+                operation.returned = Some(operation.invoked + Duration::from_secs(2));
+            }
+        }
+        reach(&run)
+    };
+    assert_eq!(with_hang(3e3..4e3), Reach::Reached);
+    assert_eq!([with_hang(0.0..4e3), with_hang(6e3..7e3)], [Reach::Missed; 2]);
+}
+
+#[test]
 fn dns_fault_without_queries_is_not_tested() {
     let mut run = run(&[], &[(route("clients", "n1"), 200)]);
     run.traffic.faults[0].dns.insert("n1".into());

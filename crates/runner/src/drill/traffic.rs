@@ -27,6 +27,8 @@ const PERIOD: Duration = Duration::from_secs(1);
 /// This many new connections in an idle second are a pool that fills: 10 is a usual size. And how long that may take.
 const POOL_CONNECTIONS: u64 = 10;
 const POOL_TIME: Duration = Duration::from_secs(3);
+/// The same for the first second, in which a library also connects to each member: 3 is a usual number of them.
+const START_CONNECTIONS: u64 = 3;
 
 /// What to find out about the load.
 #[derive(Debug, Clone, Default)]
@@ -148,6 +150,7 @@ impl<'a> TrafficRecorder<'a> {
     /// Skips the seconds in which a client's library fills its pool. Their logins can outnumber the load's requests.
     async fn measure_idle_second(&self) -> Option<TrafficSample> {
         let deadline = self.context.now() + POOL_TIME;
+        let mut limit = if self.options.is_indirect { START_CONNECTIONS } else { POOL_CONNECTIONS };
         loop {
             let from = self.context.now();
             sleep(PERIOD).await;
@@ -155,9 +158,10 @@ impl<'a> TrafficRecorder<'a> {
             let of_clients =
                 reading.flows.iter().filter(|(route, _)| route.caller == Party::Clients);
             let opened: u64 = of_clients.map(|(_, volume)| volume.connections).sum();
-            if opened < POOL_CONNECTIONS || to >= deadline {
+            if opened < limit || to >= deadline {
                 return Some(TrafficSample::new(from, to, reading));
             }
+            limit = POOL_CONNECTIONS;
         }
     }
 

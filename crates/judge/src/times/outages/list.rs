@@ -138,5 +138,37 @@ pub fn ongoing_outage(tail: &Record, check: &spec::Recovery, steady: f64) -> Opt
     // An operation of a good window may still fail, so one window is not enough.
     let recent = load.ended_at - 2 * outages.rule.window;
     let mut failing = outages.all.iter().filter(|outage| outage.symptom != Symptom::Wait);
-    failing.rfind(|outage| outage.end.at > recent).map(|outage| outage.start.at)
+    // After a hang, the first success was sent long before the service was back. So its answer counts.
+    failing.rfind(|outage| outage.end.latest > recent).map(|outage| outage.start.at)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixtures::{add, done, ms, record, unknown, whole};
+    use firedrill_record::history::Call;
+    use firedrill_record::quantity::Span;
+
+    /// A server hangs from 5 s to 20 s, and then answers the operations that have not timed out, the oldest first.
+    fn ongoing_at(now: f64) -> Option<Time> {
+        let mut tail = record("requests");
+        whole(&mut tail, now);
+        for number in 0..3_000 {
+            let sent = f64::from(number) * 10.0;
+            let (returned, outcome) = match number {
+                500..1_500 => (sent + 5e3, unknown()),
+                1_500..2_050 => (20e3 + f64::from(number - 1_500), done()),
+                _ => (sent + 2.0, done()),
+            };
+            if returned <= now {
+                add(&mut tail, number, Call::Read { key: 0 }, ms(sent), ms(returned), outcome);
+            }
+        }
+        ongoing_outage(&tail, &spec::Recovery::within(Span::secs(90)), 1.0)
+    }
+
+    #[test]
+    fn hang_is_not_over_with_its_first_late_answers() {
+        assert_eq!([ongoing_at(20_020.0), ongoing_at(23e3)], [Some(ms(5e3)), None]);
+    }
 }
