@@ -33,6 +33,7 @@ const SHOW_NAME_AND_PEER: u32 = 1 | 4;
 /// Sets of TCP states.
 const LISTEN: u32 = 1 << 10;
 const ESTABLISHED: u32 = 1 << 1;
+const SYN_SENT: u32 = 1 << 2;
 /// Those that a process can still hold: established, and closed by the peer.
 const OPEN: u32 = ESTABLISHED | 1 << 8;
 /// Those after the end of a connection.
@@ -69,6 +70,11 @@ impl Socket {
 /// The sockets that listen.
 pub fn listeners() -> io::Result<Vec<Socket>> {
     list(LISTEN, &[])
+}
+
+/// The callers' ends of the connections that their server has not answered yet.
+pub fn pending_connections() -> io::Result<Vec<Socket>> {
+    list(SYN_SENT, &[])
 }
 
 /// The ends of the open connections.

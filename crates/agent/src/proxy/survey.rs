@@ -93,6 +93,10 @@ impl Survey {
 
     fn add_tcp_connections(&mut self, reading: &mut Reading, members: &[Member]) -> io::Result<()> {
         let listed_at = Instant::now();
+        // A paused node with a full backlog answers seconds later. The states are listed in the order in which a
+        // connection passes them, so that none is missed.
+        let pending = sockets::pending_connections()?;
+        let pending: HashSet<Ends> = pending.iter().map(|end| [end.local, end.remote]).collect();
         let (listeners, mut sockets) = (sockets::listeners()?, sockets::open_connections()?);
         let mut owners = owners(members);
         reading.quiet = self.quiet_connections(&sockets, &owners);
@@ -107,7 +111,7 @@ impl Survey {
             sockets.extend(sockets::closed_connections(low, high)?);
         }
         let all = self.connections(&sockets, &owners);
-        self.meter.forget(listed_at, |ends| all.contains_key(ends));
+        self.meter.forget(listed_at, |ends| all.contains_key(ends) || pending.contains(ends));
         let all = Vec::from_iter(all.into_iter().filter(|(ends, _)| !self.meter.is_own(ends)));
         if all.iter().any(|(_, open)| open.inode != 0 && !owners.contains_key(&open.inode)) {
             owners.extend(own_sockets());
@@ -259,4 +263,26 @@ fn owners(members: &[Member]) -> HashMap<u64, Party> {
 /// The sockets of this process, which runs the clients.
 fn own_sockets() -> impl Iterator<Item = (u64, Party)> {
     sockets::held_by(std::process::id().cast_signed()).map(|inode| (inode, Party::Clients))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn connection_that_waits_for_a_full_backlog_stays_known_as_own() {
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let listener = socket.listen(0).unwrap();
+        let (server, meter) = (listener.local_addr().unwrap(), Arc::<Meter>::default());
+        let roster = Arc::new(Roster::new("backlog", &[]));
+        let mut survey = Survey::new(meter.clone(), roster, BTreeSet::new(), HashMap::new());
+        let _first = meter.connect(server).await.unwrap();
+        let read_and_accept = async {
+            survey.read();
+            listener.accept().await.unwrap()
+        };
+        let (second, _) = tokio::join!(biased; meter.connect(server), read_and_accept);
+        assert!(meter.is_own(&[second.unwrap().local_addr().unwrap(), server]));
+    }
 }
