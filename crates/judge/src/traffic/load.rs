@@ -139,7 +139,7 @@ pub(crate) fn reach(run: &Run) -> Reach {
     }
 }
 
-/// Whether no operation failed before a fault, and several right after it; or the same for operations that hung.
+/// Whether operations began to fail or to hang with a fault: none before it, and several right after it.
 /// Another system would not have noticed. The idle second can hide a load, because a client library may still be
 /// starting then.
 fn has_felt_fault(load: &Load) -> bool {

@@ -27,7 +27,7 @@ const PERIOD: Duration = Duration::from_secs(1);
 /// This many new connections in an idle second are a pool that fills: 10 is a usual size. And how long that may take.
 const POOL_CONNECTIONS: u64 = 10;
 const POOL_TIME: Duration = Duration::from_secs(3);
-/// The same for the first second, in which a library also connects to each member: 3 is a usual number of them.
+/// This many new connections in the first second are a library that connects to each member of a cluster.
 const START_CONNECTIONS: u64 = 3;
 
 /// What to find out about the load.
