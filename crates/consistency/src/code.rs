@@ -127,6 +127,10 @@ codes! {
         MemberNotRestored "member-not-restored",
         /// A node cannot run on the files that a power loss or failed syncs have left.
         NodeNotStarted "node-not-started",
+        /// A pod that a fault has ended still crashes `ready.timeout` after the last heal.
+        CrashLoop "crash-loop",
+        /// A disruption budget still refuses a drain after `ready.timeout`.
+        DrainBlocked "drain-blocked",
         /// A migration failed, or a new version did not become ready or did not keep running.
         DeployFailed "deploy-failed",
         /// The old version did not become ready after a rollback, or did not keep running.

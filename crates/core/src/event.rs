@@ -12,6 +12,7 @@ use crate::condition::Condition;
 use crate::status::Status;
 use firedrill_record::history::action::Action;
 use firedrill_record::history::calls::CallObservation;
+use firedrill_record::history::cluster::ClusterObservation;
 use firedrill_record::history::deliveries;
 use firedrill_record::history::deploys::DeployStep;
 use firedrill_record::history::disks::DiskObservation;
@@ -214,6 +215,8 @@ pub enum EventKind {
     ServiceImitated(String),
     /// The loss of a zone leaves something running there.
     Spared(Spared),
+    /// A fact about a pod of a fault.
+    Cluster(ClusterObservation),
     /// The command of an invariant has its result.
     Invariant(InvariantResult),
     /// A program of `tests` is planned, has started, or has ended.

@@ -24,7 +24,7 @@
 //! | `cleanup` | finds other drills, and reverts what a dead runner has left |
 //! | `agents` | starts agents in pods, and finds out what the cluster lets them do |
 //! | `nodes` | the nodes during a drill |
-//! | `changes` | changes Kubernetes nodes and controllers, which pods share, and marks them for their restore |
+//! | `changes` | changes Kubernetes nodes, controllers and the images of pods, and marks them for their restore |
 //! | `discovery` | finds the pods that are the nodes, their zones, and the names by which they call each other |
 //! | `api` | the connection to the API server |
 //! | `error` | errors and their wording |
@@ -115,6 +115,8 @@ pub struct Options {
     pub upcoming: Vec<Condition>,
     /// Whether a fault may take a whole zone down.
     pub loses_zones: bool,
+    /// How long the cluster takes to notice that a Kubernetes node is lost.
+    pub grace_period: Duration,
     /// The nodes that a runbook may stop or start.
     pub fenced: std::collections::BTreeSet<NodeId>,
     /// Whether a check needs the traffic of the nodes.

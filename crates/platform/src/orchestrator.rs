@@ -1,7 +1,7 @@
 //! A platform such as Kubernetes, whose controllers place, replace and remove nodes, and which routes the clients.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -11,7 +11,9 @@ use tokio::time::Instant;
 use crate::TargetError;
 use crate::versions::RolloutError;
 use firedrill_core::event::Event;
+use firedrill_record::history::cluster::ClusterFact;
 use firedrill_record::inventory::NodeId;
+use firedrill_scenario::plan::neighbours::Placements;
 
 /// A fact about the path from the clients to the system.
 #[derive(Debug, Clone)]
@@ -38,6 +40,27 @@ pub trait Orchestrator: Send + Sync {
     fn await_rollout<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Result<(), RolloutError>>;
     /// The current zones of the nodes, which may have moved since [`crate::Target::start`].
     fn zones(&self) -> BTreeMap<NodeId, String>;
+    /// Where the nodes run now. Only a drain needs to know what else runs there, and passes the addresses that the
+    /// nodes have `called`.
+    fn placements<'a>(
+        &'a self,
+        _called: Option<&'a BTreeSet<SocketAddr>>,
+    ) -> BoxFuture<'a, Placements> {
+        Box::pin(async { Placements::new() })
+    }
+    /// The facts about a node's pod since the previous call.
+    fn take_facts(&self, _node: &NodeId) -> Vec<ClusterFact> {
+        vec![]
+    }
+    /// If a node's pod has crashed since a fault ended it, waits until it keeps running, at most until `ready.timeout`
+    /// after the last heal. Describes the pod if it still crashes then.
+    fn await_crash_loop<'a>(
+        &'a self,
+        _node: &'a NodeId,
+        _healed_at: Instant,
+    ) -> BoxFuture<'a, Option<String>> {
+        Box::pin(async { None })
+    }
     /// Whether a node is a pod. Another site may have containers.
     fn is_pod(&self, _node: &NodeId) -> bool {
         true

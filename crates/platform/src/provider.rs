@@ -12,6 +12,7 @@ use firedrill_core::condition::{Condition, Port};
 use firedrill_record::history::spared::Spared;
 use firedrill_record::inventory::{Groups, Inventory, NodeId};
 use firedrill_scenario::plan::Plan;
+use firedrill_scenario::plan::neighbours::Placements;
 use firedrill_scenario::{Diagnostic, Kubernetes, Scenario, TargetKind};
 
 /// One kind of target.
@@ -139,8 +140,12 @@ pub trait Platform: Any + Debug + Send + Sync {
     fn spared(&self, _loss: ZoneLoss) -> Vec<Spared> {
         vec![]
     }
-    /// The reasons for which the platform may undo a planned fault.
-    fn warnings(&self, _plan: &Plan) -> Vec<String> {
+    /// Where the nodes' pods run. Empty: the nodes are no pods.
+    fn placements(&self) -> Placements {
+        Placements::new()
+    }
+    /// The reasons for which the platform may undo a planned fault or a step, or leaves a check no chance.
+    fn warnings(&self, _prepared: &Prepared) -> Vec<String> {
         vec![]
     }
     /// The names of containers that would be nodes if they had not exited.

@@ -6,6 +6,9 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
+/// With this suffix, the name of an image is invalid, so the kubelet cannot start its container.
+pub const DOWN_SUFFIX: &str = "@firedrill-down";
+
 /// A step that reverts a change in a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -26,6 +29,8 @@ pub struct Restore {
 pub enum What {
     /// Uncordon a Kubernetes node if it was not cordoned before, and remove the taints that the run added.
     Machine(String),
+    /// Give a pod that the run keeps down its images back.
+    Pod(String),
     /// Restore a controller's number of replicas.
     Replicas {
         /// The controller's kind.
@@ -48,6 +53,7 @@ impl std::fmt::Display for What {
     fn fmt(&self, f: &mut std::fmt::Formatter) -> std::fmt::Result {
         match self {
             What::Machine(name) => write!(f, "cordon or taints of Kubernetes node {name}"),
+            What::Pod(name) => write!(f, "stopped pod {name}"),
             What::Replicas { kind, name } => write!(f, "scaled {} {name}", kind.name()),
             What::Version { kind, name, .. } => write!(f, "new version of {} {name}", kind.name()),
         }
@@ -157,6 +163,10 @@ impl Restore {
         }
         match &self.what {
             What::Machine(name) => format!("{kubectl} uncordon {name}, and remove its taints"),
+            What::Pod(name) => format!(
+                "{kubectl} --namespace {namespace} edit pod {name}, and remove {DOWN_SUFFIX} from \
+                 its images"
+            ),
             What::Replicas { kind, name } => format!(
                 "{kubectl} --namespace {namespace} scale {} {name} --replicas, to as many as its \
                  annotation says",

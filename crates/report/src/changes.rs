@@ -64,6 +64,7 @@ fn describe(condition: &Condition) -> String {
         Life::Stopped => Some("stopped gracefully".into()),
         Life::Killed if condition.drive.is_off => Some("lost power".into()),
         Life::Killed if condition.is_silent => Some("fell silent, and was killed".into()),
+        Life::Killed if condition.stays_down => Some("killed, and not replaced".into()),
         Life::Killed => Some("killed".into()),
     });
     for (direction, all) in [("from", &links.from), ("to", &links.to)] {

@@ -13,6 +13,7 @@ use firedrill_judge::{Scope, Spec};
 use firedrill_record::history::encoding;
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::fault::{At, StepKind};
+use firedrill_scenario::plan::neighbours::describe_neighbours;
 use firedrill_scenario::{ClientSpec, Diagnostic, Scenario, TargetKind, plan};
 use firedrill_target::Refused;
 use firedrill_target::provider::{Inspection, Prepared, Request};
@@ -101,6 +102,7 @@ impl Runner {
         let plan = plan::build(&scenario, &inventory, seed, &cannot).map_err(invalid)?;
         let (file, shaping) = (file.display().to_string(), platform.shaping());
         notes.extend(platform.notes(&plan));
+        notes.extend(describe_neighbours(&scenario, &plan, &platform.placements()));
         Ok(Prepared {
             file,
             source,

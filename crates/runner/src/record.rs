@@ -79,6 +79,7 @@ impl Recorder {
             EventKind::Invariant(result) => self.append(Entry::Invariant(result)),
             EventKind::Test(program) => self.append(Entry::Test(*program)),
             EventKind::Spared(spared) => self.append(Entry::Spared(spared)),
+            EventKind::Cluster(observation) => self.append(Entry::Cluster(observation)),
             EventKind::ToleratedStall(length) => self.append(Entry::ToleratedStall(Span(length))),
             EventKind::Note(note) => self.append(Entry::Note(note)),
             EventKind::Size { sample, .. } => self.append(Entry::Size(sample)),

@@ -17,8 +17,7 @@ pub fn warn(drills: &[&Prepared]) {
                 tracing::warn!("{}", warning.message);
             }
         }
-        for warning in drill.platform.warnings(&drill.plan).into_iter().chain(spared_warning(drill))
-        {
+        for warning in drill.platform.warnings(drill).into_iter().chain(spared_warning(drill)) {
             if messages.insert(warning.clone()) {
                 tracing::warn!("{warning}");
             }

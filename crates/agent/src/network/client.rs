@@ -26,6 +26,7 @@ pub async fn serve_client(options: SessionOptions) -> Result<ExitReason, AgentEr
         receives: false,
         knows_gateways: false,
         knows_silence: false,
+        keeps_ready: false,
     };
     run_session(options, &hello, &mut Client { prober }).await
 }

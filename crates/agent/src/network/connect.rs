@@ -18,16 +18,22 @@ use firedrill_core::runtime;
 const ERROR_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Accepts connections on a free port of every address and closes them immediately. Returns the port.
-pub(super) async fn accept_all() -> io::Result<u16> {
-    let listener = match TcpListener::bind((Ipv6Addr::UNSPECIFIED, 0)).await {
-        Ok(listener) => listener,
-        Err(_) => TcpListener::bind((Ipv4Addr::UNSPECIFIED, 0)).await?,
-    };
+pub(super) fn accept_all() -> io::Result<u16> {
+    listen(drop)
+}
+
+/// Passes each connection to a free port of every address to `serve`. Returns the port.
+pub(super) fn listen(serve: fn(TcpStream)) -> io::Result<u16> {
+    let listener = std::net::TcpListener::bind((Ipv6Addr::UNSPECIFIED, 0))
+        .or_else(|_| std::net::TcpListener::bind((Ipv4Addr::UNSPECIFIED, 0)))?;
+    listener.set_nonblocking(true)?;
+    let listener = TcpListener::from_std(listener)?;
     let port = listener.local_addr()?.port();
     runtime::spawn(async move {
         loop {
-            if listener.accept().await.is_err() {
-                sleep(ERROR_BACKOFF).await;
+            match listener.accept().await {
+                Ok((stream, _)) => serve(stream),
+                Err(_) => sleep(ERROR_BACKOFF).await,
             }
         }
     });
@@ -91,7 +97,7 @@ mod tests {
 
     #[tokio::test]
     async fn listening_port_accepts_and_free_port_refuses() {
-        let port = accept_all().await.unwrap();
+        let port = accept_all().unwrap();
         let time_limit = Duration::from_secs(60);
         for _ in 0..2 {
             let (how, _) = connect((Ipv4Addr::LOCALHOST, port).into(), time_limit).await;

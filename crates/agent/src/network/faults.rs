@@ -9,10 +9,10 @@ use std::time::{Duration, Instant};
 use super::dns::Resolvers;
 use super::interfaces::interfaces;
 use super::netem::Netem;
-use super::netfilter::{Attachment, Netfilter};
-use super::protocol::{Counted, Direction, LinkFault, Scope, Shaping, Watched};
+use super::netfilter::{Attachment, Netfilter, ProbeRules};
+use super::protocol::{Counted, Direction, KubeletProbes, LinkFault, Scope, Shaping, Watched};
 use super::shaper::{Shaper, TestTap};
-use super::{devices, netem, netfilter, reset, shaper};
+use super::{devices, kubelet, netem, netfilter, reset, shaper};
 use crate::error::NetworkError;
 use crate::{AgentError, KernelOperation};
 use firedrill_core::condition::{Dns, Link};
@@ -96,6 +96,8 @@ pub(super) struct NetworkFaults {
     /// The only addresses whose traffic passes, unless the node is silent. `None`: all.
     allowed: Option<BTreeSet<IpAddr>>,
     is_silent: bool,
+    /// The probes that succeed while the node is silent.
+    probes: ProbeRules,
 }
 
 impl NetworkFaults {
@@ -121,6 +123,7 @@ impl NetworkFaults {
             resolvers: Resolvers::default(),
             allowed: None,
             is_silent: false,
+            probes: ProbeRules::default(),
         };
         // The kernel takes tens of milliseconds to attach the first chains to a device. Do this now, not during the
         // first fault.
@@ -170,10 +173,26 @@ impl NetworkFaults {
 
     /// Drops the traffic with all other hosts, or ends that.
     pub(super) fn set_silent(&mut self, is_silent: bool) -> Result<(), NetworkError> {
-        let allowed = if is_silent { Some(&BTreeSet::new()) } else { self.allowed.as_ref() };
-        self.filter.confine(allowed).map_err(NetworkError::ChangeRejected)?;
+        let result = if is_silent {
+            self.filter.confine(Some(&BTreeSet::new()), &self.probes)
+        } else {
+            let listener = self.probes.listener;
+            self.filter
+                .confine(self.allowed.as_ref(), &ProbeRules { listener, ..Default::default() })
+        };
+        result.map_err(NetworkError::ChangeRejected)?;
         self.is_silent = is_silent;
         Ok(())
+    }
+
+    /// Sets the probes that succeed during the next silence. If the kernel cannot redirect them to the agent, they
+    /// reach the node's processes.
+    pub(super) fn keep_ready(&mut self, probes: KubeletProbes) {
+        if self.probes.listener.is_none() && !probes.answered_ports.is_empty() {
+            let listener = self.filter.prepare_probes().and_then(|()| kubelet::answer_probes());
+            self.probes.listener = listener.ok();
+        }
+        self.probes.probes = probes;
     }
 
     pub(super) fn is_silent(&self) -> bool {

@@ -15,6 +15,7 @@
 //! | `shaper` | the same in user space, because many kernels have no netem |
 //! | `dns` | DNS faults |
 //! | `interception`, `conntrack` | leads the calls to dependencies through [`crate::calls`] |
+//! | `kubelet` | answers the probes of a silent pod |
 //! | `meter` | the traffic of the node's own processes |
 //! | [`probe`], [`connect`] | measurements of links |
 
@@ -29,6 +30,7 @@ mod faults;
 mod gateways;
 mod interception;
 mod interfaces;
+mod kubelet;
 mod meter;
 mod netem;
 mod netfilter;

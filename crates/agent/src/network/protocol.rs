@@ -51,6 +51,9 @@ pub struct Hello {
     /// Whether it knows [`Order::Silence`] and [`Order::Unplug`].
     #[serde(default)]
     pub knows_silence: bool,
+    /// Whether it knows [`Order::KeepReady`] and [`Order::DropConnections`].
+    #[serde(default)]
+    pub keeps_ready: bool,
 }
 
 /// How traffic is delayed, rate-limited and corrupted.
@@ -81,6 +84,10 @@ pub enum Order {
     Silence(bool),
     /// Takes all interfaces down. Nothing reverts this, so it is only for a pod that has been deleted.
     Unplug,
+    /// Replaces the probes that succeed while the node is silent. Takes effect with the next [`Order::Silence`].
+    KeepReady(KubeletProbes),
+    /// Destroys the TCP sockets that dead processes have left, which would close their connections after the silence.
+    DropConnections,
     /// Renews the lease, as every other order does.
     Beat,
     /// Sends datagrams to the probe port of another agent or of the runner, which echoes them.
@@ -150,6 +157,17 @@ pub enum Order {
         /// Whether to include the calls that have not ended.
         is_last: bool,
     },
+}
+
+/// The probes with which a kubelet tests a pod over the network.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KubeletProbes {
+    /// The addresses from which the kubelet may connect.
+    pub sources: BTreeSet<IpAddr>,
+    /// The ports of probes that only connect, or use plain HTTP. The agent answers them.
+    pub answered_ports: BTreeSet<u16>,
+    /// The ports of other probes. They still reach the node's processes.
+    pub open_ports: BTreeSet<u16>,
 }
 
 /// The traffic of a node.

@@ -68,6 +68,13 @@ pub(super) fn destroy(all: &[Connection]) -> io::Result<u32> {
     Ok(count)
 }
 
+/// Destroys the sockets that no process holds any more.
+pub(super) fn drop_orphans() -> io::Result<()> {
+    let mut orphans = connections()?;
+    orphans.retain(|connection| !connection.is_held);
+    destroy(&orphans).map(drop)
+}
+
 /// Prompts each socket with a connection on a refusing link, or else destroys it. If the kernel can neither list nor
 /// destroy sockets, the packet filter resets each connection at its next packet.
 pub(super) fn prompt_refused(links: &[LinkFault]) -> io::Result<()> {

@@ -18,6 +18,7 @@ use super::meter::Meter;
 use super::netfilter::is_claimed;
 use super::probe::Prober;
 use super::protocol::{Done, Hello, Order, Shaping, Transport};
+use super::reset;
 use crate::conversation::{ExitReason, OrderHandler, Responder, SessionOptions, run_session};
 use crate::error::NetworkError;
 use crate::plaintext::Scan;
@@ -34,7 +35,7 @@ pub async fn serve(
 ) -> Result<ExitReason, AgentError> {
     let prober = Prober::bind().map_err(|e| KernelOperation::ListenForProbes.error(e))?;
     let connect_port =
-        connect::accept_all().await.map_err(|e| KernelOperation::ListenForConnects.error(e))?;
+        connect::accept_all().map_err(|e| KernelOperation::ListenForConnects.error(e))?;
     let faults = match NetworkFaults::claim(egress) {
         // The runner learns the reason from the agent's first line.
         Err(AgentError::Kernel { operation, cause }) if !is_claimed(&cause) => {
@@ -84,6 +85,7 @@ impl NetworkAgent {
             receives: true,
             knows_gateways: true,
             knows_silence: true,
+            keeps_ready: true,
         })
     }
 }
@@ -116,6 +118,12 @@ impl OrderHandler for NetworkAgent {
                 faults.and_then(|k| k.set_silent(is_silent)).map(|()| Done::Held)
             }
             Order::Unplug => faults.and_then(NetworkFaults::unplug).map(|()| Done::Held),
+            Order::KeepReady(probes) => {
+                faults.map(|faults| faults.keep_ready(probes)).map(|()| Done::Held)
+            }
+            Order::DropConnections => {
+                reset::drop_orphans().map(|()| Done::Held).map_err(NetworkError::ResetConnections)
+            }
             Order::Beat => faults.map_or(Ok(()), NetworkFaults::refresh).map(|()| Done::Beaten),
             Order::Count => faults.and_then(NetworkFaults::count).map(Done::Counted),
             Order::Watch(watched) => faults.and_then(|k| k.watch(&watched)).map(Done::Watched),

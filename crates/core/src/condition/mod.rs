@@ -57,6 +57,9 @@ pub struct Condition {
     /// Whether it falls silent before it is killed, so that no peer sees its connections close.
     #[serde(default, skip_serializing_if = "is_false")]
     pub is_silent: bool,
+    /// Whether it stays down after it is killed, even if a controller would replace it.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub stays_down: bool,
     /// Whether its eviction is expected to be refused: [`Life::Evicted`] is then in effect while it is.
     #[serde(default, skip_serializing_if = "is_false")]
     pub expect_refusal: bool,
@@ -163,6 +166,7 @@ impl Condition {
         Condition {
             life: self.life.max(other.life),
             is_silent: self.is_silent || other.is_silent,
+            stays_down: self.stays_down || other.stays_down,
             expect_refusal: self.expect_refusal || other.expect_refusal,
             recreate: self.recreate || other.recreate,
             is_fenced: self.is_fenced || other.is_fenced,
@@ -184,6 +188,14 @@ impl Condition {
     pub fn needs_orchestrator(&self) -> bool {
         let placed = !self.machine.is_healthy() && self.life < Life::Stopped;
         placed || self.life == Life::Evicted || !self.controller.is_healthy()
+    }
+    /// Returns true if a killed pod is not replaced at once.
+    pub fn keeps_pod_down(&self) -> bool {
+        self.life == Life::Killed && (self.is_silent || self.stays_down)
+    }
+    /// Returns true if the node's Kubernetes node is drained.
+    pub fn is_drain(&self) -> bool {
+        self.life == Life::Evicted && self.machine.closed != Closed::Open
     }
     /// Returns true if the node's end must not reach the network.
     pub fn ends_silently(&self) -> bool {

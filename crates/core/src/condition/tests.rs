@@ -139,7 +139,7 @@ fn condition() -> impl Strategy<Value = Condition> {
     let release =
         prop::option::of("[ab]").prop_map(|image| Release { image, ..Release::default() });
     let version = prop::collection::btree_set((0..2_u32, release), 0..3).prop_map(Version);
-    let life = (life, any::<bool>(), any::<bool>(), version, calls(), any::<bool>(), any::<bool>());
+    let life = (life, any::<bool>(), any::<bool>(), version, calls(), any::<[bool; 3]>());
     (life, links, load(), node_faults, machine(), controller()).prop_map(
         |(life, links, load, (disk, drive, clock, dns, commands), machine, controller)| Condition {
             life: life.0,
@@ -147,8 +147,9 @@ fn condition() -> impl Strategy<Value = Condition> {
             recreate: life.2,
             version: life.3,
             calls: life.4,
-            is_fenced: life.5,
-            is_silent: life.6,
+            is_fenced: life.5[0],
+            is_silent: life.5[1],
+            stays_down: life.5[2],
             links,
             load,
             disk,

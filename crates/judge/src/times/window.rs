@@ -47,11 +47,14 @@ impl<'a> Window<'a> {
 
     /// Whether the fault would have ended without firedrill.
     pub fn ends_by_itself(&self) -> bool {
+        if self.fault.kind() == FaultKind::Kill && self.record.keeps_pods_down(self.fault.id) {
+            return self.was_restarted_before_heal();
+        }
         ends_by_itself(self.fault.kind(), &self.record.header.target, &self.fault.nodes)
             || self.fault.kind() == FaultKind::Crash && self.was_restarted_before_heal()
     }
 
-    /// The heal of a crash starts the nodes that no supervisor has started.
+    /// The heal starts the nodes that no supervisor has started, and that no controller has replaced.
     fn was_restarted_before_heal(&self) -> bool {
         let heal = self.fault.healed.as_ref().map_or(Time(u64::MAX), |heal| heal.issued);
         let starts = self.record.nodes.iter().filter(|event| {

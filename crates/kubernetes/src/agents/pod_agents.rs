@@ -10,8 +10,7 @@
 //! and a pod offers no other access. A process seized with EXITKILL dies with the tracing thread, and an interrupted
 //! one continues when that thread ends.
 //!
-//! Rejected: exec (needs tools in the node's image), a privileged pod on each Kubernetes node, and a patch of the pod's
-//! image to keep it down (graceful, and the journal would have to revert it).
+//! Rejected: exec (needs tools in the node's image), and a privileged pod on each Kubernetes node.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -115,12 +114,15 @@ impl Member {
         if failures.is_empty() { Ok(()) } else { Err(NodeError::Several(failures)) }
     }
 
-    /// Fails if the pod has ended. The agent could not start, but would stay in the pod's specification.
+    /// Fails if the pod has ended, or its machine is lost. The agent could not start, but would stay in the pod's specification.
     fn check_accepts_agents(&self, state: &NodeState) -> Result<(), NodeError> {
-        match state.current.terminating {
-            true => Err(NodeError::PodTerminating),
-            false => Ok(()),
+        if state.current.terminating {
+            return Err(NodeError::PodTerminating);
         }
+        if state.is_unreachable {
+            return Err(NodeError::MachineLost);
+        }
+        Ok(())
     }
 
     fn agent_spec(

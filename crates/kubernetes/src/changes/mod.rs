@@ -1,8 +1,9 @@
-//! Changes objects that several pods share, Kubernetes nodes and controllers, and marks them for their restore.
+//! Changes Kubernetes nodes, controllers and the images of pods, and marks them for their restore.
 //!
 //! May use `objects`, `error`, `api` and `discovery`.
 
 pub(crate) mod controller;
+pub(crate) mod images;
 pub(crate) mod machines;
 pub(crate) mod ownership;
 pub(crate) mod release_fields;

@@ -1,4 +1,4 @@
-//! Restores Kubernetes nodes and controllers from a journal entry alone, for the watchdog and for `firedrill heal`.
+//! Restores Kubernetes nodes, controllers and pods from a journal entry alone, for the watchdog and for `firedrill heal`.
 //! Succeeds if the change was never made, or is already restored.
 //!
 //! Each request has a timeout. If the API server is unreachable, the watchdog retries for a quarter of an hour.
@@ -15,6 +15,7 @@ use tower::BoxError;
 
 use crate::api::cluster::{self, Cluster, Which};
 use crate::changes::controller::{self, ControllerStatus};
+use crate::changes::images;
 use crate::changes::machines;
 use crate::changes::ownership::{self, MachineSettings};
 use crate::changes::revisions::{Rollback, Template};
@@ -66,6 +67,10 @@ pub(crate) async fn revert(
             let changed = machines::set(&api, name, run, &healthy, |_| ()).await?;
             Ok(changed.then(|| format!("gave Kubernetes node {name} back")))
         }
+        What::Pod(name) => {
+            let changed = images::restore(&cluster.pods(), name, run).await?;
+            Ok(changed.then(|| format!("started pod {name} in {} again", cluster.namespace)))
+        }
         What::Replicas { kind, name } => {
             let mut kept = None;
             let observe = |current: &ControllerStatus| kept = current.replicas_of_others(run);
@@ -109,6 +114,9 @@ pub(crate) fn unmark(restore: &Restore) -> Result<(), RestoreError> {
         let (subject, removed) = match &restore.what {
             What::Machine(name) => {
                 (Subject::Machine(name.clone()), remove_mark(cluster.machines(), name, run).await)
+            }
+            What::Pod(name) => {
+                (Subject::Pod(name.clone()), remove_mark(cluster.pods(), name, run).await)
             }
             What::Replicas { kind, name } | What::Version { kind, name, .. } => (
                 Subject::Controller(name.clone()),

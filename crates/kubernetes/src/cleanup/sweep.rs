@@ -1,14 +1,17 @@
-//! Finds and restores Kubernetes nodes and controllers that earlier runs left changed, without their journals: the
+//! Finds and restores Kubernetes nodes, controllers and pods that earlier runs left changed, without their journals: the
 //! label finds an object, and its annotation records the changes. Agents need no cleanup, because they exit by
 //! themselves.
 
+use kube::ResourceExt;
 use kube::api::ListParams;
 
 use crate::api::cluster::{self, Cluster, Which, is_forbidden, is_missing};
 use crate::changes::controller::Kind;
 use crate::changes::ownership::Mark;
 use crate::cleanup::restore::{self, What};
+use crate::discovery::discover::list_pods;
 use crate::error::describe_error;
+use crate::objects::{MARK_ANNOTATION, Pod};
 use firedrill_agent::control::RUN_LABEL;
 use firedrill_target::Refused;
 pub use firedrill_target::restore_kubernetes::Swept;
@@ -53,6 +56,7 @@ pub async fn sweep(
             }
             let changes = match kind_of_object {
                 Object::Machine => vec![What::Machine(name)],
+                Object::Pod => vec![What::Pod(name)],
                 Object::Controller(kind) => vec![
                     What::Version { kind, name: name.clone(), revision: None },
                     What::Replicas { kind, name },
@@ -73,6 +77,7 @@ pub async fn sweep(
 #[derive(Debug, Clone, Copy)]
 enum Object {
     Machine,
+    Pod,
     Controller(Kind),
 }
 
@@ -80,6 +85,7 @@ impl std::fmt::Display for Object {
     fn fmt(&self, f: &mut std::fmt::Formatter) -> std::fmt::Result {
         f.write_str(match self {
             Object::Machine => "Kubernetes nodes",
+            Object::Pod => "pods",
             Object::Controller(kind) => kind.plural(),
         })
     }
@@ -88,7 +94,7 @@ impl std::fmt::Display for Object {
 type Annotations = std::collections::BTreeMap<String, String>;
 type Listed = Result<Vec<(String, Annotations)>, kube::Error>;
 
-/// The objects with the label, by kind.
+/// The objects with the label, by kind, and the pods with the annotation.
 async fn marked(cluster: &Cluster) -> Vec<(Object, Listed)> {
     async fn list_marked<K>(api: kube::Api<K>) -> Listed
     where
@@ -110,5 +116,9 @@ async fn marked(cluster: &Cluster) -> Vec<(Object, Listed)> {
     for kind in Kind::ALL {
         all.push((Object::Controller(kind), list_marked(cluster.controllers(kind)).await));
     }
+    let is_marked = |pod: &Pod| pod.annotations().contains_key(MARK_ANNOTATION);
+    let describe = |pod: Pod| (pod.name_any(), pod.annotations().clone());
+    let pods = list_pods(cluster, "", is_marked).await;
+    all.push((Object::Pod, pods.map(|pods| pods.into_iter().map(describe).collect())));
     all
 }

@@ -126,7 +126,7 @@ impl Backends {
                 &self.context.pods_at(&candidate.state.site),
                 &candidate.ports,
                 &candidate.current,
-                &self.context.holds_forwarded,
+                &self.context.silence,
             );
             let pod = &candidate.state.pod;
             let warn = |e: &_| tracing::warn!("cannot open a local port for pod {pod}: {e}");
@@ -143,7 +143,7 @@ impl Backends {
                 &self.context.cluster_of(member).pods(),
                 &ports,
                 &member.current,
-                &self.context.holds_forwarded,
+                &self.context.silence,
             );
             let open = open.map_err(|e| member.failed(NodeError::LocalPort(e)))?;
             let mut forwards = self.forwards.lock();
@@ -342,12 +342,8 @@ impl Backends {
         let mut state = PodState { pod: pod.clone(), uid: uid.clone(), ..PodState::default() };
         state.container.running = true;
         let (state, ports) = (watch::Sender::new(state), [(port.into(), address.port())].into());
-        let forwards = Forwards::open(
-            &self.context.pods_at(site),
-            &ports,
-            &state,
-            &self.context.holds_forwarded,
-        );
+        let forwards =
+            Forwards::open(&self.context.pods_at(site), &ports, &state, &self.context.silence);
         let warn = |e: &_| tracing::warn!("cannot open a local port for pod {pod}: {e}");
         Some((forwards.inspect_err(warn).ok()?, state))
     }

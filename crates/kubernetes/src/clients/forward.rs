@@ -24,6 +24,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
+use crate::nodes::context::Silence;
 use crate::objects::Pod;
 use crate::objects::pod::PodState;
 use firedrill_agent::mysql;
@@ -68,13 +69,13 @@ impl Drop for Forwards {
 }
 
 impl Forwards {
-    /// Opens a local port for each of a node's ports. `pod` is the watched state of its pod. While `is_held`, the
-    /// connections are silent.
+    /// Opens a local port for each of a node's ports. `pod` is the watched state of its pod. Nothing passes
+    /// during its `silence`.
     pub fn open(
         pods: &Api<Pod>,
         ports: &BTreeMap<String, u16>,
         pod: &watch::Sender<PodState>,
-        is_held: &watch::Sender<bool>,
+        silence: &watch::Sender<Silence>,
     ) -> std::io::Result<Forwards> {
         let shutdown = CancellationToken::new();
         let mut forwards = Forwards { addresses: BTreeMap::new(), shutdown: shutdown.clone() };
@@ -84,9 +85,9 @@ impl Forwards {
             let listener = TcpListener::from_std(listener)?;
             forwards.addresses.insert(name.clone(), listener.local_addr()?);
             let (pods, pod, shutdown) = (pods.clone(), pod.subscribe(), shutdown.clone());
-            let is_held = is_held.subscribe();
+            let silence = silence.subscribe();
             let forwarder =
-                Forwarder { pods, port: *port, pod, is_held, queue: Mutex::default(), shutdown };
+                Forwarder { pods, port: *port, pod, silence, queue: Mutex::default(), shutdown };
             let forwarder = Arc::new(forwarder);
             forwarder.spawn(forwarder.clone().accept(listener));
         }
@@ -175,7 +176,7 @@ struct Forwarder {
     pods: Api<Pod>,
     port: u16,
     pod: watch::Receiver<PodState>,
-    is_held: watch::Receiver<bool>,
+    silence: watch::Receiver<Silence>,
     queue: Mutex<Queue<Tunnel>>,
     shutdown: CancellationToken,
 }
@@ -213,13 +214,13 @@ impl Forwarder {
         }
         let mut buffered = vec![];
         let mut tunnel = tokio::select! {
-            tunnel = self.unless_held(self.next(&uid)) => tunnel?,
+            tunnel = self.unless_silent(&uid, self.next(&uid)) => tunnel?,
             () = wait_for_disconnect(stream, &mut buffered) => return None,
         };
         tunnel.upstream.write_all(&buffered).await.ok()?;
         // The connection may belong to an earlier pod, because another client requested it.
         let Tunnel { uid, upstream, refusal, .. } = &mut tunnel;
-        let copy = self.unless_held(copy_bidirectional(stream, upstream));
+        let copy = self.unless_silent(uid, copy_bidirectional(stream, upstream));
         tokio::select! {
             copied = copy => copied.ok().map(drop),
             // `None` means that the port was closed normally.
@@ -228,14 +229,18 @@ impl Forwarder {
         }
     }
 
-    /// Does the work only while the connections are not held.
-    async fn unless_held<T>(&self, work: impl Future<Output = T>) -> T {
-        let (mut work, mut is_held) = (std::pin::pin!(work), self.is_held.clone());
+    /// Does the work only while the pod with this uid is not silent.
+    async fn unless_silent<T>(&self, uid: &str, work: impl Future<Output = T>) -> T {
+        let mut work = std::pin::pin!(work);
+        let mut silence = self.silence.clone();
         loop {
-            let may_work = !*is_held.borrow_and_update();
+            let may_work = {
+                let current = silence.borrow_and_update();
+                !current.is_total && !current.pods.contains(uid)
+            };
             tokio::select! {
                 biased;
-                Ok(()) = is_held.changed() => {}
+                Ok(()) = silence.changed() => {}
                 output = &mut work, if may_work => return output,
                 else => return work.await,
             }

@@ -63,6 +63,8 @@ pub(crate) struct Discovered {
     pub rollout_blockers: BTreeMap<ControllerId, RolloutBlocker>,
     /// The controllers that a GitOps tool or an operator manages, each with its name.
     pub managers: BTreeMap<ControllerId, String>,
+    /// The StatefulSets that delete the volumes of the pods that they remove, each with its templates of claims.
+    pub deleted_claims: BTreeMap<ControllerId, Vec<String>>,
     /// Pods that match but are not nodes, because they have ended or are being deleted.
     pub terminating_pods: Vec<String>,
 }
@@ -94,6 +96,7 @@ pub(crate) async fn find(
     let mut label_selector = String::new();
     let mut rollout_blockers = BTreeMap::new();
     let mut managers = BTreeMap::new();
+    let mut deleted_claims = BTreeMap::new();
     for source @ PodSource { site, selector, .. } in &selection.sources {
         let cluster = cluster.at(site);
         let runner_pod = runner_pod_name(&site.namespace);
@@ -108,6 +111,13 @@ pub(crate) async fn find(
             is_standby = selection.may_scale_to_zero && spec.replicas == Some(0);
             if let Some(blocker) = rollout_blocker(&spec) {
                 rollout_blockers.insert(id.clone(), blocker);
+            }
+            let templates = spec.volume_claim_templates.iter();
+            let claims = Vec::from_iter(templates.filter_map(|claim| claim.metadata.name.clone()));
+            if spec.persistent_volume_claim_retention_policy.when_scaled == "Delete"
+                && !claims.is_empty()
+            {
+                deleted_claims.insert(id.clone(), claims);
             }
             if let Some(name) = managers::reconciler(&metadata) {
                 managers.insert(id, name);
@@ -161,6 +171,7 @@ pub(crate) async fn find(
         label_selector,
         rollout_blockers,
         managers,
+        deleted_claims,
         terminating_pods: Vec::from_iter(terminating_pods),
     })
 }

@@ -142,6 +142,7 @@ fn target_of(
         pull_policy: String::new(),
         upcoming: vec![],
         loses_zones: false,
+        grace_period: Duration::from_secs(50),
         fenced: [].into(),
         needs_traffic: false,
         commands: Commands::default(),
@@ -161,7 +162,7 @@ fn target_of(
         label_selector: String::new(),
         watch_token: CancellationToken::new(),
         watch_interrupted: Default::default(),
-        holds_forwarded: Default::default(),
+        silence: Default::default(),
     };
     context.agents.close();
     change(&mut context);

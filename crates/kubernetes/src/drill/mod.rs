@@ -9,6 +9,7 @@ pub(crate) mod events;
 #[cfg(test)]
 pub(crate) mod fake;
 pub(crate) mod logs;
+pub(crate) mod placements;
 pub(crate) mod pod_watch;
 pub(crate) mod prove;
 pub(crate) mod running_target;

@@ -12,19 +12,24 @@ use crate::drill::running_target::RunningTarget;
 use crate::faults::lifecycle::POLL_INTERVAL;
 use crate::faults::termination::SIGTERM_FIRST;
 use crate::nodes::context::Context;
+use crate::nodes::held_pod::{HeldPod, Phase};
 use crate::nodes::member::{Member, NodeState, SETTLE_TIMEOUT};
 use crate::objects::pod::PodState;
+use firedrill_agent::control::Agent;
 use firedrill_agent::control::judge::{Measurement, confirmed, ms, refuted};
 use firedrill_agent::network::connect::connect;
-use firedrill_agent::network::protocol::Connect;
+use firedrill_agent::network::protocol::{Connect, Done as NetworkDone, Order as NetworkOrder};
 use firedrill_agent::node_process::protocol::{Done, Order};
 use firedrill_core::condition::Life;
+use firedrill_record::quantity::Span;
 use firedrill_target::Proof;
 
 /// How long a running node may take to accept connections before its heal counts as unproven.
 const ACCEPT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a deleted pod's port must not respond before its process counts as ended.
 const REFUSAL_TIMEOUT: Duration = Duration::from_millis(300);
+/// A port at which no host listens (RFC 863).
+const DISCARD_PORT: u16 = 9;
 
 /// Measures a node's condition.
 pub(crate) async fn prove(target: &RunningTarget, member: &Member) -> Proof {
@@ -79,8 +84,13 @@ async fn prove_life(context: &Context, member: &Member, state: &NodeState) -> Ve
     match state.life {
         Life::Running if state.may_be_absent() || member.is_replaced.load(Ordering::Acquire) => {
             let has_pod = !state.current.uid.is_empty() && container.running;
-            let description =
-                if has_pod { format!("pod {pod} runs") } else { "it has no pod".into() };
+            let description = if state.is_unreachable {
+                format!("pod {pod} is on the lost Kubernetes node")
+            } else if has_pod {
+                format!("pod {pod} runs")
+            } else {
+                "it has no pod".into()
+            };
             vec![confirmed(format!("{description}; a fault allows the cluster to remove it"))]
         }
         Life::Running if state.current.uid.is_empty() && context.options.pods.may_scale_to_zero => {
@@ -147,9 +157,65 @@ async fn prove_life(context: &Context, member: &Member, state: &NodeState) -> Ve
                 }
                 Err(reason) => confirmed(format!("its process was {SIGTERM_FIRST}: {reason}")),
             });
-            description.into_iter().chain(prove_gone(context, member, state).await).collect()
+            let end = match &state.held {
+                Some(held) if held.uid == state.current.uid => {
+                    prove_held(context, held, state).await
+                }
+                _ => prove_gone(context, member, state).await,
+            };
+            description.into_iter().chain(end).collect()
         }
     }
+}
+
+/// Checks that a pod is silent if it should be, and that it is down once the cluster would have noticed that.
+async fn prove_held(context: &Context, held: &HeldPod, state: &NodeState) -> Vec<Measurement> {
+    let PodState { pod, ready, container, .. } = &state.current;
+    let mut findings = vec![match held.phase {
+        Phase::Unnoticed => confirmed(format!(
+            "pod {pod} stays for now; the cluster would notice the loss of its machine after {}",
+            Span(context.options.grace_period)
+        )),
+        _ if *ready || container.running => refuted(format!("pod {pod} still runs")),
+        _ => confirmed(format!("pod {pod} is not ready, and its containers cannot start")),
+    }];
+    if let Some(agent) = &held.silent_agent {
+        findings.extend(prove_silence(context, agent, &state.current).await);
+    }
+    findings
+}
+
+/// Connects from the pod to a closed port of its Kubernetes node, and from here to the pod's agent. Without the
+/// silence, both would answer.
+async fn prove_silence(context: &Context, agent: &Agent, pod: &PodState) -> Vec<Measurement> {
+    let outgoing = async {
+        let to = SocketAddr::new(*pod.machine_addresses.first()?, DISCARD_PORT);
+        let result = agent.request(NetworkOrder::Connect { to, wait: REFUSAL_TIMEOUT }).await;
+        Some(match result {
+            Ok(NetworkDone::Connected { how: Connect::Silent, .. }) => confirmed(format!(
+                "its connect to its Kubernetes node gets no answer for {}",
+                ms(REFUSAL_TIMEOUT)
+            )),
+            Ok(_) => refuted("it still reaches its Kubernetes node".into()),
+            Err(error) => refuted(error.to_string()),
+        })
+    };
+    let incoming = async {
+        // With port-forwarding, the pods' addresses never respond from here.
+        if context.options.forwarded {
+            return None;
+        }
+        let address = pod.addresses.first()?;
+        let to = SocketAddr::new(*address, agent.hello.connect_port);
+        Some(match connect(to, REFUSAL_TIMEOUT).await.0 {
+            Connect::Silent => {
+                confirmed(format!("{address} is silent for {}", ms(REFUSAL_TIMEOUT)))
+            }
+            Connect::Accepted | Connect::Refused => refuted(format!("{address} still answers")),
+        })
+    };
+    let (outgoing, incoming) = tokio::join!(outgoing, incoming);
+    outgoing.into_iter().chain(incoming).collect()
 }
 
 /// Checks that the ready port accepts connections. Retries for several seconds, because a node that was paused may

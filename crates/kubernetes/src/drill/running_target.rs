@@ -19,11 +19,12 @@ use crate::faults::fences::Fences;
 use crate::faults::lifecycle::CONNECT_TIMEOUT;
 use crate::faults::network::PodNetwork;
 use crate::nodes::context::Context;
-use crate::nodes::member::Member;
+use crate::nodes::member::{Member, NodeState};
 use crate::nodes::pod_counts::PodCounts;
 use crate::relays::RelayKeeper;
 use firedrill_core::condition::{Condition, Life, Power};
 use firedrill_core::wait;
+use firedrill_record::history::cluster::ClusterFact;
 use firedrill_record::inventory::{AddressBook, NodeId};
 use firedrill_target::TargetError;
 
@@ -154,6 +155,7 @@ impl RunningTarget {
         }
         member.request_links(&condition.links);
         self.backends.avoid_lost_machine(member, condition.machine.power);
+        let was_machine_lost = self.track_lost_machine(member, condition.machine.power);
         // A failure does not stop the other steps, so that a heal reverts as much as possible.
         let cluster_result = self.cluster_faults.apply_cluster_faults(member, condition).await;
         let mut state = member.state.lock().await;
@@ -167,13 +169,20 @@ impl RunningTarget {
         let was_fenced = state.is_fenced;
         let fenced = self.fences.apply(&self.context, member, &mut state, condition).await;
         let cluster_result = cluster_result.and(fenced);
-        let mut life_result = match cluster_result.is_err() && condition.life >= Life::Evicted {
-            true => Ok(()), // its next pod could start on a Kubernetes node that the fault excludes
-            false => member.set_life(&self.context, &mut state, condition.life).await,
+        let mut life_result = if cluster_result.is_err() && condition.life >= Life::Evicted {
+            Ok(()) // its next pod could start on a Kubernetes node that the fault excludes
+        } else {
+            self.apply_life(member, &mut state, condition).await
         };
         if state.eviction_refusal.is_some() && !condition.expect_refusal && !was_refused {
-            drop(state); // other nodes may need its address in the meantime
-            life_result = member.retry_eviction(&self.context).await;
+            drop(state);
+            life_result = member.retry_eviction(&self.context).await.map(|refusal| {
+                if let Some(reason) = refusal
+                    && condition.is_drain()
+                {
+                    member.record_fact(ClusterFact::DrainBlocked(reason));
+                }
+            });
             state = member.state.lock().await;
         }
         let uid = state.current.uid.clone();
@@ -208,8 +217,47 @@ impl RunningTarget {
             }
             member.await_ready(&self.context, &mut state, links_healthy, Instant::now()).await?;
             member.expects_termination.store(false, Ordering::Release);
+            // The old agent is gone with its lease, also if the pod has survived.
+            if was_machine_lost && self.network.needs_network_agents() {
+                member.network_agent(&self.context, &mut state).await?;
+            }
         }
         Ok(())
+    }
+
+    /// Notes whether a command takes the node's Kubernetes node away. Returns whether one had done so before.
+    fn track_lost_machine(&self, member: &Member, power: Power) -> bool {
+        let mut lost_machine = member.lost_machine.lock();
+        let was_lost = lost_machine.is_some();
+        if self.context.options.commands.pair(power).is_none() {
+            *lost_machine = None;
+        } else if !was_lost {
+            let pod = member.current.borrow().clone();
+            member.record_fact(ClusterFact::MachineLost(member.lost_pod(&self.context, &pod)));
+            *lost_machine = Some(pod.machine).filter(|machine| !machine.is_empty());
+        }
+        was_lost
+    }
+
+    /// Brings the node's processes into the state of a condition.
+    pub(crate) async fn apply_life(
+        &self,
+        member: &Member,
+        state: &mut NodeState,
+        condition: &Condition,
+    ) -> Result<(), TargetError> {
+        if condition.keeps_pod_down() && !condition.is_fenced && !state.is_unreachable {
+            return member.hold(&self.context, state, condition).await;
+        }
+        if let Some(remark) = member.boot(&self.context, state).await? {
+            self.backends.routing.notices.send(remark);
+        }
+        // Once the machines of a zone are off, the cluster itself decides on their pods.
+        let is_switched_off = crate::cordons_zone(condition)
+            && self.context.options.commands.pair(condition.machine.power).is_some();
+        let life =
+            if is_switched_off && !condition.is_fenced { Life::Running } else { condition.life };
+        member.set_life(&self.context, state, life).await
     }
 }
 

@@ -1,4 +1,5 @@
-//! Finds the pods that the nodes call or name, and that are not nodes. The loss of their zone leaves them running.
+//! Finds the pods that the nodes call or name, and that are not nodes. The loss of their zone leaves them running, and so
+//! does the drain of their Kubernetes node.
 //!
 //! Invariant: it only reads, and needs no permission. A Service whose pods it may not see counts for each zone.
 //!
@@ -39,7 +40,7 @@ const DNS_PORT: u16 = 53;
 
 /// The permissions with which it sees the most, in a namespace of the nodes.
 pub(crate) fn permissions() -> Vec<Permission> {
-    let purpose = "to say what the loss of a zone spares";
+    let purpose = "to say what the loss of a zone or a drain spares";
     vec![
         Permission::new("list", "", "services", purpose).advised(),
         Permission { optional: true, ..Permission::new("get", "", "configmaps", purpose) },
@@ -57,6 +58,7 @@ struct Used {
     remedy: String,
     zone: Option<String>,
     machine: Option<String>,
+    is_daemon: bool,
 }
 
 /// The state of a search.
@@ -88,6 +90,16 @@ impl UsedPods {
             search.add_unseen("another pod".into(), "the API server did not answer in time".into());
         }
         UsedPods(search.found)
+    }
+
+    /// Those that a real drain of this Kubernetes node would or might evict, each with its remedy.
+    pub fn evicted_from(&self, machine: &str) -> Vec<String> {
+        let describe = |Used { name, remedy, machine: own, is_daemon, .. }: &Used| match own {
+            None => Some(format!("{name} if it runs there ({remedy})")),
+            Some(own) if own == machine && !is_daemon => Some(format!("{name} ({remedy})")),
+            Some(_) => None,
+        };
+        self.0.iter().filter_map(describe).collect()
     }
 
     /// Those that a loss leaves running. `has_commands`: it may switch the Kubernetes nodes of its nodes off. `machine`
@@ -290,6 +302,7 @@ impl Search<'_> {
             remedy,
             zone,
             machine: Some(machine),
+            is_daemon: kind == Kind::DaemonSet.name(),
         });
     }
 
@@ -327,7 +340,7 @@ impl Search<'_> {
     }
 
     fn add_unseen(&mut self, name: String, remedy: String) {
-        self.found.insert(Used { name, remedy, zone: None, machine: None });
+        self.found.insert(Used { name, remedy, zone: None, machine: None, is_daemon: false });
     }
 }
 
@@ -363,6 +376,7 @@ mod tests {
             remedy: String::new(),
             zone: zone.map(String::from),
             machine: machine.map(String::from),
+            is_daemon: false,
         };
         let all = UsedPods(
             [

@@ -1,13 +1,14 @@
 //! Implements [`Target`] for Kubernetes: starts the watches and the agents, and removes them after the drill.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::{BoxFuture, FutureExt, join_all, try_join_all};
 use tokio::sync::mpsc;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::agents::capabilities;
@@ -20,6 +21,7 @@ use crate::drill::detection_times;
 use crate::drill::event_objects;
 use crate::drill::events;
 use crate::drill::logs;
+use crate::drill::placements;
 use crate::drill::pod_watch;
 use crate::drill::running_target::RunningTarget;
 use crate::drill::spared::UsedPods;
@@ -35,10 +37,12 @@ use firedrill_agent::command::Output;
 use firedrill_agent::control::{Agent, cannot_shape, too_old};
 use firedrill_core::condition::{Condition, Life};
 use firedrill_core::event::Event;
+use firedrill_record::history::cluster::ClusterFact;
 use firedrill_record::history::scaling::GroupSize;
 use firedrill_record::history::spared::Spared;
 use firedrill_record::history::traffic::Reading;
 use firedrill_record::inventory::{AddressBook, Inventory, NodeId};
+use firedrill_scenario::plan::neighbours::Placements;
 use firedrill_target::agents::Agents;
 use firedrill_target::handle::Handle;
 use firedrill_target::versions::{RolloutError, RunningVersion};
@@ -100,7 +104,7 @@ impl Kubernetes {
             label_selector,
             watch_token: CancellationToken::new(),
             watch_interrupted: Default::default(),
-            holds_forwarded: Default::default(),
+            silence: Default::default(),
         };
         let target = Arc::new(RunningTarget::new(context, runner, self.handle.book()));
         *target.event_queue.lock() = Some(Arc::new(event_queue));
@@ -133,6 +137,9 @@ impl Kubernetes {
             {
                 return Err(member.failed(error));
             }
+            if condition.stays_down && !state.current.uid.is_empty() {
+                member.check_hold(&target.context, &state).await.map_err(|e| member.failed(e))?;
+            }
         }
         target.cluster_faults.rollouts().check_versions(&upcoming).await?;
         let is_network_affected = upcoming.values().any(needs_network_agent);
@@ -156,6 +163,9 @@ impl Kubernetes {
             let condition = upcoming.get(&member.id).cloned().unwrap_or_default();
             let mut state = member.state.lock().await;
             member.refresh(&mut state);
+            if state.is_unreachable || state.held.is_some() {
+                return Ok(()); // it gets its agents after its heal
+            }
             if is_network_affected {
                 let agent = member.network_agent(&target.context, &mut state).await?;
                 if !agent.hello.knows_silence {
@@ -165,6 +175,9 @@ impl Kubernetes {
                 let old = too_old(&condition, &agent.hello);
                 if let Some(error) = cannot_shape(&condition, &agent.hello.shaping).or(old) {
                     return Err(member.failed(error));
+                }
+                if condition.is_silent {
+                    member.keep_ready(&mut state).await?;
                 }
             }
             if capabilities.len() > state.capabilities.len() {
@@ -186,7 +199,8 @@ impl Kubernetes {
         });
         try_join_all(agents).await?;
         // The loss of a zone only uses the traffic to say what it spares, so it does not risk an image that fails.
-        let is_useful = self.options.loses_zones && has_process_agent(&target.context).await;
+        let is_useful = self.options.loses_zones && has_process_agent(&target.context).await
+            || upcoming.values().any(Condition::is_drain) && !self.options.agent_image.is_empty();
         if !is_network_affected && (self.options.needs_traffic || is_useful) {
             let is_counted = count_calls(&target.context).await;
             // The check also needs the traffic of replacements.
@@ -209,7 +223,7 @@ impl Kubernetes {
         let leftovers = target.context.members.values().map(|member| async {
             let mut state = member.state.lock().await;
             member.refresh(&mut state);
-            let resumed = member.set_life(&target.context, &mut state, Life::Running).await;
+            let resumed = target.apply_life(member, &mut state, &Condition::default()).await;
             state.agents.network.remove_agent();
             state.process.agent = None;
             state.sidecar_agents.clear();
@@ -433,6 +447,9 @@ impl Containers for Kubernetes {
             let target = self.handle.up()?;
             let member = target.member(node)?;
             let pod = member.current.borrow().clone();
+            if target.context.is_silent(&pod.uid) {
+                return Err(member.failed(NodeError::MachineLost));
+            }
             execute(&target.context.cluster_of(member).pods(), &pod, command).await.map_err(
                 |error| match &error {
                     crate::error::NodeError::CommandFailed { code: Some(code), output, .. } => {
@@ -488,6 +505,36 @@ impl Orchestrator for Kubernetes {
             .collect()
     }
 
+    fn placements<'a>(
+        &'a self,
+        called: Option<&'a BTreeSet<SocketAddr>>,
+    ) -> BoxFuture<'a, Placements> {
+        Box::pin(async move {
+            let Ok(target) = self.handle.up() else { return Placements::new() };
+            placements::read(&target.context, called).await
+        })
+    }
+
+    fn take_facts(&self, node: &NodeId) -> Vec<ClusterFact> {
+        let Ok(target) = self.handle.up() else { return vec![] };
+        let take = |member: &Member| std::mem::take(&mut *member.facts.lock());
+        target.member(node).map(take).unwrap_or_default()
+    }
+
+    fn await_crash_loop<'a>(
+        &'a self,
+        node: &'a NodeId,
+        healed_at: Instant,
+    ) -> BoxFuture<'a, Option<String>> {
+        Box::pin(async move {
+            let target = self.handle.up().ok()?;
+            let deadline = healed_at + self.options.ready_timeout;
+            let pod = target.member(node).ok()?.await_crash_loop(deadline).await?;
+            let reason = pod.container.reason.to_string();
+            Some(target.cluster_faults.rollouts().describe_failure(&pod, &reason).await)
+        })
+    }
+
     fn kubectl_clusters(&self) -> BTreeMap<String, BTreeSet<String>> {
         let Ok(target) = self.handle.up() else { return BTreeMap::new() };
         let Context { members, machine_zones, .. } = &*target.context;
@@ -525,10 +572,9 @@ impl Orchestrator for Kubernetes {
         for node in nodes {
             let pod = target.member(node)?.current.borrow();
             let is_alive = pod.container.running && !pod.terminating;
-            found.extend(
-                (is_alive && labels::matches(selector, &pod.labels))
-                    .then(|| (node.clone(), pod.ready)),
-            );
+            if is_alive && labels::matches(selector, &pod.labels) {
+                found.push((node.clone(), pod.ready && !target.context.is_silent(&pod.uid)));
+            }
         }
         // A pod on a lost Kubernetes node keeps its labels.
         let has_ready = found.iter().any(|(_, is_ready)| *is_ready);
@@ -561,10 +607,9 @@ impl Orchestrator for Kubernetes {
     }
 
     fn hold_forwarded(&self, is_held: bool) {
-        self.handle
-            .up()
-            .iter()
-            .for_each(|target| _ = target.context.holds_forwarded.send_replace(is_held));
+        if let Ok(target) = self.handle.up() {
+            target.context.silence.send_modify(|silence| silence.is_total = is_held);
+        }
     }
 
     fn stop_request(&self) -> Option<String> {

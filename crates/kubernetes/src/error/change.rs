@@ -12,6 +12,7 @@ use crate::objects::MARK_ANNOTATION;
 pub enum Subject {
     Machine(String),
     Controller(String),
+    Pod(String),
 }
 
 impl fmt::Display for Subject {
@@ -19,6 +20,7 @@ impl fmt::Display for Subject {
         match self {
             Subject::Machine(name) => write!(f, "Kubernetes node {name}"),
             Subject::Controller(name) => f.write_str(name),
+            Subject::Pod(name) => write!(f, "pod {name}"),
         }
     }
 }

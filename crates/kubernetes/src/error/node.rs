@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tower::BoxError;
 
-use super::{ApiError, IMAGE_HELP, join};
+use super::{ApiError, ChangeError, IMAGE_HELP, join};
 use crate::objects::container_status::StatusReason;
 use firedrill_core::condition::Taint;
 use firedrill_core::wait::advice;
@@ -59,6 +59,14 @@ pub(crate) enum NodeError {
          pod a toleration, as `firedrill manifests cronjob` does"
     )]
     EvictsRunner { taint: Taint, machine: String },
+    #[error("firedrill may not change its image, which keeps a pod down: {0}")]
+    ImageFixed(ChangeError),
+    #[error("its pod has `restartPolicy: Never`, so it would not start again")]
+    NoRestart,
+    #[error("its agent of version {0} cannot keep it ready; build the agent's image again")]
+    OldAgent(String),
+    #[error("its machine is lost")]
+    MachineLost,
     #[error("no port for it here: {0}")]
     LocalPort(io::Error),
 

@@ -83,7 +83,7 @@ impl ClusterFaults {
         }
     }
 
-    /// The changes of Kubernetes nodes and controllers that a crashed runner would leave, for the journal.
+    /// The changes of Kubernetes nodes, controllers and pods that a crashed runner would leave, for the journal.
     pub async fn restores(&self, member: &Member, requested: &Condition) -> Vec<target::Restore> {
         let restore = |what| {
             let cluster = match what {
@@ -105,6 +105,10 @@ impl ClusterFaults {
             (requested.controller.replicas, member.origin.controller.as_ref().cloned())
         {
             all.push(restore(What::Replicas { kind, name }));
+        }
+        if requested.keeps_pod_down() {
+            let pod = member.current.borrow().pod.clone();
+            all.extend((!pod.is_empty()).then(|| restore(What::Pod(pod))));
         }
         all.extend(self.rollouts().version_change(member, &requested.version).await.map(restore));
         all

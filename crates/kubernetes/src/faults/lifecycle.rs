@@ -9,6 +9,7 @@ use crate::clients::forward;
 use crate::error::NodeError;
 use crate::nodes::context::Context;
 use crate::nodes::member::{Member, NodeState, SETTLE_TIMEOUT};
+use crate::objects::crashes::Stability;
 use crate::objects::pod::PodState;
 use firedrill_agent::mysql;
 use firedrill_agent::node_process::protocol::Order;
@@ -93,6 +94,23 @@ impl Member {
             .await
             .map(drop)
             .map_err(|error| self.failed(error))
+    }
+
+    /// See [`firedrill_target::Orchestrator::await_crash_loop`]. Returns the pod if it still crashes at the deadline.
+    pub async fn await_crash_loop(&self, deadline: Instant) -> Option<PodState> {
+        let mut current = self.current.subscribe();
+        loop {
+            let pod = current.borrow_and_update().clone();
+            let stability = self.crashes.lock().stability(&pod);
+            let (until, result) = match stability {
+                Stability::Unsuspicious => return None,
+                Stability::Crashed => (deadline, Some(pod)),
+                Stability::StableAt(at) => (at, None),
+            };
+            if !matches!(timeout_at(until, current.changed()).await, Ok(Ok(()))) {
+                return result;
+            }
+        }
     }
 
     /// Whether a runbook has removed the node's pod for good. A controller would replace it within a moment.

@@ -71,7 +71,10 @@ impl PodNetwork {
         state.agents.network.forget_outside();
         self.update_clients(state);
         let is_scheduled = !state.current.machine.is_empty() && !state.current.terminating;
-        if !is_scheduled || !state.agents.network.needs_agent(&self.wiring(member, state)) {
+        if !is_scheduled
+            || state.is_unreachable
+            || !state.agents.network.needs_agent(&self.wiring(member, state))
+        {
             return Ok(());
         }
         let agent = member.network_agent(&self.context, state).await?;

@@ -19,7 +19,10 @@ impl Member {
         state: &mut NodeState,
     ) -> Result<(), TargetError> {
         let is_running = state.current.container.running && !state.current.terminating;
-        if !is_running || !state.process.faults.is_due(&state.agents.requested) {
+        if !is_running
+            || state.is_unreachable
+            || !state.process.faults.is_due(&state.agents.requested)
+        {
             return Ok(());
         }
         let agent = self.process_agent(context, state).await.map_err(|e| self.failed(e))?;
@@ -38,6 +41,7 @@ impl Member {
         let (requested_faults, injected_faults) = (&state.agents.requested, &state.process.faults);
         if requested_faults.is_healthy() && injected_faults.is_idle()
             || !state.current.container.running
+            || state.is_unreachable
         {
             return vec![];
         }

@@ -5,6 +5,7 @@
 //! For `kill`, an agent in each container kills its first process before the pod is deleted, because the kubelet sends
 //! SIGTERM even with grace period 0, and waits 2 s. These agents start before the load, and again in each replacement
 //! pod. A killed node does not stay down until the heal, because its controller is part of the system under test.
+//! `lost_machine.rs` has the exceptions.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -46,25 +47,28 @@ async fn kill_init_process(agent: &ProcessAgent) -> Result<(), NodeError> {
 
 impl Member {
     /// Retries a refused eviction until the ready timeout, because the disruption budget may be waiting for another
-    /// pod.
-    pub(crate) async fn retry_eviction(&self, context: &Context) -> Result<(), TargetError> {
+    /// pod. Returns the reason if the cluster still refuses then.
+    pub(crate) async fn retry_eviction(
+        &self,
+        context: &Context,
+    ) -> Result<Option<String>, TargetError> {
         let deadline = Instant::now() + context.options.ready_timeout;
-        while Instant::now() + EVICTION_RETRY_INTERVAL <= deadline {
+        loop {
+            let mut state = self.state.lock().await;
+            let Some((reason, _)) = &state.eviction_refusal else { return Ok(None) };
+            if Instant::now() + EVICTION_RETRY_INTERVAL > deadline {
+                return Ok(Some(reason.clone()));
+            }
+            drop(state); // other nodes may need its address in the meantime
             tokio::select! {
-                () = context.agents.shutdown.cancelled() => return Ok(()),
+                () = context.agents.shutdown.cancelled() => return Ok(None),
                 () = sleep(EVICTION_RETRY_INTERVAL) => {}
             }
-            let mut state = self.state.lock().await;
+            state = self.state.lock().await;
             self.evict(context, &mut state).await?;
-            if state.eviction_refusal.is_none() {
-                break;
-            }
         }
-        Ok(())
     }
-}
 
-impl Member {
     /// Asks the cluster to evict the current pod. A refusal is recorded, and is not an error.
     pub async fn evict(&self, context: &Context, state: &mut NodeState) -> Result<(), TargetError> {
         self.refresh(state);
@@ -143,10 +147,16 @@ impl Member {
         is_silent: bool,
     ) -> Result<bool, TargetError> {
         self.refresh(state);
-        let has_network = !state.current.addresses.is_empty() && !state.current.terminating;
+        if state.held.is_some() {
+            return Ok(state.is_held_silent()); // only its boot ends the silence
+        }
+        let has_network = !state.is_unreachable
+            && !state.current.addresses.is_empty()
+            && !state.current.terminating;
         let is_silent = is_silent && has_network && state.life != Life::Killed;
         if is_silent {
             self.network_agent(context, state).await?;
+            self.keep_ready(state).await?;
         }
         state.agents.network.set_silent(is_silent).await.map_err(|error| self.failed(error))?;
         Ok(is_silent)
@@ -173,11 +183,10 @@ impl Member {
         context: &Context,
         state: &mut NodeState,
     ) -> Option<KillResult> {
-        let is_machine_lost = context.options.commands.pair(state.machine.power).is_some();
         let is_running = state.current.container.running;
         if !is_running && state.current.sidecars.is_empty()
             || state.current.terminating
-            || is_machine_lost
+            || state.is_unreachable
         {
             return None;
         }

@@ -1,6 +1,6 @@
 //! What all parts of a running target use: the cluster, the options, the nodes and their agents.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::future::{BoxFuture, FutureExt};
@@ -43,8 +43,17 @@ pub(crate) struct Context {
     pub watch_token: CancellationToken,
     /// Whether the watch of the pods is interrupted, so that their known state may be outdated.
     pub watch_interrupted: watch::Sender<bool>,
+    /// The pods that must not answer.
+    pub silence: watch::Sender<Silence>,
+}
+
+/// The pods that must not answer. The API server would still reach them, with forwarded ports and commands.
+#[derive(Debug, Default)]
+pub(crate) struct Silence {
     /// Whether nothing may pass the forwarded ports.
-    pub holds_forwarded: watch::Sender<bool>,
+    pub is_total: bool,
+    /// The uids of the pods that have fallen silent, and have not started again.
+    pub pods: BTreeSet<String>,
 }
 
 impl Context {
@@ -64,6 +73,11 @@ impl Context {
     /// The nodes that have the same controller as this one.
     pub fn siblings<'a>(&'a self, member: &'a Member) -> impl Iterator<Item = &'a Member> {
         self.members.values().filter(|other| other.origin.controller == member.origin.controller)
+    }
+
+    /// Whether the pod with this uid stands for one whose machine has died.
+    pub fn is_silent(&self, uid: &str) -> bool {
+        self.silence.borrow().pods.contains(uid)
     }
 
     /// The nodes of a zone.

@@ -15,11 +15,14 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
 use crate::error::NodeError;
+use crate::nodes::held_pod::HeldPod;
+use crate::objects::crashes::Crashes;
 use crate::objects::exit_cause::ExitCauses;
 use crate::objects::pod::PodState;
 use crate::objects::selection::Origin;
 use firedrill_agent::control::{self, ProcessAgent};
 use firedrill_core::condition::{Controller, Life, Links, Machine, Power};
+use firedrill_record::history::cluster::ClusterFact;
 use firedrill_record::inventory::NodeId;
 use firedrill_target::TargetError;
 use firedrill_target::agents::{NodeAgents, ProcessSlot};
@@ -56,6 +59,12 @@ pub(crate) struct Member {
     pub expects_termination: AtomicBool,
     /// Whether its controller rolls a version out or back, and so deletes its pod.
     pub is_replaced: AtomicBool,
+    /// The Kubernetes node that a command has taken away for this node's fault.
+    pub lost_machine: Mutex<Option<String>>,
+    /// Whether its pod keeps crashing.
+    pub crashes: Mutex<Crashes>,
+    /// The facts that the drill has not recorded yet.
+    pub facts: Mutex<Vec<ClusterFact>>,
 }
 
 /// The known state of a node, and its requested condition.
@@ -66,6 +75,12 @@ pub(crate) struct NodeState {
     /// The addresses of clients other than this process.
     pub other_clients: Vec<IpAddr>,
     pub life: Life,
+    /// The pod that a fault keeps down, while it exists.
+    pub held: Option<HeldPod>,
+    /// Whether the last condition has forbidden a replacement.
+    pub stays_down: bool,
+    /// Whether the current pod is on a Kubernetes node that a command has taken away. No agent can work there.
+    pub is_unreachable: bool,
     /// Whether a runbook has scaled its controller to zero.
     pub is_fenced: bool,
     /// Its requested faults, and its network agent.
@@ -108,7 +123,7 @@ impl NodeState {
         let from = addresses.iter().filter_map(|address| local_address(*address));
         control::NetworkLocation {
             name: pod.clone(),
-            running: self.has_address(),
+            running: self.has_address() && !self.is_unreachable && !self.is_held_silent(),
             paused: false, // its network keeps responding
             addresses: addresses.clone(),
             networks: Default::default(), // pods reach each other at every address
@@ -150,6 +165,12 @@ impl NodeState {
             || self.controller.rollout
     }
 
+    /// Whether a fault keeps the current pod silent.
+    pub fn is_held_silent(&self) -> bool {
+        let held = self.held.as_ref();
+        held.is_some_and(|held| held.uid == self.current.uid && held.silent_agent.is_some())
+    }
+
     /// Whether the node has a network.
     pub fn has_address(&self) -> bool {
         !self.current.addresses.is_empty()
@@ -184,6 +205,9 @@ impl Member {
             requested_links: Mutex::default(),
             expects_termination: AtomicBool::new(false),
             is_replaced: AtomicBool::new(false),
+            lost_machine: Mutex::default(),
+            crashes: Mutex::default(),
+            facts: Mutex::default(),
         }
     }
 
@@ -198,6 +222,10 @@ impl Member {
     pub fn with_clients(mut self, options: &crate::Options) -> Member {
         self.state.get_mut().other_clients.clone_from(&options.other_clients);
         self
+    }
+
+    pub fn record_fact(&self, fact: ClusterFact) {
+        self.facts.lock().push(fact);
     }
 
     pub fn causes(&self) -> MutexGuard<'_, ExitCauses> {
@@ -249,6 +277,12 @@ impl Member {
             .sidecar_agents
             .retain(|id, _| current.sidecars.iter().any(|sidecar| sidecar.id == *id));
         state.ready &= !is_new_process && current.container.running;
+        state.is_unreachable = self.lost_machine.lock().as_ref() == Some(&current.machine);
+        if state.is_unreachable {
+            state.agents.network.remove_agent();
+            state.process.forget();
+            state.sidecar_agents.clear();
+        }
         state.current = current;
         is_new_process
     }

@@ -7,6 +7,7 @@ pub(crate) mod autoscalers;
 pub(crate) mod context;
 pub(crate) mod execute;
 pub(crate) mod group_sizes;
+pub(crate) mod held_pod;
 pub(crate) mod member;
 pub(crate) mod member_zone;
 pub(crate) mod pod_counts;

@@ -7,11 +7,13 @@
 //! May use no other module of this crate.
 
 pub(crate) mod container_status;
+pub(crate) mod crashes;
 pub(crate) mod exit_cause;
 pub(crate) mod labels;
 pub(crate) mod managers;
 pub(crate) mod pod;
 pub(crate) mod pod_identity;
+pub(crate) mod pod_loss;
 pub(crate) mod pod_version;
 pub(crate) mod selection;
 pub(crate) mod site;
@@ -108,6 +110,8 @@ objects! {
         #[serde(skip_serializing)]
         init_containers: Vec<Container>,
         node_name: Option<String>,
+        #[serde(skip_serializing)]
+        restart_policy: String,
         runtime_class_name: Option<String>,
         share_process_namespace: Option<bool>,
         termination_grace_period_seconds: Option<u64>,
@@ -120,6 +124,8 @@ objects! {
         config_map: Option<Reference>,
         empty_dir: Option<serde_json::Value>,
         ephemeral: Option<serde_json::Value>,
+        host_path: Option<serde_json::Value>,
+        persistent_volume_claim: Option<serde_json::Value>,
     }
     Toleration {
         key: String,
@@ -145,17 +151,25 @@ objects! {
         liveness_probe: Option<Probe>,
         readiness_probe: Option<Probe>,
         ports: Option<Vec<ContainerPort>>,
+        #[serde(skip_serializing)]
+        restart_policy: String,
     }
     ContainerPort {
         container_port: u16,
+        #[serde(skip_serializing)]
+        name: String,
     }
     Probe {
         http_get: Option<ProbeAction>,
         tcp_socket: Option<ProbeAction>,
+        #[serde(skip_serializing)]
+        grpc: Option<ProbeAction>,
     }
     ProbeAction {
         /// A number, or the name of a declared port.
         port: serde_json::Value,
+        #[serde(skip_serializing)]
+        scheme: String,
     }
     EphemeralContainer {
         name: String,
@@ -262,6 +276,15 @@ objects! {
         min_ready_seconds: u64,
         revision_history_limit: Option<i32>,
         update_strategy: Option<UpdateStrategy>,
+        persistent_volume_claim_retention_policy: RetentionPolicy,
+        volume_claim_templates: Vec<ClaimTemplate>,
+    }
+    /// What happens to the volumes of a StatefulSet's pods.
+    RetentionPolicy {
+        when_scaled: String,
+    }
+    ClaimTemplate {
+        metadata: ObjectMeta,
     }
     /// When a StatefulSet or a DaemonSet replaces its pods.
     UpdateStrategy {

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use crate::objects::container_status::StatusReason;
+use crate::objects::pod_loss::LossSettings;
 use crate::objects::pod_version::PodVersion;
 use crate::objects::site::Site;
 use crate::objects::{ContainerState, ContainerStatus, EphemeralContainer, Pod};
@@ -31,6 +32,7 @@ pub(crate) struct PodState {
     /// Whether it is being deleted with a grace period.
     pub is_draining: bool,
     pub version: PodVersion,
+    pub loss: LossSettings,
     /// The controller of a pod that is being deleted, and how many pods it had left then. Only the watch knows this.
     pub removal: Option<(crate::objects::Workload, usize)>,
     /// The pod's termination grace period.
@@ -132,6 +134,11 @@ impl PodState {
 }
 
 impl Container {
+    /// Whether the kubelet delays its start, because it has ended before.
+    pub fn is_backing_off(&self) -> bool {
+        matches!(&self.reason, StatusReason::Waiting(reason) if reason.starts_with("CrashLoopBackOff"))
+    }
+
     /// Whether the cluster may have ended the container because of its liveness probe.
     pub fn may_be_liveness_kill(&self) -> bool {
         self.has_liveness_probe && self.exit_was_requested
@@ -260,6 +267,7 @@ pub(crate) fn read_state(pod: &Pod, container: Option<&str>) -> PodState {
     let agent_specs = spec.ephemeral_containers.unwrap_or_default();
     PodState {
         version: PodVersion::read(pod, &name),
+        loss: LossSettings::read(pod),
         is_draining: pod.metadata.deletion_grace_period_seconds > Some(0),
         pod: pod.metadata.name.clone().unwrap_or_default(),
         uid: pod.metadata.uid.clone().unwrap_or_default(),

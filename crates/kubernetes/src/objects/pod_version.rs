@@ -1,6 +1,7 @@
 //! The image and the settings with which a pod runs. Pure.
 
 use crate::objects::Pod;
+use firedrill_target::restore_kubernetes::DOWN_SUFFIX;
 use firedrill_target::versions::fingerprint;
 
 /// The annotation of a template and its pods that names the run whose deploy they have.
@@ -31,8 +32,9 @@ impl PodVersion {
         let mut statuses =
             pod.status.iter().flat_map(|status| &status.container_statuses).flatten();
         let deployed_by = pod.metadata.annotations.as_ref().and_then(|all| all.get(DEPLOYED_BY));
+        let image = spec.image.trim_end_matches(DOWN_SUFFIX);
         PodVersion {
-            image: spec.image.clone(),
+            image: image.into(),
             pull_policy: spec.image_pull_policy.clone(),
             digest: statuses
                 .find(|status| status.name == name)
@@ -42,7 +44,7 @@ impl PodVersion {
                 format!("{} {} {}", spec.command, spec.args, spec.env).as_bytes(),
             ),
             fields: serde_json::json!({
-                "image": spec.image, "command": spec.command, "env": spec.env,
+                "image": image, "command": spec.command, "env": spec.env,
             }),
             deployed_by: deployed_by.cloned().unwrap_or_default(),
         }

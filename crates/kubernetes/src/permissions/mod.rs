@@ -124,6 +124,8 @@ pub(super) struct DrillFacts<'a> {
     pub changed_controllers: BTreeSet<(Kind, String)>,
     /// Whether the drill runs commands in pods.
     pub executes: bool,
+    /// Whether agents can count the nodes' calls, to find out what a drain spares.
+    pub has_agent_image: bool,
     /// The permissions for the Service or Ingress that clients use.
     pub entry_point: Vec<Permission>,
     /// The pods' names, if replacements keep them.
@@ -187,9 +189,13 @@ pub(super) fn required_permissions(facts: &DrillFacts) -> Vec<Permission> {
             purpose_of(&prefers_agent)?
         ))
     };
+    let for_calls = || {
+        let purpose = purpose_of(&|condition| facts.has_agent_image && condition.is_drain())?;
+        Some(format!("{purpose}: to see which other pods the nodes call"))
+    };
     let required = purpose_of(&needs_agent);
     let advised = required.is_none();
-    if let Some(purpose) = required.or_else(preferred) {
+    if let Some(purpose) = required.or_else(preferred).or_else(for_calls) {
         let mut add = |verb, path| {
             let permission = Permission::new(verb, "", path, &purpose).named(names);
             permissions.push(Permission { optional: advised, advised, ..permission });
@@ -211,6 +217,12 @@ pub(super) fn required_permissions(facts: &DrillFacts) -> Vec<Permission> {
     permissions.extend(facts.entry_point.iter().cloned());
     if let Some(purpose) = purpose_of(&deletes_pod) {
         permissions.push(Permission::new("delete", "", "pods", &purpose).named(names));
+    }
+    if let Some(purpose) = purpose_of(&|condition| condition.stays_down) {
+        permissions.push(Permission::new("patch", "", "pods", &purpose).named(names));
+    } else if let Some(purpose) = purpose_of(&Condition::keeps_pod_down) {
+        let purpose = format!("{purpose}: without it, a silent pod is deleted at once");
+        permissions.push(Permission::new("patch", "", "pods", &purpose).named(names).advised());
     }
     if let Some(purpose) = purpose_of(&|condition| condition.life == Life::Evicted) {
         permissions.push(Permission::new("create", "", "pods/eviction", &purpose).named(names));

@@ -21,6 +21,7 @@ fn facts<'a>(selector: &'a PodSelector, faults: &'a [(String, Condition)]) -> Dr
         selectors: vec![selector],
         changed_controllers: selector.controller().into_iter().collect(),
         executes: false,
+        has_agent_image: false,
         entry_point: vec![],
         names: None,
         machines: false,

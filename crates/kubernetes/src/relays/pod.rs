@@ -81,8 +81,7 @@ pub(crate) async fn start_relay(
     let (mut addresses, mut forwards) = (pod_endpoints(&pod, &ports), None);
     if context.options.forwarded {
         let state = watch::Sender::new(pod.clone());
-        let open =
-            Forwards::open(&context.cluster.pods(), &ports, &state, &context.holds_forwarded);
+        let open = Forwards::open(&context.cluster.pods(), &ports, &state, &context.silence);
         let open = open.map_err(|_| RelayError::Unreachable)?;
         (addresses, forwards) = (open.endpoints(), Some((open, state)));
     }

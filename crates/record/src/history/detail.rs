@@ -1,5 +1,5 @@
 //! The facts that a record stores as samples: the lag of a probe (`lag of errors`), the age of an alert, the planned
-//! rate, and firedrill's own delays.
+//! rate, firedrill's own delays, and the faults that keep pods down.
 //!
 //! The types of a record cannot get new fields, because programs build them, and those programs and `exec` checks need
 //! these facts to judge a record. Only this module tells them from the samples of probes; other code gets typed values.
@@ -11,6 +11,8 @@ use super::{RateCurve, Record, Sample, SampleValue, Time};
 /// The name of the sample that marks when the load would have ended. After it, the drill continued only to observe its
 /// probes, so figures of the load, such as availability, exclude that time.
 pub const END_OF_PLAN: &str = "end of the plan";
+/// The name of the samples whose value is the position of a fault that keeps its pods down.
+const KEPT_DOWN: &str = "pods kept down by fault";
 
 /// A fact about a probe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -114,6 +116,17 @@ impl Timing {
 }
 
 impl Sample {
+    /// Creates the sample for [`Record::keeps_pods_down`].
+    #[doc(hidden)]
+    pub fn of_pods_kept_down(fault: u32, at: Time) -> Sample {
+        Sample {
+            probe: KEPT_DOWN.into(),
+            at,
+            returned: at,
+            value: SampleValue::Number(fault.into()),
+        }
+    }
+
     /// Reads the value as seconds.
     #[doc(hidden)]
     pub fn duration(&self) -> Option<Duration> {
@@ -183,7 +196,7 @@ impl Record {
         let (delays, rates) =
             ([Sample::SATURATION, Sample::CLIENT_DELAY], [RateCurve::CORNER, RateCurve::FACTOR]);
         self.samples.iter().filter(move |Sample { probe, .. }| {
-            delays.iter().chain(&rates).chain([&END_OF_PLAN]).all(|name| name != probe)
+            delays.iter().chain(&rates).chain([&END_OF_PLAN, &KEPT_DOWN]).all(|name| name != probe)
                 && details.iter().all(|detail| detail.probe(probe).is_none())
         })
     }
@@ -193,6 +206,12 @@ impl Record {
             SampleValue::Number(value) if sample.probe == name => Some((sample, value)),
             _ => None,
         })
+    }
+
+    /// Whether the fault at this position in the plan has kept its pods down, so that no controller replaced them at
+    /// once.
+    pub fn keeps_pods_down(&self, fault: u32) -> bool {
+        self.numbers(KEPT_DOWN).any(|(_, position)| position == f64::from(fault))
     }
 
     /// Returns when the load would have ended, if the drill continued to observe its probes.

@@ -5,6 +5,7 @@
 
 pub mod action;
 pub mod calls;
+pub mod cluster;
 pub mod deliveries;
 pub mod deploys;
 mod detail;

@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::action::Action;
 use super::calls::{CallObservation, Calls};
+use super::cluster::ClusterObservation;
 use super::deliveries::Subscriptions;
 use super::deploys::DeployStep;
 use super::disks::{DiskFact, DiskObservation};
@@ -92,6 +93,8 @@ pub struct Run {
     pub short_wait: Option<ShortWait>,
     /// The programs of `tests`.
     pub tests: Vec<TestProgram>,
+    /// Lost and drained Kubernetes nodes, and pods that did not start again.
+    pub cluster: Vec<ClusterObservation>,
 }
 
 /// Why the final reads have waited only briefly for missing writes.
@@ -321,6 +324,8 @@ pub enum Entry {
     ShortWait(ShortWait),
     /// The state of a program of `tests`.
     Test(TestProgram),
+    /// A fact about a pod of a fault.
+    Cluster(ClusterObservation),
 }
 
 impl From<Record> for Run {
@@ -350,6 +355,7 @@ impl From<Record> for Run {
             invariants: vec![],
             short_wait: None,
             tests: vec![],
+            cluster: vec![],
         }
     }
 }
@@ -413,6 +419,7 @@ impl Run {
             Entry::Invariant(result) => self.invariants.push(result),
             Entry::ShortWait(reason) => self.short_wait = Some(reason),
             Entry::Test(program) => program.add_to(&mut self.tests),
+            Entry::Cluster(observation) => self.cluster.push(observation),
             Entry::Note(note) => self.notes.push(note),
             Entry::Group(group) => self.groups.push(group),
             Entry::GroupMember { group, event } => {

@@ -10,6 +10,7 @@ use super::disks::DiskFaults;
 use super::groups::Systems;
 use super::load::Source;
 use super::pace::LoadRate;
+use super::pods::Pods;
 use super::probing::Probes;
 use super::protection::{Reads, Restores, Search};
 use super::reconcile::Reconciler;
@@ -54,6 +55,7 @@ pub(super) struct Faults<'a> {
     pub inventory: &'a Inventory,
     pub deploys: Deploys<'a>,
     pub disks: DiskFaults<'a>,
+    pub pods: Pods<'a>,
     pub restores: Restores<'a>,
     pub runbooks: Runbooks<'a>,
     pub reads: &'a Reads<'a>,
@@ -178,7 +180,8 @@ impl Faults<'_> {
         self.systems.all().for_each(|system| system.roster.freeze());
         let inventory = self.inventory.moved(&self.reconciler.moved_zones());
         let leaders = leaders.map_err(|abort| abort.to_string())?;
-        let effect = fault.bind(&inventory, &leaders).map_err(|error| error.to_string())?;
+        let mut effect = fault.bind(&inventory, &leaders).map_err(|error| error.to_string())?;
+        Box::pin(self.pods.add_neighbours(fault, &mut effect)).await;
         self.runbooks.commands.fill_custom_fault(effect).await.map_err(|error| error.to_string())
     }
 
@@ -273,6 +276,7 @@ impl Faults<'_> {
         self.observers.probes.samples.request_all();
         self.observers.traffic.record_scope(id, &effect.conditions);
         self.observers.calls.record_rule(id, &effect.conditions);
+        self.pods.record_facts(&span);
         let conditions = Some(effect.conditions);
         self.context.emit(EventKind::Injected { fault: Box::new(span), conditions });
     }
@@ -288,6 +292,7 @@ impl Faults<'_> {
         let has_failback =
             timeline.active().any(|fault| fault.id == id && fault.has_steps(Phase::Failback));
         let Some(span) = timeline.end_heal(id, change) else { return };
+        self.pods.record_facts(&span);
         if !has_failback {
             self.test_restored(&span.nodes);
         }

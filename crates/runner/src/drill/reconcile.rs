@@ -280,6 +280,14 @@ impl Reconciler {
         &BTreeSet::from_iter(self.active().keys().copied()) - &self.kept.lock()
     }
 
+    /// The victims of the active faults.
+    pub fn victims(&self) -> BTreeSet<NodeId> {
+        let faults = self.active_faults();
+        let active = self.active();
+        let effects = faults.iter().filter_map(|id| active.get(id));
+        effects.flat_map(|effect| effect.victims.iter().cloned()).collect()
+    }
+
     /// `injected`: the ID of the fault that this change injects, if it does.
     async fn change(&self, nodes: &[NodeId], injected: Option<u32>) -> Change {
         let issued = self.clock.now();

@@ -39,6 +39,7 @@ use super::monitor::Monitor;
 use super::names;
 use super::nodes::{self, NodeStates};
 use super::pace::LoadRate;
+use super::pods::Pods;
 use super::preflight::Preflight;
 use super::probing::Probes;
 use super::protection::{self, Backups, Credentials, Reads, Restores, Search};
@@ -307,6 +308,13 @@ impl Drill {
             deploys: Deploys::new(&clients.commands, reconciler, traffic, audience),
             disks,
             runbooks,
+            pods: Pods {
+                context,
+                reconciler,
+                traffic,
+                cluster: target.orchestrator(),
+                prepared: options.admission.as_deref(),
+            },
             restores: Restores::new(reconciler, backups, reads, &self.safety.providers),
             reads,
             rate,
@@ -335,6 +343,10 @@ impl Drill {
             *healed = timeline.last_heal();
             faults.review().await;
             context.stop.hard.run_until_cancelled(Box::pin(faults.runbooks.note_end())).await;
+            if !matches!(result, Err(Abort::Interrupted)) {
+                let spans = timeline.all_spans();
+                context.stop.soft.run_until_cancelled(Box::pin(faults.pods.review(&spans))).await;
+            }
             if result.is_ok() && healed.is_some() {
                 context.unless_stopped(primaries.count_at_end(&faults.runbooks)).await?;
             }

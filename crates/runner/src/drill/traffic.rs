@@ -98,10 +98,15 @@ impl<'a> TrafficRecorder<'a> {
         Some(reading)
     }
 
+    /// The addresses of other hosts that the nodes have called so far.
+    pub fn called_addresses(&self) -> BTreeSet<SocketAddr> {
+        self.called.lock().clone()
+    }
+
     /// Records what the loss of a zone, with these conditions, leaves running there.
     pub async fn record_spared(&self, zone: &str, conditions: &BTreeMap<NodeId, Condition>) {
         let Some(containers) = self.target.containers() else { return };
-        let called = &self.called.lock().clone();
+        let called = &self.called_addresses();
         for spared in containers.spared(ZoneLoss { zone, conditions, called }).await {
             self.context.emit(EventKind::Spared(spared));
         }

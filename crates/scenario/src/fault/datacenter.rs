@@ -29,7 +29,8 @@ pub struct DatacenterLoss {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Loss {
-    /// Let its nodes fall silent at one instant, as in a real outage, and then do all that `kill` does.
+    /// Let its nodes fall silent at one instant and die, as in a real outage. On Kubernetes, their pods go through what
+    /// they would on machines that have died.
     Dark,
     /// Kill its nodes, which closes their connections, and prevent restarts in the datacenter until the heal. On
     /// Kubernetes, this cordons all Kubernetes nodes of the datacenter.
@@ -40,7 +41,7 @@ pub enum Loss {
     Cut,
     /// Freeze its nodes.
     Pause,
-    /// Like `kill`, and also switch off the Kubernetes nodes of its pods if the target has `node_commands`.
+    /// Switch off the Kubernetes nodes of its pods with the target's `node_commands`. Without them, like `kill`.
     Nodes,
     /// Cut its power, as `power-loss` does.
     Power,

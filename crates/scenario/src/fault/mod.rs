@@ -161,7 +161,7 @@ pub enum Spec {
     Evict(Eviction),
     /// Cordon the Kubernetes nodes of these pods, so that nothing new is scheduled on them.
     Cordon(Process),
-    /// Cordon the Kubernetes nodes of these pods, and evict these pods from them.
+    /// Cordon the Kubernetes nodes of these pods, and evict all of the scenario's pods from them.
     Drain(Eviction),
     /// Add a taint to the Kubernetes nodes of these pods.
     Taint(TaintFault),

@@ -48,6 +48,18 @@ pub struct Kill {
     /// Let them fall silent first, like machines that die, so that no peer sees its connections close. Default: false.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub silent: bool,
+    /// Let a controller on Kubernetes replace their pods. With false, they stay down until the heal, as on other
+    /// targets. Default: true.
+    #[serde(default = "yes", skip_serializing_if = "is_true")]
+    pub replace: bool,
+}
+
+fn yes() -> bool {
+    true
+}
+
+fn is_true(value: &bool) -> bool {
+    *value
 }
 
 impl PerNodeFault for Kill {
@@ -55,10 +67,17 @@ impl PerNodeFault for Kill {
         &self.nodes
     }
     fn describe(&self, nodes: &str) -> String {
-        format!("kill {nodes}{}", if self.silent { " silently" } else { "" })
+        let how = if self.silent { " silently" } else { "" };
+        let replacement = if self.replace { "" } else { ", without a replacement" };
+        format!("kill {nodes}{how}{replacement}")
     }
     fn condition(&self) -> Condition {
-        Condition { life: Life::Killed, is_silent: self.silent, ..Condition::default() }
+        Condition {
+            life: Life::Killed,
+            is_silent: self.silent,
+            stays_down: !self.replace,
+            ..Condition::default()
+        }
     }
 }
 
@@ -92,7 +111,7 @@ pub struct Eviction {
     /// The affected nodes.
     pub nodes: Nodes,
     /// Whether a disruption budget should refuse the eviction. If true, a granted eviction makes the drill
-    /// inconclusive; if false, a refused one does. Default: false.
+    /// inconclusive. If false, a refused one does, and a refused `drain` fails it. Default: false.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub expect_refusal: bool,
 }

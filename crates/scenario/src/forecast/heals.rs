@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::fault::{Effect, Leaders};
 use crate::plan::{Plan, PlannedFault, all_leaders};
-use firedrill_core::condition::{Life, Peer};
+use firedrill_core::condition::{Condition, Life, Peer};
 use firedrill_judge::{ends_by_itself, heal_takes_effect};
 use firedrill_record::abilities::{Abilities, kind_of};
 use firedrill_record::history::FaultKind;
@@ -12,8 +12,12 @@ use firedrill_record::inventory::{Groups, NodeId};
 
 /// Whether only firedrill's heal ends a fault.
 pub fn needs_heal(fault: &PlannedFault, plan: &Plan) -> bool {
-    let effects = fault.possible_effects(&plan.inventory).into_iter();
-    !ends_by_itself(fault.kind(), &plan.target, &Vec::from_iter(effects.flat_map(|e| e.victims)))
+    let effects = fault.possible_effects(&plan.inventory);
+    if effects.iter().flat_map(|effect| effect.conditions.values()).any(Condition::keeps_pod_down) {
+        return true;
+    }
+    let victims = Vec::from_iter(effects.into_iter().flat_map(|effect| effect.victims));
+    !ends_by_itself(fault.kind(), &plan.target, &victims)
         && fault.by_runner.as_ref().is_none_or(|spec| spec.needs_length())
         // Whether a restart policy brings a container back shows only in the drill.
         && !(fault.kind() == FaultKind::Crash && Abilities::of(&plan.target).may_restart_crashes())
@@ -28,7 +32,8 @@ pub fn effect_time(fault: &PlannedFault, plan: &Plan, groups: &Groups) -> Durati
     }
     // A cluster replaces a pod at once.
     let target = |node: &NodeId| Abilities::of(kind_of(&plan.target, node));
-    let stays_down = |node: &NodeId, life| match life {
+    let stays_down = |node: &NodeId, condition: &Condition| match condition.life {
+        _ if condition.keeps_pod_down() => true,
         Life::Killed | Life::Stopped => !target(node).has_orchestrator,
         Life::Crashed => !target(node).may_restart_crashes(),
         life => life == Life::Paused,
@@ -38,10 +43,7 @@ pub fn effect_time(fault: &PlannedFault, plan: &Plan, groups: &Groups) -> Durati
         let others = Vec::from_iter(active.iter().filter_map(|f| Some((f.end(), bind(f)?))));
         let runs_at = |node: &NodeId| {
             let stops = others.iter().filter(|(_, effect)| {
-                effect
-                    .conditions
-                    .get(node)
-                    .is_some_and(|condition| stays_down(node, condition.life))
+                effect.conditions.get(node).is_some_and(|condition| stays_down(node, condition))
             });
             stops.map(|(end, _)| *end).fold(heal, Duration::max)
         };

@@ -106,6 +106,38 @@ pub fn warnings(scenario: &Scenario, plan: &Plan) -> Vec<Warning> {
     all
 }
 
+/// A check `recovery` that counts from the injection.
+#[derive(Debug)]
+pub struct RecoveryLimit<'a> {
+    /// Its file, its line and its name.
+    pub label: String,
+    /// Its limit.
+    pub within: Duration,
+    /// The share of the operations that must succeed.
+    pub success: f64,
+    /// The faults that it judges.
+    pub faults: Vec<&'a PlannedFault>,
+}
+
+/// Returns those checks of a scenario, for the warnings that only its target can give.
+pub fn recovery_limits<'a>(scenario: &'a Scenario, plan: &'a Plan) -> Vec<RecoveryLimit<'a>> {
+    let limits = scenario.checks.iter().filter_map(|check| match &check.value {
+        RunCheck::Record(ScopedCheck { spec: Spec::Recovery(rule), .. })
+            if rule.from == Since::Injection =>
+        {
+            let name = check.scope().qualify(check.name());
+            Some(RecoveryLimit {
+                label: format!("{}: {name}", scenario.sources.label(check.place)),
+                within: rule.within.0,
+                success: rule.success.fraction(),
+                faults: judged(rule, plan).collect(),
+            })
+        }
+        _ => None,
+    });
+    limits.collect()
+}
+
 /// The faults that a check judges.
 fn judged<'a>(rule: &'a Recovery, plan: &'a Plan) -> impl Iterator<Item = &'a PlannedFault> {
     plan.faults.iter().filter(|fault| {

@@ -139,18 +139,31 @@ fn possible_nodes(
 }
 
 /// Each set of nodes that a step `stop` or `start` may select.
-pub fn possible_fences(scenario: &Scenario, inventory: &Inventory) -> Vec<At<BTreeSet<NodeId>>> {
+pub fn possible_fences(scenario: &Scenario, inventory: &Inventory) -> Vec<PossibleFence> {
     if let Some(site) = &scenario.site {
         return site.fences.clone();
     }
     let mut fences = vec![];
     for (.., step) in scenario.runbook_steps() {
-        for nodes in step.stop.iter().chain(&step.start) {
-            let sets = possible_nodes(scenario, inventory, nodes);
-            fences.extend(sets.into_iter().map(|value| At { value, place: nodes.place }));
+        for (selection, is_stop) in [(&step.stop, true), (&step.start, false)] {
+            let Some(selection) = selection else { continue };
+            for nodes in possible_nodes(scenario, inventory, selection) {
+                fences.push(PossibleFence { nodes, is_stop, place: selection.place });
+            }
         }
     }
     fences
+}
+
+/// The nodes that a step `stop` or `start` may select.
+#[derive(Debug, Clone, PartialEq)]
+pub struct PossibleFence {
+    /// The nodes.
+    pub nodes: BTreeSet<NodeId>,
+    /// Whether the step is `stop`.
+    pub is_stop: bool,
+    /// The place of the selection in the scenario.
+    pub place: Place,
 }
 
 /// Returns why these nodes cannot be selected.

@@ -21,7 +21,7 @@ pub struct SiteShare {
     /// Its part of [`Scenario::standbys`].
     pub standbys: BTreeSet<NodeId>,
     /// Its part of [`super::possible_fences`].
-    pub fences: Vec<At<BTreeSet<NodeId>>>,
+    pub fences: Vec<super::PossibleFence>,
 }
 
 impl Scenario {

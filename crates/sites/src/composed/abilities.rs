@@ -1,9 +1,11 @@
 //! The optional abilities of the target `sites`. Each passes its calls to the sites that have it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 
 use futures::future::{BoxFuture, join_all};
 use tokio::sync::mpsc;
+use tokio::time::Instant;
 
 use super::site::RunningSite;
 use super::target::Sites;
@@ -15,11 +17,13 @@ use firedrill_core::event::{Event, EventKind};
 use firedrill_core::runtime;
 use firedrill_record::history::FaultSpan;
 use firedrill_record::history::calls::CallFact;
+use firedrill_record::history::cluster::ClusterFact;
 use firedrill_record::history::scaling::GroupSize;
 use firedrill_record::history::spared::Spared;
 use firedrill_record::history::traffic::Reading;
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::Variable;
+use firedrill_scenario::plan::neighbours::Placements;
 use firedrill_target::versions::{RolloutError, RunningVersion};
 use firedrill_target::{
     ClientNotice, Containers, Network, NodeCommand, Orchestrator, Storage, Target, TargetError,
@@ -242,6 +246,15 @@ impl Storage for Sites {
     }
 }
 
+/// Gives the nodes and the Kubernetes nodes of a site their names among all sites.
+pub(super) fn qualify_placements(site: &str, own: Placements) -> Placements {
+    let all = own.into_iter().map(|(node, mut placement)| {
+        placement.machine = format!("{site}/{}", placement.machine);
+        (node.qualified(site), placement)
+    });
+    all.collect()
+}
+
 impl Orchestrator for Sites {
     fn await_rollout<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Result<(), RolloutError>> {
         Box::pin(async {
@@ -262,6 +275,48 @@ impl Orchestrator for Sites {
 
     fn zones(&self) -> BTreeMap<NodeId, String> {
         BTreeMap::new() // no node leaves its site
+    }
+
+    fn placements<'a>(
+        &'a self,
+        called: Option<&'a BTreeSet<SocketAddr>>,
+    ) -> BoxFuture<'a, Placements> {
+        Box::pin(async move {
+            let of_site = async |site: &RunningSite| {
+                let own = site.unless_gone(site.target.orchestrator()?.placements(called)).await;
+                Some(qualify_placements(&site.name, own.ok()?))
+            };
+            join_all(self.sites().iter().map(of_site))
+                .await
+                .into_iter()
+                .flatten()
+                .flatten()
+                .collect()
+        })
+    }
+
+    fn take_facts(&self, node: &NodeId) -> Vec<ClusterFact> {
+        let Ok((cluster, site, name)) = self.ability(node, Target::orchestrator) else {
+            return vec![];
+        };
+        let mut facts = cluster.take_facts(&name);
+        for fact in &mut facts {
+            if let ClusterFact::MachineLost(pod) = fact {
+                pod.owner += &format!(" in site {}", site.name);
+            }
+        }
+        facts
+    }
+
+    fn await_crash_loop<'a>(
+        &'a self,
+        node: &'a NodeId,
+        healed_at: Instant,
+    ) -> BoxFuture<'a, Option<String>> {
+        Box::pin(async move {
+            let (cluster, site, name) = self.ability(node, Target::orchestrator).ok()?;
+            site.unless_gone(cluster.await_crash_loop(&name, healed_at)).await.ok()?
+        })
     }
 
     fn is_pod(&self, node: &NodeId) -> bool {

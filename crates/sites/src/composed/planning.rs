@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::abilities::qualify_placements;
 use super::error::Unsupported;
 use super::layout::{Layout, cuts_clients};
 use super::site::RunningSite;
@@ -12,6 +13,7 @@ use firedrill_core::condition::{Condition, Peer};
 use firedrill_record::history::spared::Spared;
 use firedrill_record::inventory::{Groups, Inventory, Node, NodeId};
 use firedrill_scenario::fault::{Effect, Place};
+use firedrill_scenario::plan::neighbours::Placements;
 use firedrill_scenario::plan::{self, Binding, Plan, PlannedFault};
 use firedrill_scenario::{Diagnostic, Scenario, TargetKind, ZoneLink};
 use firedrill_target::provider::{
@@ -301,7 +303,7 @@ impl Platform for SitesPlatform {
             faults.iter_mut().for_each(|fault| fault.nodes = fault.nodes.take().map(own));
             let (standbys, plan) = (own(whole.standbys(&plan.inventory)), self.plan(at, plan));
             let mut fences = plan::possible_fences(whole, &prepared.plan.inventory);
-            fences.iter_mut().for_each(|fence| fence.value = own(fence.value.clone()));
+            fences.iter_mut().for_each(|fence| fence.nodes = own(fence.nodes.clone()));
             let share = plan::SiteShare {
                 name: name.into(),
                 plan: Some(plan.clone()),
@@ -385,8 +387,18 @@ impl Platform for SitesPlatform {
         all.map(|one| Spared::new(loss.zone, one.name, one.is_certain, one.remedy)).collect()
     }
 
-    fn warnings(&self, plan: &Plan) -> Vec<String> {
-        self.collect(plan, |platform, plan| platform.warnings(plan))
+    fn placements(&self) -> Placements {
+        let all = self.platforms();
+        all.flat_map(|(_, site, platform)| qualify_placements(site, platform.placements()))
+            .collect()
+    }
+
+    fn warnings(&self, prepared: &Prepared) -> Vec<String> {
+        let of_site = |(name, own): (String, Prepared)| {
+            let warnings = own.platform.warnings(&own).into_iter();
+            warnings.map(move |warning| format!("site {name}: {warning}"))
+        };
+        self.sites(prepared).into_iter().flat_map(of_site).collect()
     }
 
     fn notes(&self, plan: &Plan) -> Vec<String> {

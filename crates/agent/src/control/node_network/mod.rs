@@ -23,6 +23,7 @@ use std::sync::Arc;
 
 use super::network::Agent;
 use crate::calls::Rules;
+use crate::network::protocol::KubeletProbes;
 use crate::network::protocol::LinkFault;
 use dns::DnsState;
 use firedrill_core::condition::{Calls, Condition, Dns, Links, Replaced, Revision};
@@ -78,6 +79,8 @@ pub struct NodeNetwork {
     allowed: Option<BTreeSet<IpAddr>>,
     /// Whether the agent drops all traffic, because the node is about to be killed.
     is_silent: bool,
+    /// The probes that the agent lets succeed during a silence.
+    probes: KubeletProbes,
     /// Whether the agent must receive the same link faults again.
     stale: bool,
     names: DnsState,
@@ -153,6 +156,7 @@ impl NodeNetwork {
     fn forget(&mut self) {
         (self.held, self.stale) = (vec![], false);
         self.is_silent = false;
+        self.probes = KubeletProbes::default();
         (self.allowed, self.intercepted) = Default::default();
         self.names.applied = Dns::default();
     }

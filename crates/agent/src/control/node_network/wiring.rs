@@ -11,6 +11,7 @@ use super::{ClusterPaths, NetworkLocation, NodeNetwork};
 use crate::control::network::Agent;
 use crate::control::shaping::{received, sent};
 use crate::error::ControlError;
+use crate::network::protocol::KubeletProbes;
 use crate::network::protocol::{Direction, LinkFault, Mac, Order, Scope, Segment};
 use firedrill_core::condition::{Delivery, Link, Links, Peer, Port};
 use firedrill_record::inventory::NodeId;
@@ -191,6 +192,18 @@ impl NodeNetwork {
         let held = agent.request(Order::Confine(allowed.clone())).await;
         held.map_err(|cause| ControlError::Confine(cause.into()))?;
         self.allowed = allowed;
+        Ok(())
+    }
+
+    /// Sets the probes that succeed during the next silence. Idempotent. Does nothing without an agent.
+    pub async fn keep_ready(&mut self, probes: KubeletProbes) -> Result<(), ControlError> {
+        if self.probes == probes {
+            return Ok(());
+        }
+        let Some(agent) = self.alive() else { return Ok(()) };
+        let held = agent.request(Order::KeepReady(probes.clone())).await;
+        held.map_err(|cause| ControlError::Confine(cause.into()))?;
+        self.probes = probes;
         Ok(())
     }
 

@@ -38,6 +38,7 @@ use super::netlink::{Attributes, DUMP, Family, Netlink, REQUEST};
 use super::protocol::{LinkFault, Transport, Watched};
 use crate::calls::Route;
 use crate::{AgentError, KernelOperation};
+pub(super) use confine::ProbeRules;
 pub(super) use intercept::PROXY_HOP_LIMIT;
 pub(super) use redirect::{AGENT_QUERY_MARK, Redirection};
 pub(super) use refusals::PROMPT_MARK;
@@ -93,10 +94,22 @@ impl Netfilter {
         self.socket.execute(batch.end())
     }
 
-    /// Replaces the only addresses whose traffic passes; `None` stands for all. The link rules stay unchanged.
-    pub(super) fn confine(&mut self, allowed: Option<&BTreeSet<IpAddr>>) -> io::Result<()> {
+    /// Replaces the only addresses whose traffic passes, in addition to these probes; `None` stands for all. The link
+    /// rules stay unchanged.
+    pub(super) fn confine(
+        &mut self,
+        allowed: Option<&BTreeSet<IpAddr>>,
+        probes: &ProbeRules,
+    ) -> io::Result<()> {
         let mut batch = Batch::begin(self.socket.messages());
-        confine::write(&mut batch, allowed);
+        confine::write(&mut batch, allowed, probes);
+        self.socket.execute(batch.end())
+    }
+
+    /// Fails if the kernel cannot redirect probes.
+    pub(super) fn prepare_probes(&mut self) -> io::Result<()> {
+        let mut batch = Batch::begin(self.socket.messages());
+        confine::write_test_redirection(&mut batch);
         self.socket.execute(batch.end())
     }
 

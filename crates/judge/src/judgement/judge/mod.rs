@@ -13,12 +13,13 @@ use crate::drill::doubts::decide;
 use crate::drill::{test_programs, validity};
 use crate::faults::deploys;
 use crate::faults::disks;
+use crate::faults::pods;
 use crate::faults::runbooks;
 use crate::faults::scaling::Demand;
 use crate::judgement::injection;
 use crate::judgement::key_figures::KeyFigures;
 use crate::monitoring::guards;
-use crate::{Budget, Case, CaseKind, Code, Finding, Judgement, RunCheck, Spec, traffic};
+use crate::{Budget, Case, CaseKind, Code, Finding, Judgement, RunCheck, Spec, Verdict, traffic};
 use firedrill_record::history::run::Run;
 
 /// Judges a run. Case names depend only on the plan and the checks: a second `recovery` is named `recovery 2`. A check
@@ -62,7 +63,11 @@ pub fn judge_all(
         } else if check.subject() == Subject::Results {
             Finding::new(Code::Undecided, String::new())
         } else {
-            regions::decide(written, drill)
+            let mut finding = regions::decide(written, drill);
+            if check.subject() == Subject::Service && finding.verdict == Verdict::Fail {
+                pods::explain_delay(run, &mut finding);
+            }
+            finding
         };
         let seconds = started_at.elapsed().as_secs_f64();
         cases.push(Case { name, kind: CaseKind::Check, line, finding, seconds });
@@ -104,6 +109,7 @@ fn cases_of_drill(run: &Run, checks: &[RunCheck], has_checks: bool) -> Vec<Case>
     cases.extend(
         record.faults.iter().flat_map(|fault| injection::cases(run, fault, checks, has_checks)),
     );
+    cases.extend(pods::cases(run));
     cases.extend(restores::cases(run));
     let is_of_data = |check: &RunCheck| {
         matches!(check, RunCheck::Protection(..))

@@ -21,6 +21,7 @@ use crate::delivery::{DeliveryGuarantee, MessageCheck};
 use crate::drill::test_programs;
 use crate::faults::deploys;
 use crate::faults::disks;
+use crate::faults::pods;
 use crate::service_levels::timeline::Timeline;
 use crate::spec::{self, When};
 use crate::times::load::Load;
@@ -86,6 +87,10 @@ pub enum NotTestedCode {
     TestWithoutFault,
     /// The agent's image is of 0.1.2 or earlier, whose cuts end connections sooner than real ones.
     OldAgent,
+    /// A silent pod was deleted or became not ready sooner than on a machine that has died.
+    MachineLoss,
+    /// A drain has left pods on its Kubernetes node that a real one would evict.
+    SparedNeighbour,
 }
 
 impl NotTestedCode {
@@ -117,6 +122,8 @@ impl NotTestedCode {
             NotTestedCode::UnmovedLeader => "unmoved-leader",
             NotTestedCode::TestWithoutFault => "test-without-fault",
             NotTestedCode::OldAgent => "old-agent",
+            NotTestedCode::MachineLoss => "machine-loss",
+            NotTestedCode::SparedNeighbour => "spared-neighbour",
         }
     }
 }
@@ -158,6 +165,8 @@ pub fn list(run: &Run, checks: &[RunCheck], judgement: &Judgement) -> Vec<NotTes
         (NotTestedCode::SameVersion, same_version(run)),
         (NotTestedCode::SilentLoss, silent_loss(run)),
         (NotTestedCode::OldAgent, old_agent(run)),
+        (NotTestedCode::MachineLoss, pods::not_imitated(run)),
+        (NotTestedCode::SparedNeighbour, pods::spared_by_drains(run)),
         (NotTestedCode::UnmovedLeader, unmoved_leader(run)),
         (NotTestedCode::TestWithoutFault, test_programs::not_tested(run)),
         (

@@ -294,23 +294,34 @@ fn update_member(
     let (before_container, container, same_pod) =
         (&before.container, &current.container, before.uid == current.uid);
     let is_new_process = !same_pod || container.id != before_container.id;
-    if before_container.running && (is_new_process || !container.running) {
+    // The processes of a silent pod count as ended since its fault began.
+    let was_silent = target.context.is_silent(&before.uid);
+    if before_container.running && (is_new_process || !container.running) && !was_silent {
         let is_deleted = !same_pod || current.terminating;
         let is_expected =
             member.expects_termination.load(Ordering::Acquire) || is_deleted && member.may_move();
-        let kind = match member.causes().classify(&before, &current, Instant::now()) {
+        let cause = member.causes().classify(&before, &current, Instant::now());
+        let is_crash = matches!(cause, NodeEventKind::Died(_)) && !is_deleted;
+        let kind = match cause {
             NodeEventKind::Died(cause) if is_expected => NodeEventKind::Ended(cause),
             kind => kind,
         };
+        if is_crash {
+            member.crashes.lock().record_crash();
+        } else if matches!(kind, NodeEventKind::Ended(_)) {
+            member.crashes.lock().record_end_by_fault();
+        }
         events.push(kind);
     }
     let is_scheduled =
         !current.machine.is_empty() && (!same_pod || before.machine != current.machine);
-    let started = is_new_process && !container.id.is_empty();
+    let started = is_new_process && !container.id.is_empty() && !(same_pod && was_silent);
     if started {
+        member.crashes.lock().record_start(Instant::now());
         events.push(NodeEventKind::Started);
         if !container.running {
             // The process ended before the cluster reported it as running.
+            member.crashes.lock().record_crash();
             events.push(NodeEventKind::Died(container.reason.exit_cause()));
         }
     }
@@ -403,8 +414,8 @@ async fn reinject(
     let (uid, faults) = (state.current.uid.clone(), state.agents.network.describe_faults());
     member.refresh(&mut state);
     // A pod that is not scheduled yet is handled once it is.
-    if state.current.uid.is_empty() || state.current.terminating || state.current.machine.is_empty()
-    {
+    let is_placed = !state.current.machine.is_empty() && !state.is_unreachable;
+    if state.current.uid.is_empty() || state.current.terminating || !is_placed {
         return Ok(None);
     }
     let (same_pod, agent_exited) = (state.current.uid == uid, state.agents.network.agent_exited());
@@ -414,6 +425,11 @@ async fn reinject(
     let observed = state.current.clone();
     if target.network.needs_network_agents() {
         member.network_agent(context, &mut state).await?;
+    }
+    if state.is_held_silent() && state.agents.network.silent_agent().is_none() {
+        state.agents.note("it was not silent until a new agent came".into());
+        member.silence_again(context, &mut state).await?;
+        return Ok(None); // it is not ready before its heal
     }
     target.network.apply_network_faults(member, &mut state).await?;
     if state.lost_process_faults().is_some() {
@@ -449,8 +465,8 @@ async fn wait_for_replacement(
     }
     let mut state = member.state.lock().await;
     member.refresh(&mut state);
-    if !same(&state.current) {
-        return Ok(()); // the replacement has its own task
+    if !same(&state.current) || state.held.is_some() || state.is_unreachable {
+        return Ok(()); // the replacement has its own task, and so has the heal
     }
     let links_healthy = !state.agents.network.links.has_faults();
     tokio::select! {

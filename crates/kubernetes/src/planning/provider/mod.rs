@@ -1,6 +1,7 @@
 //! Creates the Kubernetes target from a scenario.
 
 mod clients;
+mod delays;
 mod fences;
 mod ports;
 mod resources;
@@ -27,6 +28,7 @@ use firedrill_core::runtime::Runtime;
 use firedrill_record::history::spared::Spared;
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::fault::Argv;
+use firedrill_scenario::plan::neighbours::Placements;
 use firedrill_scenario::{self as scenario, Diagnostic, PullPolicy, Scenario, TargetKind, plan};
 use firedrill_target::managed::{ShapingSupport, describe_shaping};
 use firedrill_target::provider::{
@@ -304,6 +306,7 @@ fn target(
             .map(|conceivable| conceivable.condition)
             .collect(),
         loses_zones: settings::loses_zones(&prepared.scenario),
+        grace_period: survey.grace_period().0,
         fenced: fences::nodes(&prepared.scenario, survey),
         needs_traffic: spec.agent_image.is_some() && settings::judges_load(&prepared.scenario),
         commands: Commands {
@@ -357,11 +360,19 @@ impl Platform for KubernetesPlatform {
         self.survey.spared(loss, self.spec.node_commands.off.is_some())
     }
 
-    fn warnings(&self, plan: &plan::Plan) -> Vec<String> {
+    fn placements(&self) -> Placements {
+        self.survey.placements()
+    }
+
+    fn warnings(&self, Prepared { scenario, plan, .. }: &Prepared) -> Vec<String> {
         let effects = plan.faults.iter().flat_map(|fault| fault.possible_effects(&plan.inventory));
         let has_commands = self.spec.node_commands.off.is_some();
         let warning = |(node, condition)| self.survey.warning(&node, &condition, has_commands);
-        effects.flat_map(|effect| effect.conditions).filter_map(warning).collect()
+        let of_faults = effects.flat_map(|effect| effect.conditions).filter_map(warning);
+        of_faults
+            .chain(fences::warnings(scenario, &self.survey))
+            .chain(delays::warnings((scenario, plan), &self.survey, &self.ports, has_commands))
+            .collect()
     }
 
     fn notes(&self, plan: &plan::Plan) -> Vec<String> {
@@ -375,7 +386,18 @@ impl Platform for KubernetesPlatform {
             .upcoming()
             .into_iter()
             .flat_map(|(node, c)| self.survey.describe_versions(&node, &c.version));
-        BTreeSet::from_iter(notes.cloned().chain(versions)).into_iter().collect()
+        let volumes = plan.upcoming().into_iter().filter_map(|(node, condition)| {
+            let claims = self.survey.deleted_claims(&node, condition.controller.replicas?);
+            let controller = self.survey.controller_of(&node)?;
+            (!claims.is_empty()).then(|| {
+                format!(
+                    "`scale` deletes the volumes {} with their data, because {controller} has \
+                     `whenScaled: Delete`",
+                    claims.join(", ")
+                )
+            })
+        });
+        BTreeSet::from_iter(notes.cloned().chain(versions).chain(volumes)).into_iter().collect()
     }
 
     fn discarded_storage(&self, node: &NodeId, condition: &Condition) -> Option<String> {

@@ -55,6 +55,9 @@ pub(super) fn needs(scenario: &Scenario, spec: &Kubernetes, ports: &Ports) -> Ne
         controller_groups: scenario.controller_groups().map(|(_, group)| group).collect(),
         uses_zones: scenario.uses_zones(),
         loses_zones: loses_zones(scenario),
+        drains: scenario.all_faults().any(|(_, fault)| matches!(fault.value, Spec::Drain(_))),
+        has_agent_image: spec.agent_image.is_some(),
+        grace_period: spec.node_monitor_grace_period,
         leases: scenario
             .groups
             .iter()

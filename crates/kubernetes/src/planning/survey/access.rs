@@ -123,6 +123,7 @@ impl Survey {
             selectors: self.pods.selectors_at(site),
             changed_controllers: changed.map(|id| (id.kind, id.name.clone())).collect(),
             executes: self.needs.executes && self.found_at(site).next().is_some(),
+            has_agent_image: self.needs.has_agent_image,
             entry_point: entry_point.flat_map(|entry| entry.permissions()).collect(),
             names: has_names
                 .then(|| self.found_at(site).map(|found| found.state.pod.clone()).collect()),
@@ -140,7 +141,14 @@ impl Survey {
         advised.extend(
             faults.iter().any(|(_, one)| needs_services(one)).then(service_traffic::permission),
         );
-        advised.extend(spared::permissions().into_iter().filter(|_| self.needs.loses_zones));
+        if self.needs.loses_zones || self.needs.drains {
+            advised.extend(spared::permissions());
+        }
+        let may_evict = required.iter().any(|one| one.subresource == "eviction");
+        if self.needs.drains && !may_evict && self.found_at(site).next().is_some() {
+            let purpose = "to drain the other nodes of a Kubernetes node";
+            advised.push(Permission::new("create", "", "pods/eviction", purpose).advised());
+        }
         merged(required, advised)
     }
 

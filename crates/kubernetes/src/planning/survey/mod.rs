@@ -4,7 +4,7 @@
 mod access;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use futures::stream::{self, StreamExt, TryStreamExt};
@@ -18,11 +18,13 @@ use crate::api::cluster::{self, Which};
 use crate::clients::entry_point::{EntryPoint, EntryRequest};
 use crate::clients::forward::{self, ClientAccess};
 use crate::discovery::discover::{self, Discovered, FoundNode, ZoneNeed};
+use crate::drill::placements::placement;
 use crate::drill::spared::UsedPods;
 use crate::error::{NodeError, RolloutBlocker, SetupError, ShapingError};
 use crate::faults::cluster::SWITCH_OFF_HELP;
 use crate::objects::Node;
 use crate::objects::pod::Tolerance;
+use crate::objects::pod_loss::{default_grace_period, replaces_terminating_pods};
 use crate::objects::selection::{PodSelection, renames_pods};
 use crate::objects::site::{ControllerId, Site};
 use crate::{needs_network_agent, needs_process_agent, terminates_pod};
@@ -31,7 +33,9 @@ use firedrill_agent::network::protocol::Shaping;
 use firedrill_core::condition::{Condition, Peer, Power, Release, Version};
 use firedrill_record::history::spared::Spared;
 use firedrill_record::inventory::{Groups, Inventory, NodeId};
+use firedrill_record::quantity::Span;
 use firedrill_record::shorten;
+use firedrill_scenario::plan::neighbours::Placements;
 use firedrill_target::{Refused, TargetError, ZoneLoss, managed};
 
 /// The maximum number of concurrent requests.
@@ -56,7 +60,11 @@ pub struct Survey {
     terminating_pods: Vec<String>,
     /// The controllers that a GitOps tool or an operator manages, each with its name.
     managers: BTreeMap<ControllerId, String>,
-    /// What else the nodes use, if a fault takes a zone down.
+    /// See [`Discovered::deleted_claims`].
+    deleted_claims: BTreeMap<ControllerId, Vec<String>>,
+    /// The addresses of the pods behind the workload's Service.
+    endpoints: BTreeSet<IpAddr>,
+    /// What else the nodes use, if a fault takes a zone down or drains a Kubernetes node.
     used: UsedPods,
     /// Whether the zones come from the Kubernetes nodes, and whether they would if the account might read those.
     machines: bool,
@@ -85,6 +93,11 @@ pub struct Needs {
     pub(crate) uses_zones: bool,
     /// Whether a fault takes a whole zone down.
     pub(crate) loses_zones: bool,
+    /// Whether a fault drains a Kubernetes node.
+    pub(crate) drains: bool,
+    pub(crate) has_agent_image: bool,
+    /// The target's `node_monitor_grace_period`.
+    pub(crate) grace_period: Option<Span>,
     /// The Leases that name the leaders of groups, each with its group.
     pub(crate) leases: Vec<(String, String)>,
 }
@@ -109,20 +122,21 @@ pub async fn survey(which: &Which, pods: &PodSelection, needs: Needs) -> Result<
         are_zones_hidden,
         rollout_blockers,
         managers,
+        deleted_claims,
         terminating_pods,
         ..
     } = discover::find(&cluster, pods, zone_need).await?;
-    let used = match needs.loses_zones {
-        true => {
-            UsedPods::read(&cluster, pods, &machines.clone().unwrap_or_default(), &BTreeSet::new())
-                .await
-        }
-        false => UsedPods::default(),
+    let used = if needs.loses_zones || needs.drains {
+        UsedPods::read(&cluster, pods, &machines.clone().unwrap_or_default(), &BTreeSet::new())
+            .await
+    } else {
+        UsedPods::default()
     };
     let (entry_point, mut addresses) = match &needs.entry_point {
         Some(request) => request.find(&cluster).await.map(|(found, all)| (Some(found), all))?,
         None => (None, vec![]),
     };
+    let endpoints = addresses.iter().map(SocketAddr::ip).collect();
     let hosts = nodes.iter().flat_map(|found| &found.state.addresses);
     addresses.extend(hosts.flat_map(|a| needs.ports.iter().map(|p| SocketAddr::new(*a, *p))));
     let forwarded = match needs.clients {
@@ -145,6 +159,8 @@ pub async fn survey(which: &Which, pods: &PodSelection, needs: Needs) -> Result<
         rollout_blockers,
         terminating_pods,
         managers,
+        deleted_claims,
+        endpoints,
         used,
         machines: machines.is_some(),
         are_zones_hidden,
@@ -187,6 +203,7 @@ impl Survey {
         if crate::cordons_zone(condition)
             && origin.tolerance == Tolerance::Everything
             && !is_switched_off
+            && !condition.keeps_pod_down()
         {
             let (kind, name) = origin.workload.as_ref()?;
             return Some(format!(
@@ -194,14 +211,62 @@ impl Survey {
                  zone, and the drill is then inconclusive; {SWITCH_OFF_HELP}"
             ));
         }
-        let (controller, manager) = self.managers.get_key_value(origin.controller.as_ref()?)?;
         let is_deployed = !condition.version.is_original();
-        let fault =
-            if is_deployed { "deploy" } else { condition.controller.replicas.map(|_| "scale")? };
+        let fault = if is_deployed {
+            "`deploy`"
+        } else {
+            condition.controller.replicas.map(|_| "`scale`")?
+        };
+        self.manager_warning(node, fault)
+    }
+
+    /// Warns that a GitOps tool or an operator may undo this change of the node's controller.
+    pub(crate) fn manager_warning(&self, node: &NodeId, change: &str) -> Option<String> {
+        let (controller, manager) = self.managers.get_key_value(self.controller_of(node)?)?;
         Some(format!(
-            "{manager} manages {controller}, and may undo `{fault}`; the drill is then \
+            "{manager} manages {controller}, and may undo {change}; the drill is then \
              inconclusive, so suspend its reconciliation for the drill"
         ))
+    }
+
+    /// The claims that the cluster deletes if the node's controller is scaled to this number.
+    pub(crate) fn deleted_claims(&self, node: &NodeId, replicas: u32) -> Vec<String> {
+        let Some(controller) = self.controller_of(node) else { return vec![] };
+        let Some(templates) = self.deleted_claims.get(controller) else { return vec![] };
+        let siblings =
+            self.found.iter().filter(|one| one.origin.controller.as_ref() == Some(controller));
+        let mut pods = Vec::from_iter(siblings.map(|found| &found.state.pod));
+        // A StatefulSet removes the pods with the highest numbers.
+        pods.sort_by_key(|pod| (pod.len(), *pod));
+        let removed = pods.into_iter().skip(replicas as usize);
+        removed.flat_map(|pod| templates.iter().map(move |name| format!("{name}-{pod}"))).collect()
+    }
+
+    /// Where the nodes' pods run.
+    pub(crate) fn placements(&self) -> Placements {
+        let of = |found: &FoundNode| {
+            Some((found.node.clone(), placement(&found.origin, &found.state, &self.used)?))
+        };
+        self.found.iter().filter_map(of).collect()
+    }
+
+    /// How long the cluster takes to notice that a Kubernetes node is lost.
+    pub(crate) fn grace_period(&self) -> Span {
+        self.needs.grace_period.unwrap_or(default_grace_period(self.release))
+    }
+
+    /// How long after that the cluster replaces the node's pod. `None`: it never does.
+    pub(crate) fn toleration(&self, node: &NodeId) -> Option<Duration> {
+        let found = self.found.iter().find(|found| found.node == *node)?;
+        let (kind, _) = found.origin.workload.as_ref()?;
+        found.state.loss.toleration.filter(|_| replaces_terminating_pods(kind))
+    }
+
+    /// The nodes behind the workload's Service.
+    pub(crate) fn service_nodes(&self) -> BTreeSet<NodeId> {
+        let behind =
+            self.found.iter().filter(|one| !one.state.addresses.is_disjoint(&self.endpoints));
+        behind.map(|found| found.node.clone()).collect()
     }
 
     /// The members of the groups.
@@ -237,6 +302,11 @@ impl Survey {
 
     /// Names a volume that the condition would delete with the node's pod.
     pub(crate) fn discarded_storage(&self, node: &NodeId, condition: &Condition) -> Option<String> {
+        if let Some(replicas) = condition.controller.replicas
+            && let Some(claim) = self.deleted_claims(node, replicas).first()
+        {
+            return Some(format!("the volume of the claim {claim}"));
+        }
         let found = self.found.iter().find(|found| found.node == *node)?;
         let name = found
             .state

@@ -79,7 +79,14 @@ impl LostZones {
             serde_yaml::from_str(&fs::read_to_string(&file)?).map_err(io::Error::other)?;
         let server = format!("https://{LOST_SERVER}");
         let entry = |name| json!({"name": name, "cluster": {"server": server}});
-        config.insert("clusters".into(), clusters.iter().map(entry).collect());
+        // A step may have added clusters, as `aws eks update-kubeconfig` does.
+        let listed = config.get("clusters").and_then(Value::as_array).into_iter().flatten();
+        let added = listed.filter(|cluster| {
+            cluster["cluster"]["server"] != server
+                && !clusters.iter().any(|name| cluster["name"] == *name)
+        });
+        let all = clusters.iter().map(entry).chain(added.cloned()).collect();
+        config.insert("clusters".into(), all);
         fs::write(&file, json!(config).to_string())?;
 
         let files = [file.path().into()].into_iter().chain(kubeconfig_files());
@@ -92,5 +99,29 @@ fn kubeconfig_files() -> Vec<PathBuf> {
     match env::var_os(KUBECONFIG) {
         Some(list) if !list.is_empty() => env::split_paths(&list).collect(),
         _ => Vec::from_iter(env::home_dir().map(|home| home.join(".kube/config"))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cluster_that_a_step_has_added_stays() {
+        let zones = LostZones::default();
+        let servers = |lost: &[String]| {
+            zones.variables(lost).unwrap();
+            let text = fs::read_to_string(zones.overlay.lock().as_ref().unwrap()).unwrap();
+            let config: Value = serde_json::from_str(&text).unwrap();
+            let all = config["clusters"].as_array().unwrap().iter();
+            Vec::from_iter(all.map(|one| one["cluster"]["server"].as_str().unwrap().to_string()))
+        };
+        let hidden = format!("https://{LOST_SERVER}");
+        assert_eq!(servers(&["east".into()]), [hidden.as_str()]);
+        let written = "clusters:\n- {name: east, cluster: {server: 'https://east'}}\n\
+                       - {name: west, cluster: {server: 'https://west'}}";
+        fs::write(zones.overlay.lock().as_ref().unwrap(), written).unwrap();
+        assert_eq!(servers(&["east".into()]), [&hidden, "https://west"]);
+        assert_eq!(servers(&[]), ["https://west"]);
     }
 }

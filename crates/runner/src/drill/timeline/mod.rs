@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use firedrill_record::history::{Change, FaultSpan, Time};
 use firedrill_scenario::fault::Effect;
+use firedrill_scenario::plan::neighbours::affects_neighbours;
 use firedrill_scenario::plan::{Binding, Plan, PlannedFault};
 use state::{State, Transition};
 
@@ -493,7 +494,12 @@ impl Timeline {
         let ends_now = has_failed || self.early_end(id).is_released;
         let length = if ends_now { Duration::ZERO } else { self.span(id)?.planned_for };
         let heal_at = change.effective + length.saturating_sub(lead);
-        let span = &mut self.apply(id, Transition::Injected { heal_at, has_failed })?.span;
+        let entry = self.apply(id, Transition::Injected { heal_at, has_failed })?;
+        // The neighbours count towards the blast radius of faults that are admitted later.
+        if effect.conditions.values().any(affects_neighbours) {
+            (entry.fault.effect, entry.fault.written) = (Binding::Known(effect.clone()), None);
+        }
+        let span = &mut entry.span;
         (span.what, span.nodes) = (effect.what.clone(), effect.victims.clone());
         span.injected = Some(change);
         Some(span.clone())

@@ -470,6 +470,9 @@ pub struct Kubernetes {
     /// `datacenter-loss` with `how: nodes`.
     #[serde(default)]
     pub node_commands: NodeCommands,
+    /// How long the cluster takes to notice that a Kubernetes node is lost. A silent pod stays ready for this time.
+    /// Default: that of the cluster's version, 50s since 1.32 and 40s before.
+    pub node_monitor_grace_period: Option<Span>,
     /// When to pull the agent's image: `Always`, `IfNotPresent` or `Never`. Default: `IfNotPresent`.
     #[serde(default)]
     pub image_pull_policy: PullPolicy,

@@ -1,0 +1,138 @@
+//! Judges what a cluster did with the pods of a fault: drains that are blocked, pods that keep crashing, and outages
+//! that the cluster's own delays explain.
+
+#[cfg(test)]
+mod tests;
+mod text;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use crate::times::load::Load;
+use crate::times::window::Window;
+use crate::{Case, CaseKind, Code, Finding};
+use firedrill_record::history::cluster::{ClusterFact, LostPod};
+use firedrill_record::history::run::Run;
+use firedrill_record::history::{FaultSpan, NodeEventKind, Noticed, Time};
+use firedrill_record::inventory::NodeId;
+
+/// An outage that ends within this time of a step of the cluster has waited for that step. The endpoints of a Service
+/// follow within a second or two.
+const PROPAGATION_TIME: Duration = Duration::from_secs(4);
+
+fn facts<'a>(
+    run: &'a Run,
+    fault: &FaultSpan,
+) -> impl Iterator<Item = (&'a NodeId, &'a ClusterFact)> {
+    let id = fault.id;
+    run.cluster.iter().filter(move |one| one.fault == id).map(|one| (&one.node, &one.fact))
+}
+
+/// One case for each fault that has shown a defect of its pods.
+pub(crate) fn cases(run: &Run) -> Vec<Case> {
+    let case = |window: Window| {
+        let fault = window.fault;
+        let finding = facts(run, fault).find_map(|(node, fact)| defect(run, window, node, fact))?;
+        Some(Case {
+            name: format!("fault {} {}: pods", fault.number(), fault.fault),
+            kind: CaseKind::Drill,
+            line: fault.planned_line(),
+            finding: finding.during(Some(fault)),
+            seconds: 0.0,
+        })
+    };
+    Window::all(&run.record).filter_map(case).collect()
+}
+
+fn defect(run: &Run, window: Window, node: &NodeId, fact: &ClusterFact) -> Option<Finding> {
+    let finding = match fact {
+        // A budget does right to refuse while another fault keeps pods down.
+        ClusterFact::DrainBlocked(reason) if !is_injected_during_other_fault(run, window) => {
+            Finding::new(Code::DrainBlocked, text::drain_blocked(node, reason))
+        }
+        ClusterFact::CrashLoop(state) => {
+            let mut lines = state.lines();
+            let summary = text::crash_loop(node, lines.next().unwrap_or_default());
+            Finding::new(Code::CrashLoop, summary).with_evidence(lines.map(String::from))
+        }
+        _ => return None,
+    };
+    Some(finding.about(node.to_string()))
+}
+
+/// Whether another fault had victims at the end of this one's injection.
+fn is_injected_during_other_fault(run: &Run, window: Window) -> bool {
+    let mut others = Window::all(&run.record).filter(|other| other.fault.id != window.fault.id);
+    others.any(|other| {
+        !other.fault.nodes.is_empty() && other.time().contains(&window.injected.effective)
+    })
+}
+
+/// Adds the cluster's delay to a failure of the service, if that explains it.
+pub(crate) fn explain_delay(run: &Run, finding: &mut Finding) {
+    if run.cluster.is_empty() {
+        return;
+    }
+    let Some(load) = Load::from_record(&run.record) else { return };
+    let mut windows = Window::all(&run.record);
+    let explanation = windows.find_map(|window| {
+        if finding.fault.is_some_and(|id| id != window.fault.id) {
+            return None;
+        }
+        delay(run, &load, window)
+    });
+    if let Some(explanation) = explanation {
+        finding.summary += &explanation;
+    }
+}
+
+fn delay(run: &Run, load: &Load, window: Window) -> Option<String> {
+    let lost = Vec::from_iter(facts(run, window.fault).filter_map(|(node, fact)| match fact {
+        ClusterFact::MachineLost(pod) => Some((node, pod)),
+        _ => None,
+    }));
+    let (_, first) = lost.first()?;
+    let start = window.injected.issued;
+    let heal = window.fault.healed.as_ref().map_or(load.ended_at, |heal| heal.issued);
+    let has_errors = |from: Time, to: Time| load.between(from, to).iter().any(|one| !one.is_ok());
+    let has_errors_until = |at: Time| has_errors(start.max(at - PROPAGATION_TIME), at);
+    // The first event of this kind during the fault, or else the heal.
+    let time_of = |node: &NodeId, noticed: Noticed| {
+        let kind = NodeEventKind::Noticed(noticed);
+        let mut events = run.record.nodes.iter().filter(|event| (start..heal).contains(&event.at));
+        events
+            .find(|event| event.node == *node && event.kind == kind)
+            .map_or(heal, |event| event.at)
+    };
+
+    let is_last_pod = |pod: &LostPod| {
+        lost.iter().filter(|(_, other)| other.owner == pod.owner).count() >= pod.replicas
+    };
+    let without_replica = lost
+        .iter()
+        .find(|(node, pod)| is_last_pod(pod) && has_errors_until(time_of(node, Noticed::Ready)));
+    if let Some((_, pod)) = without_replica {
+        return Some(text::waits_for_replacement(pod));
+    }
+
+    let noticed_at = lost.iter().map(|(node, _)| time_of(node, Noticed::NotReady)).max()?;
+    let is_back_in_time = !has_errors((noticed_at + PROPAGATION_TIME).min(heal), heal);
+    (has_errors_until(noticed_at) && is_back_in_time).then(|| text::waits_for_detection(first))
+}
+
+/// Says why the losses of machines were milder than real ones.
+pub(crate) fn not_imitated(run: &Run) -> Option<String> {
+    run.cluster.iter().find_map(|one| match &one.fact {
+        ClusterFact::NotImitated(reason) => Some(text::not_imitated(&one.node, reason)),
+        _ => None,
+    })
+}
+
+/// Names what the drains have left on their machines.
+pub(crate) fn spared_by_drains(run: &Run) -> Option<String> {
+    let spared = BTreeSet::from_iter(run.cluster.iter().filter_map(|one| match &one.fact {
+        ClusterFact::Spared(name) => Some(name),
+        _ => None,
+    }));
+    (!spared.is_empty()).then(|| text::spared(spared))
+}

@@ -1,0 +1,376 @@
+//! Lets one pod go through what it would if its machine had died, without touching the machine or its other pods.
+//!
+//! | from | the pod | by |
+//! |---|---|---|
+//! | the injection | is silent, but ready | its agent drops all traffic, and answers the kubelet's probes |
+//! | the grace period | is not ready, and its processes are dead | invalid images (`changes::images`), and SIGKILL |
+//! | its toleration | is replaced, if its owner would do that | a forced deletion |
+//! | the heal | starts again | its own images |
+//!
+//! A pod that must not be replaced starts in the second row, and skips the third.
+//!
+//! Invariant: the processes of a silent pod are dead, and their sockets are gone, before its silence ends.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::{OptionFuture, join_all};
+use tokio::time::{Instant, sleep_until, timeout};
+
+use crate::changes::images;
+use crate::error::{ChangeError, NodeError};
+use crate::faults::confinement::machine_addresses;
+use crate::nodes::context::Context;
+use crate::nodes::held_pod::{HeldPod, Phase};
+use crate::nodes::member::{Member, NodeState, SETTLE_TIMEOUT};
+use crate::objects::pod::PodState;
+use crate::objects::pod_loss::replaces_terminating_pods;
+use firedrill_agent::network::protocol::{KubeletProbes, Order as NetworkOrder};
+use firedrill_agent::node_process::protocol::Order;
+use firedrill_core::condition::{Condition, Life};
+use firedrill_record::history::NodeEventKind;
+use firedrill_record::history::cluster::{ClusterFact, LostPod};
+use firedrill_record::quantity::Span;
+use firedrill_target::{ClientNotice, TargetError};
+
+/// How long the kubelet may take to start a container, before its back-off counts as the reason.
+const START_TIME: Duration = Duration::from_secs(3);
+/// The longest back-off of a kubelet, and a margin.
+const BACK_OFF_MAX: Duration = Duration::from_secs(310);
+
+impl Member {
+    /// Keeps the current pod down for a condition. If it is only silent and the loss of its machine cannot be
+    /// imitated, the pod is killed and deleted. Idempotent.
+    pub async fn hold(
+        &self,
+        context: &Arc<Context>,
+        state: &mut NodeState,
+        condition: &Condition,
+    ) -> Result<(), TargetError> {
+        let is_new = state.life != Life::Killed || condition.stays_down && !state.stays_down;
+        state.stays_down = condition.stays_down;
+        if state.held.is_none() && is_new {
+            let has_pod = !state.current.uid.is_empty() && !state.current.terminating;
+            let is_silent = state.agents.network.silent_agent().is_some();
+            if !has_pod || !is_silent && !condition.stays_down {
+                return self.set_life(context, state, Life::Killed).await;
+            }
+            if !condition.stays_down
+                && let Err(reason) = self.check_imitation(context, state).await
+            {
+                self.record_deletion(&reason);
+                return self.set_life(context, state, Life::Killed).await;
+            }
+            self.begin_hold(context, state);
+        }
+        self.advance(context, state).await
+    }
+
+    /// Fails if the pod cannot be kept down, and started again.
+    pub async fn check_hold(&self, context: &Context, state: &NodeState) -> Result<(), NodeError> {
+        let PodState { pod, uid, loss, .. } = &state.current;
+        if !loss.restarts_containers {
+            return Err(NodeError::NoRestart);
+        }
+        let pods = context.cluster_of(self).pods();
+        let dry_run = images::invalidate(&pods, (pod, uid), &context.options.run, true);
+        dry_run.await.map_err(NodeError::ImageFixed)
+    }
+
+    /// Returns why the silent pod cannot follow the cluster's timeline, if it cannot.
+    async fn check_imitation(
+        &self,
+        context: &Context,
+        state: &mut NodeState,
+    ) -> Result<(), String> {
+        if let Some(agent) = state.agents.network.alive()
+            && !agent.hello.keeps_ready
+        {
+            return Err(NodeError::OldAgent(agent.hello.version.clone()).to_string());
+        }
+        if state.kill_readiness.is_none() {
+            self.prepare_kill(context, state).await;
+        }
+        if let Some(Err(error)) = &state.kill_readiness {
+            return Err(format!("no agent can kill its processes: {error}"));
+        }
+        self.check_hold(context, state).await.map_err(|error| error.to_string())
+    }
+
+    fn record_deletion(&self, reason: &str) {
+        let text = format!("was deleted by force, because {reason}");
+        tracing::warn!("{} {text}", self.id);
+        self.record_fact(ClusterFact::NotImitated(text));
+    }
+
+    /// Lets the kubelet's probes succeed during the pod's next silence, if its agent can do that.
+    pub async fn keep_ready(&self, state: &mut NodeState) -> Result<(), TargetError> {
+        if !state.agents.network.alive().is_some_and(|agent| agent.hello.keeps_ready) {
+            return Ok(());
+        }
+        let sources = machine_addresses(state);
+        let loss = &state.current.loss;
+        // Clients on the pod's own Kubernetes node would reach its processes through an open port.
+        let has_local_clients = !sources.is_disjoint(&state.location().clients);
+        let open_ports = if has_local_clients { [].into() } else { loss.other_probe_ports.clone() };
+        let probes =
+            KubeletProbes { sources, answered_ports: loss.plain_probe_ports.clone(), open_ports };
+        state.agents.network.keep_ready(probes).await.map_err(|error| self.failed(error))
+    }
+
+    /// Silences a held pod again, after the loss of its agent.
+    pub async fn silence_again(
+        &self,
+        context: &Context,
+        state: &mut NodeState,
+    ) -> Result<(), TargetError> {
+        let agent = self.network_agent(context, state).await?;
+        self.keep_ready(state).await?;
+        state.agents.network.set_silent(true).await.map_err(|error| self.failed(error))?;
+        if let Some(held) = &mut state.held {
+            held.silent_agent = Some(agent);
+        }
+        Ok(())
+    }
+
+    /// How the cluster treats this pod of the node on a lost machine.
+    pub fn lost_pod(&self, context: &Context, pod: &PodState) -> LostPod {
+        let (kind, name) = self.origin.workload.clone().unwrap_or(("pod".into(), pod.pod.clone()));
+        let replicas = context.members.values().filter(|other| {
+            other.origin.workload == self.origin.workload && other.origin.site == self.origin.site
+        });
+        let toleration = pod.loss.toleration.filter(|_| replaces_terminating_pods(&kind));
+        let grace_period = Span(context.options.grace_period);
+        LostPod::new(format!("{kind} {name}"), replicas.count(), grace_period, toleration.map(Span))
+    }
+
+    fn begin_hold(&self, context: &Arc<Context>, state: &mut NodeState) {
+        let since = Instant::now();
+        let pod = state.current.clone();
+        let silent_agent = state.agents.network.silent_agent();
+        self.record_fact(ClusterFact::KeptDown);
+        if silent_agent.is_some() {
+            // For all callers, it ends now. The watch does not report the later end of its processes.
+            context.silence.send_modify(|silence| _ = silence.pods.insert(pod.uid.clone()));
+            self.crashes.lock().record_end_by_fault();
+            self.notice(context, NodeEventKind::Ended("a lost machine".into()));
+        }
+        if !state.stays_down {
+            self.record_fact(ClusterFact::MachineLost(self.lost_pod(context, &pod)));
+        }
+        state.held = Some(HeldPod {
+            name: pod.pod.clone(),
+            uid: pod.uid.clone(),
+            phase: Phase::Unnoticed,
+            since,
+            noticed_at: since + context.options.grace_period,
+            toleration: pod.loss.toleration,
+            is_ready: pod.ready,
+            silent_agent,
+        });
+        state.life = Life::Killed;
+        state.kill_result = None;
+        state.affected_pod = pod;
+
+        let (shared, id) = (context.clone(), self.id.clone());
+        context.spawn_watch(async move {
+            if let Ok(member) = shared.member(&id) {
+                member.follow_timeline(&shared, since).await;
+            }
+        });
+    }
+
+    /// Advances the hold that began at this time, until it ends.
+    async fn follow_timeline(&self, context: &Context, since: Instant) {
+        let mut pod = self.current.subscribe();
+        loop {
+            let mut state = self.state.lock().await;
+            if state.held.as_ref().is_none_or(|held| held.since != since) {
+                return;
+            }
+            if let Err(error) = self.advance(context, &mut state).await {
+                tracing::warn!("{error}");
+                return state.agents.note(error.to_string());
+            }
+            let next_phase_at = state.held.as_ref().and_then(HeldPod::next_phase_at);
+            let next_phase_at = next_phase_at.filter(|_| !state.stays_down);
+            drop(state);
+            tokio::select! {
+                Some(()) = OptionFuture::from(next_phase_at.map(sleep_until)) => {}
+                _ = pod.changed() => {}
+            }
+        }
+    }
+
+    /// Takes the steps that are due.
+    async fn advance(&self, context: &Context, state: &mut NodeState) -> Result<(), TargetError> {
+        self.release_deleted_pod(state).await;
+        let Some(held) = &mut state.held else { return Ok(()) };
+        let now = Instant::now();
+
+        if held.phase == Phase::Unnoticed && held.is_ready && !state.current.ready {
+            held.is_ready = false;
+            self.record_fact(ClusterFact::NotImitated(format!(
+                "was not ready after {}, and not after {}, because a probe that runs a command or \
+                 uses TLS or gRPC failed without the network, or a container ended",
+                Span::secs((now - held.since).as_secs()),
+                Span(context.options.grace_period)
+            )));
+        }
+        let is_due = held.next_phase_at().is_some_and(|at| at <= now);
+        match held.phase {
+            Phase::Unnoticed if state.stays_down => {
+                self.take_down(context, state).await.map_err(|error| self.failed(error))
+            }
+            Phase::Unnoticed if is_due => match self.take_down(context, state).await {
+                Ok(()) => Ok(()),
+                Err(error) => {
+                    self.record_deletion(&NodeError::ImageFixed(error).to_string());
+                    self.delete_held_pod(context, state).await
+                }
+            },
+            Phase::Down if is_due && !state.stays_down => {
+                held.phase = Phase::Evicted;
+                let owner = self.origin.workload.as_ref();
+                if owner.is_some_and(|(kind, _)| replaces_terminating_pods(kind)) {
+                    self.delete_held_pod(context, state).await?;
+                }
+                Ok(())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Ends the hold if an operator, a runbook or a person has deleted the pod.
+    async fn release_deleted_pod(&self, state: &mut NodeState) {
+        self.refresh(state);
+        let PodState { uid, terminating, .. } = &state.current;
+        let Some(held) = state.held.take_if(|held| held.uid != *uid || *terminating) else {
+            return;
+        };
+        if let Some(agent) = held.silent_agent {
+            // This fails if the pod's network is gone already.
+            let _ = agent.request(NetworkOrder::Unplug).await;
+            // A silent agent ignores SIGTERM, and would delay the end of the pod.
+            if held.uid == state.current.uid {
+                state.agents.network.remove_agent();
+            }
+        }
+    }
+
+    async fn delete_held_pod(
+        &self,
+        context: &Context,
+        state: &mut NodeState,
+    ) -> Result<(), TargetError> {
+        let killed = self.kill_containers(context, state).await;
+        state.kill_result = killed.or(state.kill_result.take());
+        self.delete(context, state, Some(0)).await?;
+        state.held = None;
+        Ok(())
+    }
+
+    /// Kills the pod's processes so that the kubelet cannot start them again, and waits until the cluster reports it.
+    async fn take_down(&self, context: &Context, state: &mut NodeState) -> Result<(), ChangeError> {
+        let PodState { pod, uid, container, grace, .. } = state.current.clone();
+        self.causes().expect_termination(&container.id);
+        // The kubelet answers the new images with SIGTERM, which the processes must not handle.
+        self.halt_containers(state, true).await;
+        let pods = context.cluster_of(self).pods();
+        if let Err(error) =
+            images::invalidate(&pods, (&pod, &uid), &context.options.run, false).await
+        {
+            self.halt_containers(state, false).await;
+            return Err(error);
+        }
+        state.kill_result = self.kill_containers(context, state).await;
+        if let Some(held) = &mut state.held {
+            held.phase = Phase::Down;
+        }
+
+        // Without an agent, the processes have their grace period. On a timeout, the proof reports them.
+        let mut current = self.current.subscribe();
+        let is_down =
+            |now: &PodState| now.uid != uid || !now.ready && now.running_containers().is_empty();
+        let _ = timeout(grace + SETTLE_TIMEOUT, current.wait_for(is_down)).await;
+        self.refresh(state);
+        Ok(())
+    }
+
+    /// Stops or continues the processes of all containers that have an agent.
+    async fn halt_containers(&self, state: &NodeState, is_halted: bool) {
+        let agents = state.process.alive().into_iter().chain(state.sidecar_agents.values());
+        // A process that does not stop only sees SIGTERM just before its SIGKILL.
+        join_all(agents.map(|agent| agent.request(Order::Halt(is_halted)))).await;
+    }
+
+    /// Ends the hold, as the boot of the pod's machine would. Returns a remark if the start took longer than that.
+    pub async fn boot(
+        &self,
+        context: &Context,
+        state: &mut NodeState,
+    ) -> Result<Option<ClientNotice>, TargetError> {
+        self.release_deleted_pod(state).await;
+        state.stays_down = false;
+        let Some(held) = state.held.clone() else { return Ok(None) };
+        if held.phase != Phase::Unnoticed && state.current.container.running {
+            state.agents.note(format!("the fault ended early: pod {} runs again", held.name));
+        }
+
+        let is_down =
+            held.phase != Phase::Unnoticed || self.take_down(context, state).await.is_ok();
+        if !is_down || held.phase == Phase::Evicted {
+            self.delete_held_pod(context, state).await?;
+            state.life = Life::Running;
+            return Ok(None);
+        }
+        if let Some(agent) = &held.silent_agent
+            && let Err(error) = agent.request(NetworkOrder::DropConnections).await
+        {
+            tracing::info!("{}: its old connections may close after the heal: {error}", self.id);
+        }
+        // A failure must not keep the pod down.
+        let unsilenced = state.agents.network.set_silent(false).await;
+        context.silence.send_modify(|silence| _ = silence.pods.remove(&held.uid));
+        let pods = context.cluster_of(self).pods();
+        let restored = images::restore(&pods, &held.name, &context.options.run).await;
+        restored.map_err(|error| self.failed(error))?;
+        state.held = None;
+        state.life = Life::Running;
+        unsilenced.map_err(|error| self.failed(error))?;
+
+        let started =
+            context.agents.shutdown.run_until_cancelled(self.avoid_back_off(context, state));
+        started.await.unwrap_or(Ok(None))
+    }
+
+    /// The kubelet delays the start of a container that it has restarted in the last ten minutes, but would forget that
+    /// in a boot. So such a pod is replaced, unless it would lose its only storage.
+    async fn avoid_back_off(
+        &self,
+        context: &Context,
+        state: &mut NodeState,
+    ) -> Result<Option<ClientNotice>, TargetError> {
+        let started_at = Instant::now();
+        let dead = state.current.clone();
+        let has_started = |pod: &PodState| {
+            pod.uid != dead.uid || pod.terminating || pod.container.id != dead.container.id
+        };
+        let mut current = self.current.subscribe();
+        let _ = timeout(START_TIME, current.wait_for(has_started)).await;
+        self.refresh(state);
+        if has_started(&state.current) || !state.current.container.is_backing_off() {
+            return Ok(None);
+        }
+        if dead.ephemeral_volume.is_none() || dead.loss.has_persistent_volume {
+            return self.delete(context, state, Some(0)).await.map(|()| None);
+        }
+        let _ = timeout(BACK_OFF_MAX, current.wait_for(has_started)).await;
+        Ok(Some(ClientNotice::Note(format!(
+            "the kubelet's back-off delayed the start of {} by {} after a heal, which a boot would \
+             not; times from that heal include it",
+            self.id,
+            Span::secs(started_at.elapsed().as_secs())
+        ))))
+    }
+}

@@ -1,0 +1,142 @@
+//! The parts of a pod's specification that decide what happens to it on a lost machine. Pure.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use crate::objects::{Container, Pod, PodSpec, ProbeAction, Toleration};
+use firedrill_record::quantity::Span;
+
+/// The taint of a Kubernetes node whose heartbeats have ended.
+const UNREACHABLE_TAINT: &str = "node.kubernetes.io/unreachable";
+/// Since this release (1.N), the cluster waits 50 s for a heartbeat, and not 40 s.
+const LONGER_GRACE_RELEASE: u32 = 32;
+
+/// The default of `node-monitor-grace-period` in a cluster of this release. 0 stands for an unknown one.
+pub(crate) fn default_grace_period(release: u32) -> Span {
+    Span::secs(if (1..LONGER_GRACE_RELEASE).contains(&release) { 40 } else { 50 })
+}
+
+/// Whether an owner of this kind replaces a pod that is still terminating. A StatefulSet and most operators wait until
+/// it is gone, which only its own kubelet or a person can bring about.
+pub(crate) fn replaces_terminating_pods(kind: &str) -> bool {
+    ["Deployment", "ReplicaSet", "ReplicationController", "Job"].contains(&kind)
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct LossSettings {
+    /// How long the pod may stay on an unreachable Kubernetes node. `None`: for ever.
+    pub toleration: Option<Duration>,
+    /// The ports of the probes that only connect, or use plain HTTP.
+    pub plain_probe_ports: BTreeSet<u16>,
+    /// The ports of the probes that use TLS or gRPC.
+    pub other_probe_ports: BTreeSet<u16>,
+    /// Whether the kubelet starts a killed container again.
+    pub restarts_containers: bool,
+    /// Whether a volume of the pod outlasts its deletion.
+    pub has_persistent_volume: bool,
+}
+
+impl LossSettings {
+    pub fn read(pod: &Pod) -> LossSettings {
+        let Some(spec) = &pod.spec else { return LossSettings::default() };
+        let mut plain_probe_ports = BTreeSet::new();
+        let mut other_probe_ports = BTreeSet::new();
+        for container in spec.containers.iter().chain(sidecars(spec)) {
+            for probe in container.readiness_probe.iter().chain(&container.liveness_probe) {
+                let port = |action: &Option<ProbeAction>| port_number(container, action.as_ref()?);
+                let is_https = probe.http_get.as_ref().is_some_and(|get| get.scheme == "HTTPS");
+                let http_ports =
+                    if is_https { &mut other_probe_ports } else { &mut plain_probe_ports };
+                http_ports.extend(port(&probe.http_get));
+                plain_probe_ports.extend(port(&probe.tcp_socket));
+                other_probe_ports.extend(port(&probe.grpc));
+            }
+        }
+        let mut volumes = spec.volumes.iter();
+        LossSettings {
+            toleration: toleration(spec),
+            plain_probe_ports: &plain_probe_ports - &other_probe_ports,
+            other_probe_ports,
+            restarts_containers: spec.restart_policy != "Never",
+            has_persistent_volume: volumes.any(|volume| {
+                volume.host_path.is_some() || volume.persistent_volume_claim.is_some()
+            }),
+        }
+    }
+}
+
+/// The init containers that keep running.
+pub(crate) fn sidecars(spec: &PodSpec) -> impl Iterator<Item = &Container> {
+    spec.init_containers.iter().filter(|container| container.restart_policy == "Always")
+}
+
+/// The first toleration that matches decides. Without one, the cluster evicts the pod at once.
+fn toleration(spec: &PodSpec) -> Option<Duration> {
+    let matches = |Toleration { key, operator, value, effect, .. }: &&Toleration| {
+        ["", "NoExecute"].contains(&effect.as_str())
+            && ["", UNREACHABLE_TAINT].contains(&key.as_str())
+            && (operator == "Exists" || value.is_empty())
+    };
+    let Some(found) = spec.tolerations.iter().flatten().find(matches) else {
+        return Some(Duration::ZERO);
+    };
+    // The API accepts any number, and a time that far away would overflow.
+    let seconds = found.toleration_seconds?.clamp(0, i32::MAX.into());
+    Some(Duration::from_secs(seconds.unsigned_abs()))
+}
+
+fn port_number(container: &Container, action: &ProbeAction) -> Option<u16> {
+    let Some(name) = action.port.as_str() else { return action.port.as_u64()?.try_into().ok() };
+    let mut declared = container.ports.iter().flatten();
+    declared.find(|port| port.name == name).map(|port| port.container_port)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn settings(spec: Value) -> LossSettings {
+        LossSettings::read(&serde_json::from_value(json!({"spec": spec})).unwrap())
+    }
+
+    #[test]
+    fn first_matching_toleration_decides() {
+        let of = |key: &str, seconds: Option<i64>| json!({"key": key, "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": seconds});
+        let not_ready = of("node.kubernetes.io/not-ready", Some(5));
+        for (tolerations, expected) in [
+            (json!([not_ready, of(UNREACHABLE_TAINT, Some(300))]), Some(300)),
+            (json!([of(UNREACHABLE_TAINT, None)]), None),
+            (json!([{"operator": "Exists"}, of(UNREACHABLE_TAINT, Some(300))]), None),
+            (json!([of(UNREACHABLE_TAINT, Some(-1))]), Some(0)),
+            (json!([not_ready]), Some(0)),
+        ] {
+            let found = settings(json!({"tolerations": tolerations})).toleration;
+            assert_eq!(found, expected.map(Duration::from_secs), "{tolerations}");
+        }
+    }
+
+    #[test]
+    fn probes_of_all_running_containers_have_ports() {
+        let found = settings(json!({
+            "containers": [{
+                "ports": [{"name": "http", "containerPort": 80}],
+                "readinessProbe": {"httpGet": {"port": "http", "scheme": "HTTP"}},
+                "livenessProbe": {"httpGet": {"port": 443, "scheme": "HTTPS"}},
+            }],
+            "initContainers": [{
+                "restartPolicy": "Always",
+                "readinessProbe": {"tcpSocket": {"port": 81}},
+                "livenessProbe": {"grpc": {"port": 82}},
+            }],
+        }));
+        assert_eq!(found.plain_probe_ports, [80, 81].into());
+        assert_eq!(found.other_probe_ports, [82, 443].into());
+    }
+
+    #[test]
+    fn grace_period_follows_the_release() {
+        assert_eq!([31, 32, 0].map(default_grace_period), [40, 50, 50].map(Span::secs));
+    }
+}
