@@ -29,8 +29,8 @@ workload:
         insert: {post: "/rooms/{key}/messages", json: {text: "{value}"}, status: 201}
         elements: {get: "/rooms/{key}/messages", values: "$.messages[*].text"}
 faults:
-  - {at: 10s, for: 40s, inject: {datacenter-loss: {zone: db/leader, how: dark}}}
+  - {at: 10s, for: 80s, inject: {datacenter-loss: {zone: db/leader, how: dark}}}
 checks:
   - lost-writes: {wait: 5s}
-  - recovery: {within: 30s}
+  - recovery: {within: 70s}   # a usual cluster sends requests to the lost pods for 50 s
 recover: 15s

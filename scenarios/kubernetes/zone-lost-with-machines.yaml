@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../scenario.schema.json
 #
 # The leader's zone is lost with its nodes: firedrill kills the etcd pods there, and no replacement starts before the
-# heal. To power off the nodes as well, set the target's `node_commands`.
+# heal. To power off the nodes instead, set the target's `node_commands`.
 #
 # Needs a cluster with three zones that runs etcd: kubectl apply -f scenarios/kubernetes/manifests/etcd.yaml
 # Needs the agent image where the cluster can pull it: firedrill image --tag IMAGE --push

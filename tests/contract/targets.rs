@@ -239,6 +239,7 @@ pub fn pod() -> Option<TestTarget> {
             .map(|life| Condition { life, ..Condition::default() })
             .into(),
         loses_zones: false,
+        grace_period: Duration::from_secs(14),
         fenced: [].into(),
         needs_traffic: false,
         commands: Commands::default(),

@@ -14,6 +14,7 @@ mod generators;
 mod groups;
 mod image;
 mod killed;
+mod lost_machine;
 mod namespaces;
 mod own_tests;
 mod ownership;

@@ -90,3 +90,57 @@ checks: [{{recovery: {{within: 20s}}}}]
     members.kubectl("scale deployment old --replicas=2");
     assert!(!run(&format!("status --namespace {namespace}")).out.contains("fenced"));
 }
+
+#[test]
+fn volumes_that_scaling_would_delete_are_named_and_a_fence_is_refused() {
+    let Some(cluster) = cluster().filter(|cluster| cluster.is_lab()) else {
+        return println!("skipped: only the lab has the image");
+    };
+    cluster.load_busybox();
+    // The lab has no storage classes, so these claims get volumes of their own.
+    let name = format!("volume-{:08x}", rand::random::<u32>());
+    let storage = format!("accessModes: [ReadWriteOnce], storageClassName: {name}");
+    let claims = format!(
+        "replicas: 2
+  persistentVolumeClaimRetentionPolicy: {{whenScaled: Delete}}
+  volumeClaimTemplates: [{{metadata: {{name: data}}, spec: {{{storage}, resources: {{requests: {{storage: 1Mi}}}}}}}}]"
+    );
+    let db = web_server("StatefulSet", "db", "", "").replace("replicas: 2", &claims);
+    let members = cluster.deploy(&db.replacen(
+        "{name: db}",
+        "{name: db, labels: {argocd.argoproj.io/instance: db}}",
+        1,
+    ));
+    let volumes = [0, 1].map(|number| {
+        format!(
+            "---\n{{apiVersion: v1, kind: PersistentVolume, metadata: {{name: {name}-{number}}}, \
+             spec: {{{storage}, capacity: {{storage: 1Mi}}, hostPath: {{path: /run/{name}-{number}}}}}}}\n"
+        )
+    });
+    let file = members.home.write("volumes.yaml", &volumes.concat());
+    cluster.kubectl(&format!("apply -f {}", file.display()));
+    members.await_ready("statefulsets/db");
+
+    let run = |command: &str, fault: &str| {
+        let scenario = format!(
+            "name: volumes
+target: {{kubernetes: {{namespace: {}, groups: {{db: {{statefulset: db}}}}, ports: {{client: 8080}}}}}}
+workload: {{client: http, model: requests, rate: 10/s}}
+faults: [{{at: 4s, for: 1s, {fault}}}]
+checks: [{{recovery: {{within: 20s, from: heal}}}}]
+",
+            members.namespace
+        );
+        members.home.write("s.yaml", &scenario);
+        members.home.run_command(members.as_admin(command))
+    };
+    let fence = "inject: {stop: {nodes: db-0}}, failover: [{stop: db/all}]";
+    run("run s.yaml", fence).expect(2, &["delete its volumes: data-db-0, data-db-1", "`Retain`"]);
+    run("plan s.yaml", "inject: {scale: {to: 1}}")
+        .expect(0, &["deletes the volumes data-db-1 with"]);
+    let retain = r#"{"spec":{"persistentVolumeClaimRetentionPolicy":{"whenScaled":"Retain"}}}"#;
+    members.kubectl(&format!("patch statefulset db -p {retain}"));
+    run("plan s.yaml", fence)
+        .expect(0, &["Argo CD manages StatefulSet db, and may undo the step `stop`"]);
+    cluster.kubectl(&format!("delete --wait=false -f {}", file.display()));
+}

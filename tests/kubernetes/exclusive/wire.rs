@@ -35,7 +35,7 @@ fn compare(rows: &[Row]) {
     let namespace = &members.namespace;
     let groups = "{server: {statefulset: server}, caller: {statefulset: caller}}";
     let target = format!(
-        "{{namespace: {namespace}, groups: {groups}, ports: {{client: 5000}}, agent_image: '{}'}}",
+        "{{namespace: {namespace}, groups: {groups}, ports: {{client: 5000}}, agent_image: '{}', node_monitor_grace_period: 14s}}",
         cluster.image
     );
     let cordon = "on_demand: [{name: dark, inject: {datacenter-loss: {zone: dc1, how: dark}}}]";

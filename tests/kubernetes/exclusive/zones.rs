@@ -99,7 +99,9 @@ mod long {
             text.replace("firedrill/agent:0.1.3", &cluster.image)
         };
         all[1].apply(&edit(read("namespaces.yaml")));
-        all[1].home.write("s.yaml", &read("chat-zone-lost.yaml"));
+        let service = "    service:";
+        let grace_period = format!("    node_monitor_grace_period: 14s\n{service}");
+        all[1].home.write("s.yaml", &read("chat-zone-lost.yaml").replace(service, &grace_period));
         await_chat(&all);
         all
     }

@@ -32,7 +32,7 @@ workload:
 faults:
   - at: 5s                      # after the start of the load
     for: 10s                    # required; measured from the proven injection
-    inject: {kill: {nodes: one}}   # with an agent, add `silent: true`: a machine that dies closes no connection
+    inject: {kill: {nodes: one}}   # to lose its machine, add `silent: true`, an agent, and about a minute
 
 # The requirements. See `firedrill list checks`.
 checks:

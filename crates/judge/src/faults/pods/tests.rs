@@ -1,1 +1,77 @@
+//! Tests the verdict and the wording of each kind of facts.
 
+use super::*;
+use crate::fixtures::{add, done, kill, ms, record, whole};
+use crate::{Budget, RunCheck, Scope, ScopedCheck, Spec, judge_all, spec};
+use firedrill_record::history::cluster::ClusterObservation;
+use firedrill_record::history::{Call, NodeEvent, Outcome, Sample};
+use firedrill_record::quantity::Span;
+
+/// A run of 60 s on Kubernetes that kills n1 from 5 s to 45 s. Each third operation fails from then until this second.
+fn run(errors_until: u32, facts: &[ClusterFact]) -> Run {
+    let mut record = record("set");
+    record.header.target = "kubernetes".into();
+    record.header.workload.rate = firedrill_record::quantity::Rate::per_second_of(10.0).unwrap();
+    for tick in 0..600 {
+        let is_error = (50..10 * errors_until).contains(&tick) && tick % 3 == 0;
+        let outcome = if is_error { Outcome::Fail("time-out".into()) } else { done() };
+        let at = 100.0 * f64::from(tick);
+        let call = Call::Insert { key: 0, element: tick.into() };
+        add(&mut record, 0, call, ms(at), ms(at + 1.0), outcome);
+    }
+    whole(&mut record, 6e4);
+    record.faults.push(kill(0, ms(5e3), ms(45e3)));
+    let kind = NodeEventKind::Noticed(Noticed::NotReady);
+    record.nodes.push(NodeEvent { at: ms(19e3), node: "n1".into(), kind });
+    let mut run = Run::from(record);
+    run.cluster
+        .extend(facts.iter().map(|fact| ClusterObservation::new(0, "n1".into(), fact.clone())));
+    run
+}
+
+fn lost(replicas: usize, toleration: Option<u64>) -> ClusterFact {
+    let toleration = toleration.map(Span::secs);
+    ClusterFact::MachineLost(LostPod::new("Owner web".into(), replicas, Span::secs(14), toleration))
+}
+
+fn recovery(run: &Run, within: u64) -> Finding {
+    let spec = Spec::Recovery(spec::Recovery::within(Span::secs(within)));
+    let check = RunCheck::Record(ScopedCheck::new(spec, Scope::All, None));
+    judge_all(run, &[check], Budget::default(), &|_| None).cases.pop().unwrap().finding
+}
+
+#[test]
+fn failure_names_the_delay_that_explains_it() {
+    let summary = |errors_until, fact| recovery(&run(errors_until, &[fact]), 5).summary;
+    assert!(summary(20, lost(3, None)).contains("the cluster takes 14s to notice"));
+    assert!(summary(45, lost(1, None)).contains("the cluster does not replace them"));
+    assert!(summary(45, lost(1, Some(300))).contains("a shorter toleration"));
+    for errors_until in [12, 40] {
+        let summary = summary(errors_until, lost(3, None));
+        assert!(summary.ends_with("allowed 5s"), "{summary}");
+    }
+}
+
+#[test]
+fn heal_of_a_pod_that_was_kept_down_is_help() {
+    let mut run = run(45, &[]);
+    assert_eq!(recovery(&run, 50).code, Code::Ok, "a controller has replaced it");
+    run.record.samples.push(Sample::of_pods_kept_down(0, ms(5e3)));
+    assert_eq!(recovery(&run, 50).code, Code::EndedByHeal);
+    assert_eq!(run.record.probe_samples().count(), 0);
+}
+
+#[test]
+fn blocked_drain_fails_unless_another_fault_keeps_pods_down() {
+    let mut run = run(0, &[ClusterFact::DrainBlocked("the budget".into())]);
+    assert_eq!(cases(&run)[0].finding.code, Code::DrainBlocked);
+    run.record.faults.push(kill(1, ms(4e3), ms(9e3)));
+    assert!(cases(&run).is_empty());
+}
+
+#[test]
+fn crash_loop_fails_with_its_log() {
+    let run = run(0, &[lost(3, None), ClusterFact::CrashLoop("it ended:\n  bad".into())]);
+    let finding = cases(&run).remove(0).finding;
+    assert_eq!((finding.code, finding.evidence), (Code::CrashLoop, vec!["  bad".to_string()]));
+}
