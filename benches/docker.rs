@@ -77,6 +77,7 @@ async fn target(run: &str, names: &[String], folder: &Path) -> Outcome<(Docker, 
     let docker = Docker::new(Options {
         data: std::env::temp_dir(),
         drives: Default::default(),
+        relayed: Default::default(),
         standbys: Default::default(),
         has_backups: false,
         searches_links: false,

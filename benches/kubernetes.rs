@@ -55,6 +55,7 @@ impl Namespace {
         Options {
             run: format!("bench-{:08x}", rand::random::<u32>()),
             folder: self.home.path("run"),
+            grace_period: Duration::from_secs(14),
             cluster: self.which(),
             pods: pods(&self.name, selector),
             nodes: vec![],

@@ -20,9 +20,11 @@ from aiokafka.record.memory_records import MemoryRecords
 from firedrill_exec import Failed, Json, serve
 from firedrill_exec.cluster import ClusterClient
 
+PORT = 9092
 BROKER_RESOURCE = 4
 FETCH_BYTES = 2**24
 ADMIN_TIMEOUT_MS = 20_000
+RACK = "firedrill"  # a follower of Redpanda answers only a client that names one
 
 
 def check(code: int, message: str | None = None) -> None:
@@ -71,7 +73,7 @@ class Kafka(ClusterClient):
             if self.is_connected:
                 return
             await self.ask_all(self.metadata)
-            options = self.options | {"bootstrap_servers": self.nodes, "metadata_max_age_ms": 2000}
+            options = self.options | {"bootstrap_servers": self.servers(self.nodes, PORT), "metadata_max_age_ms": 2000}
             acks = "all" if self.acks == "all" else int(self.acks)
             self.producer = AIOKafkaProducer(acks=acks, enable_idempotence=self.is_idempotent, **options)
             self.consumers = [AIOKafkaConsumer(fetch_max_wait_ms=20, **options) for _ in range(self.keys)]
@@ -81,7 +83,7 @@ class Kafka(ClusterClient):
     @contextlib.asynccontextmanager
     async def admin(self) -> AsyncIterator[AIOKafkaAdminClient]:
         options = self.options | {"request_timeout_ms": ADMIN_TIMEOUT_MS}
-        admin = AIOKafkaAdminClient(bootstrap_servers=self.nodes, **options)
+        admin = AIOKafkaAdminClient(bootstrap_servers=self.servers(self.nodes, PORT), **options)
         try:
             await admin.start()
             yield admin
@@ -130,7 +132,7 @@ class Kafka(ClusterClient):
         async with self.node_locks[node]:
             connection = self.connections.pop(node, None)
             if not connection or not connection.connected():
-                connection = await create_conn(node, 9092, **self.options)
+                connection = await create_conn(*self.server(node, PORT), **self.options)
             try:
                 response = await connection.send(request)
             except BaseException:
@@ -183,7 +185,7 @@ class Kafka(ClusterClient):
         if node not in map(self.brokers.get, holders):
             return await self.call(call)  # it has no copy that could differ
         while True:
-            request = FetchRequest(0, 0, FETCH_BYTES, 0, [(self.run, [(number, offset, FETCH_BYTES)])])
+            request = FetchRequest(0, 0, FETCH_BYTES, 0, [(self.run, [(number, offset, FETCH_BYTES)])], RACK)
             _, partitions = (await self.ask(node, request)).topics[0]
             _, code, end, *_, data = partitions[0]
             check(code)

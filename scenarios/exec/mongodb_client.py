@@ -15,6 +15,7 @@ from pymongo.errors import OperationFailure
 
 Connection = AsyncMongoClient[Json]
 READ_PREFERENCES = ("primary", "primaryPreferred", "secondary", "secondaryPreferred", "nearest")
+PORT = 27017
 ADMIN_SECONDS = 10
 STATUS_SECONDS = 0.7
 
@@ -39,10 +40,10 @@ class MongoDB(ClusterClient):
         }
         if self.setting("JOURNAL"):
             self.options["journal"] = self.is_on("JOURNAL", True)
-        self.servers = {node: self.connect([node], directConnection=True) for node in self.nodes}
+        self.direct = {node: self.connect([node], directConnection=True) for node in self.nodes}
         self.cluster = self.connect(self.nodes, **self.options)
 
-    def connect(self, hosts: list[str], **options: Json) -> Connection:
+    def connect(self, nodes: list[str], **options: Json) -> Connection:
         if user := self.setting("USER"):
             options |= {"username": user, "password": self.setting("PASSWORD")}
             options["authSource"] = self.setting("AUTH_SOURCE", "admin")
@@ -50,14 +51,14 @@ class MongoDB(ClusterClient):
             if tls := self.tls():
                 options |= {"tls": True, "tlsCAFile": authority, "tlsCertificateKeyFile": identity}
                 options["tlsAllowInvalidHostnames"] = not tls.check_hostname
-            return Connection(hosts, **options)
+            return Connection(self.servers(nodes, PORT), **options)
 
     def collection(self, connection: Connection) -> AsyncCollection[Json]:
         return connection[self.setting("DATABASE", "firedrill")][self.run]
 
     async def state(self, node: str, seconds: float = STATUS_SECONDS) -> Json:
         """Returns what a node says about itself, and learns the address that it announces."""
-        state = await finish(self.servers[node].admin.command("hello"), seconds)
+        state = await finish(self.direct[node].admin.command("hello"), seconds)
         if "me" in state:
             host, _, port = state["me"].lower().rpartition(":")
             self.announced[host, int(port)] = node
@@ -87,13 +88,13 @@ class MongoDB(ClusterClient):
         return "done"
 
     async def replica(self, node: str, call: Json) -> Json:
-        server = self.servers[node]
+        server = self.direct[node]
         try:
             return await finish(self.elements(server, call["key"]), self.timeout)
         except OperationFailure:
             # A server that recovers its users after a restart ends their logins, and the driver keeps the connections.
-            if self.servers[node] is server:
-                self.servers[node] = self.connect([node], directConnection=True)
+            if self.direct[node] is server:
+                self.direct[node] = self.connect([node], directConnection=True)
                 await server.close()
             raise
 

@@ -20,6 +20,7 @@ from aio_pika.abc import AbstractChannel, AbstractConnection
 from firedrill_exec import Failed, Json, serve
 from firedrill_exec.cluster import ClusterClient
 
+PORT = 5672
 RECONNECT_SECONDS = 0.2
 STREAM_PREFETCH = 1000
 
@@ -51,8 +52,10 @@ class RabbitMQ(ClusterClient):
         self.attempts, self.get_lock = 0, asyncio.Lock()
 
     async def connect(self, node: str) -> AbstractConnection:
+        host, port = self.server(node, PORT)
         return await aio_pika.connect(
-            host=node,
+            host=host,
+            port=port,
             login=self.user,
             password=self.password,
             virtualhost=self.vhost,
@@ -192,11 +195,14 @@ class RabbitMQ(ClusterClient):
             return await self.read_stream(channel, call["key"])
 
     async def management(self, node: str, path: str) -> Json:
-        tls: Json = {"ssl": self.context, "server_hostname": node} if self.has_management_tls else {}
-        reader, writer = await asyncio.open_connection(*self.address(node, "management"), **tls)
+        host, port = self.address(node, "management")
+        name = host if node in self.named_hosts else node
+        tls: Json = {"ssl": self.context, "server_hostname": name} if self.has_management_tls else {}
+        reader, writer = await asyncio.open_connection(host, port, **tls)
         with contextlib.closing(writer):
             login = base64.b64encode(f"{self.user}:{self.password}".encode()).decode()
-            request = f"GET /api/{path}?disable_stats=true HTTP/1.0\r\nAuthorization: Basic {login}\r\n\r\n"
+            headers = f"Host: {name}\r\nAuthorization: Basic {login}"
+            request = f"GET /api/{path}?disable_stats=true HTTP/1.0\r\n{headers}\r\n\r\n"
             writer.write(request.encode())
             head, _, body = (await reader.read()).decode().partition("\r\n\r\n")
         if head.split()[1:2] != ["200"]:

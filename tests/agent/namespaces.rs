@@ -17,7 +17,7 @@ use firedrill::condition::{Delivery, Link};
 use rustix::process::{Pid, Signal, kill_process};
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
-use crate::old_kernels::WITHOUT_EGRESS;
+use crate::old_kernels::agent_options;
 
 /// How long a test waits for an expected event.
 pub const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
@@ -278,7 +278,7 @@ impl Agent {
         let mut command = Command::new("ip");
         let agent = [env!("CARGO_BIN_EXE_firedrill"), "agent", "--lease", lease];
         command.args(["netns", "exec", side]).args(agent);
-        command.args(std::env::var_os(WITHOUT_EGRESS).map(|_| "--without-egress"));
+        command.args(agent_options());
         command
     }
 

@@ -1,5 +1,5 @@
-//! Tests the agent as on kernels that lack parts of the packet filter. Before Linux 5.16, there is no hook for outgoing
-//! frames. Before 5.12, tables do not disappear with their owner, and the agent injects no network fault.
+//! Tests the agent as on kernels that lack parts of the packet filter, or refuse them in a user namespace. Before Linux
+//! 5.12, tables do not disappear with their owner, and the agent injects no network fault.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
@@ -11,30 +11,61 @@ use firedrill::condition::Link;
 
 use crate::namespaces::*;
 
-/// Makes all agents of these tests work without the hook for outgoing frames.
-pub const WITHOUT_EGRESS: &str = "FIREDRILL_TESTS_WITHOUT_EGRESS";
+/// Has further options for all agents of these tests.
+const OPTIONS: &str = "FIREDRILL_TESTS_AGENT_OPTIONS";
+/// The options that stand for WSL2, COS, a user namespace, and a user namespace on COS.
+const KERNELS: [&str; 4] = [
+    "--without-egress",
+    "--without-ingress",
+    "--without-rewriting",
+    "--without-ingress --without-rewriting",
+];
+
+/// The further options of all agents.
+pub fn agent_options() -> Vec<String> {
+    std::env::var(OPTIONS).unwrap_or_default().split_whitespace().map(String::from).collect()
+}
 
 #[test]
-fn lost_packets_are_no_error_for_the_sender() {
+fn cuts_and_silence_are_no_error_for_the_sender() {
     let Some(lab) = Lab::new() else { return };
-    let mut agent = lab.agent_with(&["--without-egress"]);
-    let shaping = agent.hello.shaping.clone();
-    assert!(matches!(&shaping, Shaping::Nothing(reason) if reason.contains("5.16")), "{shaping:?}");
-    for family in [0, 1] {
-        let (near, far) = lab.udp_pair(family);
-        wait_until_passes(&near, &far);
-        agent.hold(&[link(&FAR, Direction::Out, Link::CUT)]);
-        for _ in 0..3 {
-            near.send(b"x").unwrap();
+    let rules = || Command::new("ip").args(["-n", &lab.near, "rule"]).output().unwrap().stdout;
+    let before = rules();
+    for options in KERNELS {
+        let mut agent = lab.agent_with(&Vec::from_iter(options.split(' ')));
+        let outgoing = Order::Hold(vec![link(&FAR, Direction::Out, Link::CUT)]);
+        for (fault, heal) in
+            [(outgoing, Order::Hold(vec![])), (Order::Silence(true), Order::Silence(false))]
+        {
+            for family in [0, 1] {
+                let (near, far) = lab.udp_pair(family);
+                wait_until_passes(&near, &far);
+                agent.order(fault.clone()).unwrap();
+                for _ in 0..3 {
+                    near.send(b"x").expect(options);
+                }
+                assert!(!passes(&near, &far), "{options}: {fault:?}");
+                agent.order(heal.clone()).unwrap();
+                wait_until_passes(&near, &far);
+            }
         }
-        assert!(!passes(&near, &far));
-        assert!(agent.count()[0] >= 3);
-        agent.hold(&[]);
-        wait_until_passes(&near, &far);
+        let (near, far) = lab.udp_pair(0);
+        agent.hold(&[link(&FAR, Direction::In, Link::CUT)]);
+        assert!(!passes(&far, &near) && agent.count()[0] > 0, "{options}");
+        agent.close();
+        agent.wait();
+        assert_eq!(rules(), before, "{options}");
     }
+}
+
+#[test]
+fn missing_part_of_the_kernel_is_named() {
+    let Some(lab) = Lab::new() else { return };
+    let mut agent = lab.agent_with(&["--without-egress", "--without-rewriting"]);
+    assert!(!agent.hello.features.rewriting && agent.hello.features.ingress);
     let late = Link { latency: firedrill::quantity::Span::millis(10), ..Link::default() };
     let error = agent.order(Order::Hold(shaped(late).to_vec())).unwrap_err();
-    assert!(error.contains("traffic shaping is not available"), "{error}");
+    assert!(error.contains("not available") && error.contains("NFT_FWD_NETDEV"), "{error}");
 }
 
 #[test]
@@ -80,11 +111,17 @@ mod long {
     use super::*;
 
     #[test]
-    fn faults_work_without_the_hook_for_outgoing_frames() {
-        let mut tests = Command::new(std::env::current_exe().unwrap());
-        tests.args(["cuts::", "refusals::", "lifecycle::", "resolver::", "dns::"]);
-        let out = tests.env(WITHOUT_EGRESS, "true").output().unwrap();
-        let output = String::from_utf8_lossy(&out.stdout);
-        assert!(out.status.success(), "{output}{}", String::from_utf8_lossy(&out.stderr));
+    fn faults_work_on_each_kernel() {
+        for options in KERNELS {
+            let mut tests = Command::new(std::env::current_exe().unwrap());
+            tests.args(["cuts::", "refusals::"]);
+            if !options.contains("rewriting") {
+                tests.args(["lifecycle::", "resolver::", "dns::"]);
+            }
+            let out = tests.env(OPTIONS, options).output().unwrap();
+            let [output, errors] =
+                [&out.stdout, &out.stderr].map(|text| String::from_utf8_lossy(text));
+            assert!(out.status.success(), "{options}: {output}{errors}");
+        }
     }
 }

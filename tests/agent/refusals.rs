@@ -29,6 +29,9 @@ fn reset_closes_open_connections_and_refuses_new_ones() {
                 let held: Vec<_> = ways.iter().map(|way| delivered(*way, delivery)).collect();
                 agent.hold(&held);
                 assert_reset(&mut near);
+                if !agent.hello.features.rewriting {
+                    far.write_all(b"the peer learns of it now").unwrap();
+                }
                 assert_reset(&mut far);
                 let refused = lab.connect(&listener).unwrap_err();
                 assert_eq!(refused.kind(), ErrorKind::ConnectionRefused, "{ways:?} {address}");
@@ -73,7 +76,7 @@ fn reset_affects_only_tcp_and_reject_affects_all_traffic() {
         // The far side gets an ICMP error, which a later call reports.
         let error = (0..100).find_map(|_| far.send(b"x").err());
         assert_eq!(error.map(|e| e.kind()), Some(ErrorKind::ConnectionRefused));
-        if std::env::var_os(crate::old_kernels::WITHOUT_EGRESS).is_none() {
+        if agent.hello.features.egress && agent.hello.features.rewriting {
             let (near, _far) = lab.udp_pair(family);
             near.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
             near.send(b"the error comes later").unwrap();

@@ -126,6 +126,7 @@ pub fn container() -> Option<TestTarget> {
         data: std::env::temp_dir(),
         drives: Default::default(),
         standbys: Default::default(),
+        relayed: Default::default(),
         has_backups: false,
         searches_links: false,
         scaling: None,

@@ -2,11 +2,13 @@
 
 use std::process::Command;
 
+use firedrill::history::file;
 use firedrill_testkit::Home;
 use firedrill_testkit::containers::{docker, engine, free_prefix, try_docker};
 
 const PYTHON: &str = "image: firedrill/patroni, init: true, stop_grace_period: 0s";
 const WEB: &str = "entrypoint: [python3, -u, -m, http.server, '8000']";
+const REQUESTS: &str = "workload: {client: http, model: requests, rate: 10/s}\nchecks: [{availability: {at_least: 0%}}]\n";
 
 /// A folder with a scenario, and the name of the test's own project and network.
 struct Team {
@@ -70,6 +72,75 @@ checks: [lost-writes]
     home.write("s.yaml", scenario);
     home.run("try s.yaml").expect(3, &["unhealthy"]);
     assert!(home.read("reports/.try/logs/db.log").contains("wrong password"));
+}
+
+#[test]
+fn signal_ends_the_wait_for_a_job_that_loops() {
+    if !engine() {
+        return;
+    }
+    let team = Team::new(
+        &format!(
+            "services:\n  migrate: {{{PYTHON}, entrypoint: [sleep, infinity], labels: [TEAM]}}\n  web: {{{PYTHON}, \
+             {WEB}, depends_on: {{migrate: {{condition: service_completed_successfully}}}}}}\n"
+        ),
+        &format!(
+            "target: {{docker: {{compose: compose.yaml, ports: {{client: {{web: 8000}}}}}}}}\n{REQUESTS}"
+        ),
+    );
+    let mut drill = team.home.start("run s.yaml --yes");
+    drill.wait_for("waiting for Compose to start the project, and run migrate to the end");
+    drill.interrupt().expect(3, &["interrupted"]);
+    assert_eq!(docker(&format!("ps --all --quiet --filter label={}", team.name)), "");
+    team.home.assert_nothing_left();
+}
+
+#[test]
+fn wait_that_runs_out_names_the_worker_that_has_died() {
+    if !engine() {
+        return;
+    }
+    let team = Team::new(
+        &format!(
+            "services:\n  worker: {{{PYTHON}, entrypoint: [python3, -c, 'import time; time.sleep(1); import absent']}}\n  \
+             web: {{{PYTHON}, entrypoint: [sleep, infinity]}}\n"
+        ),
+        &format!(
+            "target: {{docker: {{compose: compose.yaml, ports: {{client: {{web: 8000}}}}, ready: {{timeout: 10s}}}}}}\n{REQUESTS}"
+        ),
+    );
+    let result = team.home.run("run s.yaml --yes").expect(3, &["node worker", "named 'absent'"]);
+    assert!(!result.out.contains("ready.timeout"), "{}", result.out);
+}
+
+#[test]
+fn clients_feel_a_silent_death_at_a_published_port() {
+    if !engine() {
+        return;
+    }
+    let port = free_port();
+    let team = Team::new(
+        &format!("services: {{web: {{{PYTHON}, {WEB}, ports: ['127.0.0.1:{port}:8000']}}}}"),
+        "target: {docker: {compose: compose.yaml, ports: {client: 8000}}}
+workload: {client: http, model: requests, rate: 10/s, timeout: 1s}
+faults: [{at: 1s, for: 3s, inject: {kill: {nodes: web, silent: true}}}]
+checks: [{recovery: {within: 60s, from: heal}}]
+",
+    );
+    let result = team.home.run("run s.yaml --yes").expect(0, &[]);
+    assert!(!result.out.contains("silent-loss"), "{}", result.out);
+    let record = file::read(&team.home.run_folder().join("history.jsonl.zst")).unwrap();
+    let fault = &record.faults[0];
+    let dead = fault.injected.as_ref().unwrap().effective..fault.healed.as_ref().unwrap().issued;
+    let sent = record.operations.iter().filter(|one| dead.contains(&one.invoked));
+    let ended =
+        sent.filter_map(|one| Some((one.invoked, one.returned.filter(|at| dead.contains(at))?)));
+    let waited = Vec::from_iter(ended.map(|(invoked, returned)| returned.since(invoked)));
+    assert!(!waited.is_empty() && waited.iter().all(|time| time.as_millis() > 500), "{waited:?}");
+
+    let with_url = format!("client: {{http: {{url: 'http://127.0.0.1:{port}'}}}}");
+    team.home.write("s.yaml", &team.home.read("s.yaml").replace("client: http", &with_url));
+    team.home.run("run s.yaml --yes").expect(0, &["silent-loss"]);
 }
 
 #[test]

@@ -169,6 +169,24 @@ mod long {
     }
 
     #[test]
+    fn silence_works_in_a_user_namespace() {
+        for (option, socket) in
+            [("--userns-remap=daemon", "docker.sock"), ("podman", "run/podman/podman.sock")]
+        {
+            let Some(engine) = Remote::start(&[option]) else { return };
+            let nodes = nodes_with(
+                "  - {at: 600ms, for: 1s, inject: {kill: {nodes: n1, silent: true}}}\n  \
+                 - {at: 4s, for: 1s, inject: {reject: {between: [n2, n3]}}}\n",
+            );
+            let socket = format!("unix://{}", engine.path(socket).display());
+            let drill = engine.drill("engine", &nodes.home, &[("DOCKER_HOST", &socket)]).end();
+            let drill = drill.expect(0, &["is down (exit code 137)"]);
+            assert!(!drill.out.contains("silent-loss"), "{}", drill.out);
+            nodes.assert_no_run_containers();
+        }
+    }
+
+    #[test]
     fn rootless_podman_is_found_and_drilled() {
         let Some(engine) = Remote::start(&["podman"]) else { return };
         let nodes = nodes_with(

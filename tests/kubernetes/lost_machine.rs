@@ -7,7 +7,7 @@ use serde_json::Value;
 
 /// Makes the readiness of a server depend on the Service `cache`, as that of most applications does on other pods.
 fn with_dependent_probe(server: &str) -> String {
-    let script = r##"/busybox mkdir /cgi-bin; printf "#!/busybox sh\n/busybox wget -qO/dev/null -T1 http://cache:8080 || echo Status: 500\necho\n" >/cgi-bin/ready; /busybox chmod +x /cgi-bin/ready; echo ok"##;
+    let script = r##"/busybox mkdir /cgi-bin; printf "#!/busybox sh\n/busybox timeout 1 /busybox wget -qO/dev/null http://cache:8080 || echo Status: 500\necho\n" >/cgi-bin/ready; /busybox chmod +x /cgi-bin/ready; echo ok"##;
     let probe =
         "httpGet: {port: 8080, path: /cgi-bin/ready}, timeoutSeconds: 2, failureThreshold: 2";
     server.replace("echo ok", script).replace("tcpSocket: {port: 8080}", probe)
@@ -178,9 +178,9 @@ fn replacement_that_keeps_crashing_fails_the_drill() {
     let text =
         members.home.read("s.yaml").replace("    ports:", "    ready: {timeout: 15s}\n    ports:");
     members.home.write("s.yaml", &text);
-    members
-        .run("run s.yaml")
-        .expect(1, &["crash-loop", "db-0 still crashes", "exit code 7", "no config"]);
+    // The scenario's own role may not read logs.
+    let result = members.home.run_command(members.as_admin("run s.yaml"));
+    result.expect(1, &["crash-loop", "db-0 still crashes", "exit code 7", "no config"]);
 }
 
 #[test]
@@ -248,8 +248,7 @@ mod long {
     #[test]
     fn probe_that_no_agent_can_answer_is_listed() {
         let Some(members) = deploy() else { return };
-        let probe =
-            "exec: {command: [/busybox, wget, -qO-, -T1, 'http://cache:8080']}, timeoutSeconds: 2";
+        let probe = "exec: {command: [/busybox, timeout, '1', /busybox, wget, -qO-, 'http://cache:8080']}, timeoutSeconds: 2";
         members.apply(
             &web_server("StatefulSet", "db", "", "").replace("tcpSocket: {port: 8080}", probe),
         );

@@ -1,4 +1,5 @@
-//! Finds packages that `make test` would compile again after `make drill`, because their features differ.
+//! Finds packages that `make test` would compile again after `make drill`, because their features differ, and
+//! libraries whose versions differ between the image and the tests.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -32,4 +33,12 @@ fn drill_and_tests_use_the_same_features() {
     let tests = packages(&["--workspace"]);
     let names = drill.difference(&tests).filter_map(|line| line.split(' ').next());
     assert_eq!(Vec::from_iter(names), WITH_OPTIONAL_PARTS, "list their features in Cargo.toml");
+}
+
+#[test]
+fn image_has_the_libraries_that_the_clients_are_tested_with() {
+    let read = |path| std::fs::read_to_string(firedrill_testkit::repository().join(path)).unwrap();
+    let (image, tested) = (read("packaging/Dockerfile"), read("scenarios/exec/requirements.txt"));
+    let pins = Vec::from_iter(image.split_whitespace().filter(|word| word.contains("==")));
+    assert!(!pins.is_empty() && pins.iter().all(|pin| tested.lines().any(|line| line == *pin)));
 }

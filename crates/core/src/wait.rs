@@ -16,6 +16,7 @@ pub const LOG_TARGET: &str = "firedrill::wait";
 const QUIET: Duration = Duration::from_secs(5);
 /// How often a wait is shown again.
 const PERIOD: Duration = Duration::from_secs(15);
+const ADVICE: &str = "; if it only needs more time, set the target's `ready.timeout` above";
 
 tokio::task_local! {
     static REASON: Reason;
@@ -76,5 +77,12 @@ pub fn ready_timeout(minimum: Duration) -> Duration {
 
 /// The end of the message about a wait that has run out after this time.
 pub fn advice(limit: &Duration) -> String {
-    format!("; if it only needs more time, set the target's `ready.timeout` above {limit:?}")
+    format!("{ADVICE} {limit:?}")
+}
+
+/// The message about a wait that has failed after a node's death. More time would not help.
+pub fn after_death(node: impl Display, failure: &str, error: impl Display) -> String {
+    let error = error.to_string();
+    let error = error.split(ADVICE).next().unwrap_or_default();
+    format!("node {node} has died: {}\n  after that, {error}", failure.trim_end())
 }

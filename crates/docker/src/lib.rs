@@ -107,6 +107,8 @@ pub struct Options {
     pub binary: PathBuf,
     /// The nodes whose drives have faults, with those faults.
     pub drives: BTreeMap<NodeId, Drive>,
+    /// The nodes that may die silently, so that clients reach their published ports through relays.
+    pub relayed: std::collections::BTreeSet<NodeId>,
     /// The cold standbys that a step `start` names. `None`: the drill has no runbook, so all nodes must run.
     pub standbys: Option<std::collections::BTreeSet<NodeId>>,
 }

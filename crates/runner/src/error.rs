@@ -177,6 +177,8 @@ pub(crate) enum Abort {
     Invariant { name: String, when: &'static str, why: String },
     #[error("{name} does not succeed even without a fault: {why}")]
     Test { name: String, why: String },
+    #[error("{}", wait::after_death(node, failure, then))]
+    AfterDeath { node: NodeId, failure: String, then: Box<Abort> },
     #[error("initialize: {0}")]
     Initialize(GroupError),
     #[error("group {group}: {error}")]

@@ -27,7 +27,8 @@ const LINKS_MAX: usize = 40;
 /// Creates a run's folder in `out`, and writes the scenario, the overrides and the plan to it.
 pub(crate) fn create(prepared: &Prepared, out: &Path, binary: &Path) -> Result<RunPaths, Error> {
     let stamp = jiff::Timestamp::now().strftime(STAMP);
-    let run = format!("{}-{stamp}-{:04x}", prepared.scenario.name, rand::random::<u16>());
+    let name = firedrill_scenario::ascii_name(&prepared.scenario.name);
+    let run = format!("{name}-{stamp}-{:04x}", rand::random::<u16>());
     let folder = out.join(&run);
     fs::create_dir_all(out).map_err(Error::write(out))?;
     files::create_folder(&folder).map_err(Error::write(&folder))?;

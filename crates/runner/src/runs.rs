@@ -196,7 +196,8 @@ fn has_own_name(run: &RunSummary) -> bool {
     let is_number = |(part, digits): (&str, usize)| {
         part.len() == digits && part.bytes().all(|byte| byte.is_ascii_hexdigit())
     };
-    let rest = run.run.strip_prefix(&run.scenario).and_then(|rest| rest.strip_prefix('-'));
+    let name = firedrill_scenario::ascii_name(&run.scenario);
+    let rest = run.run.strip_prefix(&name).and_then(|rest| rest.strip_prefix('-'));
     let parts: Vec<&str> = rest.unwrap_or_default().split('-').collect();
     parts.len() == 3 && parts.into_iter().zip([8, 6, 4]).all(is_number)
 }

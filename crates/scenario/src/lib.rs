@@ -80,6 +80,7 @@ pub use system::targets::{
 pub use values::address::{Address, Host};
 pub use values::braces::{placeholders_in, replace_placeholders};
 pub use values::json::Json;
+pub use values::name::{ascii_name, name_hash};
 pub use values::node_references::{NodeReference, ReferencedNode};
 pub use values::placeholders::{Part, Piece, Template, Variable};
 pub use values::status::StatusCodes;
@@ -113,10 +114,10 @@ use firedrill_record::quantity::Span;
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Scenario {
-    /// Name of the scenario in reports: letters, digits, `-`, `_` and `.`, at most 100 characters, not beginning with a
-    /// dot.
+    /// Name of the scenario in reports: letters of any script, digits, `-`, `_` and `.`, at most 100 characters, not
+    /// beginning with a dot.
     #[serde(deserialize_with = "values::bounds::name")]
-    #[schemars(regex(pattern = r"^[A-Za-z0-9_.-]{1,100}$"))]
+    #[schemars(regex(pattern = r"^([A-Za-z0-9_.-]|[^\x00-\x7f]){1,100}$"))]
     pub name: String,
     /// What the scenario verifies, in one sentence.
     #[serde(default)]

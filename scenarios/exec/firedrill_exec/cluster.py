@@ -23,7 +23,9 @@ class ClusterClient(Client):
         self.model: str = hello["model"]
         self.timeout: float = hello["timeout_ms"] / 1000
         self.nodes = sorted(node for node, ports in self.endpoints.items() if "client" in ports or not ports)
+        self.named_hosts: list[str] = hello.get("named_hosts", [])
         self.announced: dict[tuple[str, int], str] = {}  # the node of each address that a server calls its own
+        self.announced |= {self.address(node): node for node in self.named_hosts}
         self.resolve_nodes()
         resolve, connect = socket.getaddrinfo, socket.socket.connect
 
@@ -36,6 +38,13 @@ class ClusterClient(Client):
 
         socket.getaddrinfo = resolve_announced  # type: ignore[assignment]
         socket.socket.connect = connect_to_announced  # type: ignore[assignment,method-assign]
+
+    def server(self, node: str, port: int) -> tuple[str, int]:
+        """The host and the port by which a library calls a node. TLS checks this host. `port` is the usual one."""
+        return self.address(node) if node in self.named_hosts else (node, port)
+
+    def servers(self, nodes: list[str], port: int) -> list[str]:
+        return [f"{host}:{number}" for host, number in (self.server(node, port) for node in nodes)]
 
     def node_at(self, host: str, port: int) -> str | None:
         """The node that announces this address, or whose name is the first part of the host."""

@@ -88,6 +88,12 @@ struct Agent {
     /// Inject network faults as on a kernel before 5.16, without the hook for outgoing frames
     #[arg(long)]
     without_egress: bool,
+    /// Inject them as on a kernel without rules for devices
+    #[arg(long)]
+    without_ingress: bool,
+    /// Inject them as in a user namespace, without rules that rewrite packets
+    #[arg(long)]
+    without_rewriting: bool,
     /// Intercept calls as on a kernel that cannot destroy sockets
     #[arg(long)]
     without_destroy: bool,
@@ -103,9 +109,15 @@ impl Agent {
 /// process.
 fn agent(args: Vec<OsString>) -> Result<Exit, CliError> {
     let options = Agent::parse_from(with_name("firedrill agent", args));
+    let allowed = agent::network::protocol::Features {
+        ingress: !options.without_ingress,
+        egress: !options.without_egress,
+        rewriting: !options.without_rewriting,
+        ..Default::default()
+    };
     serve(
         options.lease,
-        agent::network::serve(options.options(), !options.without_egress, !options.without_destroy),
+        agent::network::serve(options.options(), allowed, !options.without_destroy),
     )
 }
 

@@ -9,7 +9,7 @@ use crate::cli::exit::Exit;
 use crate::cli::{CliError, UsageError, terminal};
 use firedrill_core::secret::files;
 use firedrill_record::shell::quote_path;
-use firedrill_scenario::draft::{Draft, Product};
+use firedrill_scenario::draft::{CHECK, Draft, Product};
 use firedrill_scenario::{self as scenario, Language};
 
 pub fn new(args: NewArgs) -> Result<Exit, CliError> {
@@ -116,6 +116,9 @@ pub(super) fn write_draft(file: &Path, draft: &Draft, advice: &[String]) -> Resu
     }
     for line in advice {
         terminal::say(line);
+    }
+    if draft.text.contains(CHECK) && !advice.iter().any(|line| line.contains(CHECK)) {
+        terminal::say(&format!("look at the lines with `{CHECK}`, where firedrill had to guess"));
     }
     let path = quote_path(file);
     terminal::say(&format!(

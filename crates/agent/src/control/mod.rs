@@ -28,7 +28,7 @@ pub use node_network::{
 };
 pub use node_process::{ProcessAgent, ProcessProtocol};
 pub use resources::{InjectedFaults, ProcessFaults};
-pub use shaping::{cannot_shape, is_networked, is_shaped, uses_netem};
+pub use shaping::{cannot_shape, is_networked, is_shaped, missing_feature, uses_netem};
 pub use traffic::TrafficMeter;
 pub use version::{VERSION, too_old};
 

@@ -1,9 +1,10 @@
-//! Decides which faults require traffic shaping, and whether an agent can apply them. Pure.
+//! Decides which parts of the kernel a fault requires, such as traffic shaping, and whether an agent has them. Pure.
 
 use std::collections::BTreeMap;
 
+use crate::error::NetworkError;
 use crate::network::check_netem_link;
-use crate::network::protocol::Shaping;
+use crate::network::protocol::{Features, Shaping};
 use firedrill_core::condition::{Condition, Link, Links, Peer};
 
 /// Returns true if a condition requires more than a packet filter, and therefore depends on how the agent shapes
@@ -46,6 +47,21 @@ pub fn cannot_shape(condition: &Condition, shaping: &Shaping) -> Option<String> 
             Some(format!("{}, towards {peer}", check_netem_link(&link).err()?))
         }),
     }
+}
+
+/// Returns the part of the packet filter that a condition needs and an agent lacks, with the remedy.
+pub fn missing_feature(condition: &Condition, features: Features) -> Option<String> {
+    let links = || condition.links.to.values().chain(condition.links.from.values());
+    let error = if !features.rewriting && !condition.dns.is_healthy() {
+        NetworkError::NoRewriting
+    } else if !features.rejecting && links().any(|link| link.delivery.is_refusal()) {
+        NetworkError::NoRejecting
+    } else if !features.random && links().any(|link| link.loss.fraction() > 0.0) {
+        NetworkError::NoRandom
+    } else {
+        return None;
+    };
+    Some(error.to_string())
 }
 
 /// Returns the fault that a node's agent applies to traffic from a peer. Clients and outside hosts have no agent, so
@@ -91,6 +107,28 @@ mod tests {
         assert_eq!(received(&Peer::Clients, narrow), narrow);
         assert_eq!(received(&Peer::Node("n2".into()), narrow), Link::default());
         assert!(is_shaped(&Condition { links, ..Condition::default() }));
+    }
+
+    #[test]
+    fn only_faults_that_need_a_missing_feature_are_refused() {
+        let none = Features {
+            ingress: false,
+            egress: false,
+            rewriting: false,
+            rejecting: false,
+            random: false,
+        };
+        let reject = Link { delivery: firedrill_core::condition::Delivery::Reject, ..Link::CUT };
+        let loss = Link { loss: firedrill_record::quantity::Ratio::ALL, ..Link::default() };
+        for (link, option) in [(Link::CUT, None), (reject, Some("REJECT")), (loss, Some("NUMGEN"))]
+        {
+            let links = Links { to: [(Peer::Clients, link)].into(), ..Links::default() };
+            let condition = Condition { links, is_silent: true, ..Condition::default() };
+            assert_eq!(missing_feature(&condition, Features::default()), None);
+            let reason = missing_feature(&condition, none);
+            assert_eq!(reason.is_some(), option.is_some(), "{reason:?}");
+            assert!(reason.unwrap_or_default().contains(option.unwrap_or_default()));
+        }
     }
 
     #[test]

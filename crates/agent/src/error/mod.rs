@@ -122,8 +122,11 @@ pub enum KernelOperation {
     )]
     ClaimPacketFilter,
     /// The packet filter itself.
-    #[error("use nf_tables (requires Linux 5.12 or newer, with netdev)")]
+    #[error("use nf_tables (requires Linux 5.12 or newer, with NF_TABLES_INET)")]
     UseNfTables,
+    /// The route that loses packets.
+    #[error("route packets by their mark (requires IP_MULTIPLE_TABLES)")]
+    AddRoute,
 }
 
 #[cfg(feature = "agents")]

@@ -17,6 +17,15 @@ pub(crate) enum NetworkError {
     NoPacketFilter(Arc<AgentError>),
     #[error("this agent only sends probes")]
     ProbesOnly,
+    #[error(
+        "`dns` needs rules that rewrite packets, which this kernel refuses in a user namespace; \
+         use an engine that runs as root without `userns-remap`, or pods without `hostUsers: false`"
+    )]
+    NoRewriting,
+    #[error("`reset` and `reject` need the kernel's option NFT_REJECT_INET; use another host")]
+    NoRejecting,
+    #[error("`loss` needs the kernel's option NFT_NUMGEN; use another host")]
+    NoRandom,
     #[error("the kernel rejected the change: {0}")]
     ChangeRejected(io::Error),
     #[error("cannot reset open connections: {0}")]

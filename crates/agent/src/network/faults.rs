@@ -10,7 +10,9 @@ use super::dns::Resolvers;
 use super::interfaces::interfaces;
 use super::netem::Netem;
 use super::netfilter::{Attachment, Netfilter, ProbeRules};
-use super::protocol::{Counted, Direction, KubeletProbes, LinkFault, Scope, Shaping, Watched};
+use super::protocol::{
+    Counted, Direction, Features, KubeletProbes, LinkFault, Scope, Shaping, Watched,
+};
 use super::shaper::{Shaper, TestTap};
 use super::{devices, kubelet, netem, netfilter, reset, shaper};
 use crate::error::NetworkError;
@@ -29,7 +31,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Returns how an agent would shape traffic in this network namespace.
 pub fn shaping() -> Shaping {
-    match Netfilter::claim(true) {
+    match Netfilter::claim(Features::default()) {
         Ok(filter) => shaping_with(&filter),
         Err(AgentError::Kernel { cause, .. }) if netfilter::is_claimed(&cause) => {
             shaping_by_devices()
@@ -39,10 +41,11 @@ pub fn shaping() -> Shaping {
 }
 
 fn shaping_with(filter: &Netfilter) -> Shaping {
-    match filter.has_egress() {
+    match filter.features().egress {
         true => shaping_by_devices(),
         false => Shaping::Nothing(
-            "this kernel cannot forward outgoing frames (Linux 5.16 with nft_fwd_netdev can)"
+            "this kernel cannot forward outgoing frames; use a host with Linux 5.16 or newer and \
+             the option NFT_FWD_NETDEV, which WSL2, Azure Linux and COS lack"
                 .into(),
         ),
     }
@@ -60,7 +63,7 @@ fn shaping_by_devices() -> Shaping {
 pub fn sweep() -> Result<usize, AgentError> {
     let deadline = Instant::now() + EXIT_TIMEOUT;
     let _claimed = loop {
-        match Netfilter::claim(true) {
+        match Netfilter::claim(Features::default()) {
             Ok(filter) => break filter,
             Err(AgentError::Kernel { cause, .. }) if netfilter::is_claimed(&cause) => {
                 if Instant::now() >= deadline {
@@ -101,10 +104,10 @@ pub(super) struct NetworkFaults {
 }
 
 impl NetworkFaults {
-    /// Claims the namespace, and removes the devices that a previous agent left there. `egress`: see
+    /// Claims the namespace, and removes the devices that a previous agent left there. `allowed`: see
     /// [`Netfilter::claim`].
-    pub(super) fn claim(egress: bool) -> Result<NetworkFaults, AgentError> {
-        let filter = Netfilter::claim(egress)?;
+    pub(super) fn claim(allowed: Features) -> Result<NetworkFaults, AgentError> {
+        let filter = Netfilter::claim(allowed)?;
         remove_old_devices()?;
         let shaping = shaping_with(&filter);
         let has_tap = match shaping {
@@ -138,11 +141,20 @@ impl NetworkFaults {
         &self.shaping
     }
 
+    /// Returns what the packet filter can do.
+    pub(super) fn features(&self) -> Features {
+        self.filter.features()
+    }
+
     /// Replaces the active links with exactly these. On an error the previous ones stay active.
     pub(super) fn set_links(&mut self, links: Vec<LinkFault>) -> Result<(), NetworkError> {
         self.validate(&links)?;
         if !links.iter().any(|fault| fault.link.delivery.is_refusal()) {
             return self.replace_links(links);
+        }
+        if !self.features().rewriting {
+            // The peers get their reset at their next packet.
+            return self.replace_links(links).and_then(|()| self.prompt_refused());
         }
         // The peers come first: a socket that has been reset can no longer be prompted to reset its peer.
         self.filter.reset_peers(&links).map_err(NetworkError::ResetConnections)?;
@@ -182,7 +194,7 @@ impl NetworkFaults {
         };
         result.map_err(NetworkError::ChangeRejected)?;
         self.is_silent = is_silent;
-        Ok(())
+        self.refresh()
     }
 
     /// Sets the probes that succeed during the next silence. If the kernel cannot redirect them to the agent, they
@@ -209,16 +221,20 @@ impl NetworkFaults {
 
     /// Replaces the active DNS faults with exactly these. On an error the previous ones stay active.
     pub(super) fn set_dns(&mut self, dns: Dns) -> Result<(), NetworkError> {
+        if !dns.is_healthy() && !self.features().rewriting {
+            return Err(NetworkError::NoRewriting);
+        }
         Ok(self.resolvers.set_faults(dns, &mut self.filter)?)
     }
 
-    /// Reapplies the active links if the interfaces have changed.
+    /// Writes the rules of the interfaces again, if these have changed during a fault.
     pub(super) fn refresh(&mut self) -> Result<(), NetworkError> {
         let same = || -> io::Result<bool> {
             let now = interfaces()?;
             Ok(now.iter().eq(self.attachments.iter().map(|attachment| &attachment.interface)))
         };
-        if self.links.is_empty() || same().map_err(NetworkError::ListInterfaces)? {
+        let is_idle = self.links.is_empty() && !self.is_silent && self.allowed.is_none();
+        if is_idle || same().map_err(NetworkError::ListInterfaces)? {
             return Ok(());
         }
         let links = self.links.clone();

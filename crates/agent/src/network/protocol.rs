@@ -54,6 +54,31 @@ pub struct Hello {
     /// Whether it knows [`Order::KeepReady`] and [`Order::DropConnections`].
     #[serde(default)]
     pub keeps_ready: bool,
+    /// What its packet filter can do.
+    #[serde(default)]
+    pub features: Features,
+}
+
+/// The parts of the packet filter that not every kernel has, or allows in every container.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Features {
+    /// Rules for the frames that a device receives. Google's COS lacks them.
+    pub ingress: bool,
+    /// Rules that forward the frames that a device sends. WSL2, Azure Linux and kernels before 5.16 lack them.
+    pub egress: bool,
+    /// Rules that rewrite packets. Current kernels refuse them in a user namespace.
+    pub rewriting: bool,
+    /// Rules that answer a packet with a reset or an error.
+    pub rejecting: bool,
+    /// Rules that match packets at random.
+    pub random: bool,
+}
+
+impl Default for Features {
+    /// All of them.
+    fn default() -> Features {
+        Features { ingress: true, egress: true, rewriting: true, rejecting: true, random: true }
+    }
 }
 
 /// How traffic is delayed, rate-limited and corrupted.

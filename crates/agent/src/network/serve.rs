@@ -17,7 +17,7 @@ use super::interfaces::addresses;
 use super::meter::Meter;
 use super::netfilter::is_claimed;
 use super::probe::Prober;
-use super::protocol::{Done, Hello, Order, Shaping, Transport};
+use super::protocol::{Done, Features, Hello, Order, Shaping, Transport};
 use super::reset;
 use crate::conversation::{ExitReason, OrderHandler, Responder, SessionOptions, run_session};
 use crate::error::NetworkError;
@@ -26,17 +26,17 @@ use crate::{AgentError, KernelOperation};
 use firedrill_core::runtime;
 
 /// Serves until the input ends, the lease expires or SIGTERM arrives. The caller must then exit: the end of the
-/// process reverts the faults. Without `egress`, the agent works as on a kernel before 5.16. Without `destroy`, it
-/// intercepts calls as on one that cannot destroy sockets.
+/// process reverts the faults. The agent uses only the `allowed` features of the kernel. Without `destroy`, it
+/// intercepts calls as on a kernel that cannot destroy sockets.
 pub async fn serve(
     options: SessionOptions,
-    egress: bool,
+    allowed: Features,
     destroy: bool,
 ) -> Result<ExitReason, AgentError> {
     let prober = Prober::bind().map_err(|e| KernelOperation::ListenForProbes.error(e))?;
     let connect_port =
         connect::accept_all().map_err(|e| KernelOperation::ListenForConnects.error(e))?;
-    let faults = match NetworkFaults::claim(egress) {
+    let faults = match NetworkFaults::claim(allowed) {
         // The runner learns the reason from the agent's first line.
         Err(AgentError::Kernel { operation, cause }) if !is_claimed(&cause) => {
             Err(Arc::new(operation.error(cause)))
@@ -86,6 +86,7 @@ impl NetworkAgent {
             knows_gateways: true,
             knows_silence: true,
             keeps_ready: true,
+            features: self.faults.as_ref().map(NetworkFaults::features).unwrap_or_default(),
         })
     }
 }

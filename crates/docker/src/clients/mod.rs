@@ -4,4 +4,5 @@
 
 pub(crate) mod groups;
 pub(crate) mod ports;
+pub(crate) mod relay;
 pub(crate) mod route;

@@ -7,11 +7,12 @@ pub(crate) mod address_changes;
 pub(crate) mod container_copy;
 pub(crate) mod isolate;
 pub(crate) mod output;
+pub(crate) mod progress;
 pub(crate) mod steps;
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{BufRead, BufReader, Seek};
+use std::io::{ErrorKind, Seek};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::sync::{Arc, OnceLock};
@@ -25,9 +26,9 @@ use crate::api::used_resources::UsedResources;
 use crate::compose::address_changes::{AddressChanges, PinnedPorts};
 use crate::compose::isolate::{Isolated, isolate};
 use crate::compose::output::as_text;
+use crate::compose::progress::Progress;
 use crate::error::{BoxError, Error, ProjectError};
 use firedrill_agent::process;
-use firedrill_core::wait::Reason;
 
 /// A Compose project that the drill creates.
 #[derive(Debug, Clone)]
@@ -267,7 +268,7 @@ impl Compose {
         (project, isolated): (&str, &Isolated),
         mode: &[&str],
         guard: &Path,
-        progress: &Reason,
+        progress: &Progress,
     ) -> Result<(), Error> {
         let folder = self.file.parent().unwrap_or(Path::new("/")).to_string_lossy();
         // Pass the model on standard input: it contains the values of variables, which may be secret.
@@ -276,18 +277,31 @@ impl Compose {
         let mut command = process::guarded(guard, &argv)?;
         in_new_process_group(&mut command)
             .stdin(input(&isolated.model).map_err(|e| self.invalid_output(e))?);
-        self.run_with(&mut command, &argv, |command| output_with_progress(command, progress))
-            .map(drop)
+        match self.run_with(&mut command, &argv, |command| progress.run(command)) {
+            Err(Error::RunCompose { source, .. }) if source.kind() == ErrorKind::TimedOut => {
+                Err(Error::ComposeStalled { task: self.task(), limit: progress.quiet_limit })
+            }
+            result => result.map(drop),
+        }
+    }
+
+    /// Describes what [`Compose::up`] does, with the services whose end it waits for.
+    pub(super) fn task(&self) -> String {
+        let jobs = self.services().into_iter().flatten().filter(|service| service.is_one_shot);
+        match Vec::from_iter(jobs.map(|service| service.name)).join(", ") {
+            jobs if jobs.is_empty() => "start the project".into(),
+            jobs => format!("start the project, and run {jobs} to the end"),
+        }
     }
 
     /// Pulls an image.
-    pub(super) fn pull(&self, image: &str, guard: &Path) -> Result<(), Error> {
+    pub(super) fn pull(&self, image: &str, guard: &Path, progress: &Progress) -> Result<(), Error> {
         let model = serde_json::json!({"services": {"new": {"image": image.replace('$', "$$")}}});
-        let argv = self.argv(&["--file", "-", "--project-name", "firedrill", "pull", "--quiet"]);
+        let argv = self.argv(&["--file", "-", "--project-name", "firedrill", "pull"]);
         let mut command = process::guarded(guard, &argv)?;
         in_new_process_group(&mut command)
             .stdin(input(&model).map_err(|e| self.invalid_output(e))?);
-        self.run_command(&mut command, &argv).map(drop)
+        self.run_with(&mut command, &argv, |command| progress.run(command)).map(drop)
     }
 
     /// Waits until no Compose command of this project is running, so that all containers that it created can be found
@@ -325,18 +339,6 @@ impl Compose {
         let last_lines = lines.split_off(lines.len().saturating_sub(8));
         Err(Error::ComposeFailed { command: argv.join(" "), status: output.status, last_lines })
     }
-}
-
-/// Runs a command, and passes on each line of its standard error. Discards its standard output.
-fn output_with_progress(command: &mut Command, progress: &Reason) -> std::io::Result<Output> {
-    let mut child = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn()?;
-    let lines = child.stderr.take().into_iter().flat_map(|pipe| BufReader::new(pipe).split(b'\n'));
-    let mut stderr = vec![];
-    for line in lines.map_while(Result::ok).filter(|line| !line.trim_ascii().is_empty()) {
-        progress.set(String::from_utf8_lossy(line.trim_ascii()));
-        stderr.extend(line.into_iter().chain([b'\n']));
-    }
-    Ok(Output { status: child.wait()?, stdout: vec![], stderr })
 }
 
 /// Writes a model to an anonymous in-memory file. JSON is valid YAML.

@@ -18,6 +18,7 @@ use crate::cleanup::restore;
 use crate::cleanup::restore::What;
 use crate::clients::ports;
 use crate::clients::route::Route;
+use crate::compose::progress::Progress;
 use crate::discovery::discover;
 use crate::discovery::discover::DiscoveredNode;
 use crate::faults::disks::{self, Drives};
@@ -30,10 +31,9 @@ use crate::nodes::running::RunningTarget;
 use crate::nodes::storage::Volumes;
 use crate::{Error, Options, Selector, revert};
 use firedrill_agent::command::Output;
-use firedrill_agent::control::{Agent, ProcessFaults, uses_netem};
+use firedrill_agent::control::{Agent, ProcessFaults, missing_feature, uses_netem};
 use firedrill_agent::network::protocol::Shaping;
 use firedrill_core::condition::{Condition, Life};
-use firedrill_core::wait;
 use firedrill_record::history::scaling::GroupSize;
 use firedrill_record::history::spared::Spared;
 use firedrill_record::history::traffic::Reading;
@@ -82,13 +82,10 @@ impl Docker {
                 let mode = Vec::from_iter(mode.iter().map(ToString::to_string));
                 let (compose, project) = (compose.clone(), project.clone());
                 let (isolated, guard) = (isolated.clone(), options.binary.clone());
-                wait::announce("Compose to start the project".into(), async move {
-                    let progress = wait::Reason::current();
-                    blocking(move || {
-                        let mode = Vec::from_iter(mode.iter().map(String::as_str));
-                        compose.up((&project, &isolated), &mode, &guard, &progress)
-                    })
-                    .await
+                let subject = format!("Compose to {}", compose.task());
+                Progress::wait_for(subject, options.ready_timeout, move |progress| {
+                    let mode = Vec::from_iter(mode.iter().map(String::as_str));
+                    compose.up((&project, &isolated), &mode, &guard, progress)
                 })
             };
             let services =
@@ -374,6 +371,11 @@ impl Target for Docker {
                 let target = &target;
                 Some(async move {
                     let mut state = member.state.lock().await;
+                    let agent = state.agents.network.alive();
+                    let features = agent.map(|agent| agent.hello.features).unwrap_or_default();
+                    if let Some(why) = missing_feature(&condition, features) {
+                        return Err(TargetError::Node { node, why });
+                    }
                     member.prepare(&target.context, &mut state, &condition).await
                 })
             });

@@ -111,6 +111,12 @@ pub enum Error {
     RunCompose { command: String, source: io::Error },
     #[error("`{command}` failed ({status}):\n  {}", last_lines.join("\n  "))]
     ComposeFailed { command: String, status: ExitStatus, last_lines: Vec<String> },
+    #[error(
+        "Compose was to {task}, and has printed nothing for {limit:?}; the logs of the containers \
+         are in the run's folder{}",
+        firedrill_core::wait::advice(.limit)
+    )]
+    ComposeStalled { task: String, limit: std::time::Duration },
     #[error("{file}: {source}")]
     Project { file: PathBuf, source: Box<ProjectError> },
 

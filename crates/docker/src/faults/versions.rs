@@ -17,6 +17,7 @@ use serde_json::{Value, from_value, json};
 use crate::agents::network_agent;
 use crate::api::engine;
 use crate::compose::container_copy::Original;
+use crate::compose::progress::Progress;
 use crate::compose::steps::{InlineFile, post_start};
 use crate::discovery::discover;
 use crate::error::{Error, NodeError};
@@ -54,9 +55,9 @@ impl RunningTarget {
                 (api.inspect_image(&image).await, options.compose.clone())
             {
                 let (name, guard) = (image.clone(), options.binary.clone());
-                let pulled =
-                    tokio::task::spawn_blocking(move || compose.pull(&name, &guard)).await?;
-                let reason = match pulled {
+                let pull = move |progress: &Progress| compose.pull(&name, &guard, progress);
+                let subject = format!("Compose to pull {image}");
+                let reason = match Progress::wait_for(subject, options.ready_timeout, pull).await {
                     Err(Error::ComposeFailed { mut last_lines, .. }) => {
                         last_lines.pop().unwrap_or_default()
                     }

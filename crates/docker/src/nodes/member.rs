@@ -19,6 +19,7 @@ use crate::api::engine::is_already_done;
 use crate::cleanup::external_changes::{self, LONG_PAUSE_MS, Left};
 use crate::cleanup::restore;
 use crate::clients::ports::Ports;
+use crate::clients::relay::Relay;
 use crate::clients::route::Route;
 use crate::discovery::discover::{self, ContainerState, DiscoveredNode};
 use crate::error::{Error, NodeError, describe};
@@ -54,6 +55,8 @@ pub(crate) struct Member {
     pub is_auto_removed: bool,
     /// Its ports, by name.
     pub ports: Ports,
+    /// The relays in front of its published ports, by its own port.
+    pub relays: parking_lot::Mutex<std::collections::BTreeMap<u16, Relay>>,
     /// The first port on which it accepted a connection, if none of its ports is the ready port.
     pub fallback_port: OnceLock<u16>,
     /// Locked while the node is being changed.
@@ -93,6 +96,8 @@ pub(crate) struct NodeState {
     /// When the run paused the container, by the engine's clock, in milliseconds since 1970.
     pub paused_at_ms: Option<i64>,
     pub ready: bool,
+    /// Whether it is about to end silently, or has done so.
+    pub is_silent: bool,
     /// Whether its syncs are delayed or fail.
     pub is_stalled: bool,
     /// Whether a runbook keeps it down.
@@ -222,6 +227,7 @@ impl Member {
             service,
             is_auto_removed,
             ports,
+            relays: Default::default(),
             fallback_port: OnceLock::new(),
             state,
             expects_exit,
@@ -391,13 +397,15 @@ impl Member {
         self.wait_until(context, state, "run", |observed| observed.running).await
     }
 
-    /// See [`firedrill_target::Network::set_silent`]. The silence ends with the container.
+    /// See [`firedrill_target::Network::set_silent`]. The agent's part ends with the container.
     pub async fn set_silent(
         &self,
         context: &Context,
         state: &mut NodeState,
         is_silent: bool,
     ) -> Result<bool, TargetError> {
+        state.is_silent = is_silent;
+        self.update_relays(context, state);
         if !state.observed.running || state.observed.host_network {
             return Ok(false);
         }

@@ -5,6 +5,7 @@
 pub(crate) mod added;
 pub(crate) mod bypass;
 pub(crate) mod container_files;
+mod endpoints;
 pub(crate) mod events;
 pub(crate) mod execute;
 pub(crate) mod logs;

@@ -22,7 +22,6 @@ use firedrill_agent::mysql;
 use firedrill_agent::network::protocol::{Connect, Done, Order};
 use firedrill_core::{runtime, wait};
 use firedrill_record::history::NodeEventKind;
-use firedrill_record::inventory::Endpoints;
 use firedrill_target::TargetError;
 use firedrill_target::managed::ready_within;
 
@@ -52,16 +51,6 @@ impl Member {
             }
             sleep(CONNECT_TIMEOUT).await;
         }
-    }
-
-    /// The addresses at which clients currently reach the node's ports.
-    pub fn endpoints(&self, state: &NodeState) -> Endpoints {
-        if state.has_completed {
-            return Endpoints::new();
-        }
-        let endpoint =
-            |(name, port): (&String, &u16)| Some((name.clone(), state.observed.endpoint(*port)?));
-        self.ports.iter().filter_map(endpoint).collect()
     }
 
     /// Waits until the node is ready. `is_first_start`: the node has just been started, so its health check must pass

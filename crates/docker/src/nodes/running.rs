@@ -95,7 +95,9 @@ impl RunningTarget {
             self.record_exposure(member, &state);
             Ok::<_, TargetError>(())
         });
-        try_join_all(ready).await.map(drop)?;
+        if let Err(error) = try_join_all(ready).await {
+            return Err(self.explain_by_death(error).await);
+        }
         self.ensure_client().await;
         self.find_hidden_host().await;
         join_all(self.members.values().map(|member| async {
@@ -103,6 +105,28 @@ impl RunningTarget {
         }))
         .await;
         Ok(())
+    }
+
+    /// Adds to the error of one node's start that another node has crashed, which may be the reason.
+    async fn explain_by_death(&self, error: TargetError) -> TargetError {
+        let TargetError::Node { node, .. } = &error else { return error };
+        for member in self.members.values().filter(|member| member.id != *node) {
+            let mut state = member.state.lock().await;
+            let has_crashed = member.refresh(&self.context, &mut state).await.is_ok()
+                && !state.is_found_stopped
+                && state.observed.exit_code != 0
+                && (!state.observed.running || state.observed.restarting);
+            if !has_crashed {
+                continue;
+            }
+            state.ready = false;
+            drop(state);
+            if let Some(failure) = self.failure(member).await {
+                let text = firedrill_core::wait::after_death(&member.id, &failure, &error);
+                return TargetError::platform(std::io::Error::other(text));
+            }
+        }
+        error
     }
 
     /// Adds the addresses of an engine's host that only agents can see, as in the virtual machine of Docker Desktop.
@@ -176,6 +200,7 @@ impl RunningTarget {
         let mut nodes = vec![];
         for member in self.members.values() {
             let state = member.state.lock().await;
+            member.update_relays(&self.context, &state);
             let endpoints = member.endpoints(&state);
             self.book.write(&member.id, endpoints.clone());
             if state.is_found_stopped {
@@ -291,6 +316,7 @@ impl RunningTarget {
         state: &NodeState,
     ) -> Option<Vec<IpAddr>> {
         self.locate(member, state);
+        member.update_relays(&self.context, state);
         let addresses = &state.observed.addresses;
         if !addresses.is_empty() && self.book.write(&member.id, member.endpoints(state)) {
             tracing::info!("the address of {} changed", member.id);

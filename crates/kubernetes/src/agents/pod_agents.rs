@@ -114,7 +114,8 @@ impl Member {
         if failures.is_empty() { Ok(()) } else { Err(NodeError::Several(failures)) }
     }
 
-    /// Fails if the pod has ended, or its machine is lost. The agent could not start, but would stay in the pod's specification.
+    /// Fails if the pod has ended, or its machine is lost. The agent could not start, but would stay in the pod's
+    /// specification.
     fn check_accepts_agents(&self, state: &NodeState) -> Result<(), NodeError> {
         if state.current.terminating {
             return Err(NodeError::PodTerminating);

@@ -71,12 +71,12 @@ fn patch(pod: &Pod, suffix: &str, mark: Option<String>) -> Value {
         let image = container.image.trim_end_matches(DOWN_SUFFIX).to_string() + suffix;
         json!({"name": container.name, "image": image})
     };
-    let spec = pod.spec.iter();
+    let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
     json!({
         "metadata": {"uid": pod.metadata.uid, "annotations": {MARK_ANNOTATION: mark}},
         "spec": {
-            "containers": Vec::from_iter(spec.clone().flat_map(|spec| &spec.containers).map(change)),
-            "initContainers": Vec::from_iter(spec.flat_map(sidecars).map(change)),
+            "containers": Vec::from_iter(containers.map(change)),
+            "initContainers": Vec::from_iter(pod.spec.iter().flat_map(sidecars).map(change)),
         },
     })
 }

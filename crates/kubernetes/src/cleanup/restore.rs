@@ -1,4 +1,4 @@
-//! Restores Kubernetes nodes, controllers and pods from a journal entry alone, for the watchdog and for `firedrill heal`.
+//! Restores Kubernetes nodes, controllers and pods from a journal entry alone, for the watchdog and `firedrill heal`.
 //! Succeeds if the change was never made, or is already restored.
 //!
 //! Each request has a timeout. If the API server is unreachable, the watchdog retries for a quarter of an hour.

@@ -1,5 +1,5 @@
-//! Finds and restores Kubernetes nodes, controllers and pods that earlier runs left changed, without their journals: the
-//! label finds an object, and its annotation records the changes. Agents need no cleanup, because they exit by
+//! Finds and restores Kubernetes nodes, controllers and pods that earlier runs left changed, without their journals:
+//! the label finds an object, and its annotation records the changes. Agents need no cleanup, because they exit by
 //! themselves.
 
 use kube::ResourceExt;

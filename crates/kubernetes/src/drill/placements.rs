@@ -27,7 +27,8 @@ pub(crate) async fn read(context: &Context, called: Option<&BTreeSet<SocketAddr>
         let mut found = placement(&member.origin, &pod, &used)?;
         if called.is_some() && !may_evict(context, member, &pod).await {
             let remedy = format!(
-                "this account may not evict pods in namespace {}; apply `firedrill manifests rbac` again",
+                "this account may not evict pods in namespace {}; \
+                 apply `firedrill manifests rbac` again",
                 pod.site
             );
             found.eviction_blocker.get_or_insert(remedy);

@@ -1,5 +1,5 @@
-//! Finds the pods that the nodes call or name, and that are not nodes. The loss of their zone leaves them running, and so
-//! does the drain of their Kubernetes node.
+//! Finds the pods that the nodes call or name, and that are not nodes. The loss of their zone leaves them running, and
+//! so does the drain of their Kubernetes node.
 //!
 //! Invariant: it only reads, and needs no permission. A Service whose pods it may not see counts for each zone.
 //!

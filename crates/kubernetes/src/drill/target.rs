@@ -34,7 +34,7 @@ use crate::{
     Options, cordons_zone, needs_network_agent, needs_process_agent, prefers_agent, terminates_pod,
 };
 use firedrill_agent::command::Output;
-use firedrill_agent::control::{Agent, cannot_shape, too_old};
+use firedrill_agent::control::{Agent, cannot_shape, missing_feature, too_old};
 use firedrill_core::condition::{Condition, Life};
 use firedrill_core::event::Event;
 use firedrill_record::history::cluster::ClusterFact;
@@ -172,8 +172,10 @@ impl Kubernetes {
                     target.network.has_old_agents.store(true, Ordering::Release);
                 }
                 // The agent reports this when it starts, which is before the first fault.
-                let old = too_old(&condition, &agent.hello);
-                if let Some(error) = cannot_shape(&condition, &agent.hello.shaping).or(old) {
+                let refusal = cannot_shape(&condition, &agent.hello.shaping)
+                    .or_else(|| missing_feature(&condition, agent.hello.features))
+                    .or_else(|| too_old(&condition, &agent.hello));
+                if let Some(error) = refusal {
                     return Err(member.failed(error));
                 }
                 if condition.is_silent {

@@ -136,7 +136,8 @@ impl PodState {
 impl Container {
     /// Whether the kubelet delays its start, because it has ended before.
     pub fn is_backing_off(&self) -> bool {
-        matches!(&self.reason, StatusReason::Waiting(reason) if reason.starts_with("CrashLoopBackOff"))
+        let StatusReason::Waiting(reason) = &self.reason else { return false };
+        reason.starts_with("CrashLoopBackOff")
     }
 
     /// Whether the cluster may have ended the container because of its liveness probe.

@@ -274,6 +274,8 @@ pub enum TrafficObservation {
     KilledByDefault(u32),
     /// See [`Traffic::reset_by_host`].
     ResetByHost(u32),
+    /// See [`Traffic::reset_for_clients`].
+    ResetForClients(u32),
     /// See [`Traffic::by_old_agents`].
     OldAgent(u32),
 }
@@ -296,6 +298,8 @@ pub struct Traffic {
     pub killed_by_default: BTreeSet<u32>,
     /// Those of the silent faults after which a Docker host may have reset the connections from other sites.
     pub reset_by_host: BTreeSet<u32>,
+    /// Those of the silent faults after which a Docker host has reset the connections of the drill's clients.
+    pub reset_for_clients: BTreeSet<u32>,
     /// Those of the faults whose packets an agent of 0.1.2 or earlier has dropped or refused.
     pub by_old_agents: BTreeSet<u32>,
 }
@@ -313,6 +317,7 @@ impl Traffic {
             TrafficObservation::Required(groups) => self.required = groups,
             TrafficObservation::KilledByDefault(fault) => _ = self.killed_by_default.insert(fault),
             TrafficObservation::ResetByHost(fault) => _ = self.reset_by_host.insert(fault),
+            TrafficObservation::ResetForClients(fault) => _ = self.reset_for_clients.insert(fault),
             TrafficObservation::OldAgent(fault) => _ = self.by_old_agents.insert(fault),
         }
     }

@@ -38,6 +38,11 @@ pub(super) fn options(prepared: &Prepared) -> Options {
     Options {
         is_indirect: common.is_some() || !urls.is_empty() || is_exec,
         urls: urls.iter().filter_map(|base| url(http.filter(|_| is_tested)?, base)).collect(),
+        url_ports: urls
+            .iter()
+            .filter_map(|url| reqwest::Url::parse(url).ok()?.port_or_known_default())
+            .collect(),
+        has_clients: client.is_some(),
         program_read: read(prepared).filter(|_| is_tested && is_exec),
         has_tested_program: is_tested && is_exec,
         has_node_fault,

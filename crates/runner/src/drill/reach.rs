@@ -75,13 +75,16 @@ impl ReachTest<'_> {
         Err(Abort::ProgramMissesNodes)
     }
 
-    /// Fails if an `exec` client gets subscriptions, and no node notices. `subscribe` returns whether it has any.
-    pub async fn subscriptions(&self, subscribe: impl Future<Output = bool>) -> Result<(), Abort> {
-        let is_tested = self.options.has_tested_program;
-        if is_tested {
+    /// Forgets the traffic so far. No subscriber may start before this, or its traffic would be forgotten too.
+    pub async fn before_subscriptions(&self) {
+        if self.options.has_tested_program {
             self.traffic().await;
         }
-        match subscribe.await && is_tested && !self.may_have_reached_node().await {
+    }
+
+    /// Fails if an `exec` client has got subscriptions since [`Self::before_subscriptions`], and no node has noticed.
+    pub async fn after_subscriptions(&self) -> Result<(), Abort> {
+        match self.options.has_tested_program && !self.may_have_reached_node().await {
             true => Err(Abort::ProgramMissesNodes),
             false => Ok(()),
         }

@@ -9,6 +9,7 @@
 //!
 //! This module only creates the parts and calls them in order.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -158,7 +159,9 @@ impl Drill {
         let clients = Box::pin(self.create_clients(inventory, systems)).await?;
         let protection = options.protection.as_ref();
         let credentials = Credentials::register(context, protection, &systems.workload).await?;
-        clients.commands.initialize(&options.hooks.initialize).await?;
+        if let Err(abort) = clients.commands.initialize(&options.hooks.initialize).await {
+            return Err(self.explain_by_death(abort).await);
+        }
 
         let cleanup = Cleanup { context, checks: options.final_reads.cleanup.as_ref() };
         cleanup.announce_data(systems).await;
@@ -168,7 +171,7 @@ impl Drill {
             if matches!(abort, Abort::ProgramMissesNodes) || driver.is_partly_prepared() {
                 cleanup.remove_data(driver, Some(&abort)).await;
             }
-            return Err(abort);
+            return Err(self.explain_by_death(abort).await);
         }
         cleanup.announce_data(systems).await; // an exec client names its data only now
 
@@ -179,6 +182,20 @@ impl Drill {
             cleanup.remove_data(system.driver.as_ref(), result.as_ref().err()).await;
         }
         result
+    }
+
+    /// Adds to an error before the load that a node has died, which may be the reason.
+    async fn explain_by_death(&self, abort: Abort) -> Abort {
+        if matches!(abort, Abort::Interrupted) {
+            return abort;
+        }
+        let ended = BTreeSet::from_iter(self.nodes.exits.lock().keys().cloned());
+        for node in &ended - &self.nodes.kept_down() {
+            if let Some(failure) = self.target.failure(&node).await {
+                return Abort::AfterDeath { node, failure, then: Box::new(abort) };
+            }
+        }
+        abort
     }
 
     /// Observes the members while the load runs, lets the system come to rest, and reads its data.

@@ -89,6 +89,7 @@ impl<'a> Audience<'a> {
     ) -> Result<Arc<dyn Driver>, Abort> {
         let Some(messaging) = self.messaging else { return Ok(Arc::clone(driver)) };
         let options = &messaging.subscribers;
+        self.context.unless_stopped(reach.before_subscriptions()).await?;
         let started = match remote {
             Some(remote) => {
                 self.context
@@ -104,9 +105,9 @@ impl<'a> Audience<'a> {
             None => Subscribers::start(options, driver, sink, self.context.clock),
         };
         let subscribers = started.map_err(Abort::failed)?;
-        self.context
-            .unless_stopped(reach.subscriptions(subscribers.wait_until_subscribed()))
-            .await??;
+        if self.context.unless_stopped(subscribers.wait_until_subscribed()).await? {
+            self.context.unless_stopped(reach.after_subscriptions()).await??;
+        }
         Ok(self.subscribers.lock().insert(subscribers).publishers())
     }
 

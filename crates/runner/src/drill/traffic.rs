@@ -37,6 +37,10 @@ pub struct Options {
     pub is_indirect: bool,
     /// The workload's `url`, if the drill starts the system and has faults of nodes.
     pub urls: Vec<Url>,
+    /// The ports of all URLs of the workload.
+    pub url_ports: BTreeSet<u16>,
+    /// Whether there is a workload.
+    pub has_clients: bool,
     /// Whether the workload has an `exec` client, under the same conditions.
     pub has_tested_program: bool,
     /// The read that tests it.
@@ -122,14 +126,29 @@ impl<'a> TrafficRecorder<'a> {
     /// Records whether the target makes a fault milder for callers than the real event.
     pub fn record_shortcomings(&self, fault: u32, conditions: &BTreeMap<NodeId, Condition>) {
         let Some(network) = self.target.network() else { return };
-        let mut silent = conditions.iter().filter(|(_, condition)| condition.ends_silently());
-        if silent.any(|(node, _)| network.reveals_silent_end(node)) {
+        let silent = || conditions.iter().filter(|(_, condition)| condition.ends_silently());
+        if silent().any(|(node, _)| network.reveals_silent_end(node)) {
             self.record(TrafficObservation::ResetByHost(fault));
+        }
+        if silent().any(|(node, _)| self.uses_published_port(node)) {
+            self.record(TrafficObservation::ResetForClients(fault));
         }
         let mut cut = conditions.iter().filter(|(_, condition)| condition.links.stops_packets());
         if cut.any(|(node, _)| network.has_old_agent(node)) {
             self.record(TrafficObservation::OldAgent(fault));
         }
+    }
+
+    /// Whether the load connects to a port that a Docker host publishes for a node, without a relay.
+    fn uses_published_port(&self, node: &NodeId) -> bool {
+        let has_containers = self.target.orchestrator().is_none();
+        let location = self.book.locations().remove(node).filter(|_| has_containers);
+        let endpoints = self.book.endpoints(node);
+        let Options { url_ports, has_clients, .. } = self.options;
+        location.unwrap_or_default().published.values().any(|address| {
+            url_ports.iter().any(|port| address.ends_with(&format!(":{port}")))
+                || *has_clients && endpoints.values().any(|endpoint| endpoint == address)
+        })
     }
 
     /// Starts to count, and returns whether the target does that. First records the traffic that the nodes have without

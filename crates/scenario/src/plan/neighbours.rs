@@ -34,7 +34,7 @@ pub type Placements = BTreeMap<NodeId, Placement>;
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Neighbours {
     /// The further nodes that it affects.
-    pub added: Vec<NodeId>,
+    pub added: BTreeSet<NodeId>,
     /// What a drain leaves running, each with the reason or the remedy.
     pub spared: BTreeSet<String>,
 }
@@ -87,7 +87,7 @@ pub fn add_neighbours(
             } else {
                 effect.conditions.insert(other.clone(), condition.clone());
                 effect.victims.push(other.clone());
-                neighbours.added.push(other.clone());
+                neighbours.added.insert(other.clone());
             }
         }
     }
@@ -128,18 +128,18 @@ pub fn describe_neighbours(
     if placements.is_empty() {
         return vec![];
     }
-    let mut by_line: BTreeMap<(u32, &str), (BTreeSet<NodeId>, BTreeSet<String>)> = BTreeMap::new();
+    let mut by_line: BTreeMap<(u32, &str), Neighbours> = BTreeMap::new();
     for fault in &plan.faults {
         for mut effect in fault.possible_effects(&plan.inventory) {
             let found =
                 add_neighbours((scenario, plan), fault, &mut effect, placements, &BTreeSet::new());
-            let (added, spared) = by_line.entry((fault.line, &fault.fault)).or_default();
-            added.extend(found.added);
-            spared.extend(found.spared);
+            let all = by_line.entry((fault.line, &fault.fault)).or_default();
+            all.added.extend(found.added);
+            all.spared.extend(found.spared);
         }
     }
     let mut notes = vec![];
-    for ((line, name), (added, spared)) in by_line {
+    for ((line, name), Neighbours { added, spared }) in by_line {
         let verb = if FaultKind::of(name) == FaultKind::Drain { "evicts" } else { "affects" };
         if !added.is_empty() {
             let added = names(&added);

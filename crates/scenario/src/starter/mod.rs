@@ -6,6 +6,7 @@ pub mod api;
 pub mod draft;
 
 use crate::TargetKind;
+use crate::values::name;
 
 /// The place of the system's file name in a starter.
 const SYSTEM: &str = "SYSTEM_FILE";
@@ -56,8 +57,8 @@ fn quote(text: &str) -> String {
 
 /// The name of a scenario whose file has this name, without its extension.
 fn name_of(stem: &str) -> String {
-    let is_allowed = |c: &char| c.is_ascii_alphanumeric() || "-_.".contains(*c);
-    let name: String = stem.chars().filter(is_allowed).take(100).collect();
+    let allowed = stem.trim_start_matches('.').chars().filter(|c| name::is_allowed(*c));
+    let name = String::from_iter(allowed.take(name::LENGTH_MAX));
     if name.is_empty() { "first-drill".into() } else { quote(&name) }
 }
 

@@ -36,10 +36,9 @@ where
 /// The name of a scenario.
 pub fn name<'de, D: Deserializer<'de>>(d: D) -> Result<String, D::Error> {
     let name = String::deserialize(d)?;
-    let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
+    let is_short = (1..=super::name::LENGTH_MAX).contains(&name.chars().count());
     // The name becomes part of file names, so it must not refer to a parent folder.
-    match name.chars().all(is_allowed) && (1..=100).contains(&name.len()) && !name.starts_with('.')
-    {
+    match name.chars().all(super::name::is_allowed) && is_short && !name.starts_with('.') {
         true => Ok(name),
         false => Err(Error::custom(ValueError::InvalidScenarioName(shorten::text(&name, 100)))),
     }

@@ -74,6 +74,17 @@ pub fn leaves_nodes(book: &AddressBook, from: SocketAddr, to: SocketAddr) -> boo
     !locations.is_empty() && is_local(to.ip()) && is_node(from) && !is_node(to)
 }
 
+/// Returns the nodes whose address for clients has a host name of their own. That of a container names its engine.
+pub(crate) fn named_hosts(book: &AddressBook) -> Vec<NodeId> {
+    let (locations, mut nodes) = (book.locations(), book.nodes());
+    nodes.retain(|node| {
+        let address = book.endpoint(node, CLIENT);
+        let is_named = address.is_some_and(|address| address.parse::<SocketAddr>().is_err());
+        is_named && !locations.contains_key(node)
+    });
+    nodes
+}
+
 /// Whether an address is one of this machine. Sends nothing.
 fn is_local(host: IpAddr) -> bool {
     UdpSocket::bind((host, 0)).is_ok()

@@ -9,6 +9,7 @@ use firedrill_core::secret::files;
 use firedrill_explore::{Exploration, Shard, TRIALS, report};
 use firedrill_runner::folder::replace_file;
 use firedrill_runner::journal;
+use firedrill_scenario::ascii_name;
 
 const STATE_FILE: &str = "exploration.json";
 
@@ -26,7 +27,7 @@ impl Folder {
         let stamp = jiff::Timestamp::now().strftime("%Y%m%d-%H%M%S");
         let path = out.join(format!(
             "{}-{stamp}-{:04x}",
-            report::suite_name(scenario),
+            report::suite_name(&ascii_name(scenario)),
             rand::random::<u16>()
         ));
         let created = fs::create_dir_all(out).and_then(|()| files::create_folder(&path));
@@ -41,7 +42,8 @@ impl Folder {
         shard: Shard,
         seed: Option<u64>,
     ) -> Result<(Folder, Exploration), CliError> {
-        let prefix = out.join(report::suite_name(scenario) + "-").display().to_string();
+        let prefix =
+            out.join(report::suite_name(&ascii_name(scenario)) + "-").display().to_string();
         for path in list(out)
             .into_iter()
             .rev()

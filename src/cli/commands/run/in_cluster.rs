@@ -190,7 +190,7 @@ struct PathMap(Vec<(String, String)>);
 
 impl PathMap {
     fn of(prepared: &Prepared, out: &Path) -> PathMap {
-        let scenario = &prepared.scenario.name;
+        let scenario = firedrill_scenario::ascii_name(&prepared.scenario.name);
         let run = |folder: &str| format!("{}/{scenario}-", folder.trim_end_matches('/'));
         let record = (run("record"), run(&display_path(out)));
         let config = prepared.config().map(|config| (CONFIG_PATH.to_string(), config));

@@ -39,7 +39,6 @@ pub(super) enum Table {
 }
 
 impl Table {
-    pub(super) const ALL: [Table; 2] = [Table::Device, Table::Internet];
     pub(super) const NAME: &str = "firedrill";
 
     fn family(self) -> u8 {

@@ -6,9 +6,9 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use super::batch::{Batch, Hook, Table};
 use super::expression::{End, Transport, Version};
-use super::rules::{DROP_MARK, drop_via_loopback};
+use super::rules::{DROP_MARK, drop_unnoticed};
 use super::traffic::{ACK, SYN};
-use crate::network::protocol::KubeletProbes;
+use crate::network::protocol::{Features, KubeletProbes};
 
 const INCOMING: &str = "confined input";
 const OUTGOING: &str = "confined output";
@@ -24,7 +24,12 @@ pub(in crate::network) struct ProbeRules {
 }
 
 /// `None` removes the rules.
-pub(super) fn write(batch: &mut Batch, allowed: Option<&BTreeSet<IpAddr>>, probes: &ProbeRules) {
+pub(super) fn write(
+    batch: &mut Batch,
+    allowed: Option<&BTreeSet<IpAddr>>,
+    probes: &ProbeRules,
+    features: Features,
+) {
     let table = Table::Internet;
     batch.empty_chain(table, INCOMING, Some(Hook::Input));
     batch.empty_chain(table, OUTGOING, Some(Hook::RerouteLast));
@@ -63,7 +68,7 @@ pub(super) fn write(batch: &mut Batch, allowed: Option<&BTreeSet<IpAddr>>, probe
     for address in LOCALHOST {
         batch.rule(table, OUTGOING, "", |e| {
             e.version(Version::from(address), false);
-            drop_via_loopback(e, address);
+            drop_unnoticed(e, address, features);
         });
     }
 }

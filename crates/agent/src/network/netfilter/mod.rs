@@ -5,10 +5,16 @@
 //! one transaction that keeps the chains and replaces their rules, so that every packet sees either the old rules or
 //! the new ones. Rules of other programs stay untouched.
 //!
-//! A sender must not learn that its packet was dropped, so outgoing frames are forwarded to no device. Kernels before
-//! 5.16 have no hook for outgoing frames. There, a cut sends packets to the loopback device and drops them on arrival,
-//! and traffic cannot be shaped. Each address has its own rule with a counter. There are few peers, so sets are not
-//! needed.
+//! A sender must not learn that its packet was dropped. The agent tries the kernel's `features`, and takes the first
+//! of these means that works:
+//!
+//! | an outgoing packet is | needs |
+//! |---|---|
+//! | forwarded to no device | the hook for outgoing frames, which traffic shaping needs too |
+//! | readdressed to the loopback device, and dropped on arrival | rules that rewrite packets |
+//! | marked, routed to the loopback device (`drop_route`), and dropped on arrival | policy routing |
+//!
+//! Each address has its own rule with a counter. There are few peers, so sets are not needed.
 //!
 //! Cuts apply at ingress and at egress, and so do `refusals`. The refusal packets themselves pass, or one end would
 //! drop the other's answer.
@@ -18,7 +24,9 @@
 
 mod batch;
 mod confine;
+mod drop_route;
 mod expression;
+mod features;
 mod intercept;
 mod redirect;
 mod refusals;
@@ -33,9 +41,10 @@ use std::net::{IpAddr, SocketAddr};
 
 use rustix::io::Errno;
 
-use self::batch::{Batch, GET_ELEMENTS, GET_RULE, Hook, Table};
+use self::batch::{Batch, GET_ELEMENTS, GET_RULE, Table};
+use self::drop_route::DropRoute;
 use super::netlink::{Attributes, DUMP, Family, Netlink, REQUEST};
-use super::protocol::{LinkFault, Transport, Watched};
+use super::protocol::{Features, LinkFault, Transport, Watched};
 use crate::calls::Route;
 use crate::{AgentError, KernelOperation};
 pub(super) use confine::ProbeRules;
@@ -48,30 +57,31 @@ pub(super) use rules::{Attachment, Device, Lane, filter_applies_loss};
 #[derive(Debug)]
 pub(super) struct Netfilter {
     socket: Netlink,
-    /// Whether the kernel has a hook for the frames that a device sends.
-    egress: bool,
+    features: Features,
+    _drop_route: Option<DropRoute>,
     /// The number of counters for watched packets.
     watched: usize,
 }
 
 impl Netfilter {
-    /// Claims the namespace by creating the tables. Fails if another agent runs in it. Without `egress`, the hook for
-    /// outgoing frames is not used even if the kernel has it.
-    pub(super) fn claim(egress: bool) -> Result<Netfilter, AgentError> {
+    /// Claims the namespace by creating the tables. Fails if another agent runs in it. It uses only the `allowed`
+    /// features, even if the kernel has others.
+    pub(super) fn claim(allowed: Features) -> Result<Netfilter, AgentError> {
         let mut socket = Netlink::open(Family::Netfilter).map_err(nf_tables_error)?;
         let mut batch = Batch::begin(socket.messages());
-        Table::ALL.into_iter().for_each(|table| batch.table(table));
+        batch.table(Table::Internet);
         socket.execute(batch.end()).map_err(|cause| match is_claimed(&cause) {
             true => KernelOperation::ClaimPacketFilter.error(cause),
             false => nf_tables_error(cause),
         })?;
-        let egress = egress && has_egress(&mut socket).map_err(nf_tables_error)?;
-        Ok(Netfilter { socket, egress, watched: 0 })
+        let features = features::find(&mut socket, allowed).map_err(nf_tables_error)?;
+        let drop_route = (!features.egress && !features.rewriting).then(DropRoute::add);
+        let _drop_route = drop_route.transpose().map_err(|e| KernelOperation::AddRoute.error(e))?;
+        Ok(Netfilter { socket, features, _drop_route, watched: 0 })
     }
 
-    /// Returns whether rules can forward outgoing frames to a shaper.
-    pub(super) fn has_egress(&self) -> bool {
-        self.egress
+    pub(super) fn features(&self) -> Features {
+        self.features
     }
 
     /// Replaces the rules so that exactly these links are active on these interfaces. Links that netem shapes use
@@ -83,7 +93,7 @@ impl Netfilter {
         lanes: &[Lane],
     ) -> io::Result<()> {
         let mut batch = Batch::begin(self.socket.messages());
-        rules::write(&mut batch, links, attachments, lanes, self.egress);
+        rules::write(&mut batch, links, attachments, lanes, self.features);
         self.socket.execute(batch.end())
     }
 
@@ -102,7 +112,7 @@ impl Netfilter {
         probes: &ProbeRules,
     ) -> io::Result<()> {
         let mut batch = Batch::begin(self.socket.messages());
-        confine::write(&mut batch, allowed, probes);
+        confine::write(&mut batch, allowed, probes, self.features);
         self.socket.execute(batch.end())
     }
 
@@ -197,7 +207,8 @@ impl Netfilter {
     /// Sums the counters of the rules whose comment is `prefix` and an index below `length`.
     fn counters(&mut self, prefix: &str, length: usize) -> io::Result<Vec<u64>> {
         let mut packets = vec![0; length];
-        for table in Table::ALL {
+        let tables = [Table::Internet].into_iter();
+        for table in tables.chain(self.features.ingress.then_some(Table::Device)) {
             let mut request = self.socket.messages();
             let header = batch::header(Some(table));
             request.message(batch::kind(GET_RULE), REQUEST | DUMP, &header);
@@ -223,23 +234,6 @@ pub(super) fn is_claimed(cause: &io::Error) -> bool {
 
 fn nf_tables_error(cause: io::Error) -> AgentError {
     KernelOperation::UseNfTables.error(cause)
-}
-
-/// Tests whether devices have a hook for the frames that they send, and whether rules can forward frames.
-fn has_egress(socket: &mut Netlink) -> io::Result<bool> {
-    let mut batch = Batch::begin(socket.messages());
-    batch.empty_chain(Table::Device, "egress", Some(Hook::Egress("lo")));
-    batch.rule(Table::Device, "egress", "", |e| {
-        e.marked(rules::DROP_MARK);
-        e.discard();
-    });
-    let is_missing = |cause: &io::Error| {
-        matches!(Errno::from_io_error(cause), Some(Errno::OPNOTSUPP | Errno::NOENT))
-    };
-    match socket.execute(batch.end()) {
-        Err(cause) if is_missing(&cause) => Ok(false),
-        result => result.map(|()| true),
-    }
 }
 
 /// Returns the value of a rule's counter.

@@ -4,7 +4,7 @@ use super::batch::{Batch, Hook, Table};
 use super::expression::{Expressions, RST, Refusal, Version};
 use super::selector::{Selector, comment, selectors};
 use super::traffic::{ACK, SYN};
-use crate::network::protocol::{Direction, LinkFault, Scope};
+use crate::network::protocol::{Direction, Features, LinkFault, Scope};
 use firedrill_core::condition::Delivery;
 
 /// Mark of the outgoing packets that return to the node to be rejected.
@@ -18,11 +18,11 @@ pub(super) const TURNING_BACK: &str = "turning back";
 const TURNED_BACK: &str = "turned back";
 const RESETTING_PEERS: &str = "resetting peers";
 
-/// `egress`: whether the kernel has a hook for the frames that a device sends.
-pub(super) fn write(batch: &mut Batch, links: &[LinkFault], egress: bool) {
+pub(super) fn write(batch: &mut Batch, links: &[LinkFault], features: Features) {
+    let can_turn_back = features.egress && features.rewriting;
     refuse(batch, links, Direction::In, true);
-    refuse(batch, links, Direction::Out, !egress);
-    if egress {
+    refuse(batch, links, Direction::Out, !can_turn_back);
+    if can_turn_back {
         reject_after_sending(batch, links);
     }
 }

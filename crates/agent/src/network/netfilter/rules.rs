@@ -7,7 +7,7 @@ use super::expression::{End, Expressions, Transport, Version};
 use super::refusals;
 use super::selector::{Selector, comment, selectors};
 use crate::network::interfaces::Interface;
-use crate::network::protocol::{Direction, LinkFault};
+use crate::network::protocol::{Direction, Features, LinkFault};
 use firedrill_core::condition::{Delivery, Link};
 
 /// Returns true if the packet filter must apply the loss before netem. If netem draws both a loss and a duplicate for
@@ -23,7 +23,7 @@ pub(in crate::network) fn filter_applies_loss(link: &Link) -> bool {
 /// mark does not leave the namespace.
 const MARK: u32 = 0x6669_7265;
 
-/// Mark of outgoing packets that a cut sends to the loopback device, where they are dropped.
+/// Mark of outgoing packets that are dropped later, where their sender does not notice.
 pub(super) const DROP_MARK: u32 = 0x6669_7263;
 
 /// An interface, and the shaper's device in front of it, if any.
@@ -62,21 +62,20 @@ fn mark(interface: &Interface) -> u32 {
     MARK.wrapping_add(interface.index)
 }
 
-/// `egress`: whether the kernel has a hook for the frames that a device sends. Without it, no link can be shaped.
+/// Without the feature `egress`, no link can be shaped.
 pub(super) fn write(
     batch: &mut Batch,
     links: &[LinkFault],
     attachments: &[Attachment],
     lanes: &[Lane],
-    egress: bool,
+    features: Features,
 ) {
     for direction in [Direction::In, Direction::Out] {
-        let device = direction == Direction::In || egress;
-        cuts(batch, links, direction, if device { Table::Device } else { Table::Internet });
+        cuts(batch, links, direction, features);
     }
-    refusals::write(batch, links, egress);
-    for attachment in attachments {
-        devices(batch, links, attachment, egress);
+    refusals::write(batch, links, features);
+    for attachment in attachments.iter().filter(|_| features.ingress) {
+        devices(batch, links, attachment, features);
         if attachment.interface.ethernet.is_some() {
             into_lanes(batch, links, attachment, lanes);
         }
@@ -85,7 +84,7 @@ pub(super) fn write(
         }
         let device = &attachment.interface.name;
         unshaped_losses(batch, links, Direction::In, &ingress_chain(device));
-        if egress {
+        if features.egress {
             unshaped_losses(batch, links, Direction::Out, &egress_chain(device));
         }
     }
@@ -109,11 +108,14 @@ fn drop_frame(e: &mut Expressions, direction: Direction) {
     }
 }
 
-/// Drops packets, on any device. In the table [`Table::Internet`], the chain loses outgoing packets before they reach a
-/// device.
-fn cuts(batch: &mut Batch, links: &[LinkFault], direction: Direction, table: Table) {
-    let (name, in_frame) = (cut_chain(direction), table == Table::Device);
-    batch.empty_chain(table, name, (!in_frame).then_some(Hook::RerouteLast));
+/// Drops packets, on any device. If the kernel has no hook for the frames of this direction, the chain is in the table
+/// [`Table::Internet`].
+fn cuts(batch: &mut Batch, links: &[LinkFault], direction: Direction, features: Features) {
+    let (name, is_outgoing) = (cut_chain(direction), direction == Direction::Out);
+    let in_frame = if is_outgoing { features.egress } else { features.ingress };
+    let table = if in_frame { Table::Device } else { Table::Internet };
+    let hook = if is_outgoing { Hook::RerouteLast } else { Hook::Prerouting };
+    batch.empty_chain(table, name, (!in_frame).then_some(hook));
     if !in_frame {
         batch.empty_chain(table, "lost", Some(Hook::Input));
         batch.rule(table, "lost", "", |e| {
@@ -121,7 +123,10 @@ fn cuts(batch: &mut Batch, links: &[LinkFault], direction: Direction, table: Tab
             e.drop();
         });
         batch.rule(table, name, "", |e| {
-            e.on_loopback();
+            match direction {
+                Direction::In => e.arrived_on_loopback(),
+                Direction::Out => e.on_loopback(),
+            }
             e.accept();
         });
     }
@@ -151,8 +156,8 @@ fn cuts(batch: &mut Batch, links: &[LinkFault], direction: Direction, table: Tab
                 }
                 e.share(share);
                 e.count();
-                match selector.address().filter(|_| !in_frame) {
-                    Some(peer) => drop_via_loopback(e, peer),
+                match selector.address().filter(|_| !in_frame && is_outgoing) {
+                    Some(peer) => drop_unnoticed(e, peer, features),
                     None => drop_frame(e, direction),
                 }
             });
@@ -218,15 +223,18 @@ fn announcements(batch: &mut Batch, links: &[LinkFault], direction: Direction) {
     }
 }
 
-/// Drops an outgoing packet to this peer without an error for the sender: the packet goes to the loopback device.
-pub(super) fn drop_via_loopback(e: &mut Expressions, peer: IpAddr) {
-    let localhost = match peer {
-        IpAddr::V4(_) => Ipv4Addr::LOCALHOST.into(),
-        IpAddr::V6(_) => Ipv6Addr::LOCALHOST.into(),
-    };
-    e.set_address(End::Destination, localhost);
+/// Drops an outgoing packet to this peer without an error for the sender. If it cannot be readdressed, its mark leads
+/// it to the loopback device, or the chain of its interface discards it.
+pub(super) fn drop_unnoticed(e: &mut Expressions, peer: IpAddr, features: Features) {
+    if features.rewriting {
+        let localhost = match peer {
+            IpAddr::V4(_) => Ipv4Addr::LOCALHOST.into(),
+            IpAddr::V6(_) => Ipv6Addr::LOCALHOST.into(),
+        };
+        e.set_address(End::Destination, localhost);
+        e.untracked();
+    }
     e.mark(DROP_MARK);
-    e.untracked();
     e.accept();
 }
 
@@ -241,17 +249,24 @@ fn egress_chain(device: &str) -> String {
 }
 
 /// Creates the chains of one interface, which jump to the drop rules.
-fn devices(batch: &mut Batch, links: &[LinkFault], attachment: &Attachment, egress: bool) {
+fn devices(batch: &mut Batch, links: &[LinkFault], attachment: &Attachment, features: Features) {
     let (table, device) = (Table::Device, attachment.interface.name.as_str());
     let (from, to) = (ingress_chain(device), egress_chain(device));
     batch.empty_chain(table, &from, Some(Hook::Ingress(device)));
     batch.rule(table, &from, "", |e| e.jump(cut_chain(Direction::In)));
-    if !egress {
+    if !features.egress {
         return;
     }
     batch.empty_chain(table, &to, Some(Hook::Egress(device)));
     batch.rule(table, &to, "", |e| e.jump(cut_chain(Direction::Out)));
-    batch.rule(table, &to, "", |e| e.jump(refusals::TURNING_BACK));
+    if features.rewriting {
+        batch.rule(table, &to, "", |e| e.jump(refusals::TURNING_BACK));
+    } else {
+        batch.rule(table, &to, "", |e| {
+            e.marked(DROP_MARK);
+            e.discard();
+        });
+    }
     if links.iter().any(LinkFault::is_shaped) {
         batch.rule(table, &to, "", |e| {
             e.marked(mark(&attachment.interface));

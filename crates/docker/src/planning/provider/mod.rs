@@ -235,7 +235,19 @@ fn target(
         lease: prepared.scenario.lease.0,
         binary: paths.binary.clone(),
         drives: prepared.scenario.drives(&prepared.plan),
+        relayed: relayed(prepared),
     })))
+}
+
+/// The nodes that may die silently. None if there are generators, which could not reach a relay.
+fn relayed(prepared: &Prepared) -> BTreeSet<NodeId> {
+    let upcoming = prepared.plan.upcoming();
+    let may_be_silent = |node: &&NodeId| {
+        !prepared.scenario.on_demand.is_empty()
+            || upcoming.get(*node).is_some_and(Condition::ends_silently)
+    };
+    let nodes = prepared.plan.inventory.ids().filter(|_| prepared.generators.is_empty());
+    nodes.filter(may_be_silent).cloned().collect()
 }
 
 fn compose(spec: &scenario::Docker, file: &Path) -> Result<Option<Compose>, Error> {

@@ -28,6 +28,7 @@ use crate::times::load::Load;
 use crate::{Case, CaseKind, Code, Judgement, RunCheck, ScopedCheck, Spec, Verdict};
 use firedrill_record::history::protection::Observation;
 use firedrill_record::history::run::{NodeState, Run};
+use firedrill_record::history::traffic::Traffic;
 use firedrill_record::history::{Call, FaultSpan, NodeEventKind, Outcome, Time, spared};
 
 pub use traffic::was_felt;
@@ -287,14 +288,15 @@ fn unread_damage(run: &Run, passed: &[Passed]) -> Option<String> {
 }
 
 fn silent_loss(run: &Run) -> Option<String> {
-    let faults = injected(run).map(|(fault, _)| fault);
-    let (by_default, mut by_host): (Vec<_>, Vec<_>) =
-        faults.partition(|fault| run.traffic.killed_by_default.contains(&fault.id));
-    if !by_default.is_empty() {
-        return Some(text::silent_loss(&by_default));
-    }
-    by_host.retain(|fault| run.traffic.reset_by_host.contains(&fault.id));
-    (!by_host.is_empty()).then(|| text::reset_by_host(&by_host))
+    let Traffic { killed_by_default, reset_for_clients, reset_by_host, .. } = &run.traffic;
+    let describe = |ids: &BTreeSet<u32>, text: fn(&[&FaultSpan]) -> String| {
+        let mut faults = Vec::from_iter(injected(run).map(|(fault, _)| fault));
+        faults.retain(|fault| ids.contains(&fault.id));
+        (!faults.is_empty()).then(|| text(&faults))
+    };
+    describe(killed_by_default, text::silent_loss)
+        .or_else(|| describe(reset_for_clients, text::reset_for_clients))
+        .or_else(|| describe(reset_by_host, text::reset_by_host))
 }
 
 fn old_agent(run: &Run) -> Option<String> {

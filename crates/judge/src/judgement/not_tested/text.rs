@@ -118,6 +118,14 @@ pub fn unmoved_leader(fault: &FaultSpan, group: Option<&str>, leader: &NodeId) -
     )
 }
 
+pub fn reset_for_clients(all: &[&FaultSpan]) -> String {
+    format!(
+        "silence for the drill's clients: the Docker host closed their connections to a published \
+         port in {}; name that port in the target's `ports`, and use neither `url` nor generators",
+        faults(all)
+    )
+}
+
 pub fn reset_by_host(all: &[&FaultSpan]) -> String {
     format!(
         "silence for callers in other sites: the Docker host may have reset their connections to \

@@ -51,7 +51,8 @@ pub(super) fn check(scenario: &Scenario, survey: &Survey) -> Result<(), Vec<Diag
             {
                 let refused = Refused::for_want(
                     format!(
-                        "`stop` scales {id} to zero, and the cluster would then delete its volumes: {}",
+                        "`stop` scales {id} to zero, and the cluster would then delete \
+                         its volumes: {}",
                         claims.join(", ")
                     ),
                     "set its `persistentVolumeClaimRetentionPolicy.whenScaled` to `Retain`",

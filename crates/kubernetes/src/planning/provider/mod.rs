@@ -262,9 +262,7 @@ pub fn object_name(scenario: &str) -> String {
     let plain = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' };
     let mut name: String = scenario.chars().map(plain).collect();
     if name != scenario || name.len() > OBJECT_NAME_MAX {
-        let bytes = scenario.bytes();
-        let hash = bytes
-            .fold(0x811c_9dc5_u32, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193));
+        let hash = firedrill_scenario::name_hash(scenario);
         name.truncate(OBJECT_NAME_MAX - 9);
         name = format!("{}-{hash:08x}", name.trim_end_matches('-'));
     }

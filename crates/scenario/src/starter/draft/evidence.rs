@@ -113,7 +113,7 @@ impl Component {
 
     fn listening_port(&self) -> Option<u16> {
         let bound = addresses(&self.command, "0.0.0.0").find_map(|address| address.port);
-        let option = || self.option("--port")?.parse().ok();
+        let option = || self.option("--port").or(self.option("-port"))?.parse().ok();
         bound.or_else(option).or_else(|| Some(self.health_request()?.0))
     }
 

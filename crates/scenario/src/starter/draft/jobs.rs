@@ -44,9 +44,11 @@ impl Component {
         let is_server = [SERVERS, OTHER_SERVERS]
             .iter()
             .any(|words| self.is(words) || has_word(&self.command, words));
+        let is_like = |other: &&Component| other.stem() == self.stem() && other.image == self.image;
+        let has_copies = self.replicas > 1 || all.iter().filter(is_like).count() > 1;
         let keeps_running = is_database
             || !self.health_check.is_empty()
-            || self.restart != "no" && (is_called || is_known || is_server || self.replicas > 1);
+            || self.restart != "no" && (is_called || is_known || is_server || has_copies);
         has_word(&self.name, JOBS) || is_short || is_task || !keeps_running
     }
 }

@@ -4,6 +4,7 @@
 
 mod database;
 mod dependencies;
+mod doubts;
 mod evidence;
 mod jobs;
 mod products;
@@ -20,6 +21,7 @@ use super::{name_of, quote};
 use database::Password;
 use recognize::{DraftGroup, Importance};
 
+pub use doubts::CHECK;
 pub use products::Product;
 
 /// A Compose service, a container, or the pods of a controller or of a Kubernetes Service.
@@ -164,9 +166,12 @@ impl Draft {
             components.iter().cloned().partition(|one| is_compose && one.may_end(components));
         let groups = recognize::groups(&services, is_compose);
 
-        let http = recognize::entry_point(&groups);
+        let entries = recognize::entry_points(&groups);
+        let http = entries.first().copied();
         let databases = || groups.iter().filter(|group| group.database.is_some());
-        let with_client = http.map(|(group, _)| group).or(databases().next());
+        // The database of a chat server is not what its users connect to.
+        let has_chat = services.iter().any(|one| one.chat_port().is_some());
+        let with_client = http.map(|(group, _)| group).or(databases().find(|_| !has_chat));
         let Some(entry) = with_client.or_else(|| recognize::program_group(&groups)) else {
             return Err(NoEntryPoint::NoPorts(
                 components.iter().map(|one| one.name.clone()).collect(),
@@ -179,7 +184,7 @@ impl Draft {
         let name = name_of(stem);
         let mut draft = Draft { text: format!("{HEAD}name: {name}\n\n"), ..Draft::default() };
         if with_client.is_none() {
-            draft.program_workload(file, entry);
+            draft.program_workload(file, entry, &groups);
         }
         draft.text += "target:\n";
         match origin {
@@ -187,11 +192,12 @@ impl Draft {
             Origin::Namespace(namespace) => draft.kubernetes_target(namespace, components),
         }
         if with_client.is_none() {
-            draft.program_drill(entry);
+            draft.program_drill(entry, &groups);
             return Ok(draft);
         }
         if let Some((group, port)) = http {
             draft.text += "    # The port to which the users connect.\n";
+            draft.text += &doubts::of_http(&entries, &groups);
             draft.text += &format!("    ports: {{client: {{{}: {port}}}}}\n", quote(&group.name));
             draft.service(group, port);
         }
@@ -216,6 +222,7 @@ impl Draft {
                 };
             }
             Some((_, (_, client))) => {
+                draft.text += &doubts::of_group(entry, &groups);
                 let group = quote(&entry.name);
                 draft.text += &format!("  group: {group}\n  model: set\n  client: {client}\n");
             }
@@ -237,8 +244,8 @@ impl Draft {
         if !jobs.is_empty() {
             let [nodes, jobs] = [all, jobs].map(|all| list(all.iter().map(|one| &one.name)));
             self.text += &format!(
-                "    # The nodes. These other services may end by themselves, so they get no \
-                 fault: {jobs}\n    services: {nodes}\n"
+                "    {CHECK}: add those that keep running. These services seem to end by \
+                 themselves, so they get no fault: {jobs}\n    services: {nodes}\n"
             );
         }
         let declared = groups.iter().filter(|group| group.components.len() > 1);

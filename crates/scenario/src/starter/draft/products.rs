@@ -35,7 +35,7 @@ pub(super) struct Profile {
 /// Words in the images of tools for these products. They are neither the server nor an application.
 const TOOLS: &str =
     "ui express exporter kafdrop akhq console connect registry rest control ksqldb manager";
-const MANAGEMENT_PORT: u16 = 15672;
+pub(super) const MANAGEMENT_PORT: u16 = 15672;
 
 /// The name of a setting without its prefix, its value, and a comment.
 pub(super) type Setting = (&'static str, String, &'static str);
@@ -56,8 +56,9 @@ impl Product {
             Product::MongoDb => Profile {
                 name: "mongodb",
                 port: 27017,
-                image: "mongo:8.0",
-                words: "mongo mongod mongodb",
+                // 8.0 does not start on Linux 6.19 to 7.0.13.
+                image: "mongo:7.0",
+                words: "mongo mongod mongodb mongos",
                 client: shipped!("mongodb_client.py").1,
                 library: "pymongo",
                 users: &[
@@ -146,6 +147,18 @@ impl Component {
         })
     }
 
+    /// Whether it is a router of a sharded MongoDB. Applications connect only to those.
+    pub(super) fn is_mongodb_router(&self) -> bool {
+        self.has_sharding_role("mongos") || self.product().is_some() && self.is("mongos")
+    }
+
+    /// Whether it has this role in a sharded MongoDB, by its command or by the variable of Bitnami's image.
+    pub(super) fn has_sharding_role(&self, role: &str) -> bool {
+        let stated = self.variable(&["MONGODB_SHARDING_MODE"]).and_then(|(_, value)| value);
+        self.product() == Some(Product::MongoDb)
+            && (has_word(&self.command, role) || stated.as_deref() == Some(role))
+    }
+
     /// A setting of Kafka, as the images of Apache, Confluent and Bitnami take it.
     fn kafka_setting(&self, name: &str) -> Option<&str> {
         let value = |prefix| self.env.get(&format!("{prefix}{name}"))?.as_deref();
@@ -169,7 +182,9 @@ impl Component {
 
     /// The port for a client program.
     pub(super) fn program_port(&self) -> Option<u16> {
-        let Some(product) = self.product() else { return self.ports.first().copied() };
+        let Some(product) = self.product() else {
+            return self.chat_port().or(self.ports.first().copied());
+        };
         let stated = self.option("--port").and_then(|port| port.parse().ok());
         Some(stated.or(self.kafka_port()).unwrap_or(product.profile().port))
     }

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::products::Product;
 use super::recognize::DraftGroup;
-use super::{Component, Draft, Origin, stem_of};
+use super::{Component, Draft, Origin, doubts, stem_of};
 use crate::starter::{quote, shipped};
 
 const PACKAGE: &[(&str, &str)] = &[
@@ -61,7 +61,7 @@ impl Draft {
     }
 
     /// Writes the workload, and adds the client's files.
-    pub(super) fn program_workload(&mut self, file: &Path, group: &DraftGroup) {
+    pub(super) fn program_workload(&mut self, file: &Path, group: &DraftGroup, all: &[DraftGroup]) {
         let (stem, product) = (stem_of(file), group.product());
         let client = format!("{stem}-client.py");
         self.text += &format!(
@@ -76,6 +76,7 @@ impl Draft {
             Some(Product::RabbitMq) => "  model: queue\n  keys: 1                       # queues\n",
             Some(Product::MongoDb) | None => "  model: set\n",
         };
+        self.text += &doubts::of_group(group, all);
         self.text += &format!("  group: {}\n  rate: 20/s\n", quote(&group.name));
         self.text += "  timeout: 5s                   # also that of the client's library\n\n";
 
@@ -115,7 +116,12 @@ impl Draft {
             None => ("# ", format!("{{env: {prefix}_PASSWORD}}")),
         };
         let user = server.variable(profile.users).and_then(|(_, value)| value);
-        let default = if product == Product::MongoDb { "root" } else { "user" };
+        let default = match product {
+            Product::MongoDb => "root",
+            // Bitnami's image has another default than the official one.
+            Product::RabbitMq if !server.env.contains_key("RABBITMQ_PASSWORD") => "guest",
+            _ => "user",
+        };
         let user = quote(user.as_deref().unwrap_or(default));
         self.text += &format!("        {mark}{prefix}_USER: {user}\n");
         self.text += &format!("        {mark}{prefix}_PASSWORD: {password}\n");
@@ -123,7 +129,7 @@ impl Draft {
     }
 
     /// Completes the target, and writes the faults and the checks.
-    pub(super) fn program_drill(&mut self, group: &DraftGroup) {
+    pub(super) fn program_drill(&mut self, group: &DraftGroup, all: &[DraftGroup]) {
         // Often only one member publishes this port.
         let management = group.components.iter().find_map(|one| one.management_port());
         let (product, management) = (group.product(), ports(group, |_| management));
@@ -139,7 +145,8 @@ impl Draft {
         }
         self.text += "    ready: {timeout: 3m}\n";
 
-        let has_leader = product.is_some() && group.size() > 1 && !lacks_plugin;
+        let has_leader =
+            product.is_some() && group.size() > 1 && !lacks_plugin && !group.is_mongodb_router();
         let nodes = quote(&format!("{}/{}", group.name, if has_leader { "leader" } else { "one" }));
         let has_agents = group.components.iter().all(|one| one.accepts_agent);
         let silent = if has_agents { ", silent: true" } else { "" };
@@ -151,6 +158,13 @@ impl Draft {
                 "  # A leader that is cut off may acknowledge writes, and lose them later.\n";
             self.text += &format!(
                 "  - {{after: previous, for: 30s, inject: {{partition: {{isolate: {nodes}}}}}}}\n"
+            );
+        }
+        let is_shard = |one: &&Component| one.has_sharding_role("shardsvr");
+        if let Some(shard) = all.iter().find(|other| other.components.iter().any(is_shard)) {
+            let nodes = quote(&format!("{}/one", shard.name));
+            self.text += &format!(
+                "  - {{after: previous, for: 20s, inject: {{kill: {{nodes: {nodes}{silent}}}}}}}\n"
             );
         }
         self.text += "\n\

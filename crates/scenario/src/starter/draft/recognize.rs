@@ -3,7 +3,7 @@
 use super::Component;
 use super::database::{Database, is_database_port};
 use super::evidence::{HTTP_PORTS, PROXIES, has_word, is_listed};
-use super::products::Product;
+use super::products::{MANAGEMENT_PORT, Product};
 use crate::fault::NODE_KEYWORDS;
 
 /// Components that are replicas of each other.
@@ -27,7 +27,14 @@ pub(super) const OPERATIONS: &str = "grafana prometheus alertmanager exporter ad
 /// Servers that an application uses in addition to its databases. They speak HTTP.
 const SIDE_SERVICES: &str = "keycloak minio elasticsearch cadvisor exporter";
 /// Proxies. If one is published, and is not where the clients connect, the load bypasses it.
-const FRONTS: &str = "nginx haproxy traefik caddy envoy pgpool pgbouncer proxysql";
+const FRONTS: &str = "nginx haproxy traefik caddy envoy pgpool pgbouncer proxysql maxscale";
+/// Proxies that can also run an application, or serve its files.
+const WEB_SERVERS: &str = "nginx httpd caddy";
+/// The ports of IRC, XMPP, MQTT and STOMP. Their servers often have HTTP too, but only for operators.
+const CHAT_PORTS: [u16; 7] = [6667, 6697, 5222, 5223, 1883, 8883, 61613];
+/// Other ports that are no use for plain HTTP: those of SSH, TLS, mail, debuggers, XMPP between servers, and so on.
+const OTHER_PORTS: [u16; 14] =
+    [22, 25, 443, 587, 2181, 4222, 4369, 5005, 5269, 6432, 8443, 9229, 11211, 50051];
 /// Words in the names of services that serve the files of a page.
 const STATIC_SITES: &str = "frontend front client static assets spa www site docs landing vite";
 /// Words that tell the members of one group apart.
@@ -37,7 +44,7 @@ const ZONE_LABELS: &[&str] = &["zone", "dc", "datacenter", "az"];
 
 impl Component {
     /// Its name without numbers and roles.
-    fn stem(&self) -> String {
+    pub(super) fn stem(&self) -> String {
         let parts = self.name.split(['-', '_', '.']).map(|p| p.trim_end_matches(char::is_numeric));
         parts.filter(|part| !part.is_empty() && !ROLES.contains(part)).collect::<Vec<_>>().join("-")
     }
@@ -48,7 +55,7 @@ impl Component {
             || self.is(words) && !self.ports.iter().any(|port| HTTP_PORTS.contains(port))
     }
 
-    fn is_for_operators(&self) -> bool {
+    pub(super) fn is_for_operators(&self) -> bool {
         self.is(OPERATIONS) || self.is_product_tool()
     }
 
@@ -68,15 +75,28 @@ impl Component {
         Some(has_files && !forwards && !text.contains("fastcgi"))
     }
 
+    /// Its port for a protocol of instant messaging.
+    pub(super) fn chat_port(&self) -> Option<u16> {
+        CHAT_PORTS.into_iter().find(|port| self.ports.contains(port))
+    }
+
     fn http_port(&self) -> Option<u16> {
         let is_http = |port: &u16| {
-            ![22, 443, 5005, 6432, 8443, 9229].contains(port) && !is_database_port(*port)
+            !OTHER_PORTS.contains(port) && !is_store_port(*port) && self.chat_port().is_none()
         };
         let usual = HTTP_PORTS.into_iter().find(|port| self.ports.contains(port));
-        let is_web_server = has_word(self.image_name(), "nginx httpd caddy");
+        let is_web_server = has_word(self.image_name(), WEB_SERVERS);
         let default = (self.ports.is_empty() && is_web_server).then_some(80);
         usual.or(self.ports.iter().copied().find(is_http)).or(default)
     }
+}
+
+/// Whether this port belongs to a database or a broker.
+fn is_store_port(port: u16) -> bool {
+    let products = [Product::Kafka, Product::MongoDb, Product::RabbitMq];
+    is_database_port(port)
+        || port == MANAGEMENT_PORT
+        || products.iter().any(|product| product.profile().port == port)
 }
 
 /// How much the loss of a group matters, the most first.
@@ -158,6 +178,24 @@ impl DraftGroup<'_> {
         self.components.iter().map(|one| one.replicas).sum()
     }
 
+    pub fn is_mongodb_router(&self) -> bool {
+        self.components.iter().any(|one| one.is_mongodb_router())
+    }
+
+    /// Whether it is a proxy for the clients of databases or brokers.
+    pub fn is_store_proxy(&self, all: &[DraftGroup]) -> bool {
+        let is_store = |group: &DraftGroup| group.database.is_some() || group.product().is_some();
+        let mut called = all.iter().filter(|other| self.calls(other)).peekable();
+        let calls_any = called.peek().is_some();
+        let calls_only_stores = called.all(is_store) && all.iter().any(is_store);
+        self.components.iter().any(|one| {
+            let has_store_port = one.ports.iter().any(|port| is_store_port(*port));
+            one.is(FRONTS)
+                && calls_only_stores
+                && (has_store_port || calls_any && !one.is(WEB_SERVERS))
+        })
+    }
+
     pub fn product(&self) -> Option<Product> {
         self.components.first()?.product()
     }
@@ -212,8 +250,9 @@ struct EntryRank {
     has_usual_port: bool,
 }
 
-/// The group to which users most likely send HTTP requests, with its port.
-pub(super) fn entry_point<'a>(groups: &'a [DraftGroup]) -> Option<(&'a DraftGroup<'a>, u16)> {
+/// The groups to which users may send HTTP requests, each with its port, the most likely first. It leaves out those
+/// that the first one clearly beats.
+pub(super) fn entry_points<'a>(groups: &'a [DraftGroup]) -> Vec<(&'a DraftGroup<'a>, u16)> {
     let has_known_calls =
         groups.iter().any(|g| !g.is_database() && !g.databases(groups).is_empty());
     let candidates = groups.iter().filter(|group| !group.is_database()).filter_map(|group| {
@@ -223,13 +262,13 @@ pub(super) fn entry_point<'a>(groups: &'a [DraftGroup]) -> Option<(&'a DraftGrou
             && !one.image.is_empty()
             && groups.iter().any(|group| group.database.is_some() || group.product().is_some());
         let is_store = one.has_database_image() || one.product().is_some();
-        if is_tool || is_store || one.is_server(BACKGROUND) {
+        if is_tool || is_store || one.is_server(BACKGROUND) || group.is_store_proxy(groups) {
             return None;
         }
         let (port, is_proxy) = (one.http_port()?, one.is(PROXIES));
         let calls_database = groups.iter().any(|other| other.is_database() && group.calls(other));
         let calls_any = groups.iter().any(|other| group.calls(other));
-        let is_web_server = one.is("nginx httpd caddy") && !has_word(&one.name, "lb proxy gateway");
+        let is_web_server = one.is(WEB_SERVERS) && !has_word(&one.name, "lb proxy gateway");
         let is_balancer = is_proxy && !is_web_server;
         let has_address = groups.iter().any(|g| group.is_related(g, Component::has_address_of));
         let forwards = is_balancer || is_proxy && has_address;
@@ -247,7 +286,18 @@ pub(super) fn entry_point<'a>(groups: &'a [DraftGroup]) -> Option<(&'a DraftGrou
         };
         Some((rank, group, port))
     });
-    candidates.rev().max_by(|a, b| a.0.cmp(&b.0)).map(|(_, group, port)| (group, port))
+    let mut candidates = Vec::from_iter(candidates);
+    candidates.sort_by(|a, b| b.0.cmp(&a.0));
+    let signs = |rank: &EntryRank| {
+        (rank.is_for_users, rank.is_application, rank.is_dynamic, rank.is_published)
+    };
+    let Some((best, first, _)) = candidates.first() else { return vec![] };
+    // The monitoring of a chat server is not what its users need.
+    let has_chat = groups.iter().flat_map(|g| &g.components).any(|one| one.chat_port().is_some());
+    let is_close = |(rank, group, _): &&(EntryRank, &DraftGroup, u16)| {
+        signs(rank) == signs(best) && !first.calls(group) && (rank.is_for_users || !has_chat)
+    };
+    candidates.iter().filter(is_close).map(|(_, group, port)| (*group, *port)).collect()
 }
 
 /// The group for a client program: the largest one of a known product, or else one with a port.
@@ -255,7 +305,11 @@ pub(super) fn program_group<'a>(groups: &'a [DraftGroup]) -> Option<&'a DraftGro
     let has_port =
         |group: &&DraftGroup| group.components.iter().any(|one| one.program_port().is_some());
     let candidates = groups.iter().filter(has_port).rev();
-    candidates.max_by_key(|group| (group.product().is_some(), group.is_database(), group.size()))
+    candidates.max_by_key(|group| {
+        let has_chat = group.components.iter().any(|one| one.chat_port().is_some());
+        let is_known = group.product().is_some();
+        (has_chat, group.is_mongodb_router(), is_known, group.is_database(), group.size())
+    })
 }
 
 /// The databases that requests to `entry` should use. If the application names none, its code may call any that does

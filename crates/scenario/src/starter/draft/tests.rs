@@ -356,3 +356,74 @@ fn each_product_has_a_starter() {
         assert_eq!((draft.files.len(), draft.skeleton), (3, None));
     }
 }
+
+#[test]
+fn chat_protocols_get_no_http_load() {
+    for (image, ports) in [("inspircd", &[6667][..]), ("ejabberd", &[5280, 5269, 5222])] {
+        let all = [
+            service("db", "postgres", &[]),
+            service("chat", image, ports).published(),
+            service("dashboards", "grafana/grafana", &[3000]),
+        ];
+        assert!(draft(&all).skeleton.is_some());
+        let client = format!("client: {{chat: {}}}", ports[ports.len() - 1]);
+        assert_has(&all, &[&client, "# CHECK: the load may belong to db."]);
+    }
+    let with_api = [service("chat", "", &[5222, 8080])];
+    assert_has(&with_api, &["{client: {chat: 8080}}", "connect to {chat: 5222} with a client"]);
+}
+
+#[test]
+fn only_a_guess_is_marked() {
+    let api = |port| service("api", "", &[port]).published();
+    assert_has(&[api(7000)], &["# CHECK: nothing shows that port 7000 speaks HTTP"]);
+    let shop = service("shop", "", &[8000]).published();
+    assert_has(&[api(8080), shop], &["# CHECK: users may connect to {shop: 8000}."]);
+    let edge = service("edge", "haproxy", &[80]).published().after("api");
+    for all in [
+        vec![api(8080), service("db", "postgres", &[]), service("search", "", &[9200])],
+        vec![api(7000).checked("curl localhost:7000/up")],
+        vec![edge, api(8080)],
+    ] {
+        assert!(!draft(&all).text.contains(CHECK), "{}", draft(&all).text);
+    }
+}
+
+#[test]
+fn proxy_of_a_store_is_named_and_gets_no_http() {
+    let proxy = |ports| service("lb", "haproxy", ports).published();
+    let rabbit = Component { replicas: 3, ..service("mq", "rabbitmq:4-management", &[]) };
+    let all = [proxy(&[15672, 5672, 8404]).after("mq"), rabbit];
+    assert_has(&all, &["  group: mq\n", "bypasses the proxy lb", "{client: {lb: 5672}}"]);
+    let all =
+        [proxy(&[8080, 3306]), service("db1", "mariadb", &[]), service("db2", "mariadb", &[])];
+    assert_has(&all, &["  group: db\n", "bypasses the proxy lb", "{client: {lb: 3306}}"]);
+}
+
+#[test]
+fn sharded_mongodb_is_used_through_its_routers() {
+    let mongo = |name, replicas, command| Component {
+        replicas,
+        ..service(name, "mongo:7", &[]).running(command)
+    };
+    let all = [
+        mongo("config", 3, "mongod --configsvr --replSet c --port 27019"),
+        mongo("shard", 3, "mongod --shardsvr --replSet s --port 27018"),
+        mongo("entry", 2, "mongos --configdb c/config:27019"),
+    ];
+    assert_has(&all, &["  group: entry\n", "client: {entry: 27017}", "entry/one", "shard/one"]);
+}
+
+#[test]
+fn numbered_copies_keep_running() {
+    let volume = |name| service(name, "seaweedfs", &[]).running("volume -mserver=master:9333");
+    let all = [service("master", "seaweedfs", &[9333]), volume("volume1"), volume("volume2")];
+    assert_has(&all, &["volume: [volume1, volume2]", "volume/one"]);
+}
+
+#[test]
+fn default_user_of_rabbitmq_depends_on_its_image() {
+    let with = |name| [with_env(service("mq", "rabbitmq", &[]), &[(name, "s3cret")])];
+    assert_has(&with("RABBITMQ_DEFAULT_PASS"), &["  RABBITMQ_USER: guest"]);
+    assert_has(&with("RABBITMQ_PASSWORD"), &["  RABBITMQ_USER: user"]);
+}

@@ -107,8 +107,8 @@ impl Options {
         let Options { command, book, model, keys, timeout, run } = self;
         let ((edition, endpoints), users) = (book.read(), users.map(|users| users.count));
         let region = protocol::UserRegion::of(book.regions(), process);
-        let hello =
-            Hello::line(version, process, &endpoints, *timeout, *model, (*keys, users), region);
+        let nodes = (&endpoints, super::addresses::named_hosts(book));
+        let hello = Hello::line(version, process, nodes, *timeout, *model, (*keys, users), region);
         let updates = AddressUpdates { book: book.clone(), sent_edition: edition };
         let label = process.map_or_else(|| "exec".to_string(), |p| format!("exec {p}"));
         Child::start(command, env, hello, updates, run, &label)

@@ -28,6 +28,9 @@ pub(super) struct Hello<'a> {
     /// The process that the child works for. `None`: the child only answers requests about the system.
     process: Option<Process>,
     endpoints: &'a BTreeMap<NodeId, Endpoints>,
+    /// The nodes that are reached by a host name of their own, which their certificates have.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    named_hosts: Vec<NodeId>,
     timeout_ms: u64,
     model: Model,
     keys: u32,
@@ -55,14 +58,24 @@ impl Hello<'_> {
     pub(super) fn line(
         version: u32,
         process: Option<Process>,
-        endpoints: &BTreeMap<NodeId, Endpoints>,
+        (endpoints, named_hosts): (&BTreeMap<NodeId, Endpoints>, Vec<NodeId>),
         timeout: std::time::Duration,
         model: Model,
         (keys, users): (u32, Option<u32>),
         region: Option<UserRegion>,
     ) -> String {
         let timeout_ms = timeout.as_millis() as u64;
-        let hello = Hello { version, process, endpoints, timeout_ms, model, keys, users, region };
+        let hello = Hello {
+            version,
+            process,
+            endpoints,
+            named_hosts,
+            timeout_ms,
+            model,
+            keys,
+            users,
+            region,
+        };
         #[derive(Serialize)]
         struct Greeting<'a> {
             hello: Hello<'a>,
@@ -428,7 +441,15 @@ mod tests {
         let second = std::time::Duration::from_secs(1);
         let (n1, deadline_ms) = (NodeId::new("n1"), Some(1_798_296_094_123));
         let lines = [
-            Hello::line(SEQUENTIAL, Some(3), &nodes, second, Model::Register, (5, None), None),
+            Hello::line(
+                SEQUENTIAL,
+                Some(3),
+                (&nodes, vec![]),
+                second,
+                Model::Register,
+                (5, None),
+                None,
+            ),
             READ.line_with(
                 8,
                 Context { region: None, process: Some(3), deadline_ms, endpoints: None },

@@ -1,0 +1,194 @@
+//! Forwards the connections of the drill's clients to a published port, so that they feel a silent death.
+//!
+//! The engine closes all connections to a published port when its container ends. A relay hides that: a filter on its
+//! own sockets drops each packet of a client, so nothing is acknowledged, and keepalives and connects time out. That
+//! needs no privileges.
+
+use std::io;
+use std::net::{Ipv4Addr, Shutdown, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use socket2::{Domain, SockFilter, SockRef, Socket, Type};
+use tokio::io::{AsyncReadExt, copy_bidirectional};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
+use tokio::time::sleep;
+use tokio_util::task::AbortOnDropHandle;
+
+use firedrill_core::runtime;
+
+const BACKLOG: i32 = 4096;
+/// The program `ret #0` of socket(7).
+const DROP_ALL: [SockFilter; 1] = [SockFilter::new(0x06, 0, 0, 0)];
+/// The pause after an error of the listener, such as a lack of file descriptors.
+const RETRY: Duration = Duration::from_millis(50);
+
+/// What clients find at a relay.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Mode {
+    /// The node, whose port is published at this address.
+    Open(String),
+    /// A machine that is dead.
+    Silent,
+    /// A machine on which the node does not run.
+    Refusing,
+}
+
+/// The relay of one port.
+#[derive(Debug)]
+pub(crate) struct Relay {
+    pub address: SocketAddr,
+    listener: Arc<Socket>,
+    mode: watch::Sender<Mode>,
+    _task: AbortOnDropHandle<()>,
+}
+
+impl Relay {
+    /// Starts a relay that refuses connections.
+    pub fn start() -> io::Result<Relay> {
+        // Only a socket that has asked for its port keeps it while it does not listen.
+        let bind = |address: SocketAddr| {
+            let socket = Socket::new(Domain::IPV4, Type::STREAM.nonblocking(), None)?;
+            socket.set_reuse_address(true)?;
+            socket.bind(&address.into()).map(|()| socket)
+        };
+        let reserved = bind((Ipv4Addr::LOCALHOST, 0).into())?;
+        let address = reserved.local_addr()?.as_socket().ok_or(io::ErrorKind::AddrNotAvailable)?;
+        let listener = Arc::new(bind(address)?);
+        let (mode, changes) = watch::channel(Mode::Refusing);
+        let _task = AbortOnDropHandle::new(runtime::spawn(serve(listener.clone(), changes)));
+        Ok(Relay { address, listener, mode, _task })
+    }
+
+    /// Changes what new connections find. Open ones are affected only by [`Mode::Silent`]. Idempotent.
+    pub fn set(&self, mode: Mode) -> io::Result<()> {
+        let before = self.mode.borrow().clone();
+        if before == mode {
+            return Ok(());
+        }
+        if mode == Mode::Silent {
+            self.listener.attach_filter(&DROP_ALL)?;
+        }
+        match mode {
+            Mode::Refusing => self.listener.shutdown(Shutdown::Read)?,
+            Mode::Open(_) | Mode::Silent => self.listener.listen(BACKLOG)?,
+        }
+        if before == Mode::Silent {
+            self.listener.detach_filter()?;
+        }
+        self.mode.send_replace(mode);
+        Ok(())
+    }
+}
+
+async fn serve(listener: Arc<Socket>, mut mode: watch::Receiver<Mode>) {
+    loop {
+        let is_listening = *mode.borrow_and_update() != Mode::Refusing;
+        tokio::select! {
+            _ = accept_all(&listener, mode.clone()), if is_listening => sleep(RETRY).await,
+            changed = mode.changed() => if changed.is_err() {
+                return;
+            },
+        }
+    }
+}
+
+async fn accept_all(listener: &Socket, mode: watch::Receiver<Mode>) -> io::Result<()> {
+    // tokio would remember for ever that a listener has been shut down, so it gets a new descriptor.
+    let listener = TcpListener::from_std(listener.try_clone()?.into())?;
+    loop {
+        let (client, _) = listener.accept().await?;
+        runtime::spawn(serve_client(client, mode.clone()));
+    }
+}
+
+async fn serve_client(mut client: TcpStream, mut mode: watch::Receiver<Mode>) {
+    let current = mode.borrow().clone();
+    let forwarded = tokio::select! {
+        biased;
+        _ = mode.wait_for(|mode| *mode == Mode::Silent) => None,
+        result = forward(&mut client, current) => Some(result),
+    };
+    match forwarded {
+        Some(Ok(())) => return,
+        Some(Err(_)) => {}
+        None => _ = stay_silent(&mut client, &mut mode).await,
+    }
+    reset_on_close(&client);
+}
+
+async fn forward(client: &mut TcpStream, mode: Mode) -> io::Result<()> {
+    let Mode::Open(address) = mode else { return Err(io::ErrorKind::ConnectionRefused.into()) };
+    let mut server = TcpStream::connect(address).await?;
+    client.set_nodelay(true)?;
+    server.set_nodelay(true)?;
+    let copied = copy_bidirectional(client, &mut server).await;
+    copied.map(drop).inspect_err(|_| reset_on_close(&server))
+}
+
+/// Returns when the client sends something after the silence. A machine that has booted answers that with a reset.
+async fn stay_silent(client: &mut TcpStream, mode: &mut watch::Receiver<Mode>) -> io::Result<()> {
+    SockRef::from(&*client).attach_filter(&DROP_ALL)?;
+    // The node had received these bytes.
+    let mut buffer = vec![0; 4096];
+    while io::Read::read(&mut &*SockRef::from(&*client), &mut buffer).is_ok_and(|count| count > 0) {
+    }
+    if mode.wait_for(|mode| *mode != Mode::Silent).await.is_err() {
+        return Ok(());
+    }
+    SockRef::from(&*client).detach_filter()?;
+    client.read(&mut buffer).await.map(drop)
+}
+
+fn reset_on_close(stream: &TcpStream) {
+    let _ = SockRef::from(stream).set_linger(Some(Duration::ZERO)); // otherwise it is closed
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::AsyncWriteExt;
+    use tokio::time::timeout;
+
+    use super::*;
+
+    const MOMENT: Duration = Duration::from_millis(300);
+
+    /// Returns both ends of a connection through the relay.
+    async fn connect(relay: &Relay, node: &TcpListener) -> [TcpStream; 2] {
+        let mut client = TcpStream::connect(relay.address).await.unwrap();
+        let (mut server, _) = node.accept().await.unwrap();
+        client.write_u8(1).await.unwrap();
+        server.write_u8(2).await.unwrap();
+        assert_eq!((server.read_u8().await.unwrap(), client.read_u8().await.unwrap()), (1, 2));
+        [client, server]
+    }
+
+    #[tokio::test]
+    async fn clients_feel_a_dead_machine_and_its_boot() {
+        let (node, relay) =
+            (TcpListener::bind("127.0.0.1:0").await.unwrap(), Relay::start().unwrap());
+        let open = Mode::Open(node.local_addr().unwrap().to_string());
+        relay.set(open.clone()).unwrap();
+        let [mut idle, server] = connect(&relay, &node).await;
+        let [mut impatient, mut other] = connect(&relay, &node).await;
+
+        relay.set(Mode::Silent).unwrap();
+        drop(server);
+        assert!(other.read_u8().await.is_err());
+        assert!(timeout(MOMENT, idle.read_u8()).await.is_err(), "the close does not arrive");
+        assert!(timeout(MOMENT, TcpStream::connect(relay.address)).await.is_err());
+        SockRef::from(&impatient).set_tcp_user_timeout(Some(MOMENT)).unwrap();
+        impatient.write_u8(1).await.unwrap();
+        assert_eq!(impatient.read_u8().await.unwrap_err().kind(), io::ErrorKind::TimedOut);
+
+        relay.set(Mode::Refusing).unwrap();
+        let refused = TcpStream::connect(relay.address).await.unwrap_err();
+        assert_eq!(refused.kind(), io::ErrorKind::ConnectionRefused);
+        relay.set(open).unwrap();
+        connect(&relay, &node).await;
+        assert!(timeout(MOMENT, idle.read_u8()).await.is_err(), "a boot sends nothing");
+        idle.write_u8(1).await.unwrap();
+        assert_eq!(idle.read_u8().await.unwrap_err().kind(), io::ErrorKind::ConnectionReset);
+    }
+}
