@@ -176,7 +176,7 @@ mod long {
             let Some(engine) = Remote::start(&[option]) else { return };
             let nodes = nodes_with(
                 "  - {at: 600ms, for: 1s, inject: {kill: {nodes: n1, silent: true}}}\n  \
-                 - {at: 4s, for: 1s, inject: {reject: {between: [n2, n3]}}}\n",
+                 - {at: 4s, for: 1s, inject: {reject: {nodes: n2}}}\n",
             );
             let socket = format!("unix://{}", engine.path(socket).display());
             let drill = engine.drill("engine", &nodes.home, &[("DOCKER_HOST", &socket)]).end();

@@ -223,6 +223,26 @@ mod long {
         await_restored(&members);
     }
 
+    #[test]
+    fn silent_pod_writes_nothing_more() {
+        let Some(members) = deploy() else { return };
+        let server = web_server("StatefulSet", "db", "", "");
+        members.apply(
+            &server.replace("echo ok", "while /busybox sleep 0.2; do echo tick; done & echo ok"),
+        );
+        members.kubectl("rollout status statefulset/db --timeout=120s");
+        let kill = "{at: 3s, for: 10m, inject: {kill: {nodes: db-0, silent: true}}}";
+        write_scenario(&members, kill, "{availability: {at_least: 30%}}");
+        let mut drill = members.home.start_command(members.command("run s.yaml"));
+        drill.wait_for("fault 1: injected");
+        let ticks = || members.kubectl("logs db-0 --container web").lines().count();
+        let before = ticks();
+        std::thread::sleep(std::time::Duration::from_secs(3));
+        assert!(before > 0 && ticks() == before);
+        drill.interrupt();
+        await_restored(&members);
+    }
+
     /// The kubelet alone would delay these starts by 10, 20, 40 and 80 s.
     #[test]
     fn repeated_losses_of_a_pod_do_not_delay_its_start() {

@@ -1,6 +1,6 @@
 //! Faults of a whole Kubernetes node: they affect all nodes there, and the cluster reacts as it does to the real event.
 
-use firedrill_testkit::lab::{self, Cluster, Members, cluster, items, text_at, web_server};
+use firedrill_testkit::lab::{Cluster, Members, cluster, items, text_at, web_server};
 
 /// Keeps a pod on n1 while it can.
 const PREFERS_FIRST_MACHINE: &str = "affinity: {nodeAffinity: {preferredDuringSchedulingIgnoredDuringExecution: \
@@ -103,23 +103,12 @@ mod long {
     use firedrill_testkit::{WAIT_TIMEOUT, wait_up_to};
 
     use super::*;
+    use crate::exclusive::node_commands;
 
     /// The observer's workloads: a Deployment with a readiness probe, one without, and a StatefulSet.
     const APPS: [&str; 3] = ["web", "plain", "db"];
     /// The lab notices a lost node after 11 to 16 s, depending on its last heartbeat.
     const TOLERANCE: f64 = 6.0;
-
-    fn node_commands() -> String {
-        // The test ends all processes with its TMPDIR, but the Kubernetes node must continue.
-        let power = format!(
-            "unset TMPDIR FIREDRILL_LAB_NUMBER; FIREDRILL_LAB={} exec {} $1 $(echo $2 | tr -d n)",
-            lab::folder().display(),
-            lab::scripts().join("node").display()
-        );
-        let commands = ["kill", "start", "cut", "join"]
-            .map(|verb| format!("{verb}: [sh, -c, '{power}', power, {verb}, '{{machine}}']"));
-        format!("node_commands: {{{}}}", commands.join(", "))
-    }
 
     #[test]
     fn nodes_of_a_lost_machine_belong_to_its_fault() {

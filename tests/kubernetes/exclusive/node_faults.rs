@@ -2,7 +2,6 @@
 //! scaling and rolling restart. Each test also checks that the original state is restored.
 
 use firedrill_testkit::eventually;
-use firedrill_testkit::lab;
 use firedrill_testkit::lab::{Members, cluster, ensure, items, text_at};
 use rustix::process::Signal;
 
@@ -287,19 +286,7 @@ mod long {
         // This fault needs a command.
         let expected = ["s.yaml:9:31: machine-off", "node_commands", "`kill` and `start`"];
         members.run("plan s.yaml").expect(2, &expected);
-        // The lab's Kubernetes nodes are called n1 to n3, and its script takes the number.
-        let script = lab::scripts().join("node");
-        // The test ends all processes with its TMPDIR, but the Kubernetes node must continue.
-        let power = format!(
-            "unset TMPDIR FIREDRILL_LAB_NUMBER; FIREDRILL_LAB={} exec {} $1 $(echo $2 | tr -d n)",
-            lab::folder().display(),
-            script.display()
-        );
-        let argv = |verb: &str| format!("[sh, -c, '{power}', power, {verb}, '{{machine}}']");
-        let [kill, start, cut, join] = ["kill", "start", "cut", "join"].map(argv);
-        let commands = format!(
-            "node_commands: {{kill: {kill}, start: {start}, cut: {cut}, join: {join}}}, statefulset: etcd"
-        );
+        let commands = format!("{}, statefulset: etcd", crate::exclusive::node_commands());
         // Another Kubernetes node is disconnected at the same time. The whole system is unavailable, and recovers after
         // the faults.
         prepare(

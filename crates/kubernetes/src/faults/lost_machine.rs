@@ -2,7 +2,7 @@
 //!
 //! | from | the pod | by |
 //! |---|---|---|
-//! | the injection | is silent, but ready | its agent drops all traffic, and answers the kubelet's probes |
+//! | the injection | is silent and halted, but ready | its agent drops all traffic, and answers the kubelet's probes |
 //! | the grace period | is not ready, and its processes are dead | invalid images (`changes::images`), and SIGKILL |
 //! | its toleration | is replaced, if its owner would do that | a forced deletion |
 //! | the heal | starts again | its own images |
@@ -20,11 +20,13 @@ use tokio::time::{Instant, sleep_until, timeout};
 use crate::changes::images;
 use crate::error::{ChangeError, NodeError};
 use crate::faults::confinement::machine_addresses;
+use crate::faults::termination::kill_init_process;
 use crate::nodes::context::Context;
 use crate::nodes::held_pod::{HeldPod, Phase};
 use crate::nodes::member::{Member, NodeState, SETTLE_TIMEOUT};
 use crate::objects::pod::PodState;
 use crate::objects::pod_loss::replaces_terminating_pods;
+use firedrill_agent::control::ProcessAgent;
 use firedrill_agent::network::protocol::{KubeletProbes, Order as NetworkOrder};
 use firedrill_agent::node_process::protocol::Order;
 use firedrill_core::condition::{Condition, Life};
@@ -37,6 +39,10 @@ use firedrill_target::{ClientNotice, TargetError};
 const START_TIME: Duration = Duration::from_secs(3);
 /// The longest back-off of a kubelet, and a margin.
 const BACK_OFF_MAX: Duration = Duration::from_secs(310);
+
+fn process_agents(state: &NodeState) -> impl Iterator<Item = &Arc<ProcessAgent>> {
+    state.process.alive().into_iter().chain(state.sidecar_agents.values())
+}
 
 impl Member {
     /// Keeps the current pod down for a condition. If it is only silent and the loss of its machine cannot be
@@ -62,6 +68,7 @@ impl Member {
                 return self.set_life(context, state, Life::Killed).await;
             }
             self.begin_hold(context, state);
+            self.halt_silent_pod(state).await;
         }
         self.advance(context, state).await
     }
@@ -167,6 +174,7 @@ impl Member {
             toleration: pod.loss.toleration,
             is_ready: pod.ready,
             silent_agent,
+            halting_agents: vec![],
         });
         state.life = Life::Killed;
         state.kill_result = None;
@@ -178,6 +186,20 @@ impl Member {
                 member.follow_timeline(&shared, since).await;
             }
         });
+    }
+
+    /// Keeps the processes from saving their data or running their timers, unless a probe needs them.
+    async fn halt_silent_pod(&self, state: &mut NodeState) {
+        if state.stays_down {
+            return;
+        }
+        if state.current.loss.has_probe_of_application || !self.halt_containers(state, true).await {
+            return self.record_fact(ClusterFact::KeptRunning);
+        }
+        let agents = process_agents(state).cloned().collect();
+        if let Some(held) = &mut state.held {
+            held.halting_agents = agents;
+        }
     }
 
     /// Advances the hold that began at this time, until it ends.
@@ -256,6 +278,8 @@ impl Member {
                 state.agents.network.remove_agent();
             }
         }
+        // The end of these agents would let the processes continue. They may be gone already.
+        join_all(held.halting_agents.iter().map(|agent| kill_init_process(agent))).await;
     }
 
     async fn delete_held_pod(
@@ -274,7 +298,8 @@ impl Member {
     async fn take_down(&self, context: &Context, state: &mut NodeState) -> Result<(), ChangeError> {
         let PodState { pod, uid, container, grace, .. } = state.current.clone();
         self.causes().expect_termination(&container.id);
-        // The kubelet answers the new images with SIGTERM, which the processes must not handle.
+        // The kubelet answers the new images with SIGTERM, which the processes must not handle. One that does not stop
+        // sees it only just before its SIGKILL.
         self.halt_containers(state, true).await;
         let pods = context.cluster_of(self).pods();
         if let Err(error) =
@@ -297,11 +322,10 @@ impl Member {
         Ok(())
     }
 
-    /// Stops or continues the processes of all containers that have an agent.
-    async fn halt_containers(&self, state: &NodeState, is_halted: bool) {
-        let agents = state.process.alive().into_iter().chain(state.sidecar_agents.values());
-        // A process that does not stop only sees SIGTERM just before its SIGKILL.
-        join_all(agents.map(|agent| agent.request(Order::Halt(is_halted)))).await;
+    /// Stops or continues the processes of all containers that have an agent. Returns whether that has worked.
+    async fn halt_containers(&self, state: &NodeState, is_halted: bool) -> bool {
+        let requests = process_agents(state).map(|agent| agent.request(Order::Halt(is_halted)));
+        join_all(requests).await.iter().all(Result::is_ok)
     }
 
     /// Ends the hold, as the boot of the pod's machine would. Returns a remark if the start took longer than that.

@@ -37,7 +37,7 @@ const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const EVICTION_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Asks an agent to kill the first of the node's processes.
-async fn kill_init_process(agent: &ProcessAgent) -> Result<(), NodeError> {
+pub(crate) async fn kill_init_process(agent: &ProcessAgent) -> Result<(), NodeError> {
     let Err(error) = agent.request(Order::Crash).await else { return Ok(()) };
     // The agent dies with that process, possibly before it answers.
     timeout(DISCONNECT_TIMEOUT, agent.gone.cancelled())

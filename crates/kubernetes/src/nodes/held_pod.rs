@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use firedrill_agent::control::Agent;
+use firedrill_agent::control::{Agent, ProcessAgent};
 
 #[derive(Debug, Clone)]
 pub(crate) struct HeldPod {
@@ -22,11 +22,13 @@ pub(crate) struct HeldPod {
     pub is_ready: bool,
     /// The agent that keeps it silent. It must outlast a deletion of the pod.
     pub silent_agent: Option<Arc<Agent>>,
+    /// The agents that have halted its processes.
+    pub halting_agents: Vec<Arc<ProcessAgent>>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Phase {
-    /// It is silent, but its processes run, so that it stays ready.
+    /// It is silent, but its processes exist, so that it stays ready.
     Unnoticed,
     /// Its processes are dead, and it is not ready.
     Down,

@@ -4,6 +4,7 @@ use std::fmt;
 
 use crate::objects::ContainerState;
 use firedrill_target::Exit;
+use firedrill_target::restore_kubernetes::DOWN_SUFFIX;
 
 /// The reason for a container's status. It is displayed as the rest of a sentence about the container.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -67,6 +68,9 @@ impl StatusReason {
             StatusReason::Unknown => "unknown".into(),
             StatusReason::Signaled { signal, detail } => format!("signal {signal}{detail}"),
             StatusReason::Exited { code, detail } => format!("exit code {code}{detail}"),
+            StatusReason::Waiting(reason) if reason.contains(DOWN_SUFFIX) => {
+                "it is kept down".into()
+            }
             StatusReason::NotStarted | StatusReason::Waiting(_) => self.to_string(),
         }
     }

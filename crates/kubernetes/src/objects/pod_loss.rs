@@ -30,6 +30,8 @@ pub(crate) struct LossSettings {
     pub plain_probe_ports: BTreeSet<u16>,
     /// The ports of the probes that use TLS or gRPC.
     pub other_probe_ports: BTreeSet<u16>,
+    /// Whether only its own processes can answer a probe: one with TLS, gRPC or a command.
+    pub has_probe_of_application: bool,
     /// Whether the kubelet starts a killed container again.
     pub restarts_containers: bool,
     /// Whether a volume of the pod outlasts its deletion.
@@ -41,6 +43,7 @@ impl LossSettings {
         let Some(spec) = &pod.spec else { return LossSettings::default() };
         let mut plain_probe_ports = BTreeSet::new();
         let mut other_probe_ports = BTreeSet::new();
+        let mut has_probe_of_application = false;
         for container in spec.containers.iter().chain(sidecars(spec)) {
             for probe in container.readiness_probe.iter().chain(&container.liveness_probe) {
                 let port = |action: &Option<ProbeAction>| port_number(container, action.as_ref()?);
@@ -50,6 +53,8 @@ impl LossSettings {
                 http_ports.extend(port(&probe.http_get));
                 plain_probe_ports.extend(port(&probe.tcp_socket));
                 other_probe_ports.extend(port(&probe.grpc));
+                has_probe_of_application |=
+                    is_https || probe.http_get.is_none() && probe.tcp_socket.is_none();
             }
         }
         let mut volumes = spec.volumes.iter();
@@ -57,6 +62,7 @@ impl LossSettings {
             toleration: toleration(spec),
             plain_probe_ports: &plain_probe_ports - &other_probe_ports,
             other_probe_ports,
+            has_probe_of_application,
             restarts_containers: spec.restart_policy != "Never",
             has_persistent_volume: volumes.any(|volume| {
                 volume.host_path.is_some() || volume.persistent_volume_claim.is_some()
@@ -133,6 +139,13 @@ mod tests {
         }));
         assert_eq!(found.plain_probe_ports, [80, 81].into());
         assert_eq!(found.other_probe_ports, [82, 443].into());
+        assert!(found.has_probe_of_application);
+        for (probe, expected) in
+            [(json!({"exec": {}}), true), (json!({"tcpSocket": {"port": 1}}), false)]
+        {
+            let found = settings(json!({"containers": [{"readinessProbe": probe}]}));
+            assert_eq!(found.has_probe_of_application, expected);
+        }
     }
 
     #[test]

@@ -33,6 +33,8 @@ pub enum ClusterFact {
     KeptDown,
     /// The node's machine is lost, or the fault imitates that.
     MachineLost(LostPod),
+    /// The processes of the node's silent pod ran until the cluster would have noticed its loss.
+    KeptRunning,
     /// The fault was milder than the loss of a machine, for this reason.
     NotImitated(String),
     /// A drain has left something on the node's machine. Contains its name, and the reason or the remedy.

@@ -2,7 +2,7 @@
 //! that the cluster's own delays explain.
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod text;
 
 use std::collections::BTreeSet;
@@ -116,14 +116,23 @@ fn delay(run: &Run, load: &Load, window: Window) -> Option<String> {
     }
 
     let noticed_at = lost.iter().map(|(node, _)| time_of(node, Noticed::NotReady)).max()?;
-    let is_back_in_time = !has_errors((noticed_at + PROPAGATION_TIME).min(heal), heal);
-    (has_errors_until(noticed_at) && is_back_in_time).then(|| text::waits_for_detection(first))
+    let updated_at = noticed_at + PROPAGATION_TIME;
+    let is_explained = if updated_at < heal {
+        !has_errors(updated_at, heal)
+    } else {
+        // If the other pods served nothing either, the system has a problem of its own.
+        load.between(start.max(heal - PROPAGATION_TIME), heal)
+            .iter()
+            .any(|one| one.is_ok() && one.returned() < heal)
+    };
+    (has_errors_until(noticed_at) && is_explained).then(|| text::waits_for_detection(first))
 }
 
-/// Says why the losses of machines were milder than real ones.
-pub(crate) fn not_imitated(run: &Run) -> Option<String> {
+/// Says why the losses of machines were milder than real ones. `checks_data`: a check would notice a lost write.
+pub(crate) fn not_imitated(run: &Run, checks_data: bool) -> Option<String> {
     run.cluster.iter().find_map(|one| match &one.fact {
         ClusterFact::NotImitated(reason) => Some(text::not_imitated(&one.node, reason)),
+        ClusterFact::KeptRunning if checks_data => Some(text::kept_running(&one.node)),
         _ => None,
     })
 }

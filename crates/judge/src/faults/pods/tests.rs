@@ -40,6 +40,22 @@ fn recovery(run: &Run, within: u64) -> Finding {
     judge_all(run, &[check], Budget::default(), &|_| None).cases.pop().unwrap().finding
 }
 
+pub(crate) fn all() -> Vec<Finding> {
+    let facts = [
+        ClusterFact::DrainBlocked("the budget db allows no disruption".into()),
+        ClusterFact::CrashLoop("it ended with exit code 7\nno config".into()),
+    ];
+    facts.map(|fact| cases(&run(0, &[fact])).remove(0).finding).into()
+}
+
+#[test]
+fn defects_name_the_pod_and_the_reason() {
+    let [drain, crash] = &all()[..] else { panic!() };
+    insta::assert_snapshot!(drain.summary, @"the cluster still refused to evict n1 after `ready.timeout`: the budget db allows no disruption");
+    insta::assert_snapshot!(crash.summary, @"n1 still crashes `ready.timeout` after the last heal: it ended with exit code 7");
+    assert_eq!(crash.evidence, ["no config"]);
+}
+
 #[test]
 fn failure_names_the_delay_that_explains_it() {
     let summary = |errors_until, fact| recovery(&run(errors_until, &[fact]), 5).summary;
@@ -74,4 +90,26 @@ fn crash_loop_fails_with_its_log() {
     let run = run(0, &[lost(3, None), ClusterFact::CrashLoop("it ended:\n  bad".into())]);
     let finding = cases(&run).remove(0).finding;
     assert_eq!((finding.code, finding.evidence), (Code::CrashLoop, vec!["  bad".to_string()]));
+}
+
+#[test]
+fn pod_that_kept_running_matters_only_for_data() {
+    let run = run(0, &[ClusterFact::KeptRunning]);
+    assert!(not_imitated(&run, true).is_some_and(|text| text.contains("`replace: false`")));
+    assert_eq!(not_imitated(&run, false), None);
+}
+
+#[test]
+fn time_in_which_a_drain_waits_for_a_budget_is_no_outage() {
+    for (fault, errors_until, code) in [
+        ("drain", 0, Code::Ok),
+        ("drain", 7, Code::Ok),
+        ("drain", 30, Code::RecoveryTooSlow),
+        ("kill", 0, Code::TooUncertain),
+    ] {
+        let mut run = run(errors_until, &[]);
+        run.record.faults[0].fault = fault.into();
+        run.record.faults[0].injected.as_mut().unwrap().effective = ms(16e3);
+        assert_eq!(recovery(&run, 5).code, code, "{fault}, {errors_until}");
+    }
 }

@@ -49,6 +49,13 @@ pub fn not_imitated(node: &NodeId, reason: &str) -> String {
     )
 }
 
+pub fn kept_running(node: &NodeId) -> String {
+    format!(
+        "the loss of unsaved data with a machine: {node} kept running to answer its probe, and \
+         could save it; `replace: false` kills it at once"
+    )
+}
+
 pub fn spared(names: BTreeSet<&String>) -> String {
     format!("the drain of a whole machine, because it spared {}", shorten::list(names, LISTED_MAX))
 }

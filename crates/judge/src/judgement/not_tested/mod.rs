@@ -166,7 +166,7 @@ pub fn list(run: &Run, checks: &[RunCheck], judgement: &Judgement) -> Vec<NotTes
         (NotTestedCode::SameVersion, same_version(run)),
         (NotTestedCode::SilentLoss, silent_loss(run)),
         (NotTestedCode::OldAgent, old_agent(run)),
-        (NotTestedCode::MachineLoss, pods::not_imitated(run)),
+        (NotTestedCode::MachineLoss, pods::not_imitated(run, checks.iter().any(needs_durability))),
         (NotTestedCode::SparedNeighbour, pods::spared_by_drains(run)),
         (NotTestedCode::UnmovedLeader, unmoved_leader(run)),
         (NotTestedCode::TestWithoutFault, test_programs::not_tested(run)),

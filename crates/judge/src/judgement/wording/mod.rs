@@ -70,6 +70,7 @@ fn every_code_has_a_snapshot() {
     all.extend(crate::faults::calls::tests::all());
     all.extend(crate::faults::deploys::tests::all());
     all.extend(crate::faults::disks::tests::all());
+    all.extend(crate::faults::pods::tests::all());
     all.extend(crate::faults::runbooks::tests::all());
     all.extend(crate::data::protection::tests::all());
     all.extend(crate::data::invariant::tests::all());

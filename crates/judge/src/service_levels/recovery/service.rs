@@ -15,7 +15,7 @@ use crate::times::outages::{
     Edge, LateAnswer, NOTICEABLE, Outages, PartialOutage, Rule, Symptom, gaps,
 };
 use crate::times::window::{Window, last_active};
-use firedrill_record::history::{FaultSpan, Time};
+use firedrill_record::history::{FaultKind, FaultSpan, Time};
 
 /// The service that the clients observed, by the rule of one check.
 pub struct Service<'a> {
@@ -98,7 +98,9 @@ impl<'a> Service<'a> {
             Since::Injection => window.injected.effective.since(window.injected.issued),
             Since::Heal => Duration::ZERO,
         };
-        let observe = |origin, next| self.observe(origin, next, injection_time);
+        // Evictions take place one by one, as the budgets allow.
+        let is_gradual = matches!(window.fault.kind(), FaultKind::Drain | FaultKind::Evict);
+        let observe = |origin, next| self.observe(origin, next, injection_time, is_gradual);
         let time = period.time_until_back(self.check.within.0, observe);
         let back = time.detail?;
 
@@ -186,12 +188,14 @@ impl<'a> Service<'a> {
     }
 
     /// Says when the service was back after a change, as far as that shows before the `next` fault. The change was
-    /// complete at `origin`, and may have taken effect `lead` earlier.
+    /// complete at `origin`, and may have taken effect `lead` earlier. If it `is_gradual`, the part of that time in
+    /// which the service was up does not count.
     fn observe(
         &self,
         origin: Time,
         next: Time,
         lead: Duration,
+        is_gradual: bool,
     ) -> Seen<Result<Return, NoFigure<'a>>> {
         let mut back = match self.find_return(origin, next, lead) {
             Ok(back) => back,
@@ -211,6 +215,14 @@ impl<'a> Service<'a> {
         back.late_answer = late_answer.filter(|answer| answer.at > back.end.latest);
         match back.late_answer.map_or(back.end.latest, |answer| answer.at) {
             NEVER => Seen::not_back(down_until, Code::TooUncertain, Ok(back)),
+            latest if is_gradual => {
+                let mut sent = self.load.between(origin - lead, origin).iter();
+                let last_success = sent.rfind(|point| point.is_ok() && point.returned() < origin);
+                let start = back.outage.map(|owned| owned.outage.start.earliest);
+                let start = start.or(last_success.map(|point| point.at())).unwrap_or(Time::ZERO);
+                let latest = latest + origin.since(start).min(lead);
+                Seen::back(down_until, latest.max(origin), Ok(back))
+            }
             latest => Seen::back(down_until, latest.max(origin) + lead, Ok(back)),
         }
     }
