@@ -25,7 +25,8 @@ fn deploy() -> Option<Members> {
     let sidecar = "initContainers: [{name: sidecar, image: 'lab.local/busybox:1', restartPolicy: Always, command: [/busybox, sleep, 1d]}]";
     let web = web_server("Deployment", "web", &format!("{toleration}, {sidecar}"), "");
     let others = [
-        web_server("StatefulSet", "db", toleration, ""),
+        web_server("StatefulSet", "db", toleration, "")
+            .replace("PeriodSeconds: 0", "PeriodSeconds: 1"),
         web_server("Deployment", "cache", "", ""),
     ];
     let members =
@@ -262,7 +263,7 @@ mod long {
         let kill = "{at: 3s, for: 8s, inject: {kill: {nodes: web-1, silent: true}}}";
         write_scenario(&members, kill, "{recovery: {within: 5s}}");
         let forwarded = "run s.yaml --set target.kubernetes.clients=port-forward";
-        members.run(forwarded).expect(1, &["not-recovered"]);
+        members.home.run_command(members.as_admin(forwarded)).expect(1, &["not-recovered"]);
     }
 
     #[test]

@@ -25,7 +25,9 @@ fn spread_deployment(name: &str, container: &str) -> String {
 }
 
 fn single_pod(kind: &str, name: &str) -> String {
-    web_server(kind, name, PREFERS_FIRST_MACHINE, "").replace("replicas: 2", "replicas: 1")
+    let server = web_server(kind, name, PREFERS_FIRST_MACHINE, "");
+    // Without a grace period, the eviction from a lost machine would remove the pod at once.
+    server.replace("replicas: 2", "replicas: 1").replace("PeriodSeconds: 0", "PeriodSeconds: 1")
 }
 
 /// On n1: one pod each of `web`, `db` and the DaemonSet `proxy`, which are nodes, and of `cache`, which `web` names.
@@ -171,7 +173,7 @@ mod long {
     }
 
     fn is_served(address: SocketAddr) -> bool {
-        let timeout = Duration::from_millis(500);
+        let timeout = Duration::from_secs(1);
         let request = || -> std::io::Result<String> {
             let mut stream = TcpStream::connect_timeout(&address, timeout)?;
             stream.set_read_timeout(Some(timeout))?;

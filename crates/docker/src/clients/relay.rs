@@ -1,8 +1,8 @@
 //! Forwards the connections of the drill's clients to a published port, so that they feel a silent death.
 //!
 //! The engine closes all connections to a published port when its container ends. A relay hides that: a filter on its
-//! own sockets drops each packet of a client, so nothing is acknowledged, and keepalives and connects time out. That
-//! needs no privileges.
+//! own sockets drops each packet of a client, so nothing is acknowledged, and keepalives and connects time out. Current
+//! kernels allow that filter only for root. Without it, the relay accepts and acknowledges, and never answers.
 
 use std::io;
 use std::net::{Ipv4Addr, Shutdown, SocketAddr};
@@ -68,14 +68,14 @@ impl Relay {
             return Ok(());
         }
         if mode == Mode::Silent {
-            self.listener.attach_filter(&DROP_ALL)?;
+            set_filter(&self.listener, true);
         }
         match mode {
             Mode::Refusing => self.listener.shutdown(Shutdown::Read)?,
             Mode::Open(_) | Mode::Silent => self.listener.listen(BACKLOG)?,
         }
         if before == Mode::Silent {
-            self.listener.detach_filter()?;
+            set_filter(&self.listener, false);
         }
         self.mode.send_replace(mode);
         Ok(())
@@ -113,7 +113,7 @@ async fn serve_client(mut client: TcpStream, mut mode: watch::Receiver<Mode>) {
     match forwarded {
         Some(Ok(())) => return,
         Some(Err(_)) => {}
-        None => _ = stay_silent(&mut client, &mut mode).await,
+        None => stay_silent(&mut client, &mut mode).await,
     }
     reset_on_close(&client);
 }
@@ -127,18 +127,25 @@ async fn forward(client: &mut TcpStream, mode: Mode) -> io::Result<()> {
     copied.map(drop).inspect_err(|_| reset_on_close(&server))
 }
 
-/// Returns when the client sends something after the silence. A machine that has booted answers that with a reset.
-async fn stay_silent(client: &mut TcpStream, mode: &mut watch::Receiver<Mode>) -> io::Result<()> {
-    SockRef::from(&*client).attach_filter(&DROP_ALL)?;
+/// Returns when the silence has ended, and the client has sent something since it began. A machine that has booted
+/// answers that with a reset.
+async fn stay_silent(client: &mut TcpStream, mode: &mut watch::Receiver<Mode>) {
+    set_filter(&SockRef::from(&*client), true);
     // The node had received these bytes.
     let mut buffer = vec![0; 4096];
-    while io::Read::read(&mut &*SockRef::from(&*client), &mut buffer).is_ok_and(|count| count > 0) {
+    while client.try_read(&mut buffer).is_ok_and(|count| count > 0) {}
+    if mode.wait_for(|mode| *mode != Mode::Silent).await.is_ok() {
+        set_filter(&SockRef::from(&*client), false);
+        let _ = client.read(&mut buffer).await; // an error also ends the connection
     }
-    if mode.wait_for(|mode| *mode != Mode::Silent).await.is_err() {
-        return Ok(());
+}
+
+/// Lets a socket drop all packets that arrive, if the kernel allows it, or ends that.
+fn set_filter(socket: &Socket, is_on: bool) {
+    let result = if is_on { socket.attach_filter(&DROP_ALL) } else { socket.detach_filter() };
+    if let Err(error) = result {
+        tracing::debug!("a relay has no socket filter: {error}");
     }
-    SockRef::from(&*client).detach_filter()?;
-    client.read(&mut buffer).await.map(drop)
 }
 
 fn reset_on_close(stream: &TcpStream) {
@@ -177,10 +184,18 @@ mod tests {
         drop(server);
         assert!(other.read_u8().await.is_err());
         assert!(timeout(MOMENT, idle.read_u8()).await.is_err(), "the close does not arrive");
-        assert!(timeout(MOMENT, TcpStream::connect(relay.address)).await.is_err());
-        SockRef::from(&impatient).set_tcp_user_timeout(Some(MOMENT)).unwrap();
+        let socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
+        let has_filter = socket.attach_filter(&DROP_ALL).is_ok();
+        if has_filter {
+            assert!(timeout(MOMENT, TcpStream::connect(relay.address)).await.is_err());
+            SockRef::from(&impatient).set_tcp_user_timeout(Some(MOMENT)).unwrap();
+        }
         impatient.write_u8(1).await.unwrap();
-        assert_eq!(impatient.read_u8().await.unwrap_err().kind(), io::ErrorKind::TimedOut);
+        if has_filter {
+            assert_eq!(impatient.read_u8().await.unwrap_err().kind(), io::ErrorKind::TimedOut);
+        } else {
+            assert!(timeout(MOMENT, impatient.read_u8()).await.is_err());
+        }
 
         relay.set(Mode::Refusing).unwrap();
         let refused = TcpStream::connect(relay.address).await.unwrap_err();

@@ -25,7 +25,7 @@ use crate::nodes::context::Context;
 use crate::nodes::held_pod::{HeldPod, Phase};
 use crate::nodes::member::{Member, NodeState, SETTLE_TIMEOUT};
 use crate::objects::pod::PodState;
-use crate::objects::pod_loss::replaces_terminating_pods;
+use crate::objects::pod_loss::replaces_evicted_pod;
 use firedrill_agent::control::ProcessAgent;
 use firedrill_agent::network::protocol::{KubeletProbes, Order as NetworkOrder};
 use firedrill_agent::node_process::protocol::Order;
@@ -146,7 +146,7 @@ impl Member {
         let replicas = context.members.values().filter(|other| {
             other.origin.workload == self.origin.workload && other.origin.site == self.origin.site
         });
-        let toleration = pod.loss.toleration.filter(|_| replaces_terminating_pods(&kind));
+        let toleration = pod.loss.toleration.filter(|_| replaces_evicted_pod(&kind, pod.grace));
         let grace_period = Span(context.options.grace_period);
         LostPod::new(format!("{kind} {name}"), replicas.count(), grace_period, toleration.map(Span))
     }
@@ -254,7 +254,7 @@ impl Member {
             Phase::Down if is_due && !state.stays_down => {
                 held.phase = Phase::Evicted;
                 let owner = self.origin.workload.as_ref();
-                if owner.is_some_and(|(kind, _)| replaces_terminating_pods(kind)) {
+                if owner.is_some_and(|(kind, _)| replaces_evicted_pod(kind, state.current.grace)) {
                     self.delete_held_pod(context, state).await?;
                 }
                 Ok(())

@@ -16,10 +16,10 @@ pub(crate) fn default_grace_period(release: u32) -> Span {
     Span::secs(if (1..LONGER_GRACE_RELEASE).contains(&release) { 40 } else { 50 })
 }
 
-/// Whether an owner of this kind replaces a pod that is still terminating. A StatefulSet and most operators wait until
-/// it is gone, which only its own kubelet or a person can bring about.
-pub(crate) fn replaces_terminating_pods(kind: &str) -> bool {
-    ["Deployment", "ReplicaSet", "ReplicationController", "Job"].contains(&kind)
+/// Whether an owner of this kind replaces a pod that is evicted from a lost machine. A StatefulSet and most operators
+/// wait until it is gone. Only its own kubelet or a person can bring that about, unless it has no termination `grace`.
+pub(crate) fn replaces_evicted_pod(kind: &str, grace: Duration) -> bool {
+    grace.is_zero() || ["Deployment", "ReplicaSet", "ReplicationController", "Job"].contains(&kind)
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -146,6 +146,14 @@ mod tests {
             let found = settings(json!({"containers": [{"readinessProbe": probe}]}));
             assert_eq!(found.has_probe_of_application, expected);
         }
+    }
+
+    #[test]
+    fn pod_of_a_stateful_set_stays_unless_it_ends_at_once() {
+        let grace = Duration::from_secs(30);
+        assert!(replaces_evicted_pod("Deployment", grace));
+        assert!(!replaces_evicted_pod("StatefulSet", grace));
+        assert!(replaces_evicted_pod("StatefulSet", Duration::ZERO));
     }
 
     #[test]

@@ -24,7 +24,7 @@ use crate::error::{NodeError, RolloutBlocker, SetupError, ShapingError};
 use crate::faults::cluster::SWITCH_OFF_HELP;
 use crate::objects::Node;
 use crate::objects::pod::Tolerance;
-use crate::objects::pod_loss::{default_grace_period, replaces_terminating_pods};
+use crate::objects::pod_loss::{default_grace_period, replaces_evicted_pod};
 use crate::objects::selection::{PodSelection, renames_pods};
 use crate::objects::site::{ControllerId, Site};
 use crate::{needs_network_agent, needs_process_agent, terminates_pod};
@@ -259,7 +259,7 @@ impl Survey {
     pub(crate) fn toleration(&self, node: &NodeId) -> Option<Duration> {
         let found = self.found.iter().find(|found| found.node == *node)?;
         let (kind, _) = found.origin.workload.as_ref()?;
-        found.state.loss.toleration.filter(|_| replaces_terminating_pods(kind))
+        found.state.loss.toleration.filter(|_| replaces_evicted_pod(kind, found.state.grace))
     }
 
     /// The nodes behind the workload's Service.
