@@ -170,14 +170,16 @@ mod long {
 
     #[test]
     fn silence_works_in_a_user_namespace() {
-        for (option, socket) in
-            [("--userns-remap=daemon", "docker.sock"), ("podman", "run/podman/podman.sock")]
-        {
+        // Rootless Podman cannot prove a fault of the clients' links, which `reject` includes.
+        for (option, socket, fault) in [
+            ("--userns-remap=daemon", "docker.sock", "reject: {nodes: n2}"),
+            ("podman", "run/podman/podman.sock", "partition: {isolate: n2}"),
+        ] {
             let Some(engine) = Remote::start(&[option]) else { return };
-            let nodes = nodes_with(
-                "  - {at: 600ms, for: 1s, inject: {kill: {nodes: n1, silent: true}}}\n  \
-                 - {at: 4s, for: 1s, inject: {reject: {nodes: n2}}}\n",
-            );
+            let nodes = nodes_with(&format!(
+                "  - {{at: 600ms, for: 1s, inject: {{kill: {{nodes: n1, silent: true}}}}}}\n  \
+                 - {{at: 4s, for: 1s, inject: {{{fault}}}}}\n",
+            ));
             let socket = format!("unix://{}", engine.path(socket).display());
             let drill = engine.drill("engine", &nodes.home, &[("DOCKER_HOST", &socket)]).end();
             let drill = drill.expect(0, &["is down (exit code 137)"]);

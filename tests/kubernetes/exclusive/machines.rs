@@ -111,6 +111,9 @@ mod long {
     const APPS: [&str; 3] = ["web", "plain", "db"];
     /// The lab notices a lost node after 11 to 16 s, depending on its last heartbeat.
     const TOLERANCE: f64 = 6.0;
+    /// An outage has ended after this time without an error. Single requests fail long after it, also with the real
+    /// event.
+    const QUIET: f64 = 3.0;
 
     #[test]
     fn nodes_of_a_lost_machine_belong_to_its_fault() {
@@ -195,7 +198,8 @@ mod long {
         let mut timeline = Timeline::from([((app, "last error"), 0.0)]);
         while Instant::now() < end {
             let now = start.elapsed().as_secs_f64();
-            if !(0..5).all(|_| is_served(address)) {
+            let is_outage = now - timeline[&(app, "last error")] < QUIET;
+            if is_outage && !(0..5).all(|_| is_served(address)) {
                 timeline.insert((app, "last error"), now);
             }
             let slices = members
