@@ -28,7 +28,7 @@ workload:
 faults:
   - {at: 5s, for: 12s, inject: {rollout-restart: {}}}
   - {at: 22s, for: 12s, inject: {drain: {nodes: one}}}
-  - {at: 40s, for: 12s, inject: {pause: {nodes: one}}}
+  - {at: 50s, for: 12s, inject: {pause: {nodes: one}}}
 
 recover: 8s
 
