@@ -167,7 +167,7 @@ mod tests {
     use crate::plan::build;
     use firedrill_record::inventory::{Inventory, Node};
 
-    /// Plans faults for five nodes, of which all but `far` share a Kubernetes node. Returns the victims of the first
+    /// Plans faults for five nodes. All but `far` share a Kubernetes node. Returns the victims of the first
     /// fault, and what it spares.
     fn victims_and_spared(faults: &str, blast_radius: &str) -> [String; 2] {
         let text = format!(
