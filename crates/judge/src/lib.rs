@@ -61,13 +61,16 @@ pub use firedrill_consistency::{
 };
 pub use judgement::checks::{REGIONAL, RunCheck, SCOPED};
 pub use judgement::early_end;
-pub use judgement::judge::judge_all;
+pub use judgement::judge::{judge_all, judge_analyzed};
 pub use judgement::key_figures;
+pub use judgement::recoveries::analyzed_recoveries;
+pub use judgement::regions::analyze;
 pub use judgement::{not_tested, regions};
 pub use regression::statistics;
 pub use scope::{Scope, ScopedCheck};
 pub use service_levels::latency::Timeouts;
 pub use spec::Spec;
+pub use times::analysis::Analysis;
 pub use times::heals::heal_takes_effect;
 pub use times::outages::ongoing_outage;
 pub use times::saturation::INJECTION_WAIT_MAX;

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use firedrill_judge::{Analysis, analyze};
 use firedrill_judge::{Case, CaseKind, Finding, Judgement};
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{
@@ -118,18 +119,31 @@ impl RunReport {
         checks: &[RunCheck],
         accepted: &[NotTestedCode],
         folder: Option<String>,
-        judge: impl FnOnce() -> Judgement,
+        judge: impl FnOnce(&Analysis) -> Judgement,
     ) -> RunReport {
         let _clock = LoadClock::set(run.record.load.map(|load| load.began));
-        let judgement = judge();
-        let mut report = RunReport::from_run(run, &judgement, folder)
-            .with_key_figures(run, checks, &judgement)
-            .with_not_tested(not_tested::list(run, checks, &judgement), accepted);
+        analyze(run, |analysis| {
+            RunReport::of_judgement(run, analysis, checks, accepted, folder, &judge(analysis))
+        })
+    }
+
+    fn of_judgement(
+        run: &Run,
+        analysis: &Analysis,
+        checks: &[RunCheck],
+        accepted: &[NotTestedCode],
+        folder: Option<String>,
+        judgement: &Judgement,
+    ) -> RunReport {
+        let mut report = RunReport::from_run(run, judgement, folder)
+            .with_key_figures(run, analysis, checks, judgement)
+            .with_not_tested(not_tested::list(run, analysis, checks, judgement), accepted);
         let mut checks = checks.iter();
         for (case, judged) in report.cases.iter_mut().zip(&judgement.cases) {
             let check = (case.kind == CaseKind::Check).then(|| checks.next()).flatten();
             if case.status == Status::Fail {
-                let found = Blame::of(run, check.and_then(RunCheck::as_record), &judged.finding);
+                let found =
+                    Blame::of(run, analysis, check.and_then(RunCheck::as_record), &judged.finding);
                 let blame = case.blame.insert(BlameReport::new(run, &found));
                 let is_named = case.fault.is_some_and(|own| blame.faults.contains(&own));
                 if !blame.times_s.is_empty() && (!is_named || case.code == Code::LostWrite) {

@@ -10,6 +10,7 @@ use firedrill_judge::key_figures::{self, Figure, KeyFigures, Metric, Recoveries,
 use firedrill_judge::protection::ProtectionCheck;
 use firedrill_judge::regions;
 use firedrill_judge::spec::{self, Delivery, Since, When};
+use firedrill_judge::{Analysis, analyzed_recoveries};
 use firedrill_judge::{Case, CaseKind, Code, Judgement, RunCheck, Spec, Verdict};
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{FaultKind, Record};
@@ -30,13 +31,14 @@ impl RunReport {
     pub fn with_key_figures(
         mut self,
         run: &Run,
+        analysis: &Analysis,
         checks: &[RunCheck],
         judgement: &Judgement,
     ) -> RunReport {
         let record = &run.record;
         let rule = key_figures::recovery_rule(checks);
-        let recoveries = key_figures::recoveries(run, &rule);
-        let figures = KeyFigures::with_recoveries(run, checks, &judgement.cases, &recoveries);
+        let recoveries = analyzed_recoveries(run, analysis, &rule);
+        let figures = KeyFigures::of_analysis(run, analysis, checks, &judgement.cases, &recoveries);
         let cases = judgement.cases.iter().filter(|case| case.kind == CaseKind::Check);
         let judged: Vec<Judged> = checks.iter().zip(cases).collect();
         let longest_outage = if record.faults.iter().all(|fault| fault.injected.is_none()) {
@@ -56,7 +58,8 @@ impl RunReport {
         self.recoveries = recoveries.times.into_iter().flatten().collect();
         self.outages = Some(recoveries.outages);
         self.key_figures = Some(figures);
-        (self.regions, self.sides) = (RegionReport::all(run, checks), regions::sides(run));
+        self.regions = RegionReport::all(run, analysis, checks);
+        self.sides = regions::sides(run);
         self
     }
 }
@@ -357,7 +360,7 @@ mod outage_tests {
         record.load = Some(LoadSpan { began: ms(2_000), ended: Some(ms(32_000)) });
         let stop = record.faults[0].injected.as_mut().unwrap();
         (stop.issued, stop.effective, stop.measured) = (ms(10_000), ms(11_100), ms(11_100));
-        let report = RunReport::judged(&record.into(), &[], &[], None, || Judgement::of(vec![]));
+        let report = RunReport::judged(&record.into(), &[], &[], None, |_| Judgement::of(vec![]));
         let Headline { value, note, .. } = &report.headlines[0];
         assert!(
             value.starts_with('1') && value.ends_with(" s") && note.contains("injection"),

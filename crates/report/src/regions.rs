@@ -3,12 +3,10 @@
 use serde::{Deserialize, Serialize};
 
 use firedrill_consistency::describe::millis;
-use firedrill_judge::RunCheck;
-use firedrill_judge::key_figures::{
-    Figure, KeyFigures, Metric, longest, recoveries_in, recovery_rule,
-};
+use firedrill_judge::key_figures::{Figure, KeyFigures, Metric, longest, recovery_rule};
 use firedrill_judge::regions::{self, Side};
 use firedrill_judge::spec::Since;
+use firedrill_judge::{Analysis, RunCheck, analyzed_recoveries};
 use firedrill_record::history::run::Run;
 
 /// What the users of one region have experienced.
@@ -32,11 +30,11 @@ pub struct RegionReport {
 }
 
 impl RegionReport {
-    pub(crate) fn all(run: &Run, checks: &[RunCheck]) -> Vec<RegionReport> {
+    pub(crate) fn all(run: &Run, analysis: &Analysis, checks: &[RunCheck]) -> Vec<RegionReport> {
         let rule = recovery_rule(checks);
-        let all = regions::split(run).map(|(region, part)| {
-            let recoveries = recoveries_in(&part, &part.record, &rule);
-            let figures = KeyFigures::with_recoveries(&part, &[], &[], &recoveries);
+        let all = regions::parts(run, analysis).map(|(region, part, analysis)| {
+            let recoveries = analyzed_recoveries(part, analysis, &rule);
+            let figures = KeyFigures::of_analysis(part, analysis, &[], &[], &recoveries);
             let value = |metric| figures.get(metric).map(|figure| figure.value);
             let times = recoveries.from_injection.iter().flatten();
             let worst = times.max_by(|one, other| one.figure.value.total_cmp(&other.figure.value));

@@ -2,13 +2,15 @@
 
 use std::path::{Path, PathBuf};
 
+use crate::early_judgement::EarlyJudgement;
 use crate::error::{Error, InvalidScenario};
 use crate::exchanges::Exchanges;
 use crate::folder::{self, SCENARIO_FILE};
 use crate::{assemble, baseline, config, consent};
 use firedrill_consistency::explanation::html::html;
 use firedrill_core::secret::{files, scrub};
-use firedrill_judge::{self as check, Budget, Code, RunCheck, Spec};
+use firedrill_judge::{self as check, Analysis, Budget, Code, RunCheck, Spec};
+use firedrill_record::history::file::HistoryError;
 use firedrill_record::history::run::{RUN_FILE, Run, Stage, find_history};
 use firedrill_record::history::{End, encoding};
 use firedrill_report::diagnosis::shown_operations;
@@ -16,13 +18,19 @@ use firedrill_report::{CaseReport, RunReport, Status};
 use firedrill_scenario::Scenario;
 use firedrill_target::provider::{Prepared, RunPaths, display_path};
 
+/// What a drill leaves for its report, next to its folder.
+pub(crate) struct Drilled {
+    pub end: End,
+    pub exchanges: Exchanges,
+    pub judgement: EarlyJudgement,
+}
+
 /// The report of a drill that just ended. It lists everything that the drill left behind, even if the record does
 /// not. Also returns the record.
 pub(crate) fn after_drill(
     prepared: &Prepared,
     paths: &RunPaths,
-    end: &End,
-    exchanges: &Exchanges,
+    Drilled { end, exchanges, judgement }: &Drilled,
 ) -> (RunReport, Option<Run>) {
     let history = find_history(&paths.folder);
     let without_record = |reason: &str| {
@@ -30,13 +38,19 @@ pub(crate) fn after_drill(
             .with_seed(prepared.plan.seed)
             .with_config(prepared.config())
     };
-    let run = history.as_deref().map(Run::read);
+    let mut early_cases = vec![];
+    let run = history.as_deref().map(|history| {
+        let (run, early) = judgement.read(history)?;
+        early_cases = early.map(|early| early.cases).unwrap_or_default();
+        Ok::<_, HistoryError>(run)
+    });
     let mut report = match &run {
         Some(Ok(run)) => {
             let checks = assemble::checks(&prepared.scenario);
             let (accepted, folder) = (&prepared.scenario.accept, Some(display_path(&paths.folder)));
-            let report = RunReport::judged(run, &checks, accepted, folder, || {
-                check::judge_all(run, &checks, Budget::default(), &|_| None)
+            let report = RunReport::judged(run, &checks, accepted, folder, |analysis| {
+                let budget = Budget::default();
+                check::judge_analyzed(run, analysis, &checks, budget, &|_| None, &early_cases)
             });
             // If the disk was full, the record does not say how the drill ended.
             match (&run.record.end, &end.aborted) {
@@ -155,7 +169,9 @@ pub(crate) fn judge(
     };
     let refusal = consent::refusal(folder, || recorded().filter(|_| !options.refuse_commands));
     let refuse = |spec: &Spec| if options.allow_commands { None } else { refusal(spec) };
-    let judge = || check::judge_all(run, &checks, options.budget, &refuse);
+    let judge = |analysis: &Analysis| {
+        check::judge_analyzed(run, analysis, &checks, options.budget, &refuse, &[])
+    };
     let accepted = checked.map_or(&[][..], |scenario| &scenario.accept);
     let report = RunReport {
         notes: run.notes.clone(),

@@ -41,6 +41,7 @@ pub mod consent;
 mod control;
 mod diagnosis;
 pub mod drill;
+pub mod early_judgement;
 pub mod error;
 mod events;
 pub mod exchanges;

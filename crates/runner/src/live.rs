@@ -92,7 +92,13 @@ pub fn snapshot(folder: &Path, scenario: &Scenario, now: Time) -> Option<Snapsho
     let _clock = firedrill_record::history::LoadClock::set(run.record.load.map(|load| load.began));
     let heal_warnings = warnings(&run, &all, now);
     let quick: Vec<RunCheck> = all.iter().filter(|check| is_quick(check)).cloned().collect();
-    let judgement = check::judge_all(&run, &quick, Budget::default(), &|_| None);
+    let (judgement, report) = check::analyze(&run, |analysis| {
+        let budget = Budget::default();
+        let judgement = check::judge_analyzed(&run, analysis, &quick, budget, &|_| None, &[]);
+        let report = RunReport::from_run(&run, &judgement, None)
+            .with_key_figures(&run, analysis, &quick, &judgement);
+        (judgement, report)
+    });
     let mut cases = judgement.cases.iter().filter(|case| case.kind == CaseKind::Check);
     let checks = scenario.checks.iter().zip(&all).map(|(written, check)| {
         let finding = is_quick(check).then(|| cases.next()).flatten().map(|case| &case.finding);
@@ -103,8 +109,6 @@ pub fn snapshot(folder: &Path, scenario: &Scenario, now: Time) -> Option<Snapsho
         LiveCheck { name: written.scope().qualify(written.name()), result }
     });
     let checks = checks.collect();
-    let report =
-        RunReport::from_run(&run, &judgement, None).with_key_figures(&run, &quick, &judgement);
     let mut report = RunReport { cases: vec![], ..report };
     let thresholds = reports::thresholds(scenario);
     let render = |report: &RunReport, run: &Run| {

@@ -12,8 +12,8 @@ use crate::control::{Commands, Steering};
 use crate::drill::{self, Safety};
 use crate::error::Error;
 use crate::events::{Subscriber, subscribe};
-use crate::exchanges::Exchanges;
 use crate::journal::{Journal, Undo};
+use crate::judge::Drilled;
 use crate::notify::Notifier;
 use crate::shared::{Permit, Registration, Rules};
 use crate::watchdog::Watchdog;
@@ -21,8 +21,8 @@ use crate::{Runner, assemble, folder, judge, node_logs, reports, runs, secrets};
 use firedrill_core::condition::Condition;
 use firedrill_core::event::{Event, EventKind};
 use firedrill_record::history::deliveries::DELIVERIES_FILE;
+use firedrill_record::history::file;
 use firedrill_record::history::run::{HISTORY_FILE, Run};
-use firedrill_record::history::{End, file};
 use firedrill_record::inventory::NodeId;
 use firedrill_report::RunReport;
 use firedrill_target::provider::{Prepared, RunPaths};
@@ -134,7 +134,7 @@ impl Runner {
         // After a second Ctrl-C, the watchdog may still heal, so it releases the entries.
         stop.hard.run_until_cancelled(permit.registration.release()).await;
         let (mut report_of_run, run) = match drilled {
-            Ok((end, exchanges)) => judge::after_drill(prepared, &paths, &end, &exchanges),
+            Ok(drilled) => judge::after_drill(prepared, &paths, &drilled),
             Err(error) => (not_run(prepared, &error.to_string()), None),
         };
         if is_strict {
@@ -198,7 +198,7 @@ impl Runner {
         options: RunOptions<'_>,
         commands: &mut Commands,
         notifier: &mut Notifier,
-    ) -> Result<(End, Exchanges), Error> {
+    ) -> Result<Drilled, Error> {
         let (notes, tolerated_stall) = (options.all_notes(), options.tolerated_stall);
         let RunOptions { metrics, mut subscribers, on_folder, generators, agents_for, .. } =
             options;
@@ -214,6 +214,7 @@ impl Runner {
         options.traffic.agents_for = agents_for;
         let (driver, exchanges) =
             (assemble::driver(prepared, &paths.run), options.record.exchanges.clone());
+        let judgement = options.final_reads.judgement.clone();
         // A strong reference would keep the target alive, because its own tasks emit events.
         let observer = Arc::downgrade(&target);
         subscribers.push(Box::new(move |event: &Event| {
@@ -234,7 +235,7 @@ impl Runner {
         {
             tracing::warn!("cannot compress the record: {error}");
         }
-        Ok((end, exchanges))
+        Ok(Drilled { end, exchanges, judgement })
     }
 
     /// Creates the journal and starts the watchdog before the first change that needs reverting.

@@ -4,12 +4,12 @@
 use std::time::Duration;
 
 use super::{Blame, Kind, Period, Relation, injected, overlap};
-use crate::judgement::key_figures::{ListedOutage, recoveries_in};
+use crate::judgement::key_figures::ListedOutage;
+use crate::judgement::recoveries::of_one_load;
 use crate::judgement::regions;
-use crate::service_levels::timeline::Timeline;
 use crate::spec::When;
-use crate::times::load::{Load, Point};
-use crate::{Finding, ScopedCheck, Spec};
+use crate::times::load::Point;
+use crate::{Analysis, Finding, ScopedCheck, Spec};
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{FaultSpan, Record};
 
@@ -21,9 +21,14 @@ const SHARE: usize = 10;
 const SLOW_FACTOR: u32 = 2;
 
 /// Adds the bursts that matter.
-pub(super) fn add<'a>(blame: &mut Blame<'a>, run: &'a Run, check: Option<&ScopedCheck>) {
+pub(super) fn add<'a>(
+    blame: &mut Blame<'a>,
+    run: &'a Run,
+    analysis: &Analysis,
+    check: Option<&ScopedCheck>,
+) {
     let is_latency = check.is_some_and(|check| matches!(check.spec, Spec::Latency(_)));
-    let bad = bad_operations(run, check, is_latency).unwrap_or_default();
+    let bad = bad_operations(run, analysis, check, is_latency).unwrap_or_default();
     let mut bursts = Vec::from_iter(bad.chunk_by(|one, next| next[0] <= one[1] + PAUSE));
     let largest = bursts.iter().map(|burst| burst.len()).max().unwrap_or_default();
     bursts.retain(|burst| burst.len() >= largest.min(bad.len().div_ceil(SHARE)));
@@ -40,19 +45,20 @@ pub(super) fn add<'a>(blame: &mut Blame<'a>, run: &'a Run, check: Option<&Scoped
 pub(super) fn add_outage<'a>(
     blame: &mut Blame<'a>,
     run: &'a Run,
+    analysis: &Analysis,
     check: &ScopedCheck,
     finding: &Finding,
 ) {
     let own = injected(&run.record).find(|(fault, _)| Some(fault.id) == finding.fault);
     let Some((fault, [_, healed])) = own else { return };
-    let Some(outage) = longest_outage(run, check, finding, fault) else { return };
+    let Some(outage) = longest_outage(run, analysis, check, finding, fault) else { return };
     let (from, to) = outage.period();
     blame.kind = if outage.wait { Kind::Delays } else { Kind::Errors };
     blame.periods.push([from, to]);
     let is_later = from - PAUSE / 4 > healed;
     blame.name(fault, if is_later { Relation::Earlier } else { Relation::Active });
 
-    let mut bad = bad_operations(run, Some(check), false).unwrap_or_default();
+    let mut bad = bad_operations(run, analysis, Some(check), false).unwrap_or_default();
     bad.retain(|[at, _]| (from..to).contains(at));
     blame.add(&run.record, [from - PAUSE / 4, bad.first().map_or(from, |[_, end]| *end)]);
     name_aggravating_faults(blame, &run.record, &bad);
@@ -72,25 +78,34 @@ fn name_aggravating_faults<'a>(blame: &mut Blame<'a>, record: &'a Record, burst:
 /// The outage behind the longest recovery time of a fault, in the region that the finding is about.
 fn longest_outage(
     run: &Run,
+    analysis: &Analysis,
     check: &ScopedCheck,
     finding: &Finding,
     fault: &FaultSpan,
 ) -> Option<ListedOutage> {
     let Spec::Recovery(rule) = &check.spec else { return None };
-    let region = regions::split(run).find(|(one, _)| finding.object.as_ref() == Some(&one.name));
-    let run = region.as_ref().map_or(run, |(_, part)| part);
+    let mut parts = regions::parts(run, analysis);
+    let region = parts.find(|(region, ..)| finding.object.as_ref() == Some(&region.name));
+    let (run, analysis) = region.map_or((run, analysis), |(_, run, analysis)| (run, analysis));
     let part = check.scope.select(run).ok()?;
-    let all = recoveries_in(run, part.as_ref().unwrap_or(&run.record), rule);
+    let of_part = part.as_ref().map(Analysis::new);
+    let all = of_one_load(run, of_part.as_ref().unwrap_or(analysis), rule);
     let own = all.times.iter().flatten().filter(|time| time.fault == fault.number());
     let (from, to) = own.max_by_key(|time| time.figure.value as u64)?.period();
     all.outages.into_iter().rfind(|outage| outage.period().0 < to && from < outage.period().1)
 }
 
 /// The start and the end of each failed or slow operation that a check judges.
-fn bad_operations(run: &Run, check: Option<&ScopedCheck>, is_latency: bool) -> Option<Vec<Period>> {
-    let phases = Timeline::from_load(&Load::from_record(&run.record)?);
+fn bad_operations(
+    run: &Run,
+    analysis: &Analysis,
+    check: Option<&ScopedCheck>,
+    is_latency: bool,
+) -> Option<Vec<Period>> {
+    let phases = analysis.phases();
     let part = check.and_then(|check| check.scope.select(run).ok()?);
-    let load = Load::from_record(part.as_ref().unwrap_or(&run.record))?;
+    let of_part = part.as_ref().map(Analysis::new);
+    let load = of_part.as_ref().unwrap_or(analysis).load.as_ref()?;
     let when = match check.map(|check| &check.spec) {
         Some(Spec::Availability(spec)) => spec.when,
         Some(Spec::Latency(spec)) => spec.when,

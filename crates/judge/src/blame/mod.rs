@@ -10,7 +10,7 @@ mod losses;
 mod tests;
 
 use crate::operations::{NEVER, latest_effect};
-use crate::{Code, Finding, ScopedCheck, legend};
+use crate::{Analysis, Code, Finding, ScopedCheck, legend};
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{FaultSpan, Operation, Record, Stage, Time};
 
@@ -74,17 +74,22 @@ pub fn is_loss(code: Code) -> bool {
 
 impl<'a> Blame<'a> {
     /// The blame for a failure. `check`: the one that has found it, if that judges the history.
-    pub fn of(run: &'a Run, check: Option<&ScopedCheck>, finding: &Finding) -> Blame<'a> {
+    pub fn of(
+        run: &'a Run,
+        analysis: &Analysis,
+        check: Option<&ScopedCheck>,
+        finding: &Finding,
+    ) -> Blame<'a> {
         let (record, mut blame) = (&run.record, Blame::default());
         let own = record.faults.iter().find(|fault| Some(fault.id) == finding.fault);
         match finding.code {
             code if is_loss(code) => losses::add(&mut blame, run, finding),
             Code::AvailabilityTooLow | Code::LatencyTooHigh => {
-                bursts::add(&mut blame, run, check);
+                bursts::add(&mut blame, run, analysis, check);
             }
             Code::RecoveryTooSlow | Code::NotRecovered => match check {
-                Some(check) => bursts::add_outage(&mut blame, run, check, finding),
-                None => bursts::add(&mut blame, run, None),
+                Some(check) => bursts::add_outage(&mut blame, run, analysis, check, finding),
+                None => bursts::add(&mut blame, run, analysis, None),
             },
             Code::TestFailed => blame.add_test(run, finding),
             // The checks of messages know when a subscriber got each.

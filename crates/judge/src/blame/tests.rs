@@ -24,7 +24,7 @@ fn drill(model: &str, all: Vec<(u32, Call, Outcome)>) -> Run {
 fn named(run: &Run, check: Spec) -> Vec<(u64, Relation)> {
     let finding = check.build().check(&run.record);
     assert_eq!(finding.verdict, crate::Verdict::Fail, "{finding:?}");
-    let all = Blame::of(run, None, &finding).faults.into_iter();
+    let all = Blame::of(run, &crate::Analysis::new(&run.record), None, &finding).faults.into_iter();
     all.map(|(fault, relation)| (fault.number(), relation)).collect()
 }
 
@@ -118,6 +118,11 @@ fn a_duplicate_follows_its_write() {
 #[test]
 fn without_a_time_all_faults_are_named() {
     let run = drill("set", vec![]);
-    let blame = Blame::of(&run, None, &Finding::new(Code::InvariantViolated, ""));
+    let blame = Blame::of(
+        &run,
+        &crate::Analysis::new(&run.record),
+        None,
+        &Finding::new(Code::InvariantViolated, ""),
+    );
     assert_eq!((blame.periods.len(), blame.named().len()), (0, 2));
 }

@@ -2,8 +2,8 @@
 
 use crate::claims::figures::KeyFigures;
 use crate::spec::When;
+use crate::times::analysis::Analysis;
 use crate::times::intervals::Intervals;
-use crate::times::stalls;
 use crate::{Budget, Measurement};
 use firedrill_record::history::Record;
 use firedrill_record::history::run::Run;
@@ -15,6 +15,10 @@ pub struct Drill<'a> {
     pub run: &'a Run,
     /// The part of the run's record that the check judges, or what that part might have been without a doubt.
     pub record: &'a Record,
+    /// The analysis of `record`.
+    pub analysis: &'a Analysis<'a>,
+    /// The analysis of the whole run.
+    pub whole: &'a Analysis<'a>,
     /// Whether the scenario has the check `data-loss`, which judges the writes that a disaster loses.
     pub has_data_loss_check: bool,
     /// The key figures. Only a check of [`Subject::Results`] has them.
@@ -23,10 +27,27 @@ pub struct Drill<'a> {
 }
 
 impl<'a> Drill<'a> {
-    /// The whole run, without other checks.
-    pub fn of(run: &'a Run) -> Drill<'a> {
-        let (record, budget) = (&run.record, Budget::default());
-        Drill { run, record, has_data_loss_check: false, figures: None, budget }
+    /// The whole run with its analysis, without other checks.
+    pub fn of(run: &'a Run, whole: &'a Analysis<'a>) -> Drill<'a> {
+        Drill {
+            run,
+            record: &run.record,
+            analysis: whole,
+            whole,
+            has_data_loss_check: false,
+            figures: None,
+            budget: Budget::default(),
+        }
+    }
+
+    /// The same drill, of which a check judges the record of this analysis.
+    pub fn with_part(self, analysis: &'a Analysis<'a>) -> Drill<'a> {
+        Drill { record: analysis.record, analysis, ..self }
+    }
+
+    /// The same settings for another run.
+    pub fn with_run(self, run: &'a Run, whole: &'a Analysis<'a>) -> Drill<'a> {
+        Drill { run, whole, ..self.with_part(whole) }
     }
 }
 
@@ -49,9 +70,9 @@ pub enum Subject {
 
 impl Subject {
     /// The times in which the load had no witnesses, if the subject needs them.
-    pub fn stalls(self, record: &Record) -> Intervals {
+    pub fn stalls(self, analysis: &Analysis) -> Intervals {
         match self {
-            Subject::Data(_) | Subject::Service | Subject::Effects => stalls::blind(record),
+            Subject::Data(_) | Subject::Service | Subject::Effects => analysis.blind(),
             Subject::Monitoring | Subject::Results | Subject::Other => Intervals::default(),
         }
     }
@@ -97,8 +118,8 @@ pub trait Requirement {
     fn measure(&self, drill: Drill) -> Measurement;
 
     /// The times in which firedrill stood still, and did not see what the check is about.
-    fn stalls(&self, record: &Record) -> Intervals {
-        self.subject().stalls(record)
+    fn stalls(&self, analysis: &Analysis) -> Intervals {
+        self.subject().stalls(analysis)
     }
 
     /// The record without the samples that a stall may have made bad. `None`: there are none.

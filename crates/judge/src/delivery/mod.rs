@@ -192,12 +192,12 @@ impl MessageCheck {
 
     /// Judges a run. Never panics.
     pub fn check(&self, run: &Run) -> Finding {
-        self.measure(Drill::of(run)).into_finding()
+        self.measure(Drill::of(run, &crate::Analysis::new(&run.record))).into_finding()
     }
 }
 
 impl Requirement for MessageCheck {
-    fn measure(&self, Drill { run, .. }: Drill) -> Measurement {
+    fn measure(&self, Drill { run, whole, .. }: Drill) -> Measurement {
         let record = &run.record;
         if record.header.workload.model != MODEL {
             let model = &record.header.workload.model;
@@ -209,7 +209,7 @@ impl Requirement for MessageCheck {
         };
         let facts = Facts::new(run, record, subscriptions);
         let measured = match self {
-            MessageCheck::Delivery(spec) => verdict::judge(&facts, spec),
+            MessageCheck::Delivery(spec) => verdict::judge(&facts, whole.extended().phases(), spec),
             MessageCheck::Reconnect(spec) => {
                 newcomers::fail_if_silent(&facts, spec, reconnect::judge(&facts, spec))
             }

@@ -321,7 +321,8 @@ fn stall_of_the_publishers_prevents_a_pass() {
     let code = |run: &Run, millis| {
         let within = Span(Duration::from_millis(millis));
         let check = MessageCheck::Delivery(DeliveryCheck { within, ..DeliveryCheck::default() });
-        crate::drill::doubts::decide(&check, Drill::of(run)).code
+        crate::drill::doubts::decide(&check, Drill::of(run, &crate::Analysis::new(&run.record)))
+            .code
     };
     assert_eq!(code(&run, 400), Code::Ok);
     for operation in

@@ -10,7 +10,7 @@ use super::total_order::Edge;
 use super::totals::{EXAMPLES, PHASES, Tally, Totals};
 use super::{DeliveryCheck, DeliveryGuarantee, Facts, MODEL, Order, ReconnectCheck, resuming};
 use crate::describe::{self, count};
-use crate::service_levels::timeline::phase_name;
+use crate::service_levels::phases::phase_name;
 use crate::spec::{Since, When};
 use firedrill_record::history::deliveries::{DAMAGED, Listing, Role, Stored};
 use firedrill_record::history::{FaultSpan, Key, Message, Outcome, Record, Time};

@@ -9,8 +9,8 @@ use super::arrivals::{Inspection, Kind, Problem};
 use super::connections::Connections;
 use super::total_order::{Edge, Graph};
 use super::{DeliveryCheck, Facts, Order, cursors, stored};
-use crate::service_levels::timeline::Timeline;
 use crate::spec::When;
+use crate::times::timeline::Timeline;
 use crate::times::window::first_injection;
 use firedrill_record::history::deliveries::{Role, Subscriber};
 use firedrill_record::history::{Key, Message, Time};
@@ -79,10 +79,9 @@ pub fn is_member(facts: &Facts, subscriber: &Subscriber) -> bool {
         || first.is_some_and(|first| first_fault.is_none_or(|at| first.at <= at))
 }
 
-pub fn count(facts: &Facts, spec: &DeliveryCheck) -> Totals {
+pub fn count(facts: &Facts, timeline: &Timeline, spec: &DeliveryCheck) -> Totals {
     let lags = PHASES.iter().filter_map(|_| Histogram::new(3).ok()).collect();
     let mut totals = Totals { lags, ..Totals::default() };
-    let timeline = Timeline::from_record(facts.record);
     let listings = stored::in_use(facts);
     let mut all: Vec<_> = facts.subscribers().collect();
     all.sort_by_key(|(_, subscriber)| subscriber.key);

@@ -6,12 +6,13 @@ use super::arrivals::{Kind, Problem};
 use super::totals::{PHASES, Tally, Totals, count};
 use super::{DeliveryCheck, DeliveryGuarantee, Facts, newcomers, resuming, stored, text};
 use crate::claims::claim::Claim;
-use crate::service_levels::timeline::phase_name;
+use crate::service_levels::phases::phase_name;
+use crate::times::timeline::Timeline;
 use crate::{Code, Measurement, describe};
 
 /// Judges a run.
-pub fn judge(facts: &Facts, spec: &DeliveryCheck) -> Measurement {
-    let mut totals = count(facts, spec);
+pub fn judge(facts: &Facts, phases: &Timeline, spec: &DeliveryCheck) -> Measurement {
+    let mut totals = count(facts, phases, spec);
     newcomers::locked_out(facts, spec).into_iter().for_each(|problem| totals.add(problem));
     let violations = || totals.problems.iter().filter(|(kind, _)| kind.violates(spec));
     let is_overloaded = facts.is_overloaded();

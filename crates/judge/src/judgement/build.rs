@@ -19,10 +19,9 @@ use crate::service_levels::availability::Availability;
 use crate::service_levels::latency::{Latency, Timeouts};
 use crate::service_levels::recovery;
 use crate::service_levels::redundancy;
-use crate::service_levels::timeline::Timeline;
+use crate::times::analysis::Analysis;
 use crate::times::heals::Heals;
 use crate::times::intervals::Intervals;
-use crate::times::load::Load;
 use crate::{Budget, Check, Code, Finding, Measurement, Names, Scope, ScopedCheck, Spec, spec};
 use firedrill_record::history::Record;
 use firedrill_record::inventory::Inventory;
@@ -70,11 +69,19 @@ impl Spec {
             Spec::Convergence => by(&convergence::Convergence),
             Spec::LostWrites(spec) => by(&lost_writes::LostWrites(spec.max)),
             Spec::Exec(spec) => by(&exec::Exec(spec)),
-            Spec::Recovery(spec) => recovery::Recovery(spec).measure(record, &Heals::default()),
+            Spec::Recovery(spec) => {
+                recovery::Recovery(spec).measure(&Analysis::new(record), &Heals::default())
+            }
             Spec::Redundancy(spec) => redundancy::Redundancy(spec).measure(record),
-            Spec::Availability(spec) => Availability(spec).measure(record, None),
-            Spec::Latency(spec) => Latency(spec, Timeouts::Count).measure(record, None),
-            Spec::Probe(spec) => probe::Probe(spec).measure(record),
+            Spec::Availability(spec) => {
+                let analysis = Analysis::new(record);
+                Availability(spec).measure(&analysis, analysis.phases())
+            }
+            Spec::Latency(spec) => {
+                let analysis = Analysis::new(record);
+                Latency(spec, Timeouts::Count).measure(&analysis, analysis.phases())
+            }
+            Spec::Probe(spec) => probe::Probe(spec).measure(&Analysis::new(record)),
             Spec::Alert(spec) => alert::Alert(spec).measure(record, false),
             Spec::NodeDeaths(spec) => node_deaths::NodeDeaths(spec).measure(record),
         }
@@ -108,7 +115,7 @@ impl Requirement for ScopedCheck {
         self.spec.subject()
     }
 
-    fn measure(&self, Drill { run, record, budget, .. }: Drill) -> Measurement {
+    fn measure(&self, Drill { run, record, analysis, whole, budget, .. }: Drill) -> Measurement {
         if let Err(reason) = self.spec.judges(&record.header.workload) {
             return Measurement::new(Code::ModelUnsupported, reason);
         }
@@ -118,14 +125,16 @@ impl Requirement for ScopedCheck {
         let is_faulted = self.average().is_some_and(|average| average.when == spec::When::Faulted);
         let extended =
             (is_part && is_faulted).then(|| deploys::without_end(run, &run.record)).flatten();
-        let whole =
-            is_part.then(|| Load::from_record(extended.as_ref().unwrap_or(&run.record))).flatten();
-        let phases = whole.as_ref().map(Timeline::from_load);
+        let of_extended = extended.as_ref().map(Analysis::new);
+        let with_phases = if is_part { of_extended.as_ref().unwrap_or(whole) } else { analysis };
         match self.spec.clone() {
-            Spec::Availability(spec) => Availability(spec).measure(record, phases.as_ref()),
-            Spec::Latency(spec) => Latency(spec, self.timeouts).measure(record, phases.as_ref()),
+            Spec::Availability(spec) => Availability(spec).measure(analysis, with_phases.phases()),
+            Spec::Latency(spec) => {
+                Latency(spec, self.timeouts).measure(analysis, with_phases.phases())
+            }
+            Spec::Probe(spec) => probe::Probe(spec).measure(analysis),
             Spec::Recovery(spec) => {
-                let measured = recovery::Recovery(spec.clone()).measure(record, &Heals::of(run));
+                let measured = recovery::Recovery(spec.clone()).measure(analysis, &Heals::of(run));
                 restores::add_times(run, &spec, measured)
             }
             Spec::Alert(spec) => alert::Alert(spec).measure(record, self.until_heal),
@@ -141,10 +150,10 @@ impl Requirement for ScopedCheck {
         }
     }
 
-    fn stalls(&self, record: &Record) -> Intervals {
+    fn stalls(&self, analysis: &Analysis) -> Intervals {
         match &self.spec {
-            Spec::Probe(spec) => probe::stalls(spec, record),
-            other => other.subject().stalls(record),
+            Spec::Probe(spec) => probe::stalls(spec, analysis),
+            other => other.subject().stalls(analysis),
         }
     }
 

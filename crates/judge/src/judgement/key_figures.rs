@@ -3,22 +3,21 @@
 //!
 //! The history, comparisons and baselines use only these figures of each result.
 
-use super::recoveries::slowest;
+use super::recoveries::{analyzed_recoveries, slowest};
 pub use super::recoveries::{longest, recoveries, recoveries_in};
 use crate::claims::figures::FAULTS;
 pub use crate::claims::figures::{Figure, KeyFigures, Metric};
 use crate::data::protection::ProtectionCheck;
 use crate::delivery::MessageCheck;
-use crate::service_levels::availability::Availability;
 pub use crate::service_levels::recovery::{ListedOutage, Recoveries, RecoveryTime};
-use crate::spec::{self, Since, When};
+use crate::spec::{self, Since};
 use crate::times::heals::Heals;
 use crate::times::load::{Load, Point};
 use crate::times::outages::{Rule, gaps};
-use crate::{Case, CaseKind, Code, RunCheck, Scope, Spec, Verdict};
+use crate::{Analysis, Case, CaseKind, Code, RunCheck, Scope, Spec, Verdict, analyze};
 use firedrill_record::history::run::{NodeChange, Run};
 use firedrill_record::history::{Record, Time};
-use firedrill_record::quantity::{Ratio, Span};
+use firedrill_record::quantity::Span;
 
 /// Latency counts from a scheduled start, and timers have a step of 1 ms.
 const LATENCY_RESOLUTION_MS: f64 = 0.5;
@@ -26,13 +25,17 @@ const LATENCY_RESOLUTION_MS: f64 = 0.5;
 impl KeyFigures {
     /// Measures the figures. `cases` is the judgement of `checks`.
     pub fn measure(record: &Record, checks: &[RunCheck], cases: &[Case]) -> KeyFigures {
-        let recoveries = Recoveries::measure(record, &Heals::default(), &recovery_rule(checks));
-        KeyFigures::with_times(record, checks, cases, &recoveries.times)
+        let analysis = Analysis::new(record);
+        let recoveries = Recoveries::measure(&analysis, &Heals::default(), &recovery_rule(checks));
+        KeyFigures::with_times(&analysis, checks, cases, &recoveries.times)
     }
 
     /// Like [`KeyFigures::measure`], with the further facts of a run.
     pub fn of_run(run: &Run, checks: &[RunCheck], cases: &[Case]) -> KeyFigures {
-        KeyFigures::with_recoveries(run, checks, cases, &recoveries(run, &recovery_rule(checks)))
+        analyze(run, |analysis| {
+            let recoveries = analyzed_recoveries(run, analysis, &recovery_rule(checks));
+            KeyFigures::of_analysis(run, analysis, checks, cases, &recoveries)
+        })
     }
 
     /// Like [`KeyFigures::of_run`], for a caller that already has the run's [`recoveries`].
@@ -42,17 +45,30 @@ impl KeyFigures {
         cases: &[Case],
         recoveries: &Recoveries,
     ) -> KeyFigures {
-        let mut figures = KeyFigures::with_times(&run.record, checks, cases, &recoveries.times);
+        KeyFigures::of_analysis(run, &Analysis::new(&run.record), checks, cases, recoveries)
+    }
+
+    /// Like [`KeyFigures::with_recoveries`], with the analysis of the run.
+    #[doc(hidden)]
+    pub fn of_analysis(
+        run: &Run,
+        analysis: &Analysis,
+        checks: &[RunCheck],
+        cases: &[Case],
+        recoveries: &Recoveries,
+    ) -> KeyFigures {
+        let mut figures = KeyFigures::with_times(analysis, checks, cases, &recoveries.times);
         figures.set_condition(FAULTS, faults(&run.record, &run.changes));
         figures
     }
 
     fn with_times(
-        record: &Record,
+        analysis: &Analysis,
         checks: &[RunCheck],
         cases: &[Case],
         times: &[Result<RecoveryTime, u64>],
     ) -> KeyFigures {
+        let record = analysis.record;
         let judged = || checks.iter().zip(cases.iter().filter(|c| c.kind == CaseKind::Check));
         let mut figures = KeyFigures::default();
         let (header, workload) = (&record.header, &record.header.workload);
@@ -67,7 +83,7 @@ impl KeyFigures {
             {
                 figures.set_condition("peak rate", format!("{peak}/s"));
             }
-            figures.measure_service(record, &recovery_rule(checks), times);
+            figures.measure_service(analysis, &recovery_rule(checks), times);
             let times = [figures.get(Metric::Recovery)].into_iter();
             let others = cases.iter().filter_map(|case| other_recovery(case).map(Some));
             figures.set(Metric::Recovery, slowest(times.chain(others)));
@@ -84,10 +100,11 @@ impl KeyFigures {
 
     fn measure_service(
         &mut self,
-        record: &Record,
+        analysis: &Analysis,
         rule: &spec::Recovery,
         times: &[Result<RecoveryTime, u64>],
     ) {
+        let record = analysis.record;
         let from = if rule.from == Since::Heal { "the heal" } else { "the injection" };
         let spec::Recovery { window, success, rate, .. } = rule;
         let definition = format!("from {from}, window {window}, success {success}, rate {rate}");
@@ -97,14 +114,14 @@ impl KeyFigures {
             let own = times.iter().flatten().filter(|time| time.fault == fault.number());
             self.recovery_by_fault.push(slowest(own.map(|time| Some(time.figure))));
         }
-        let all = spec::Availability { at_least: Ratio::NONE, when: When::All };
-        let measured = Availability(all).measure(record, None).figures;
-        let Some(load) = Load::from_record(record) else { return };
+        let Some(load) = &analysis.load else { return };
         let step = 100.0 / load.points.len().max(1) as f64;
-        let availability = measured.get("availability_percent");
-        self.set(Metric::Availability, availability.map(|percent| Figure::new(*percent, step)));
+        let availability = load.answers().len() as f64 / load.points.len() as f64 * 100.0;
+        if !load.points.is_empty() {
+            self.set(Metric::Availability, Some(Figure::new(availability, step)));
+        }
         let unanswered =
-            load.points.iter().filter(|point| crate::times::load::is_unanswered(&load, point));
+            load.points.iter().filter(|point| crate::times::load::is_unanswered(load, point));
         self.unanswered_percent = Some(step * unanswered.count() as f64);
         let since_due = |end: &dyn Fn(&Point) -> Time| -> Vec<u64> {
             load.answers().map(|point| end(point).0.saturating_sub(point.due().0)).collect()
@@ -196,24 +213,28 @@ pub fn recovery_rule(checks: &[RunCheck]) -> spec::Recovery {
     rules.next().unwrap_or(spec::Recovery::within(Span::secs(86_400)))
 }
 
+fn of_record(record: &Record, heals: &Heals, rule: &spec::Recovery) -> Recoveries {
+    Recoveries::measure(&Analysis::new(record), heals, rule)
+}
+
 /// The recovery times by this rule, in the order of the faults. Leaves out those that the record does not show.
 pub fn recovery_times(record: &Record, rule: &spec::Recovery) -> Vec<RecoveryTime> {
-    Recoveries::measure(record, &Heals::default(), rule).times.into_iter().flatten().collect()
+    of_record(record, &Heals::default(), rule).times.into_iter().flatten().collect()
 }
 
 /// Like [`recovery_times`], for a part of a run's record, with the further facts of that run.
 pub fn recovery_times_in(run: &Run, record: &Record, rule: &spec::Recovery) -> Vec<RecoveryTime> {
-    Recoveries::measure(record, &Heals::of(run), rule).times.into_iter().flatten().collect()
+    of_record(record, &Heals::of(run), rule).times.into_iter().flatten().collect()
 }
 
 /// The longest recovery time by this rule, in milliseconds. `None`: that of some fault is unknown.
 pub fn longest_recovery(record: &Record, rule: &spec::Recovery) -> Option<Figure> {
-    longest(&Recoveries::measure(record, &Heals::default(), rule).times)
+    longest(&of_record(record, &Heals::default(), rule).times)
 }
 
 /// Like [`longest_recovery`], with the further facts of a run.
 pub fn longest_recovery_in(run: &Run, record: &Record, rule: &spec::Recovery) -> Option<Figure> {
-    longest(&Recoveries::measure(record, &Heals::of(run), rule).times)
+    longest(&of_record(record, &Heals::of(run), rule).times)
 }
 
 /// The times in which no client was served: the last answer before each, and the first one after it or the end of the

@@ -13,7 +13,7 @@ pub(crate) mod judge;
 pub(crate) mod judge_tests;
 pub mod key_figures;
 pub mod not_tested;
-mod recoveries;
+pub(crate) mod recoveries;
 pub mod regions;
 #[cfg(test)]
 pub(crate) mod wording;

@@ -6,6 +6,7 @@ use crate::claims::figures::Figure;
 use crate::faults::deploys::in_steps;
 use crate::service_levels::recovery::{Recoveries, RecoveryTime};
 use crate::spec::{self, Since};
+use crate::times::analysis::Analysis;
 use crate::times::heals::Heals;
 use firedrill_record::history::Record;
 use firedrill_record::history::run::Run;
@@ -15,13 +16,18 @@ type Entry = Result<RecoveryTime, u64>;
 
 /// Measures a run. With regions, it lists the outages of each, and a fault has the times of its slowest region.
 pub fn recoveries(run: &Run, rule: &spec::Recovery) -> Recoveries {
-    if run.geography.regions.is_empty() {
-        return recoveries_in(run, &run.record, rule);
+    regions::analyze(run, |analysis| analyzed_recoveries(run, analysis, rule))
+}
+
+/// Like [`recoveries`], with the analysis of the run.
+pub fn analyzed_recoveries(run: &Run, analysis: &Analysis, rule: &spec::Recovery) -> Recoveries {
+    if analysis.regions.is_empty() {
+        return of_one_load(run, analysis, rule);
     }
     let mut all = Recoveries::default();
     let mut parts = vec![];
-    for (region, part) in regions::split(run) {
-        let mut own = recoveries_in(&part, &part.record, rule);
+    for (region, part, analysis) in regions::parts(run, analysis) {
+        let mut own = of_one_load(part, analysis, rule);
         own.outages.iter_mut().for_each(|outage| outage.region = Some(region.name.clone()));
         all.outages.append(&mut own.outages);
         parts.push(own);
@@ -36,15 +42,19 @@ pub fn recoveries(run: &Run, rule: &spec::Recovery) -> Recoveries {
 
 /// Measures the record of a run, or a part of it, as one load.
 pub fn recoveries_in(run: &Run, record: &Record, rule: &spec::Recovery) -> Recoveries {
+    of_one_load(run, &Analysis::new(record), rule)
+}
+
+pub(crate) fn of_one_load(run: &Run, analysis: &Analysis, rule: &spec::Recovery) -> Recoveries {
     let heals = Heals::of(run);
-    let Some(steps) = in_steps(run, record, Since::Injection) else {
-        return Recoveries::measure(record, &heals, rule);
+    let in_steps = |since| {
+        let steps = in_steps(run, analysis.record, since)?;
+        Some(Recoveries::measure(&Analysis::new(&steps), &heals, rule))
     };
-    let mut all = Recoveries::measure(&steps, &heals, rule);
+    let as_recorded = || Recoveries::measure(analysis, &heals, rule);
+    let Some(mut all) = in_steps(Since::Injection) else { return as_recorded() };
     if rule.from == Since::Heal {
-        let whole_deploys = in_steps(run, record, Since::Heal);
-        all.times =
-            Recoveries::measure(whole_deploys.as_ref().unwrap_or(record), &heals, rule).times;
+        all.times = in_steps(Since::Heal).unwrap_or_else(as_recorded).times;
     }
     all
 }

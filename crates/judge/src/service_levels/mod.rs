@@ -6,8 +6,8 @@ pub(crate) mod availability;
 #[cfg(test)]
 pub(crate) mod figure_tests;
 pub(crate) mod latency;
+pub(crate) mod phases;
 pub(crate) mod recovery;
 pub(crate) mod redundancy;
 #[cfg(test)]
 pub(crate) mod redundancy_tests;
-pub(crate) mod timeline;

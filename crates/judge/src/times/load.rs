@@ -99,6 +99,8 @@ pub struct Load<'a> {
     answers: OnceLock<Vec<u32>>,
     /// The times in which operations were due, but the runner invoked none.
     stalls: Intervals,
+    /// See [`stalls::blind`].
+    pub blind: Intervals,
     /// The times of the quiet stalls.
     pub quiet: Intervals,
     /// When the first fault's injection started; the end of the load if there was none.
@@ -138,6 +140,7 @@ impl<'a> Load<'a> {
             started_at,
             ended_at,
             stalls: stalls::between(record, points.iter().filter_map(Point::operation)),
+            blind: stalls::blind(record),
             quiet: Intervals::default(),
             points,
             answers: OnceLock::new(),
@@ -166,6 +169,7 @@ impl<'a> Load<'a> {
             answers: OnceLock::new(),
             points,
             stalls: self.stalls.clone(),
+            blind: self.blind.clone(),
             quiet: self.quiet.clone(),
             curve: self.curve.clone(),
             ..*self
@@ -182,8 +186,8 @@ impl<'a> Load<'a> {
                     .iter()
                     .all(|point| point.is_ok() || is_inside(point) && is_unanswered(self, point))
         };
-        let all = self.stalls.iter().chain(stalls::blind(self.record).iter()).collect();
-        self.quiet = stalls::quiet(self.record, &all, is_calm);
+        let all = self.stalls.iter().chain(self.blind.iter()).collect();
+        self.quiet = stalls::quiet(self.record, &all, &self.blind, is_calm);
         self.points.retain(|point| point.is_ok() || !self.quiet.contains(point.due()));
     }
 

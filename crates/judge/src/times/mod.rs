@@ -2,6 +2,7 @@
 //!
 //! May use `spec`.
 
+pub(crate) mod analysis;
 pub(crate) mod client_delay;
 pub(crate) mod heals;
 pub(crate) mod intervals;
@@ -11,4 +12,5 @@ pub(crate) mod outages;
 pub(crate) mod proxy_errors;
 pub(crate) mod saturation;
 pub(crate) mod stalls;
+pub(crate) mod timeline;
 pub(crate) mod window;

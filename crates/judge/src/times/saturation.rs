@@ -76,10 +76,11 @@ pub fn without_stalls(record: &Record, stalls: &Intervals) -> Option<Record> {
 
 /// Returns the worst record: the operations that were far too late do not succeed, unless their stall was quiet, and
 /// the time after a heal counts from when it was due. `None`: the set of stalls is empty.
-pub fn worst_case(record: &Record, stalls: &Intervals) -> Option<Record> {
+pub fn worst_case(load: &Load, stalls: &Intervals) -> Option<Record> {
     stalls.iter().next()?;
-    let (runner, quiet) = (Saturation::from_record(record), Load::from_record(record)?.quiet);
-    let mut worst = record.clone();
+    let Load { record, quiet, .. } = load;
+    let runner = Saturation::from_record(record);
+    let mut worst = Record::clone(record);
     let missed =
         worst.operations.extract_if(.., |o| runner.has_missed(o) && !quiet.contains(o.intended));
     worst.dropped.extend(missed.map(|o| o.intended));
@@ -94,8 +95,9 @@ pub fn worst_case(record: &Record, stalls: &Intervals) -> Option<Record> {
 /// Returns the best record: the operations that the runner dropped, and the timeouts that began or ended while it stood
 /// still, succeed at once, and the others do not wait for it. `None`: the runner was never saturated, and dropped
 /// nothing after a stall.
-pub fn best_case(record: &Record) -> Option<Record> {
-    let (runner, load) = (Saturation::from_record(record), Load::from_record(record)?);
+pub fn best_case(load: &Load) -> Option<Record> {
+    let record = load.record;
+    let runner = Saturation::from_record(record);
     let (stalls, timeout) = (runner.stalls(), record.header.workload.timeout.0);
     // The operations that have waited in a stall keep their workers after it.
     let is_due_to_runner = |due: &Time| {
@@ -109,7 +111,7 @@ pub fn best_case(record: &Record) -> Option<Record> {
     let mut best = record.clone();
     for operation in best.operations.iter_mut().filter(|o| o.stage == Stage::Load) {
         let ends = [operation.invoked, operation.invoked + timeout];
-        if is_unanswered(&load, &Point::Started(operation))
+        if is_unanswered(load, &Point::Started(operation))
             && ends.into_iter().any(|at| runner.at(at) > Some(LATE_START))
         {
             operation.outcome = Outcome::Ok(Reply::Done);

@@ -152,6 +152,7 @@ pub fn hidden_faults<'a>(
 pub fn quiet(
     record: &Record,
     stalls: &Intervals,
+    blind: &Intervals,
     is_calm: impl Fn(&Range<Time>) -> bool,
 ) -> Intervals {
     let changes = record.faults.iter().flat_map(|fault| [&fault.injected, &fault.healed]).flatten();
@@ -160,7 +161,7 @@ pub fn quiet(
         let mut all = changes.clone();
         all.any(|c| stall.end > c.issued + MISSED_START && stall.start < c.effective + MISSED_START)
     };
-    let hidden = hidden_faults(record, &blind(record)).into_iter().map(|(_, time)| time);
+    let hidden = hidden_faults(record, blind).into_iter().map(|(_, time)| time);
     let hidden: Intervals = hidden.collect();
     let short = stalls.iter().filter(|stall| length(stall) <= SHORT_STALL);
     let load = record.load.and_then(|load| Some(load.ended?.since(load.began)));

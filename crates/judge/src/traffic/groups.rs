@@ -4,7 +4,7 @@ use super::load::{busy_routes, steady};
 use super::{text, whole_groups};
 use crate::Code;
 use crate::claims::claim::Doubt;
-use crate::times::load::Load;
+use crate::times::analysis::Analysis;
 use crate::times::window::Window;
 use firedrill_record::history::run::{GroupRecord, Run};
 use firedrill_record::history::traffic::{Party, Route};
@@ -53,7 +53,7 @@ pub fn unreached_warnings(run: &Run) -> Vec<String> {
 
 /// The doubt if a fault has affected a required group that the load did not use. Without the group's traffic, an
 /// operation that did not succeed during that fault is the witness.
-pub(super) fn doubt(run: &Run) -> Option<Doubt> {
+pub(super) fn doubt(run: &Run, analysis: &Analysis) -> Option<Doubt> {
     let reason = required(run).find_map(|group| {
         let affects = |window: &Window| {
             run.changes.iter().any(|c| c.fault == window.fault.id && group.nodes.contains(&c.node))
@@ -63,7 +63,7 @@ pub(super) fn doubt(run: &Run) -> Option<Doubt> {
         if let Some(is_reached) = is_reached(run, group) {
             return (!is_reached).then(|| text::unreached(run, group));
         }
-        let load = Load::from_record(&run.record)?;
+        let load = analysis.load.as_ref()?;
         let mut sent = faults.iter().flat_map(|w| load.between(w.injected.issued, w.end()));
         sent.all(|point| point.is_ok()).then(|| text::maybe_unreached(run, group))
     });

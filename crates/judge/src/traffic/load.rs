@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::times::analysis::Analysis;
 use crate::times::load::{Load, Point};
 use crate::times::outages::Rule;
 use crate::times::window::{Window, first_injection};
@@ -99,7 +100,7 @@ pub(crate) fn steady(run: &Run) -> Period<'_> {
 
 /// Whether a load that does not use the nodes' addresses has reached them. Compares the steady state with the second
 /// before the load.
-pub(crate) fn reach(run: &Run) -> Reach {
+pub(crate) fn reach(run: &Run, analysis: &Analysis) -> Reach {
     let (steady, record) = (steady(run), &run.record);
     // A command may act on any system.
     let is_command =
@@ -107,7 +108,7 @@ pub(crate) fn reach(run: &Run) -> Reach {
     let has_node_fault = run.changes.iter().any(|change| !is_command(change.fault));
     let (Some(idle), Some(load), Some(first), Some(last), true) = (
         &run.traffic.idle,
-        Load::from_record(record),
+        &analysis.load,
         steady.0.first(),
         steady.0.last(),
         has_node_fault && run.traffic.is_indirect,
@@ -129,7 +130,7 @@ pub(crate) fn reach(run: &Run) -> Reach {
     // A route that is in use anyway varies, so it needs a whole message for each operation.
     if on_new_routes - of_probes >= MESSAGES_MIN * operations
         || added >= operations
-        || has_felt_fault(&load)
+        || has_felt_fault(load)
     {
         Reach::Reached
     } else if record.header.inventory.ids().all(|node| steady.measures(node)) {

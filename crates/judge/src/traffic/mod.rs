@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use crate::claims::claim::Doubt;
 use crate::times::window::Window;
-use crate::{Code, Finding};
+use crate::{Analysis, Code, Finding};
 use firedrill_record::history::run::{GroupRecord, Run};
 use firedrill_record::history::traffic::{FaultScope, Party, Period, Route, Volume};
 use firedrill_record::history::{FaultSpan, Time};
@@ -234,13 +234,14 @@ pub(crate) fn whole_groups(run: &Run) -> Vec<&GroupRecord> {
 }
 
 /// Judges the traffic. `None`: it was not measured.
-pub(crate) fn judge(run: &Run, has_checks: bool) -> Option<Finding> {
+pub(crate) fn judge(run: &Run, analysis: &Analysis, has_checks: bool) -> Option<Finding> {
     let (all, faults) = (run.traffic.all(), NetworkFault::all(run));
-    let unreached = groups::doubt(run).filter(|_| has_checks);
+    let unreached = groups::doubt(run, analysis).filter(|_| has_checks);
     if unreached.is_none() {
         run.record.header.inventory.ids().find(|node| all.measures(node))?;
     }
-    let missed = (reach(run) == Reach::Missed).then(|| (Code::LoadMissedNodes, text::missed(run)));
+    let missed =
+        (reach(run, analysis) == Reach::Missed).then(|| (Code::LoadMissedNodes, text::missed(run)));
     let unfelt = faults.clone().find_map(|fault| {
         let is_planned = has_checks && fault.span().is_planned() && !fault.scope.is_from_search;
         Some((fault.doubt(is_planned)?, Some(fault.span())))

@@ -60,7 +60,8 @@ fn outcome(run: &Run) -> String {
     if finding.code != Code::Ok {
         return format!("{}: {}", finding.code, finding.summary);
     }
-    let entries = not_tested::list(run, &checks, &judgement).into_iter();
+    let entries =
+        not_tested::list(run, &crate::Analysis::new(&run.record), &checks, &judgement).into_iter();
     entries.map(|entry| format!("{}: {}", entry.code.name(), entry.summary)).collect()
 }
 
@@ -195,7 +196,7 @@ fn load_that_hangs_with_a_fault_has_reached_the_nodes() {
                 operation.returned = Some(operation.invoked + Duration::from_secs(2));
             }
         }
-        reach(&run)
+        reach(&run, &crate::Analysis::new(&run.record))
     };
     assert_eq!(with_hang(3e3..4e3), Reach::Reached);
     assert_eq!([with_hang(0.0..4e3), with_hang(6e3..7e3)], [Reach::Missed; 2]);
@@ -231,11 +232,11 @@ fn node_that_gets_no_request_after_its_return_is_not_tested() {
 fn outage_that_begins_with_a_fault_shows_that_the_load_reached_the_nodes() {
     let mut run = run(&[], &[(route("clients", "n1"), 100)]);
     run.traffic.add(Idle(sample(0, &[(route("clients", "n1"), 300)])));
-    assert_eq!(reach(&run), Reach::Missed);
+    assert_eq!(reach(&run, &crate::Analysis::new(&run.record)), Reach::Missed);
     let during =
         run.record.operations.iter_mut().filter(|o| (ms(3000.0)..ms(4500.0)).contains(&o.invoked));
     during.for_each(|operation| operation.outcome = Outcome::Fail("refused".into()));
-    assert_eq!(reach(&run), Reach::Reached);
+    assert_eq!(reach(&run, &crate::Analysis::new(&run.record)), Reach::Reached);
 }
 
 /// The balancer n1 calls n2 and n3, but not n3 in these seconds. The fault is healed at 5 s.
@@ -333,7 +334,7 @@ fn reads_during_the_loss_of_a_whole_group_may_come_from_a_cache() {
         let failed = during.filter(|operation| !(reads_go_on && operation.call.is_read()));
         failed.for_each(|operation| operation.outcome = Outcome::Fail("status 503".into()));
         run.record.nodes.extend(leader);
-        not_tested::caches::cached_reads(&run)
+        not_tested::caches::cached_reads(&run, &crate::Analysis::new(&run.record))
     };
     assert!(entries(true, None).unwrap().ends_with("add a `restart` of b after that fault"));
     assert_eq!(entries(false, None), None);

@@ -289,6 +289,30 @@ pub fn read(path: &Path) -> Result<Record, HistoryError> {
     parse(path, text.map_err(|source| HistoryError::Io { path: path.to_path_buf(), source })?)
 }
 
+/// The lines of a growing history that have been read.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+pub struct Beginning {
+    /// `None`: there was no line yet.
+    pub record: Option<Record>,
+    /// The length of those lines.
+    pub bytes: u64,
+}
+
+/// Like [`read`], but parses only the lines after a beginning. Also returns the length of all lines.
+pub(super) fn read_rest(path: &Path, beginning: Beginning) -> Result<(Record, u64), HistoryError> {
+    let failed = |source| HistoryError::Io { path: path.to_path_buf(), source };
+    let mut input = open(path).map_err(failed)?;
+    let mut known = std::io::Read::take(&mut input, beginning.bytes);
+    std::io::copy(&mut known, &mut std::io::sink()).map_err(failed)?;
+    let is_whole = beginning.record.is_none();
+    match parse_rest(path, input, beginning) {
+        // Only a parser that has seen all lines knows the number of the bad one.
+        Err(_) if !is_whole => read_rest(path, Beginning::default()),
+        result => result,
+    }
+}
+
 /// Writes a record as the lines of a history. Reading them returns an equal record.
 pub fn write_lines(record: &Record, out: &mut dyn Write) -> std::io::Result<()> {
     let mut out = std::io::BufWriter::with_capacity(1 << 16, out);
@@ -321,13 +345,20 @@ pub fn write_lines(record: &Record, out: &mut dyn Write) -> std::io::Result<()> 
     out.flush()
 }
 
-pub(super) fn parse(path: &Path, mut input: impl BufRead) -> Result<Record, HistoryError> {
+pub(super) fn parse(path: &Path, input: impl BufRead) -> Result<Record, HistoryError> {
+    parse_rest(path, input, Beginning::default()).map(|(record, _)| record)
+}
+
+fn parse_rest(
+    path: &Path,
+    mut input: impl BufRead,
+    Beginning { mut record, mut bytes }: Beginning,
+) -> Result<(Record, u64), HistoryError> {
     let bad = |line: usize, why: String| HistoryError::Format {
         path: path.to_path_buf(),
         line,
         why: message::sanitize(&why),
     };
-    let mut record: Option<Record> = None;
     let mut shared = Shared::default();
     let (mut text, mut number) = (vec![], 0);
     loop {
@@ -339,6 +370,7 @@ pub(super) fn parse(path: &Path, mut input: impl BufRead) -> Result<Record, Hist
             break; // skip an incomplete last line, which may end within a character
         }
         number += 1;
+        bytes += n as u64;
         let line = serde_json::from_slice(&text).map_err(|e| {
             bad(number, format!("not a line of a history: {}", message::from_json(&e)))
         })?;
@@ -361,7 +393,7 @@ pub(super) fn parse(path: &Path, mut input: impl BufRead) -> Result<Record, Hist
         }
     }
     let none = || bad(1, "the file is empty: the drill died before it began".into());
-    record.map(|record| shared.ordered(record)).ok_or_else(none)
+    record.map(|record| (shared.ordered(record), bytes)).ok_or_else(none)
 }
 
 /// State needed only while reading. Node names and reasons occur in many lines, so each is stored once to save

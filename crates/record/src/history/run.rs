@@ -20,7 +20,7 @@ use super::cluster::ClusterObservation;
 use super::deliveries::Subscriptions;
 use super::deploys::DeployStep;
 use super::disks::{DiskFact, DiskObservation};
-use super::file::{self, Filter, HistoryError};
+use super::file::{self, Beginning, Filter, HistoryError};
 use super::geography::{Geography, GeographyFact};
 use super::invariant::InvariantResult;
 use super::protection::{AccessCall, Observation};
@@ -374,9 +374,17 @@ impl Run {
 
     /// Reads a history, and the other facts from the same folder. Runs of earlier releases have only the history.
     pub fn read(history: &Path) -> Result<Run, HistoryError> {
-        let mut run = Run::from(file::read(history)?);
+        Run::read_rest(history, Beginning::default()).map(|(run, _)| run)
+    }
+
+    /// Like [`Run::read`], for a history whose beginning has been read before. Also returns the length of its lines.
+    #[doc(hidden)]
+    pub fn read_rest(history: &Path, beginning: Beginning) -> Result<(Run, u64), HistoryError> {
+        let (record, bytes) = file::read_rest(history, beginning)?;
+        let mut run = Run::from(record);
         run.subscriptions = Subscriptions::read(history)?;
-        run.read_entries(history).map(|()| run)
+        run.read_entries(history)?;
+        Ok((run, bytes))
     }
 
     /// Like [`Run::read`], but keeps the intact part of damaged files. Also returns the first error, if there was one.
@@ -549,6 +557,28 @@ mod tests {
         let run = Run::read(&history(folder.path())).unwrap();
         assert_eq!(run.stages, [(Time(0), Stage::Setup)]);
         assert_eq!((run.steps, run.notes), (vec![ended, running], vec![]));
+    }
+
+    #[test]
+    fn rest_of_a_history_completes_its_beginning() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = history(folder.path());
+        let append = |text: &str| {
+            File::options().append(true).open(&path).unwrap().write_all(text.as_bytes()).unwrap();
+        };
+        let beginning = || {
+            let (run, bytes) = Run::read_rest(&path, Beginning::default()).unwrap();
+            Beginning { record: Some(run.record), bytes }
+        };
+        append("{\"dropped\":1}\n{\"drop");
+        let first = beginning();
+        append("ped\":2}\n");
+        assert_eq!(Run::read_rest(&path, first).unwrap().0.record.dropped, [Time(1), Time(2)]);
+
+        let second = beginning();
+        append("damaged\n");
+        let error = Run::read_rest(&path, second).unwrap_err();
+        assert_eq!(error.to_string(), Run::read(&path).unwrap_err().to_string());
     }
 
     #[test]

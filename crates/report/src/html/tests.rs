@@ -139,7 +139,7 @@ fn first_screen_says_when_the_service_was_bad() {
     let (name, kind) = ("service".into(), firedrill_judge::CaseKind::Check);
     let case = firedrill_judge::Case { name, kind, line: None, finding, seconds: 0.0 };
     let report =
-        RunReport::judged(&run, &[], &[], None, || firedrill_judge::Judgement::of(vec![case]));
+        RunReport::judged(&run, &[], &[], None, |_| firedrill_judge::Judgement::of(vec![case]));
     let page =
         Page { report: &report, run: Some(&run), thresholds: &[], diagnosis: None, warnings: &[] };
     // The load begins at 2.1 s.

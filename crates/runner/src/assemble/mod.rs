@@ -373,6 +373,7 @@ pub(crate) fn options_with(
                     (prepared.keeps_data || has_outside_data(w)) && !w.keep
                 })
                 .then(|| checks(scenario)),
+            judgement: Default::default(),
         },
     })
 }

@@ -1,7 +1,7 @@
 //! Removes the clients' data from a system that outlives the drill, unless the drill failed.
 //!
 //! This happens before the target is restored and before the teardown, because the nodes may be unreachable afterwards.
-//! So the record is judged here, although the report judges it again.
+//! So the record is judged here, before its end.
 
 use std::time::Duration;
 
@@ -11,11 +11,12 @@ use tokio::time::timeout;
 
 use super::context::Context;
 use super::groups::Systems;
+use crate::early_judgement::EarlyJudgement;
 use crate::error::{Abort, CleanupError};
 use firedrill_core::event::EventKind;
-use firedrill_judge::{self as check, Budget, RunCheck, Verdict};
+use firedrill_judge::{RunCheck, Verdict};
 use firedrill_record::history::End;
-use firedrill_record::history::run::{Run, Stage};
+use firedrill_record::history::run::Stage;
 use firedrill_workload::client::Driver;
 
 /// Time limit of the removal.
@@ -27,6 +28,7 @@ pub(super) struct Cleanup<'a> {
     pub context: &'a Context,
     /// The checks that must not fail for the data to be removed. `None`: it is not removed.
     pub checks: Option<&'a Vec<RunCheck>>,
+    pub judgement: &'a EarlyJudgement,
 }
 
 impl Cleanup<'_> {
@@ -46,14 +48,11 @@ impl Cleanup<'_> {
         self.context.emit(EventKind::Stage(Stage::Cleanup));
         let history = self.context.history();
         let aborted = abort.map(Abort::to_string);
-        let end = Some(End { at: self.context.now(), aborted, left_behind: vec![] });
-        let judge = move || {
-            let mut run = Run::read(&history)?;
-            run.record.end = end;
-            match check::judge_all(&run, &checks, Budget::default(), &|_| None).verdict {
-                Verdict::Fail => Err(CleanupError::DrillFailed),
-                _ => Ok(()),
-            }
+        let end = End { at: self.context.now(), aborted, left_behind: vec![] };
+        let judgement = self.judgement.clone();
+        let judge = move || match judgement.verdict(&history, &checks, end)? {
+            Verdict::Fail => Err(CleanupError::DrillFailed),
+            _ => Ok(()),
         };
         let removal = async {
             tokio::task::spawn_blocking(judge).await??;

@@ -12,6 +12,7 @@ use super::groups::{LEADER_PERIOD, System};
 use super::monitor::Monitor;
 use super::nodes::NodeStates;
 use super::protection::Reads;
+use crate::early_judgement::EarlyJudgement;
 use crate::error::Abort;
 use firedrill_core::event::EventKind;
 use firedrill_core::wait;
@@ -41,6 +42,8 @@ pub struct Options {
     pub entries: Option<entries::Options>,
     /// The checks that must not fail for the clients' data to be removed at the end. `None`: it is not removed.
     pub cleanup: Option<Vec<RunCheck>>,
+    /// Gets the result of these checks.
+    pub judgement: EarlyJudgement,
 }
 
 pub(super) struct FinalReads<'a> {

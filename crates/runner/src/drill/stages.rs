@@ -163,7 +163,11 @@ impl Drill {
             return Err(self.explain_by_death(abort).await);
         }
 
-        let cleanup = Cleanup { context, checks: options.final_reads.cleanup.as_ref() };
+        let cleanup = Cleanup {
+            context,
+            checks: options.final_reads.cleanup.as_ref(),
+            judgement: &options.final_reads.judgement,
+        };
         cleanup.announce_data(systems).await;
         if let Err(abort) = context.unless_stopped(self.prepare_clients(systems)).await.flatten() {
             credentials.remove().await;

@@ -224,8 +224,12 @@ impl Simulation for Setup {
             }
         }
         // A link that has only health checks gives a pass, which must say that it has not tested the link.
-        let untested =
-            not_tested::list(&drill.run, &drill.checks, &drill::judge(&drill.run, &drill.checks));
+        let untested = not_tested::list(
+            &drill.run,
+            &firedrill_judge::Analysis::new(&drill.run.record),
+            &drill.checks,
+            &drill::judge(&drill.run, &drill.checks),
+        );
         if untested.iter().any(|entry| entry.code.name() == "idle-link") {
             assert!(self.defect.is_some(), "a link in use is called idle: {self:?}");
             if self.defect == Some(Defect::HiddenPath) {

@@ -215,7 +215,12 @@ mod tests {
                     continue;
                 }
                 assert_eq!(all[index].code, code, "{setup:?}");
-                let blame = Blame::of(&drill.run, drill.checks[index].as_record(), &all[index]);
+                let blame = Blame::of(
+                    &drill.run,
+                    &firedrill_judge::Analysis::new(&drill.run.record),
+                    drill.checks[index].as_record(),
+                    &all[index],
+                );
                 let named = Vec::from_iter(blame.named().into_iter().map(|fault| &fault.what));
                 assert_eq!(named, ["kill db"], "{setup:?}: {:?}", blame.periods);
             }

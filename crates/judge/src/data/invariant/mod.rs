@@ -102,7 +102,7 @@ pub(crate) mod tests {
                 3,
                 outcome,
             ));
-            check.measure(Drill::of(&run)).into_finding()
+            check.measure(Drill::of(&run, &crate::Analysis::new(&run.record))).into_finding()
         };
         outcomes.map(judge).into()
     }

@@ -147,7 +147,7 @@ impl ProtectionCheck {
 
     /// Judges a run.
     pub fn check(&self, run: &Run) -> Finding {
-        self.measure(Drill::of(run)).into_finding()
+        self.measure(Drill::of(run, &crate::Analysis::new(&run.record))).into_finding()
     }
 }
 

@@ -6,7 +6,6 @@ use super::overlap;
 use crate::Measurement;
 use crate::claims::claim::Evaluation;
 use crate::claims::requirement::{Average, Drill};
-use crate::service_levels::timeline::Timeline;
 use crate::spec::When;
 use crate::times::intervals::{Intervals, length};
 use firedrill_record::history::action::ActionKind;
@@ -20,7 +19,7 @@ const STEPS: u32 = 10_000;
 
 /// The added time, if a check passes only with it. `evaluate` repeats the check on another record.
 pub(crate) fn needed_time(
-    Drill { run, record, .. }: Drill,
+    Drill { run, record, whole, .. }: Drill,
     Average { when, share }: Average,
     measured: &Measurement,
     evaluate: impl Fn(&Record) -> Evaluation,
@@ -28,7 +27,8 @@ pub(crate) fn needed_time(
     let LoadSpan { began, ended } = run.record.load?;
     let (added, has_plan) =
         (added(run, began, ended?)?, run.record.faults.iter().any(|f| f.is_planned()));
-    let (length, phases) = (ended?.since(began), Timeline::from_record(&run.record));
+    let length = ended?.since(began);
+    let phases = whole.extended().phases();
     let is_added = |at: Time| {
         // Faults on demand lengthen this phase wherever they are.
         let active = run

@@ -225,7 +225,13 @@ fn merged_faults_and_faults_on_demand_dilute_no_share() {
         let average = Average { when, share: Some(("availability_percent", Ratio::new(least))) };
         let finding =
             crate::judgement::judge_tests::met().with_figure("availability_percent", percent);
-        dilution::needed_time(Drill::of(&run), average, &finding, |_| finding.evaluation).is_some()
+        dilution::needed_time(
+            Drill::of(&run, &crate::Analysis::new(&run.record)),
+            average,
+            &finding,
+            |_| finding.evaluation,
+        )
+        .is_some()
     };
     let merged = [20, 30].map(|at| is_diluted(planned(1, 30, at), spec::When::All, (90.0, 0.85)));
     let demanded = FaultSpan { line: 0, ..planned(1, 5, 5) };

@@ -15,6 +15,7 @@ use crate::claims::requirement::{Drill, Requirement, Subject};
 use crate::data::evidence;
 use crate::drill::actions;
 use crate::drill::validity::overload;
+use crate::times::analysis::Analysis;
 use crate::times::client_delay::ClientDelays;
 use crate::times::intervals::{Intervals, length};
 use crate::times::load::Load;
@@ -31,10 +32,11 @@ pub fn decide(check: &dyn Requirement, drill: Drill) -> Finding {
         Ok(part) => part,
         Err(reason) => return Finding::inconclusive(reason),
     };
-    let drill = Drill { record: part.record.as_ref().unwrap_or(drill.record), ..drill };
+    let of_part = part.record.as_ref().map(Analysis::new);
+    let drill = drill.with_part(of_part.as_ref().unwrap_or(drill.analysis));
     let mut measured = evidence::require(check.subject(), drill.record, check.measure(drill));
 
-    let doubts = Doubts { check, drill, stalls: check.stalls(&drill.run.record) };
+    let doubts = Doubts { check, drill, stalls: check.stalls(drill.whole) };
     let doubt = if measured.evaluation.is_met() {
         doubts.of_pass(&measured)
     } else if measured.evaluation.is_violation() {
@@ -68,7 +70,7 @@ struct Doubts<'a> {
 
 impl Doubts<'_> {
     fn evaluate(&self, record: &Record) -> Evaluation {
-        self.check.measure(Drill { record, ..self.drill }).evaluation
+        self.check.measure(self.drill.with_part(&Analysis::new(record))).evaluation
     }
 
     /// Why the drill may have missed a violation.
@@ -97,7 +99,7 @@ impl Doubts<'_> {
         if self.check.subject() != Subject::Service {
             return false;
         }
-        let best = saturation::best_case(self.drill.record);
+        let best = self.drill.analysis.load.as_ref().and_then(saturation::best_case);
         best.is_some_and(|best| self.evaluate(&best).is_violation())
     }
 
@@ -106,7 +108,7 @@ impl Doubts<'_> {
         let whole = &self.drill.run.record;
         let stalls = &self.stalls;
         if self.check.subject() == Subject::Service {
-            let worst = saturation::worst_case(self.drill.record, stalls)?;
+            let worst = saturation::worst_case(self.drill.analysis.load.as_ref()?, stalls)?;
             if self.evaluate(&worst).is_met() {
                 return None;
             }
@@ -137,7 +139,7 @@ impl Doubts<'_> {
             if !whole.faults.is_empty() && Window::all(whole).next().is_none() {
                 return Some((Code::FaultNotInjected, text::NONE_INJECTED.into()));
             }
-            if Load::from_record(whole).is_some_and(|load| overload(&load).is_some()) {
+            if self.drill.whole.load.as_ref().and_then(overload).is_some() {
                 return Some((Code::RunnerBusy, text::OVERLOADED.into()));
             }
         }
@@ -177,7 +179,7 @@ impl Doubts<'_> {
             text::changed_drill(record, &stalls)
         } else if is_explained_by(&|record| proxy_errors::best_case(&errors, record)) {
             text::proxy_failed(&errors)
-        } else if is_explained_by(&saturation::best_case) {
+        } else if is_explained_by(&|record| saturation::best_case(&Load::from_record(record)?)) {
             text::SATURATED.into()
         } else if is_explained_by(&|record| clients.best_case(record)) {
             text::CLIENT_SLOW.into()

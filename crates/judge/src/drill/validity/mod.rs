@@ -6,8 +6,8 @@ pub mod text;
 use std::collections::HashSet;
 use std::time::Duration;
 
-use crate::service_levels::timeline::Timeline;
 use crate::spec::When;
+use crate::times::analysis::Analysis;
 use crate::times::client_delay::ClientDelays;
 use crate::times::load::{Load, Point, issued};
 use crate::times::stalls::{LATE_START, Saturation};
@@ -175,11 +175,12 @@ impl PhaseCounts<'_> {
 
 /// Whether enough operations succeeded before the first fault and after each fault, and enough were invoked during
 /// each.
-pub fn work(record: &Record) -> Finding {
-    let Some(load) = Load::from_record(record) else {
+pub fn work(analysis: &Analysis) -> Finding {
+    let record = analysis.record;
+    let Some(load) = &analysis.load else {
         return Finding::new(Code::NoOperations, text::NO_OPERATION);
     };
-    let (ok, overload) = (load.answers().len(), overload(&load));
+    let (ok, overload) = (load.answers().len(), overload(load));
     if ok == 0 && overload.is_none() {
         return Finding::new(Code::NoSuccess, text::no_success(load.points.len()));
     }
@@ -214,7 +215,7 @@ pub fn work(record: &Record) -> Finding {
                 Phase::During(fault) | Phase::After(fault) => finding.during(Some(fault)),
             }
         }
-        (None, None) => match (Window::first_without_witness(&load), unsent_peak(&load)) {
+        (None, None) => match (Window::first_without_witness(load), unsent_peak(load, analysis)) {
             (Some(fault), _) => {
                 Finding::new(Code::NoWitness, describe::no_witness(fault)).during(Some(fault))
             }
@@ -229,8 +230,9 @@ pub fn work(record: &Record) -> Finding {
 
 /// Says why the system never got the peak of a changing rate. Operations during faults do not count, because a fault
 /// may keep the workers busy.
-fn unsent_peak(load: &Load) -> Option<String> {
-    let (curve, phases) = (load.curve.as_ref()?, Timeline::from_load(load));
+fn unsent_peak(load: &Load, analysis: &Analysis) -> Option<String> {
+    let curve = load.curve.as_ref()?;
+    let phases = analysis.phases();
     let peak = load.points.iter().map(|point| curve.at(point.due())).fold(0.0, f64::max);
     let mut later = curve.corners().filter(|(at, _)| *at >= load.ended_at);
     if let Some((at, rate)) = later.find(|(_, rate)| PEAK_SHARE * rate > peak) {

@@ -116,7 +116,7 @@ impl CallsCheck {
 struct Facts<'a> {
     check: &'a CallsCheck,
     run: &'a Run,
-    load: Load<'a>,
+    load: &'a Load<'a>,
     /// The HTTP requests, in the order of their starts.
     calls: Vec<&'a DependencyCall>,
     /// The end of the observation.
@@ -126,8 +126,9 @@ struct Facts<'a> {
 }
 
 impl<'a> Facts<'a> {
-    fn new(check: &'a CallsCheck, run: &'a Run) -> Option<Facts<'a>> {
-        let (load, ended) = (Load::from_record(&run.record)?, run.calls.ended?);
+    fn new(check: &'a CallsCheck, Drill { run, whole, .. }: Drill<'a>) -> Option<Facts<'a>> {
+        let load = whole.load.as_ref()?;
+        let ended = run.calls.ended?;
         run.calls.watches.get(&check.to)?;
         let (calls, others): (Vec<_>, Vec<_>) = run
             .calls
@@ -187,7 +188,7 @@ impl<'a> Facts<'a> {
 
     /// Why nothing would have shown too many calls.
     fn doubt_of_load(&self) -> Option<Doubt> {
-        let unmet = Window::first_without_witness(&self.load);
+        let unmet = Window::first_without_witness(self.load);
         let unmet = unmet.map(|fault| (Code::NoWitness, crate::describe::no_witness(fault)));
         self.doubt(self.load.started_at, self.ended).or(unmet)
     }
@@ -226,7 +227,7 @@ impl Requirement for CallsCheck {
     }
 
     fn measure(&self, drill: Drill) -> Measurement {
-        let Some(facts) = Facts::new(self, drill.run) else {
+        let Some(facts) = Facts::new(self, drill) else {
             return Measurement::new(Code::CallsMissed, text::not_recorded(&self.to));
         };
         if facts.calls.is_empty() {
@@ -236,7 +237,7 @@ impl Requirement for CallsCheck {
             return Measurement::new(code, summary);
         }
         // Health checks and other calls without a value dilute the storm of those that have one.
-        let of_writes = Facts::new(self, drill.run).map(|mut own| {
+        let of_writes = Facts::new(self, drill).map(|mut own| {
             own.calls.retain(|call| !call.values.is_empty());
             own
         });

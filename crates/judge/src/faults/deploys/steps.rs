@@ -2,8 +2,8 @@
 
 use super::{Deploy, text};
 use crate::spec::Since;
-use crate::times::load::Load;
-use crate::times::outages::{NOTICEABLE, Outages, Rule, Symptom};
+use crate::times::analysis::Analysis;
+use crate::times::outages::{NOTICEABLE, Rule, Symptom};
 use firedrill_record::history::deploys::DeployStep;
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{Change, FaultKind, FaultSpan, Record, Time};
@@ -52,8 +52,8 @@ fn start_commands_at_their_effect(faults: &mut [FaultSpan], record: &Record) {
     if slow.is_empty() {
         return;
     }
-    let Some(load) = Load::from_record(record) else { return };
-    let outages = Outages::find(&load, Rule::default());
+    let analysis = Analysis::new(record);
+    let Some(outages) = analysis.outages(Rule::default()) else { return };
     for change in slow {
         let mut later = outages.noticeable().filter(|outage| outage.end.at > change.issued);
         if let Some(outage) = later.find(|outage| outage.symptom != Symptom::StrayErrors) {

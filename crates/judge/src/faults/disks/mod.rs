@@ -145,7 +145,7 @@ fn wrong_replica(run: &Run, damaged: &[&NodeId]) -> Option<Finding> {
     let is_damaged = |node: &Option<NodeId>| node.as_ref().is_some_and(|n| damaged.contains(&n));
     run.record.operations.retain(|read| read.stage != Stage::Replica || is_damaged(&read.node));
     let check = ScopedCheck::new(Spec::Convergence, Scope::All, None);
-    let finding = decide(&check, Drill::of(&run));
+    let finding = decide(&check, Drill::of(&run, &crate::Analysis::new(&run.record)));
     (finding.verdict == Verdict::Fail).then_some(finding)
 }
 

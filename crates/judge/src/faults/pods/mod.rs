@@ -8,6 +8,7 @@ mod text;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use crate::times::analysis::Analysis;
 use crate::times::load::Load;
 use crate::times::window::Window;
 use crate::{Case, CaseKind, Code, Finding};
@@ -69,17 +70,17 @@ fn is_injected_during_other_fault(run: &Run, window: Window) -> bool {
 }
 
 /// Adds the cluster's delay to a failure of the service, if that explains it.
-pub(crate) fn explain_delay(run: &Run, finding: &mut Finding) {
+pub(crate) fn explain_delay(run: &Run, analysis: &Analysis, finding: &mut Finding) {
     if run.cluster.is_empty() {
         return;
     }
-    let Some(load) = Load::from_record(&run.record) else { return };
+    let Some(load) = &analysis.load else { return };
     let mut windows = Window::all(&run.record);
     let explanation = windows.find_map(|window| {
         if finding.fault.is_some_and(|id| id != window.fault.id) {
             return None;
         }
-        delay(run, &load, window)
+        delay(run, load, window)
     });
     if let Some(explanation) = explanation {
         finding.summary += &explanation;

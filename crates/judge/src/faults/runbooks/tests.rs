@@ -76,7 +76,7 @@ fn loss_in_the_failback_has_arisen_after_its_writes() {
     let mut run = drill(2.0, |_| false, |element| (12_000..14_000).contains(&element));
     run.runbooks.out_of_reach = [0].into();
     let finding = judge(&run, r#"{"data-loss": {"at_most": "5s"}}"#);
-    let blame = crate::blame::Blame::of(&run, None, &finding);
+    let blame = crate::blame::Blame::of(&run, &crate::Analysis::new(&run.record), None, &finding);
     assert_eq!((finding.code, blame.periods.len()), (Code::LostInFailback, 1));
     assert!(blame.periods[0][0] > ms(13_900.0), "{:?}", blame.periods);
 }

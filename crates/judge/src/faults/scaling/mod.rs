@@ -93,7 +93,7 @@ impl ScalingCheck {
 
     /// Judges a run.
     pub fn check(&self, run: &Run) -> Finding {
-        decide(self, Drill::of(run))
+        decide(self, Drill::of(run, &crate::Analysis::new(&run.record)))
     }
 
     fn judge(&self, Run { record, sizes, .. }: &Run) -> Measurement {

@@ -17,9 +17,12 @@ use crate::faults::pods;
 use crate::faults::runbooks;
 use crate::faults::scaling::Demand;
 use crate::judgement::injection;
-use crate::judgement::key_figures::KeyFigures;
+use crate::judgement::key_figures::{KeyFigures, recovery_rule};
+use crate::judgement::recoveries::analyzed_recoveries;
 use crate::monitoring::guards;
-use crate::{Budget, Case, CaseKind, Code, Finding, Judgement, RunCheck, Spec, Verdict, traffic};
+use crate::{
+    Analysis, Budget, Case, CaseKind, Code, Finding, Judgement, RunCheck, Spec, Verdict, traffic,
+};
 use firedrill_record::history::run::Run;
 
 /// Judges a run. Case names depend only on the plan and the checks: a second `recovery` is named `recovery 2`. A check
@@ -30,16 +33,52 @@ pub fn judge_all(
     budget: Budget,
     refuse: &dyn Fn(&Spec) -> Option<String>,
 ) -> Judgement {
+    regions::analyze(run, |analysis| judge_analyzed(run, analysis, checks, budget, refuse, &[]))
+}
+
+/// Like [`judge_all`], with the result of [`analyze`](crate::analyze). `earlier` has the cases of the same checks for
+/// the same operations, if the run was judged before its end. Checks that judge only operations keep their results.
+pub fn judge_analyzed(
+    run: &Run,
+    analysis: &Analysis,
+    checks: &[RunCheck],
+    budget: Budget,
+    refuse: &dyn Fn(&Spec) -> Option<String>,
+    earlier: &[Case],
+) -> Judgement {
     let has_data_loss_check =
         checks.iter().any(|c| matches!(c, RunCheck::Protection(ProtectionCheck::DataLoss(_), _)));
-    let whole = runbooks::through_failbacks(run);
-    let (record, drill) = (
-        &run.record,
-        Drill { has_data_loss_check, budget, ..Drill::of(whole.as_ref().unwrap_or(run)) },
-    );
+    let drill = Drill { has_data_loss_check, budget, ..Drill::of(run, analysis) };
+    match runbooks::through_failbacks(run) {
+        Some(longer) => regions::analyze(&longer, |of_longer| {
+            judge(run, analysis, drill.with_run(&longer, of_longer), checks, refuse, earlier)
+        }),
+        None => judge(run, analysis, drill, checks, refuse, earlier),
+    }
+}
+
+/// Whether the result of a check is final once the last operation has returned.
+fn judges_only_operations(check: &RunCheck) -> bool {
+    let subject = check.requirement_and_line().0.subject();
+    match check {
+        RunCheck::Record(_) => matches!(subject, Subject::Data(_) | Subject::Service),
+        _ => matches!(check, RunCheck::Messages(..)),
+    }
+}
+
+/// `drill`: the run as its checks see it.
+fn judge(
+    run: &Run,
+    analysis: &Analysis,
+    drill: Drill,
+    checks: &[RunCheck],
+    refuse: &dyn Fn(&Spec) -> Option<String>,
+    earlier: &[Case],
+) -> Judgement {
+    let record = &run.record;
     let hypotheses = actions::hypothesis_cases(run);
     let has_checks = !checks.is_empty() || !hypotheses.is_empty() || !run.tests.is_empty();
-    let mut cases = cases_of_drill(run, checks, has_checks);
+    let mut cases = cases_of_drill(run, analysis, checks, has_checks);
     let first_check = cases.len();
     let requirements = || checks.iter().map(RunCheck::requirement_and_line);
     // A drill without faults passes if its other checks do.
@@ -52,6 +91,13 @@ pub fn judge_all(
         let count = name_counts.entry(name.clone()).or_default();
         *count += 1;
         let name = if *count > 1 { format!("{name} {count}") } else { name };
+        let known = earlier.iter().find(|case| case.kind == CaseKind::Check && case.name == name);
+        if let Some(known) = known
+            && judges_only_operations(written)
+        {
+            cases.push(known.clone());
+            continue;
+        }
         let started_at = Instant::now();
         let finding = if skips_fault_checks && check.needs_fault() {
             match has_peak {
@@ -65,7 +111,7 @@ pub fn judge_all(
         } else {
             let mut finding = regions::decide(written, drill);
             if check.subject() == Subject::Service && finding.verdict == Verdict::Fail {
-                pods::explain_delay(run, &mut finding);
+                pods::explain_delay(run, analysis, &mut finding);
             }
             finding
         };
@@ -76,7 +122,8 @@ pub fn judge_all(
     cases.extend(test_programs::cases(run));
     for (index, (check, _)) in (first_check..).zip(requirements()) {
         if check.subject() == Subject::Results {
-            let figures = KeyFigures::of_run(run, checks, &cases);
+            let times = analyzed_recoveries(run, analysis, &recovery_rule(checks));
+            let figures = KeyFigures::of_analysis(run, analysis, checks, &cases, &times);
             cases[index].finding = decide(check, Drill { figures: Some(&figures), ..drill });
         }
     }
@@ -84,7 +131,12 @@ pub fn judge_all(
 }
 
 /// The cases about the drill itself, its faults and its restores.
-fn cases_of_drill(run: &Run, checks: &[RunCheck], has_checks: bool) -> Vec<Case> {
+fn cases_of_drill(
+    run: &Run,
+    analysis: &Analysis,
+    checks: &[RunCheck],
+    has_checks: bool,
+) -> Vec<Case> {
     let record = &run.record;
     let has_deaths_check = checks.iter().any(|c| matches!(c.spec(), Some(Spec::NodeDeaths(_))));
     let mut cases = vec![
@@ -95,9 +147,11 @@ fn cases_of_drill(run: &Run, checks: &[RunCheck], has_checks: bool) -> Vec<Case>
     cases.extend(deploys::cases(run, has_checks, has_deaths_check));
     cases.push(drill_case("nodes", validity::nodes(record, has_deaths_check)));
     if record.header.workload.has_clients() {
-        cases.push(drill_case("enough work", validity::work(record)));
+        cases.push(drill_case("enough work", validity::work(analysis)));
     }
-    cases.extend(traffic::judge(run, has_checks).map(|finding| drill_case("traffic", finding)));
+    cases.extend(
+        traffic::judge(run, analysis, has_checks).map(|finding| drill_case("traffic", finding)),
+    );
     cases.extend(guards::coverage(record).map(|finding| drill_case("guards", finding)));
     if let Some(doubt) = test_programs::missing_fault(run) {
         cases.push(drill_case("faults", doubt));

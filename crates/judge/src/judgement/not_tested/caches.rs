@@ -2,6 +2,7 @@
 
 use super::text;
 use super::traffic::follows_leader;
+use crate::times::analysis::Analysis;
 use crate::times::load::{Load, Point};
 use crate::times::outages::Rule;
 use crate::times::window::Window;
@@ -34,14 +35,15 @@ fn spares_reads(load: &Load, window: &Window) -> bool {
 }
 
 /// Names a group without which only writes failed, and the groups in use that have kept their memory since.
-pub(crate) fn cached_reads(run: &Run) -> Option<String> {
+pub(crate) fn cached_reads(run: &Run, analysis: &Analysis) -> Option<String> {
     if follows_leader(run) {
         return None;
     }
-    let (groups, load) = (whole_groups(run), Load::from_record(&run.record)?);
+    let load = analysis.load.as_ref()?;
+    let groups = whole_groups(run);
     Window::all(&run.record).find_map(|window| {
         let down = groups.iter().find(|group| end_group(run, &[window.fault.id], group));
-        let down = down.filter(|_| spares_reads(&load, &window))?;
+        let down = down.filter(|_| spares_reads(load, &window))?;
         let traffic = run.traffic.within(load.started_at, window.end());
         let busy = busy_at_times(run, traffic);
         let serves = |node| {

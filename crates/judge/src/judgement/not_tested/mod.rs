@@ -22,9 +22,8 @@ use crate::drill::test_programs;
 use crate::faults::deploys;
 use crate::faults::disks;
 use crate::faults::pods;
-use crate::service_levels::timeline::Timeline;
 use crate::spec::{self, When};
-use crate::times::load::Load;
+use crate::times::analysis::Analysis;
 use crate::{Case, CaseKind, Code, Judgement, RunCheck, ScopedCheck, Spec, Verdict};
 use firedrill_record::history::protection::Observation;
 use firedrill_record::history::run::{NodeState, Run};
@@ -141,7 +140,12 @@ pub struct NotTested {
 
 /// Lists what a run has not tested, with at most one entry for each code. `judgement` is the result of these `checks`.
 /// The list is empty unless the run passed.
-pub fn list(run: &Run, checks: &[RunCheck], judgement: &Judgement) -> Vec<NotTested> {
+pub fn list(
+    run: &Run,
+    analysis: &Analysis,
+    checks: &[RunCheck],
+    judgement: &Judgement,
+) -> Vec<NotTested> {
     if judgement.verdict != Verdict::Pass {
         return vec![];
     }
@@ -150,7 +154,7 @@ pub fn list(run: &Run, checks: &[RunCheck], judgement: &Judgement) -> Vec<NotTes
     let passed: Vec<Passed> =
         applied.filter(|(_, case)| case.finding.code != Code::NotApplicable).collect();
     let all = [
-        (NotTestedCode::TooFewOperations, too_few_operations(run, &passed)),
+        (NotTestedCode::TooFewOperations, too_few_operations(run, analysis, &passed)),
         (NotTestedCode::UnsyncedWrites, unsynced_writes(run, &passed)),
         (NotTestedCode::RestoreSize, restore_size(run, &passed)),
         (NotTestedCode::BackupSchedule, backup_schedule(run, &passed)),
@@ -182,13 +186,15 @@ pub fn list(run: &Run, checks: &[RunCheck], judgement: &Judgement) -> Vec<NotTes
             passed
                 .iter()
                 .find(|(check, _)| needs_durability(check))
-                .and_then(|_| caches::cached_reads(run)),
+                .and_then(|_| caches::cached_reads(run, analysis)),
         ),
         (NotTestedCode::ServicePath, run.service_imitated.as_deref().map(text::service_path)),
         (NotTestedCode::SparedDependency, spared::describe(&run.spared).map(text::spared)),
     ];
-    let all =
-        all.into_iter().chain(traffic::not_tested(run)).chain(messages::not_tested(run, &passed));
+    let all = all
+        .into_iter()
+        .chain(traffic::not_tested(run, analysis))
+        .chain(messages::not_tested(run, &passed));
     all.filter_map(|(code, text)| Some(NotTested { code, summary: text? })).collect()
 }
 
@@ -221,7 +227,7 @@ fn unmoved_leader(run: &Run) -> Option<String> {
     })
 }
 
-fn too_few_operations(run: &Run, passed: &[Passed]) -> Option<String> {
+fn too_few_operations(run: &Run, analysis: &Analysis, passed: &[Passed]) -> Option<String> {
     let all = passed.iter().filter_map(|(check, case)| {
         let check = check.as_record()?;
         let (limit, required, when) = match &check.spec {
@@ -238,7 +244,7 @@ fn too_few_operations(run: &Run, passed: &[Passed]) -> Option<String> {
         };
         let operations = match case.finding.figures.get("latency_operations") {
             Some(count) => *count as u64,
-            None => count_operations(run, check, when)?,
+            None => count_operations(run, analysis, check, when)?,
         };
         let check = case.name.as_str();
         (operations < required).then_some(Shortfall { check, limit, operations, required })
@@ -254,10 +260,16 @@ fn highest_percentile(spec: &spec::Latency) -> Option<(&'static str, u64)> {
 }
 
 /// Counts the operations of a check's scope in a phase.
-fn count_operations(run: &Run, check: &ScopedCheck, when: When) -> Option<u64> {
-    let phases = Timeline::from_load(&Load::from_record(&run.record)?);
+fn count_operations(
+    run: &Run,
+    analysis: &Analysis,
+    check: &ScopedCheck,
+    when: When,
+) -> Option<u64> {
+    let phases = analysis.phases();
     let part = check.scope.select(run).ok()?;
-    let load = Load::from_record(part.as_ref().unwrap_or(&run.record))?;
+    let of_part = part.as_ref().map(Analysis::new);
+    let load = of_part.as_ref().unwrap_or(analysis).load.as_ref()?;
     Some(load.points.iter().filter(|point| phases.is_in_phase(point.at(), when)).count() as u64)
 }
 

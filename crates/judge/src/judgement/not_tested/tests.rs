@@ -45,7 +45,7 @@ fn entries(run: &Run, checks: &[&str], code: Code) -> Vec<NotTested> {
         finding: Finding::new(code, ""),
         seconds: 0.0,
     });
-    list(run, &checks, &Judgement::of(cases.collect()))
+    list(run, &crate::Analysis::new(&run.record), &checks, &Judgement::of(cases.collect()))
 }
 
 fn codes(run: &Run, checks: &[&str]) -> Vec<&'static str> {

@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use super::{NotTestedCode, text};
+use crate::Analysis;
 use crate::delivery::untested_nodes;
 use crate::times::window::{Window, first_injection};
 use crate::traffic::{NetworkFault, Reach, Share, busy_at_times, reach, steady};
@@ -20,7 +21,7 @@ const RETURN_TIME: Duration = Duration::from_secs(2);
 /// load from health checks.
 const RECENT: Duration = Duration::from_secs(4);
 
-pub(super) fn not_tested(run: &Run) -> [(NotTestedCode, Option<String>); 4] {
+pub(super) fn not_tested(run: &Run, analysis: &Analysis) -> [(NotTestedCode, Option<String>); 4] {
     let faults = |is_selected: fn(&NetworkFault) -> bool| {
         let measured = NetworkFault::all(run).filter(|fault| fault.unmeasured().is_empty());
         let all = Vec::from_iter(measured.filter(is_selected).map(|fault| fault.span()));
@@ -32,7 +33,7 @@ pub(super) fn not_tested(run: &Run) -> [(NotTestedCode, Option<String>); 4] {
         (NotTestedCode::IdleLink, idle.as_deref().map(text::idle_links)),
         (NotTestedCode::NoDnsQueries, unasked.as_deref().map(text::no_dns_queries)),
         (NotTestedCode::UnusedNode, unused_nodes(run)),
-        (NotTestedCode::UnmeasuredTraffic, unmeasured(run)),
+        (NotTestedCode::UnmeasuredTraffic, unmeasured(run, analysis)),
     ]
 }
 
@@ -53,8 +54,8 @@ fn answered(run: &Run, node: &NodeId, time: Range<Time>) -> bool {
     all.any(|o| o.stage == Stage::Load && o.outcome.is_ok() && o.node.as_ref() == Some(node))
 }
 
-fn unmeasured(run: &Run) -> Option<String> {
-    if reach(run) == Reach::Unknown {
+fn unmeasured(run: &Run, analysis: &Analysis) -> Option<String> {
+    if reach(run, analysis) == Reach::Unknown {
         let steady = steady(run);
         let nodes = run.record.header.inventory.ids().filter(|node| !steady.measures(node));
         return Some(text::unmeasured("the load reached the nodes", nodes.collect()));

@@ -10,7 +10,7 @@ use super::checks::{REGIONAL, RunCheck};
 use crate::claims::requirement::Drill;
 use crate::drill::doubts;
 use crate::times::window::Window;
-use crate::{Case, CaseKind, Code, Finding, Verdict};
+use crate::{Analysis, Case, CaseKind, Code, Finding, Verdict};
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{Change, Operation, Stage};
 use firedrill_record::inventory::Region;
@@ -20,10 +20,27 @@ use firedrill_record::quantity::Rate;
 const SEVERITY: [(&str, f64); 3] =
     [("recovery_ms", 1.0), ("availability_percent", -1.0), ("latency_p99_ms", 1.0)];
 
-/// Each region, with the run that has only its load.
-pub fn split(run: &Run) -> impl Iterator<Item = (&Region, Run)> {
+/// Analyzes a run and each of its regions, and lends the result to `work`.
+pub fn analyze<T>(run: &Run, work: impl FnOnce(&Analysis) -> T) -> T {
+    let parts = Vec::from_iter(split(run));
+    let mut analysis = Analysis::new(&run.record);
+    analysis.regions = parts.iter().map(|part| (part, Analysis::new(&part.record))).collect();
+    work(&analysis)
+}
+
+/// Each region, with the run that has only its load, and the analysis of that. `analysis` is from [`analyze`].
+pub fn parts<'a>(
+    run: &'a Run,
+    analysis: &'a Analysis<'a>,
+) -> impl Iterator<Item = (&'a Region, &'a Run, &'a Analysis<'a>)> {
+    let all = run.geography.regions.iter().zip(&analysis.regions);
+    all.map(|(region, (part, analysis))| (region, *part, analysis))
+}
+
+/// For each region, the run that has only its load.
+fn split(run: &Run) -> impl Iterator<Item = Run> {
     let count = run.geography.regions.len() as u32;
-    (0..).zip(&run.geography.regions).map(move |(index, region)| {
+    (0..count).map(move |index| {
         let mut part = run.clone();
         part.record.operations.retain(|o| o.stage != Stage::Load || o.process % count == index);
         let dropped = run.geography.dropped.iter().filter(|(own, _)| *own == index);
@@ -31,7 +48,7 @@ pub fn split(run: &Run) -> impl Iterator<Item = (&Region, Run)> {
         let workload = &mut part.record.header.workload;
         workload.rate = Rate::per_second_of(workload.rate.per_second() / f64::from(count))
             .unwrap_or(workload.rate);
-        (region, part)
+        part
     })
 }
 
@@ -43,10 +60,10 @@ pub(super) fn decide(check: &RunCheck, drill: Drill) -> Finding {
     {
         return doubts::decide(requirement, drill);
     }
-    let parts = split(drill.run).filter(|(region, _)| only.is_none_or(|name| *name == region.name));
-    let results = Vec::from_iter(parts.map(|(region, run)| {
-        let mut finding =
-            doubts::decide(requirement, Drill { run: &run, record: &run.record, ..drill });
+    let judged = parts(drill.run, drill.whole)
+        .filter(|(region, ..)| only.is_none_or(|name| *name == region.name));
+    let results = Vec::from_iter(judged.map(|(region, run, analysis)| {
+        let mut finding = doubts::decide(requirement, drill.with_run(run, analysis));
         if only.is_none() {
             finding.summary = format!("{}: {}", region.name, finding.summary);
         }

@@ -40,7 +40,7 @@ fn down(from: f64, to: f64) -> Record {
 fn drill_findings() -> Vec<Finding> {
     let steady = |change: fn(&mut Record)| validity::steady(&changed(change));
     let ended = |change: fn(&mut Record)| validity::completion(&changed(change));
-    let work = |change: fn(&mut Record)| validity::work(&changed(change));
+    let work = |change: fn(&mut Record)| validity::work(&crate::Analysis::new(&changed(change)));
     vec![
         steady(|_| {}),
         steady(|r| r.steady.as_mut().unwrap().held = false),

@@ -18,7 +18,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use crate::claims::figures::Figure;
-use crate::service_levels::timeline::Timeline;
+use crate::times::analysis::Analysis;
 use crate::times::intervals::{Intervals, length};
 use crate::times::stalls::{CATCH_UP, Saturation};
 use crate::times::window::{first_injection, next_injection};
@@ -32,12 +32,13 @@ pub struct Probe(pub spec::Probe);
 
 impl Probe {
     /// Measures a record.
-    pub fn measure(&self, record: &Record) -> Measurement {
+    pub fn measure(&self, analysis: &Analysis) -> Measurement {
+        let record = analysis.record;
         let (spec, readings) = (&self.0, Readings::from_record(&self.0, record));
         let measured = match spec.within {
             _ if readings.lacks_limit(spec) => text::no_limit(spec),
             None => {
-                let share = share::measure(spec, record, &readings);
+                let share = share::measure(spec, analysis, &readings);
                 share.add_figures(text::share(spec, record, &readings, &share))
             }
             Some(within) => {
@@ -55,8 +56,10 @@ impl Probe {
 }
 
 /// The stalls in the time in which a single bad sample could fail the check. A share has them in its resolution.
-pub(crate) fn stalls(spec: &spec::Probe, record: &Record) -> Intervals {
-    let (readings, timeline) = (Readings::from_record(spec, record), Timeline::from_record(record));
+pub(crate) fn stalls(spec: &spec::Probe, analysis: &Analysis) -> Intervals {
+    let record = analysis.record;
+    let readings = Readings::from_record(spec, record);
+    let timeline = analysis.extended().phases();
     let is_judged = |stall: &Range<Time>| match spec.within {
         _ if spec.holds.is_some_and(|share| share.fraction() < 1.0) => false,
         Some(_) => first_injection(record).is_some_and(|first| stall.end > first),

@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use super::readings::{FINE_RESOLUTION, Reading, Readings};
 use crate::claims::claim::{Claim, Evaluation};
-use crate::service_levels::timeline::Timeline;
 use crate::spec::{self, When};
+use crate::times::analysis::Analysis;
 use crate::times::intervals::Intervals;
 use crate::{Code, Measurement};
-use firedrill_record::history::{FaultSpan, Record, SampleValue, Time};
+use firedrill_record::history::{FaultSpan, SampleValue, Time};
 
 /// The readings of a phase.
 pub struct Share<'a> {
@@ -43,13 +43,18 @@ struct StateDurations {
     longest_gap: Duration,
 }
 
-pub fn measure<'a>(spec: &spec::Probe, record: &'a Record, readings: &'a Readings) -> Share<'a> {
+pub fn measure<'a>(
+    spec: &spec::Probe,
+    analysis: &Analysis<'a>,
+    readings: &'a Readings,
+) -> Share<'a> {
+    let record = analysis.record;
     let when = spec.when.unwrap_or_default();
     let allowed = 1.0 - spec.holds.map_or(1.0, |ratio| ratio.fraction());
     let lag = readings.timing.lag;
     // Further observation for other checks must not dilute an outage.
     let end_of_phase = record.end_of_plan().filter(|_| allowed > 0.0).unwrap_or(readings.ended_at);
-    let phase = Timeline::from_record(record).spans(when, readings.started_at, end_of_phase);
+    let phase = analysis.extended().phases().spans(when, readings.started_at, end_of_phase);
     let windows = windows(&phase, when, lag, end_of_phase, readings.ended_at);
     let all = readings.all();
     // A sample that is still in flight when a fault begins may show that fault.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::readings::{Reading, Readings};
 use super::recovery_time::{Outcome, Recoveries, Recovery};
 use super::share::Share;
-use crate::service_levels::timeline;
+use crate::service_levels::phases;
 use crate::spec::{Probe, Since};
 use crate::{Code, Measurement, describe};
 use firedrill_record::history::{Record, SampleValue};
@@ -40,7 +40,7 @@ pub fn share(spec: &Probe, record: &Record, readings: &Readings, share: &Share) 
 }
 
 fn phase_summary(spec: &Probe, record: &Record, readings: &Readings, share: &Share) -> String {
-    let phase = timeline::within(spec.when.unwrap_or_default());
+    let phase = phases::within(spec.when.unwrap_or_default());
     let (lag, resolution) = (ms(readings.timing.lag), ms(share.resolution));
     let samples = describe::count(share.inside.len(), "sample");
     let required = requirement(spec);

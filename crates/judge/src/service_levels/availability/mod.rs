@@ -9,12 +9,13 @@ mod text;
 use std::time::Duration;
 
 use crate::claims::claim::Claim;
-use crate::service_levels::timeline::{self, Timeline};
+use crate::service_levels::phases;
 use crate::spec::{self, When};
+use crate::times::analysis::Analysis;
 use crate::times::intervals::Intervals;
 use crate::times::load::{Load, Point};
+use crate::times::timeline::Timeline;
 use crate::{Code, Measurement};
-use firedrill_record::history::Record;
 
 /// Compares the availability in a phase with the required minimum.
 #[derive(Debug)]
@@ -24,15 +25,11 @@ const PHASES: [When; 4] = [When::All, When::Steady, When::Faulted, When::Recover
 
 impl Availability {
     /// Measures a record. `phases`: those of the whole record, if this one is a part of it.
-    pub fn measure(&self, record: &Record, phases: Option<&Timeline>) -> Measurement {
-        let Some(load) = Load::from_record(record) else {
+    pub fn measure(&self, analysis: &Analysis, phases: &Timeline) -> Measurement {
+        let Some(load) = &analysis.load else {
             return Measurement::new(Code::NoOperations, text::NO_OPERATION);
         };
-        let phases = match phases {
-            Some(phases) => phases,
-            None => &Timeline::from_load(&load),
-        };
-        phases.judge(self.0.when, |phases| self.judge(&load, phases))
+        phases::judge(phases, self.0.when, |phases| self.judge(load, phases))
     }
 
     fn judge(&self, load: &Load, phases: &Timeline) -> Measurement {
@@ -42,7 +39,7 @@ impl Availability {
             return Measurement::new(Code::NoOperations, text::none_invoked(self.0.when));
         }
         let ratio = ok as f64 / total as f64;
-        let unmet = timeline::unmet_fault(load, self.0.when);
+        let unmet = phases::unmet_fault(load, self.0.when);
         // A claim has an upper limit, so both shares are negative.
         let evaluation = Claim::exact(-ratio, -self.0.at_least.fraction())
             .without_witnesses(unmet.map(|_| Code::NoWitness))
@@ -50,7 +47,7 @@ impl Availability {
             .judge(Code::AvailabilityTooLow);
         let measured = Measurement::new(
             evaluation,
-            text::summary(&self.0, total, ok) + timeline::explain(evaluation.code()),
+            text::summary(&self.0, total, ok) + phases::explain(evaluation.code()),
         )
         .without_witness(unmet);
         let measured = measured.with_evidence(text::evidence(&counts, dropped(load)));
@@ -83,7 +80,7 @@ fn phase_counts(counts: &Counts, when: When) -> (usize, usize) {
 
 fn figures(mut measured: Measurement, load: &Load, counts: &Counts) -> Measurement {
     for &(when, total, ok) in counts.iter().filter(|c| c.0 != When::All && c.1 > 0) {
-        let name = format!("availability_{}_percent", timeline::phase_name(when));
+        let name = format!("availability_{}_percent", phases::phase_name(when));
         measured = measured.with_figure(name, ok as f64 / total as f64 * 100.0);
     }
     let (total, ok) = phase_counts(counts, When::All);

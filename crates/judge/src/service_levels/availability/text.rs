@@ -1,19 +1,19 @@
 //! The sentences about availability.
 
 use super::Counts;
-use crate::service_levels::timeline;
+use crate::service_levels::phases;
 use crate::spec::{Availability, When};
 
 pub const NO_OPERATION: &str = "the clients invoked no operation";
 
 /// Says that there is no figure.
 pub fn none_invoked(when: When) -> String {
-    format!("no operation was invoked{}", timeline::within(when))
+    format!("no operation was invoked{}", phases::within(when))
 }
 
 /// Compares the availability with the required minimum.
 pub fn summary(required: &Availability, total: usize, ok: usize) -> String {
-    let (phase, at_least) = (timeline::within(required.when), required.at_least);
+    let (phase, at_least) = (phases::within(required.when), required.at_least);
     format!("availability {}%{phase} ({ok} of {total}), required {at_least}", percent(ok, total))
 }
 
@@ -21,7 +21,7 @@ pub fn summary(required: &Availability, total: usize, ok: usize) -> String {
 pub fn evidence(counts: &Counts, dropped: usize) -> Vec<String> {
     let phases = counts.iter().filter(|(when, total, _)| *when != When::All && *total > 0);
     let phases = phases.map(|(when, total, ok)| {
-        format!("{}: {}% ({ok} of {total})", timeline::phase_name(*when), percent(*ok, *total))
+        format!("{}: {}% ({ok} of {total})", phases::phase_name(*when), percent(*ok, *total))
     });
     let dropped =
         (dropped > 0).then(|| format!("{dropped} could not be started: no worker was free"));

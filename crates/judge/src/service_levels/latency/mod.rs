@@ -14,12 +14,14 @@ use std::time::Duration;
 use hdrhistogram::Histogram;
 
 use crate::claims::claim::{Claim, Evaluation};
-use crate::service_levels::timeline::{self, Timeline};
+use crate::service_levels::phases;
 use crate::spec;
+use crate::times::analysis::Analysis;
 use crate::times::load::{Load, Point, is_unanswered};
 use crate::times::stalls::Saturation;
+use crate::times::timeline::Timeline;
 use crate::{Code, Measurement};
-use firedrill_record::history::{Record, Time};
+use firedrill_record::history::Time;
 use firedrill_record::quantity::Span;
 
 /// Compares latency percentiles with their limits.
@@ -71,23 +73,19 @@ struct Percentile {
 
 impl Latency {
     /// Measures a record. If it is a part of a larger record, `phases` has the phases of the whole.
-    pub fn measure(&self, record: &Record, phases: Option<&Timeline>) -> Measurement {
-        let Some(load) = Load::from_record(record) else {
+    pub fn measure(&self, analysis: &Analysis, phases: &Timeline) -> Measurement {
+        let Some(load) = &analysis.load else {
             return Measurement::new(Code::NoOperations, text::NO_OPERATION);
         };
         if self.bounds().all(|b| b.2.is_none()) {
             return Measurement::new(Code::NoLimit, text::NO_LIMIT);
         }
-        let phases = match phases {
-            Some(phases) => phases,
-            None => &Timeline::from_load(&load),
-        };
-        phases.judge(self.0.when, |phases| match self.latencies(&load, phases) {
+        phases::judge(phases, self.0.when, |phases| match self.latencies(load, phases) {
             None => Measurement::new(Code::Other, text::NO_HISTOGRAM),
             Some(all) if all.best.is_empty() => {
                 Measurement::new(Code::NoSuccess, text::no_success(self.0.when))
             }
-            Some(all) => self.judge(&load, phases, &all),
+            Some(all) => self.judge(load, phases, &all),
         })
     }
 
@@ -144,7 +142,7 @@ impl Latency {
 
     fn judge(&self, load: &Load, phases: &Timeline, all: &Latencies) -> Measurement {
         let millis = |micros: u64| micros as f64 / 1e3;
-        let unmet = timeline::unmet_fault(load, self.0.when);
+        let unmet = phases::unmet_fault(load, self.0.when);
         // The few answers around a full outage say nothing about its time.
         let is_unanswered = all.left_out as u64 > FAILURES_PER_ANSWER_MAX * all.best.len();
         let percentiles = self.bounds().filter_map(|(name, quantile, limit)| {
@@ -181,7 +179,7 @@ impl Latency {
         let code = evaluation.code();
         let figures = Vec::from_iter(reported.iter().map(|p| (p.name, p.ms)));
         reported.retain(|percentile| percentile.evaluation == code);
-        let mut summary = text::summary(&reported, self.0.when) + timeline::explain(code);
+        let mut summary = text::summary(&reported, self.0.when) + phases::explain(code);
         if code == Code::TooUncertain && all.unanswered == 0 {
             (evaluation, summary) = (Code::RunnerBusy.into(), summary + text::STALLED);
         } else if code == Code::NoSuccess {

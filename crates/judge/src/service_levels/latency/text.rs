@@ -2,7 +2,7 @@
 
 use super::{Latencies, Percentile};
 use crate::describe::{count, millis};
-use crate::service_levels::timeline;
+use crate::service_levels::phases;
 use crate::spec::When;
 use firedrill_record::quantity::Span;
 
@@ -19,7 +19,7 @@ pub const ALL_FAILED: &str = "; but nine in ten operations failed, and have no l
 
 /// Says that there is no figure.
 pub fn no_success(when: When) -> String {
-    format!("no operation succeeded{}", timeline::within(when))
+    format!("no operation succeeded{}", phases::within(when))
 }
 
 /// Compares percentiles with their limits.
@@ -33,7 +33,7 @@ pub fn summary(all: &[Percentile], when: When) -> String {
         format!("{} {bound}{}{failures}, allowed {}", b.name, millis(b.ms), b.limit)
     };
     let all: Vec<String> = all.iter().map(one).collect();
-    format!("latency {}{}", all.join("; "), timeline::within(when))
+    format!("latency {}{}", all.join("; "), phases::within(when))
 }
 
 /// Follows a lower bound that is within its limit.

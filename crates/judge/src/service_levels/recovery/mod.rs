@@ -14,8 +14,8 @@ mod times;
 use std::time::Duration;
 
 use crate::claims::claim;
+use crate::times::analysis::Analysis;
 use crate::times::heals::Heals;
-use crate::times::load::Load;
 use crate::{Code, Measurement, spec};
 use firedrill_record::history::{FaultSpan, Record, Time};
 use result::FaultResult;
@@ -28,11 +28,12 @@ pub struct Recovery(pub spec::Recovery);
 
 impl Recovery {
     /// Measures a record. `heals`: when its heals took effect.
-    pub fn measure(&self, record: &Record, heals: &Heals) -> Measurement {
-        let Some(load) = Load::from_record(record) else {
+    pub fn measure(&self, analysis: &Analysis, heals: &Heals) -> Measurement {
+        let record = analysis.record;
+        let Some(service) = Service::new(analysis, heals, &self.0) else {
             return Measurement::new(Code::NoOperations, text::NO_OPERATION);
         };
-        let results = Service::new(&load, heals, &self.0).results(self.0.from);
+        let results = service.results(self.0.from);
         if results.is_empty() {
             return Measurement::new(Code::NoFault, text::no_fault(self.0.fault.as_deref()));
         }
@@ -56,10 +57,12 @@ impl Recovery {
 
     /// Whether service was back at this time of a fault. Before the first timeout, operations may still be hanging.
     pub fn has_survived(&self, record: &Record, fault: &FaultSpan, at: Time) -> bool {
-        let Some(load) = Load::from_record(record) else { return false };
         let Some(injected) = &fault.injected else { return false };
-        at.since(injected.effective) > record.header.workload.timeout.0 + self.0.window.0
-            && Service::new(&load, &Heals::default(), &self.0).has_survived(injected.effective, at)
+        if at.since(injected.effective) <= record.header.workload.timeout.0 + self.0.window.0 {
+            return false;
+        }
+        Service::new(&Analysis::new(record), &Heals::default(), &self.0)
+            .is_some_and(|service| service.has_survived(injected.effective, at))
     }
 }
 

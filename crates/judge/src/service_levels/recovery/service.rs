@@ -8,6 +8,7 @@ use crate::claims::claim::{Claim, Evaluation};
 use crate::claims::return_time::{NoStart, Period, Seen};
 use crate::operations::NEVER;
 use crate::spec::{self, Since};
+use crate::times::analysis::Analysis;
 use crate::times::heals::Heals;
 use crate::times::load::{Load, Point};
 use crate::times::outages::owners::{self, OwnedOutage, Role, begins_by};
@@ -39,10 +40,16 @@ struct Return {
 }
 
 impl<'a> Service<'a> {
-    pub fn new(load: &'a Load<'a>, heals: &'a Heals, check: &'a spec::Recovery) -> Service<'a> {
-        let outages = Outages::find(load, Rule::from_spec(check));
+    /// `None`: the record has no load.
+    pub fn new(
+        analysis: &'a Analysis<'a>,
+        heals: &'a Heals,
+        check: &'a spec::Recovery,
+    ) -> Option<Service<'a>> {
+        let outages = analysis.outages(Rule::from_spec(check))?;
+        let load = outages.load;
         let owned = owners::assign(&outages, heals, check);
-        Service { load, heals, check, outages, owned, normal_gap: gaps::normal_gap(load) }
+        Some(Service { load, heals, check, outages, owned, normal_gap: gaps::normal_gap(load) })
     }
 
     /// The results of the faults that the check selects, with times that count from `since`.

@@ -6,7 +6,7 @@ use crate::blame::{Blame, Relation};
 use crate::fixtures::{add, done, kill, ms, record, whole};
 use crate::spec::{Recovery, Since};
 use crate::times::heals::Heals;
-use crate::{Code, Finding, Scope, ScopedCheck, Spec, key_figures};
+use crate::{Analysis, Code, Finding, Scope, ScopedCheck, Spec, key_figures};
 use firedrill_record::history::FaultSpan;
 use firedrill_record::history::run::{NodeChange, NodeState, Run};
 use firedrill_record::history::traffic::{FaultScope, FaultedLink, Party};
@@ -173,7 +173,12 @@ fn blame_is_on_the_outage_that_missed_the_limit() {
     let run = Run::from(with_outages(mix(2, 0.0..0.0), &outages));
     let spec: Spec = serde_yaml::from_str("recovery: {within: 2s, from: heal}").unwrap();
     let check = ScopedCheck::new(spec, Scope::All, None);
-    let blame = Blame::of(&run, Some(&check), &check.spec.build().check(&run.record));
+    let blame = Blame::of(
+        &run,
+        &crate::Analysis::new(&run.record),
+        Some(&check),
+        &check.spec.build().check(&run.record),
+    );
     assert_eq!((blame.periods[0][0], blame.faults[0].1), (ms(23_000.0), Relation::Earlier));
 }
 
@@ -228,7 +233,7 @@ fn cut_off_and_stopped(node: &str, state: NodeState) -> Run {
 
 fn judge_run(run: &Run) -> Code {
     let check = super::Recovery(Recovery::within(Span::secs(14)));
-    check.measure(&run.record, &Heals::of(run)).evaluation.code()
+    check.measure(&Analysis::new(&run.record), &Heals::of(run)).evaluation.code()
 }
 
 #[test]
@@ -425,7 +430,10 @@ fn check_key_figure_list_and_blame_have_the_same_outage() {
     let periods = Vec::from_iter(all.outages.iter().map(|outage| outage.period()));
     assert_eq!(periods, [(ms(5000.0), ms(7000.0)), (ms(13_000.0), ms(27_000.0))]);
     let check = ScopedCheck::new(Spec::Recovery(rule), Scope::All, None);
-    assert_eq!(Blame::of(&run, Some(&check), &finding).periods, [[ms(13_000.0), ms(27_000.0)]]);
+    assert_eq!(
+        Blame::of(&run, &crate::Analysis::new(&run.record), Some(&check), &finding).periods,
+        [[ms(13_000.0), ms(27_000.0)]]
+    );
 }
 
 #[test]

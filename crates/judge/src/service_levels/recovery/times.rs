@@ -9,10 +9,11 @@ use super::service::Service;
 use super::text;
 use crate::claims::figures::Figure;
 use crate::spec::{self, Since};
+use crate::times::analysis::Analysis;
 use crate::times::heals::Heals;
 use crate::times::load::Load;
 use crate::times::outages::{Edge, Outage, Outages, Symptom};
-use firedrill_record::history::{Record, Time};
+use firedrill_record::history::Time;
 
 /// How long service took to come back after an injection or a heal.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
@@ -103,9 +104,12 @@ fn time(seconds: f64) -> Time {
 }
 
 impl Recoveries {
-    pub(crate) fn measure(record: &Record, heals: &Heals, rule: &spec::Recovery) -> Recoveries {
-        let Some(load) = Load::from_record(record) else { return Recoveries::default() };
-        let service = Service::new(&load, heals, rule);
+    pub(crate) fn measure(analysis: &Analysis, heals: &Heals, rule: &spec::Recovery) -> Recoveries {
+        let Some(service) = Service::new(analysis, heals, rule) else {
+            return Recoveries::default();
+        };
+        let load = service.outages.load;
+        let record = load.record;
         let times = |since| service.results(since).iter().flat_map(times_of_fault).collect();
         let mut outages = vec![];
         for outage in service.outages.noticeable() {

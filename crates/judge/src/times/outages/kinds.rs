@@ -28,7 +28,15 @@ const STEADY_OPERATIONS: usize = 100;
 /// If at most this share of a kind may fail, a single failure is unexpected.
 const RELIABLE_SHARE: f64 = 0.02;
 
+/// The parts of a load whose outages count by themselves.
+#[derive(Debug, Default)]
+pub struct Kinds<'a> {
+    /// Empty if the load has only one kind.
+    pub(super) all: Vec<Kind<'a>>,
+}
+
 /// One kind of operation in a load.
+#[derive(Debug)]
 pub struct Kind<'a> {
     pub number: u32,
     /// Its operations.
@@ -47,9 +55,14 @@ pub struct LateAnswer {
     pub has_waited: bool,
 }
 
+impl<'a> Kinds<'a> {
+    pub fn of(load: &Load<'a>) -> Kinds<'a> {
+        Kinds { all: Kind::all(load) }
+    }
+}
+
 impl<'a> Kind<'a> {
-    /// Splits a load. Empty if it has only one kind.
-    pub fn all(load: &Load<'a>) -> Vec<Kind<'a>> {
+    fn all(load: &Load<'a>) -> Vec<Kind<'a>> {
         // The operations before the steady state count here, so that the rarest kind is known.
         let mut counts: BTreeMap<u32, usize> = BTreeMap::new();
         for operation in load.record.operations.iter().filter(|o| o.stage == Stage::Load) {

@@ -1,10 +1,11 @@
 //! The outages of a load.
 
+use std::rc::Rc;
 use std::time::Duration;
 
 use super::errors::{self, Allowance};
 use super::gaps::{self, Gap};
-use super::kinds::{Kind, LateAnswer};
+use super::kinds::{Kind, Kinds, LateAnswer};
 use super::outage::{Outage, Source, Symptom, join_overlapping};
 use super::rule::{Rule, STRAGGLERS_MAX};
 use super::{hangs, partial};
@@ -17,35 +18,34 @@ use firedrill_record::history::{Record, Time};
 /// Fewer successes than this may have been in flight when an outage began or ended.
 const SERVED_MIN: usize = 5;
 
+/// The outages of a load by one rule. Clones share them.
+#[derive(Debug, Clone)]
+pub struct OutageList {
+    pub rule: Rule,
+    all: Rc<[Outage]>,
+    gaps: Rc<[Gap]>,
+}
+
 /// A load with its outages.
 pub struct Outages<'a> {
     pub load: &'a Load<'a>,
     pub rule: Rule,
     /// In the order of their starts. They do not overlap, except that stray errors may lie in a wait.
-    pub all: Vec<Outage>,
+    pub all: Rc<[Outage]>,
     /// The times in which no client at all was served.
-    pub gaps: Vec<Gap>,
-    kinds: Vec<Kind<'a>>,
+    pub gaps: Rc<[Gap]>,
+    kinds: &'a [Kind<'a>],
 }
 
-impl<'a> Outages<'a> {
+impl OutageList {
     /// Finds the outages of all operations together, and those of each kind.
-    pub fn find(load: &'a Load<'a>, rule: Rule) -> Outages<'a> {
-        Outages::with_kinds(load, rule, Kind::all(load))
-    }
-
-    /// Finds only the outages of all operations together.
-    pub fn of_whole_load(load: &'a Load<'a>, rule: Rule) -> Outages<'a> {
-        Outages::with_kinds(load, rule, vec![])
-    }
-
-    fn with_kinds(load: &'a Load<'a>, rule: Rule, kinds: Vec<Kind<'a>>) -> Outages<'a> {
+    pub fn find(load: &Load, kinds: &Kinds, rule: Rule) -> OutageList {
         let gaps = gaps::find(load, rule.window, Duration::ZERO);
         let mut all = errors::find(load, &rule, Allowance::of_load(load, &rule), Source::Share);
         all.extend(hangs::find(load, &rule));
         all.extend(errors::shortfalls(load, &rule));
         all.extend(gaps.iter().filter_map(|gap| gap.to_outage(load, &rule, Source::AllKinds)));
-        all.extend(kinds.iter().flat_map(|kind| kind.outages(&rule, &gaps)));
+        all.extend(kinds.all.iter().flat_map(|kind| kind.outages(&rule, &gaps)));
 
         // Stray errors must not tie two waits together, so each joins the other outages in a turn of its own.
         for symptom in [Symptom::Wait, Symptom::StrayErrors] {
@@ -60,7 +60,14 @@ impl<'a> Outages<'a> {
                 outage.end.latest = NEVER;
             }
         }
-        Outages { load, rule, all, gaps, kinds }
+        OutageList { rule, all: all.into(), gaps: gaps.into() }
+    }
+}
+
+impl<'a> Outages<'a> {
+    pub fn new(load: &'a Load<'a>, kinds: &'a Kinds<'a>, list: OutageList) -> Outages<'a> {
+        let OutageList { rule, all, gaps } = list;
+        Outages { load, rule, all, gaps, kinds: &kinds.all }
     }
 
     /// The outages without the pauses of a busy machine, which are a matter for `latency`.
@@ -134,7 +141,8 @@ impl<'a> Outages<'a> {
 pub fn ongoing_outage(tail: &Record, check: &spec::Recovery, steady: f64) -> Option<Time> {
     let load = Load::of_tail(tail, steady)?;
     // The tail does not have the planned rate.
-    let outages = Outages::find(&load, Rule { rate: 0.0, ..Rule::from_spec(check) });
+    let rule = Rule { rate: 0.0, ..Rule::from_spec(check) };
+    let outages = OutageList::find(&load, &Kinds::of(&load), rule);
     // An operation of a good window may still fail, so one window is not enough.
     let recent = load.ended_at - 2 * outages.rule.window;
     let mut failing = outages.all.iter().filter(|outage| outage.symptom != Symptom::Wait);

@@ -14,8 +14,8 @@ pub mod owners;
 mod partial;
 mod rule;
 
-pub use kinds::LateAnswer;
-pub use list::{Outages, ongoing_outage};
+pub use kinds::{Kinds, LateAnswer};
+pub use list::{OutageList, Outages, ongoing_outage};
 pub use outage::{Edge, Outage, Symptom};
 pub use partial::PartialOutage;
 pub use rule::{NOTICEABLE, Rule};

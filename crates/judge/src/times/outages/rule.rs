@@ -12,7 +12,7 @@ pub const NOTICEABLE: Duration = Duration::from_millis(250);
 pub const STRAGGLERS_MAX: usize = 2;
 
 /// The conditions under which the service counts as up.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Rule {
     /// How long the service must stay up before an outage is over.
     pub window: Duration,

@@ -7,14 +7,14 @@
 //!
 //! If faults overlap, the faulted phase takes precedence. Without operations, the faulted phase ends with the heal.
 
+use crate::Code;
 use crate::spec::When;
 use crate::times::intervals::Intervals;
-use crate::times::load::{Load, Point};
+use crate::times::load::Point;
 use crate::times::outages::owners::begins_by;
-use crate::times::outages::{Outages, PartialOutage, Rule};
+use crate::times::outages::{Kinds, OutageList, Outages, PartialOutage, Rule};
 use crate::times::window::{Window, first_injection};
-use crate::{Code, Measurement};
-use firedrill_record::history::{FaultSpan, Record, Time};
+use firedrill_record::history::{Record, Time};
 
 /// The phases of a load.
 #[derive(Debug)]
@@ -28,24 +28,22 @@ pub struct Timeline {
 }
 
 impl Timeline {
-    /// Determines the phases of a load.
-    pub fn from_load(load: &Load) -> Timeline {
-        let mut phases = Timeline::from_outages(&Outages::find(load, Rule::default()));
+    /// Determines the phases of a load from its outages by the default rule.
+    pub fn of_outages(outages: &Outages) -> Timeline {
+        let mut phases = Timeline::by_rule(outages);
         let half = Rule { success: 0.5, rate: 0.5, ..Rule::default() };
-        let narrow = Timeline::from_outages(&Outages::of_whole_load(load, half));
-        if phases.faulted.total() > narrow.faulted.total() + Rule::default().window {
+        let all_alike = Kinds::default();
+        let list = OutageList::find(outages.load, &all_alike, half);
+        let narrow = Timeline::by_rule(&Outages::new(outages.load, &all_alike, list));
+        if phases.faulted.total() > narrow.faulted.total() + outages.rule.window {
             phases.narrow = Some(Box::new(narrow));
         }
         phases
     }
 
-    /// Judges a phase. Errors that continue after a heal lengthen the faulted phase, and the successes between them
-    /// must not make up for the fault. So a pass must also hold until half of the operations succeed again.
-    pub fn judge(&self, when: When, check: impl Fn(&Timeline) -> Measurement) -> Measurement {
-        let measured = check(self);
-        let needs_narrow = when == When::Faulted && measured.evaluation.is_met();
-        let narrow = self.narrow.as_deref().filter(|_| needs_narrow).map(check);
-        narrow.filter(|narrow| !narrow.evaluation.is_met()).unwrap_or(measured)
+    /// The phases if service counts as back with half of its operations. `None`: they hardly differ.
+    pub fn narrow(&self) -> Option<&Timeline> {
+        self.narrow.as_deref()
     }
 
     /// The phase in which an operation began. One that was in flight at an injection and failed is faulted.
@@ -59,7 +57,7 @@ impl Timeline {
         if !point.is_ok() && is_broken() { When::Faulted } else { self.phase(point.at()) }
     }
 
-    fn from_outages(outages: &Outages) -> Timeline {
+    fn by_rule(outages: &Outages) -> Timeline {
         let Outages { load, rule, .. } = outages;
         let mut spans = vec![];
         let mut is_back = true;
@@ -91,11 +89,8 @@ impl Timeline {
         }
     }
 
-    /// Determines the phases of a drill, which may have no load.
-    pub fn from_record(record: &Record) -> Timeline {
-        if let Some(load) = Load::until(record, None) {
-            return Timeline::from_load(&load);
-        }
+    /// Determines the phases of a drill without operations.
+    pub fn without_load(record: &Record) -> Timeline {
         let faulted = Window::all(record).map(|window| window.time()).collect();
         let first_fault = first_injection(record).unwrap_or(Time(u64::MAX));
         Timeline { first_fault, faulted, is_back: true, narrow: None }
@@ -144,35 +139,4 @@ fn first_return(outages: &Outages, healed: Time, next: Time) -> Time {
         }
     }
     back
-}
-
-/// Returns a fault that a check of this phase judges, and that no operation has met.
-pub fn unmet_fault<'a>(load: &Load<'a>, when: When) -> Option<&'a FaultSpan> {
-    Window::first_without_witness(load).filter(|_| matches!(when, When::All | When::Faulted))
-}
-
-/// Returns the name of a phase.
-pub fn phase_name(when: When) -> &'static str {
-    match when {
-        When::Steady => "steady",
-        When::Faulted => "faulted",
-        When::Recovered => "recovered",
-        When::All => "all",
-    }
-}
-
-/// Returns the phrase ` in the steady phase`, or nothing for the whole load.
-pub fn within(when: When) -> String {
-    match when {
-        When::All => String::new(),
-        when => format!(" in the {} phase", phase_name(when)),
-    }
-}
-
-/// Follows a figure within its limit, for [`Timeline::doubt`].
-pub fn explain(code: Code) -> &'static str {
-    match code {
-        Code::TooShort => "; but service was not back after each fault: leave it more time",
-        _ => "",
-    }
 }

@@ -1,0 +1,58 @@
+//! Judges a run before its end, for the cleanup, and keeps what the report would have to read and judge again.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use firedrill_judge::{Budget, Judgement, RunCheck, Verdict, analyze, judge_analyzed};
+use firedrill_record::history::file::{Beginning, HistoryError};
+use firedrill_record::history::run::Run;
+use firedrill_record::history::{End, LoadClock};
+
+/// The judgement of a run after its last operation, if one was needed. Clones share it.
+#[derive(Debug, Clone, Default)]
+pub struct EarlyJudgement(Arc<Mutex<Option<Judged>>>);
+
+#[derive(Debug)]
+struct Judged {
+    history: Beginning,
+    /// Whether the drill had been aborted, which some checks consider.
+    was_aborted: bool,
+    judgement: Judgement,
+}
+
+impl EarlyJudgement {
+    /// Judges a run as if it had this end. Only the first call does the work. Blocks.
+    pub(crate) fn verdict(
+        &self,
+        history: &Path,
+        checks: &[RunCheck],
+        end: End,
+    ) -> Result<Verdict, HistoryError> {
+        if let Some(judged) = &*self.0.lock() {
+            return Ok(judged.judgement.verdict);
+        }
+        let (mut run, bytes) = Run::read_rest(history, Beginning::default())?;
+        let was_aborted = end.aborted.is_some();
+        run.record.end = Some(end);
+        let _clock = LoadClock::set(run.record.load.map(|load| load.began));
+        let judgement = analyze(&run, |analysis| {
+            judge_analyzed(&run, analysis, checks, Budget::default(), &|_| None, &[])
+        });
+        run.record.end = None;
+        let verdict = judgement.verdict;
+        let history = Beginning { record: Some(run.record), bytes };
+        *self.0.lock() = Some(Judged { history, was_aborted, judgement });
+        Ok(verdict)
+    }
+
+    /// Reads the whole run. Also returns the early judgement, unless the drill was aborted after it.
+    pub(crate) fn read(&self, history: &Path) -> Result<(Run, Option<Judgement>), HistoryError> {
+        let Some(judged) = self.0.lock().take() else { return Ok((Run::read(history)?, None)) };
+        let (run, _) = Run::read_rest(history, judged.history)?;
+        let is_aborted = run.record.end.as_ref().map(|end| end.aborted.is_some());
+        let still_holds = is_aborted == Some(judged.was_aborted);
+        Ok((run, still_holds.then_some(judged.judgement)))
+    }
+}
