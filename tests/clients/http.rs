@@ -10,7 +10,7 @@ use std::time::Duration;
 use firedrill::history::{Call, Outcome, Reply};
 use firedrill::inventory::{AddressBook, Backend, Endpoints, Inventory, Node, NodeId};
 use firedrill::workload::client::RunState;
-use firedrill::workload::client::http::{Http, Options, Request, Routing};
+use firedrill::workload::client::http::{Api, Http, Options, Request, Routing};
 use firedrill::workload::client::{Client, Driver};
 use firedrill_testkit::Home;
 use firedrill_testkit::mock::{MockServer, Response};
@@ -351,6 +351,24 @@ async fn every_nth_operation_closes_its_connection() {
         }
         let connections: BTreeSet<_> = server.requests().iter().map(|r| r.peer).collect();
         assert_eq!(connections.len(), expected, "every {every}");
+    }
+}
+
+#[tokio::test]
+async fn new_user_leaves_the_kept_connection_as_it_is() {
+    for (has_new_users, expected) in [(true, [true, false, true]), (false, [true; 3])] {
+        let server = MockServer::always(Response::status(200));
+        let url = Routing::Url(format!("http://{}/", server.address()).into());
+        let url = Options { timeout: Duration::from_secs(30), ..options(url, Request::get("")) };
+        let api = Api { has_new_users, ..Api::default() };
+        let book = AddressBook::default();
+        let mut client = Http::with_api(&book, url, api).unwrap().client(0).unwrap();
+        read(&mut client).await;
+        assert_eq!(client.arrive(), has_new_users);
+        read(&mut client).await;
+        read(&mut client).await;
+        let peers = Vec::from_iter(server.requests().iter().map(|request| request.peer));
+        assert_eq!(Vec::from_iter(peers.iter().map(|peer| *peer == peers[0])), expected);
     }
 }
 

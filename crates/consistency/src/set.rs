@@ -4,6 +4,7 @@
 //! - *Vanished*: not acknowledged but read once, and then lost. These are counted separately.
 //! - *Stale*: missing from a read that started after the element was acknowledged or read, but found by a later read.
 //! - *Phantom*: read, although its insertion never happened, had certainly failed, or had not started yet.
+//! - *Misplaced*: a phantom that is an element of another set. Clients record it with a minus.
 //! - *Doubled*: twice in one read.
 
 mod text;
@@ -33,16 +34,18 @@ enum ViolationKind {
     Vanished,
     /// A read returned the element, but its insertion was reported as failed.
     Aborted,
+    Misplaced,
     Phantom,
     Duplicated,
     Stale,
 }
 
 impl ViolationKind {
-    const ALL: [ViolationKind; 6] = [
+    const ALL: [ViolationKind; 7] = [
         ViolationKind::Lost,
         ViolationKind::Vanished,
         ViolationKind::Aborted,
+        ViolationKind::Misplaced,
         ViolationKind::Phantom,
         ViolationKind::Duplicated,
         ViolationKind::Stale,
@@ -53,7 +56,7 @@ impl ViolationKind {
             ViolationKind::Lost => Code::LostWrite,
             ViolationKind::Vanished => Code::VanishedWrite,
             ViolationKind::Aborted => Code::AbortedRead,
-            ViolationKind::Phantom => Code::Phantom,
+            ViolationKind::Misplaced | ViolationKind::Phantom => Code::Phantom,
             ViolationKind::Duplicated => Code::Duplicate,
             ViolationKind::Stale => Code::StaleRead,
         }
@@ -97,6 +100,15 @@ impl Check for Set {
         let unread = unread.map(|(key, _)| *key);
         let mut violations: Vec<_> =
             sets.iter_mut().flat_map(|(key, set)| find_violations(*key, set)).collect();
+        for phantom in violations.iter_mut().filter(|one| one.kind == ViolationKind::Phantom) {
+            let element = phantom.element.saturating_neg();
+            let mut others = sets.iter().filter(|(key, _)| **key != phantom.key && element > 0);
+            if let Some(insertion) = others.find_map(|(_, set)| set.inserts.get(&element)) {
+                phantom.kind = ViolationKind::Misplaced;
+                phantom.element = element;
+                phantom.operations.push(insertion);
+            }
+        }
         let first_invocation = |b: &Violation| b.operations.first().map(|o| (o.invoked, o.id));
         violations.sort_by_key(|b| (b.kind, first_invocation(b), b.key, b.element));
         let reads: usize = sets.values().map(|s| s.reads.len()).sum();
@@ -179,6 +191,8 @@ fn find_violations<'a>(key: Key, set: &mut SetHistory<'a>) -> Vec<Violation<'a>>
         }
     }
     let none = HashSet::new();
+    // An element that this set never got cannot be missing from it.
+    known.retain(|element, _| set.inserts.contains_key(element));
     for (element, (since, proof)) in known {
         let found_by = seen.get(&element).unwrap_or(&none);
         let first = set.reads.partition_point(|(r, _)| r.invoked <= since);
@@ -226,6 +240,19 @@ mod tests {
             add(&mut record, 1, Call::Elements { key: 0 }, ms(at), ms(at + 1.0), found);
         }
         Set.check(&record)
+    }
+
+    #[test]
+    fn element_of_another_set_is_not_called_lost() {
+        let mut record = record("set");
+        add(&mut record, 0, Call::Insert { key: 1, element: 7 }, ms(1.0), ms(2.0), done());
+        for (at, key, elements) in [(3.0, 0, vec![-7]), (5.0, 0, vec![]), (7.0, 1, vec![7])] {
+            let found = Outcome::Ok(Reply::Values(elements));
+            add(&mut record, 1, Call::Elements { key }, ms(at), ms(at + 1.0), found);
+        }
+        let finding = Set.check(&record);
+        assert_eq!(finding.code, Code::Phantom);
+        assert!(finding.summary.starts_with("1 element read from another set than its own; the"));
     }
 
     #[test]

@@ -124,6 +124,8 @@ pub enum EventKind {
     },
     /// A person or the drill has taken an action.
     Action(Action),
+    /// The faults at these positions in the plan belong to one `every`.
+    Series(Vec<u32>),
     /// A fault has a hypothesis.
     Hypothesis {
         /// The fault's position in the plan.

@@ -346,6 +346,13 @@ fn ninety_percent() -> Ratio {
 }
 
 impl Recovery {
+    /// Whether the check judges this fault.
+    pub(crate) fn judges(&self, fault: &firedrill_record::history::FaultSpan) -> bool {
+        self.fault.as_ref().is_none_or(|name| {
+            name.eq_ignore_ascii_case(&fault.fault) || *name == fault.number().to_string()
+        })
+    }
+
     /// Limits recovery to this time, with defaults for all other parameters.
     pub fn within(within: Span) -> Recovery {
         Recovery {

@@ -89,11 +89,12 @@ fn arisen(run: &Run, blame: &Blame) -> Line {
     };
     let (label, words) = match blame.kind {
         Kind::Loss => ("vanished", ["between", "and"]),
+        Kind::Absence => ("missing", ["from", "to"]),
         Kind::Errors => ("errors", ["from", "to"]),
         Kind::Delays => ("slow", ["from", "to"]),
         Kind::Other => ("arose", ["between", "and"]),
     };
-    let is_lasting = matches!(blame.kind, Kind::Errors | Kind::Delays);
+    let is_lasting = matches!(blame.kind, Kind::Absence | Kind::Errors | Kind::Delays);
     let faults = blame.faults.iter().map(|(one, relation)| {
         let is_known = blame.written_during.iter().any(|other| other.id == one.id);
         let name = if is_known { format!("fault {}", one.number()) } else { fault(one) };
@@ -106,6 +107,9 @@ fn arisen(run: &Run, blame: &Blame) -> Line {
     });
     let mut parts = Vec::from_iter(blame.is_before_faults.then(|| "before any fault".to_string()));
     parts.extend(blame.faults.first().map(|_| describe::joined(faults)));
+    if blame.kind == Kind::Absence {
+        parts.push("no read has ever returned these writes".into());
+    }
     let events = events(run, &blame.periods);
     let then = if is_lasting { "meanwhile" } else { "in that time" };
     parts.extend(events.first().map(|_| format!("{then} {}", events.join(", "))));

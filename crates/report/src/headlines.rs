@@ -10,7 +10,7 @@ use firedrill_judge::key_figures::{self, Figure, KeyFigures, Metric, Recoveries,
 use firedrill_judge::protection::ProtectionCheck;
 use firedrill_judge::regions;
 use firedrill_judge::spec::{self, Delivery, Since, When};
-use firedrill_judge::{Analysis, analyzed_recoveries};
+use firedrill_judge::{Analysis, analyzed_recoveries, failed_share};
 use firedrill_judge::{Case, CaseKind, Code, Judgement, RunCheck, Spec, Verdict};
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{FaultKind, Record};
@@ -21,6 +21,9 @@ pub(crate) const USUAL_OUTAGE: &str = "from the injection until the service was 
 
 /// The note of an outage that only a heal has ended.
 const UNTIL_HEAL: &str = "down until firedrill healed the fault";
+
+/// The note of an outage without an end.
+const NOT_BACK: &str = "the service was not seen to come back";
 
 /// A check with its result.
 type Judged<'a> = (&'a RunCheck, &'a Case);
@@ -184,34 +187,43 @@ fn outage_of_clients(
             });
         }
     }
-    if figure.at_least {
-        return OutageText::over(figure.value, "the service was not seen to come back");
-    }
     if let Some(note) = other_note {
+        if figure.at_least {
+            return OutageText::over(figure.value, NOT_BACK);
+        }
         return OutageText::measured(figure, note, record);
     }
 
-    let mut text = match worst.until_heal_ms {
+    // The terminal shows only the first clause of the note, so that has the outages and the share.
+    let parts = worst.outages.map(|count| format!("in {count} outages"));
+    let share = worst.served_percent.map(|percent| failed_share(record, percent, worst.wait));
+    let clause = |first: Option<&str>| {
+        let all = first.into_iter().chain(parts.as_deref()).chain(share.as_deref());
+        Vec::from_iter(all).join(", ")
+    };
+    let text = match worst.until_heal_ms {
+        _ if figure.at_least => OutageText::over(figure.value, clause(Some(NOT_BACK))),
         Some(down) if rule.from == Since::Injection => {
             let after = (figure.value - down).max(0.0);
-            let note = format!("{UNTIL_HEAL}; back {} later", time(after));
+            let note = format!("{}; back {} later", clause(Some(UNTIL_HEAL)), time(after));
             OutageText::over(worst.lower_bound_ms().unwrap_or(down), note)
         }
-        _ => OutageText::measured(figure, occasion(worst, recoveries), record),
+        _ => {
+            let note = clause(occasion(worst, recoveries));
+            OutageText::measured(figure, if note.is_empty() { USUAL_OUTAGE } else { &note }, record)
+        }
     };
-    if let Some(share) = worst.served_percent {
-        text.note += &format!("; {share}% of the operations succeeded meanwhile");
-    }
     OutageText { served_percent: worst.served_percent, ..text }
 }
 
-/// Says which time of its fault this is.
-fn occasion(time: &RecoveryTime, recoveries: &Recoveries) -> &'static str {
+/// Says which time of its fault this is. `None`: the one that began with the injection.
+fn occasion(time: &RecoveryTime, recoveries: &Recoveries) -> Option<&'static str> {
     let first = recoveries.from_injection.iter().flatten().find(|one| one.fault == time.fault);
     match time.since {
-        Since::Heal => "on the way back, after the heal",
-        Since::Injection if first == Some(time) => USUAL_OUTAGE,
-        Since::Injection => "later in the fault",
+        Since::Injection if first == Some(time) => None,
+        _ if time.wait => Some("the longest wait for an answer"),
+        Since::Heal => Some("on the way back, after the heal"),
+        Since::Injection => Some("later in the fault"),
     }
 }
 

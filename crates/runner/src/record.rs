@@ -84,6 +84,7 @@ impl Recorder {
             EventKind::Note(note) => self.append(Entry::Note(note)),
             EventKind::Size { sample, .. } => self.append(Entry::Size(sample)),
             EventKind::Action(action) => self.append(Entry::Action(action)),
+            EventKind::Series(faults) => self.append(Entry::Series(faults)),
             EventKind::Hypothesis { id, text } => self.append(Entry::Hypothesis(id, text)),
             EventKind::Ended(end) => history.end(&end),
             EventKind::NodesReady(_)

@@ -9,6 +9,7 @@
 mod acknowledged;
 mod entries;
 mod lookups;
+mod visibility;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -29,6 +30,7 @@ use firedrill_record::inventory::NodeId;
 
 pub use acknowledged::Acknowledged;
 pub use entries::AtEntries;
+pub use visibility::read_until_visible;
 
 /// The maximum number of reads in flight.
 const CONCURRENCY: usize = 16;

@@ -123,6 +123,10 @@ impl Sink for Ledger {
         self.inner.returned(id, intended, at, outcome);
     }
 
+    fn arrived(&self, id: u64) {
+        self.inner.arrived(id);
+    }
+
     fn dropped_in(&self, region: u32, intended: Time) {
         self.inner.dropped_in(region, intended);
     }

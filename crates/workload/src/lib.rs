@@ -49,6 +49,8 @@ pub trait Sink: Send + Sync {
     /// Records the outcome of an operation. `intended` is its intended start. When this returns, the record survives
     /// the runner's death.
     fn returned(&self, id: u64, intended: Time, at: Time, outcome: Outcome);
+    /// Records that an operation in flight is that of a [new user](client::Client::arrive).
+    fn arrived(&self, _id: u64) {}
     /// Keeps the texts of an operation of the load that has returned after `latency`.
     fn exchanged(&self, _id: u64, _exchange: Exchange, _outcome: &Outcome, _latency: Duration) {}
     /// Records an operation that was due when no worker was free to start it.

@@ -192,6 +192,11 @@ impl Session {
         call.for_request(self.client.as_mut().map_or(0, |client| client.choose_request()))
     }
 
+    /// See [`Client::arrive`].
+    pub(super) fn arrive(&mut self) -> bool {
+        self.client.as_mut().is_ok_and(|client| client.arrive())
+    }
+
     /// Whether the client needs time to start, and has not been used yet.
     pub(super) fn is_starting(&self) -> bool {
         self.client.as_ref().is_ok_and(|client| !client.startup_allowance().is_zero())

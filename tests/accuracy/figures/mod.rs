@@ -59,6 +59,7 @@ fn kill(node: &str, at: Duration, length: Duration) -> PlannedFault {
     PlannedFault {
         by_runner: None,
         has_default_how: false,
+        series: None,
         runbook: Default::default(),
         gate: None,
         expect: None,

@@ -1,5 +1,6 @@
 //! The laws of verdicts, applied to one drill.
 
+use firedrill::check::key_figures::{recoveries, recovery_rule};
 use firedrill::check::{Case, CaseKind, Finding, Judgement, RunCheck, Verdict};
 use firedrill::history::run::Run;
 
@@ -21,6 +22,8 @@ pub enum Law {
     FiguresContainTruth,
     /// 6. A system that clearly broke a requirement in a well-designed drill fails.
     BrokenSystemFails,
+    /// 7. Another limit never changes a figure of the same record.
+    LimitChangesNoFigure,
 }
 
 pub struct Violation {
@@ -102,6 +105,7 @@ pub fn review(simulation: &impl Simulation) -> Review {
         review.add(Law::BrokenSystemFails, name, message);
     }
     review.healthy_verdict = (must_pass && are_all_clear).then_some(verdict);
+    review.compare_figures(&drill, &simulation.stricter().checks(), &verdicts);
     review.judge_worse_drills(simulation, &mut drill, &verdicts, &broken);
     review
 }
@@ -134,6 +138,30 @@ impl Review {
         }
         for message in truth.figures.iter().filter_map(|figure| figure_error(figure, finding)) {
             self.add(Law::FiguresContainTruth, check, message);
+        }
+    }
+
+    /// Applies law 7 to the checks `recovery`, and to the recovery times of the reports.
+    fn compare_figures(&mut self, drill: &Drill, stricter: &[RunCheck], before: &Verdicts) {
+        let indexes = (0..stricter.len()).filter(|index| stricter[*index].name() == "recovery");
+        let indexes = Vec::from_iter(indexes);
+        if indexes.is_empty() {
+            return;
+        }
+        let checks = Vec::from_iter(indexes.iter().map(|index| stricter[*index].clone()));
+        let after = Verdicts::new(drill::judge(&drill.run, &checks));
+        for (index, is) in indexes.iter().zip(&after.checks) {
+            let was = &before.checks[*index];
+            // With regions, the figures are those of the one with the worst verdict.
+            if was.figures != is.figures && was.object == is.object {
+                let message = format!("{:?} in place of {:?}", is.figures, was.figures);
+                self.add(Law::LimitChangesNoFigure, "recovery", message);
+            }
+        }
+        let [was, is] =
+            [&drill.checks[..], stricter].map(|all| recoveries(&drill.run, &recovery_rule(all)));
+        if (&was.times, &was.outages) != (&is.times, &is.outages) {
+            self.add(Law::LimitChangesNoFigure, "recovery", format!("{is:?} in place of {was:?}"));
         }
     }
 

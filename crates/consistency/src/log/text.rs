@@ -57,6 +57,9 @@ impl Violation<'_> {
             Violation::Vanished(Message { sender, sequence }) => {
                 format!("message {sender}.{sequence} was not acknowledged, but read, and lost")
             }
+            Violation::Phantom { message: Message { sender: u32::MAX, .. }, .. } => {
+                "a read returned a message of another log, or a damaged one".into()
+            }
             Violation::Phantom { message: Message { sender, sequence }, sent } => {
                 let reason = sent.and_then(failed).unwrap_or_else(|| "and never sent".into());
                 format!("message {sender}.{sequence} was read, {reason}")

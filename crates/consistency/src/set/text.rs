@@ -25,6 +25,7 @@ impl ViolationKind {
             ViolationKind::Lost => "acknowledged and lost",
             ViolationKind::Vanished => "not acknowledged, but read, and lost",
             ViolationKind::Aborted => "read although the insertion was reported as failed",
+            ViolationKind::Misplaced => "read from another set than its own",
             ViolationKind::Phantom => "read and never inserted",
             ViolationKind::Duplicated => "twice in one read",
             ViolationKind::Stale => "missed by a later read, and there again (stale)",

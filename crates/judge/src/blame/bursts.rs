@@ -41,7 +41,7 @@ pub(super) fn add<'a>(
     }
 }
 
-/// Adds the outage that has failed a check `recovery`.
+/// Adds the outages that have failed a check `recovery`.
 pub(super) fn add_outage<'a>(
     blame: &mut Blame<'a>,
     run: &'a Run,
@@ -51,10 +51,12 @@ pub(super) fn add_outage<'a>(
 ) {
     let own = injected(&run.record).find(|(fault, _)| Some(fault.id) == finding.fault);
     let Some((fault, [_, healed])) = own else { return };
-    let Some(outage) = longest_outage(run, analysis, check, finding, fault) else { return };
-    let (from, to) = outage.period();
-    blame.kind = if outage.wait { Kind::Delays } else { Kind::Errors };
-    blame.periods.push([from, to]);
+    let outages = longest_outages(run, analysis, check, finding, fault).unwrap_or_default();
+    let (Some(first), Some(last)) = (outages.first(), outages.last()) else { return };
+    let from = first.period().0;
+    let to = last.period().1;
+    blame.kind = if first.wait { Kind::Delays } else { Kind::Errors };
+    blame.periods.extend(outages.iter().map(|outage| Period::from(outage.period())));
     let is_later = from - PAUSE / 4 > healed;
     blame.name(fault, if is_later { Relation::Earlier } else { Relation::Active });
 
@@ -75,14 +77,14 @@ fn name_aggravating_faults<'a>(blame: &mut Blame<'a>, record: &'a Record, burst:
     }
 }
 
-/// The outage behind the longest recovery time of a fault, in the region that the finding is about.
-fn longest_outage(
+/// The outages behind the longest recovery time of a fault, in the region that the finding is about.
+fn longest_outages(
     run: &Run,
     analysis: &Analysis,
     check: &ScopedCheck,
     finding: &Finding,
     fault: &FaultSpan,
-) -> Option<ListedOutage> {
+) -> Option<Vec<ListedOutage>> {
     let Spec::Recovery(rule) = &check.spec else { return None };
     let mut parts = regions::parts(run, analysis);
     let region = parts.find(|(region, ..)| finding.object.as_ref() == Some(&region.name));
@@ -91,8 +93,12 @@ fn longest_outage(
     let of_part = part.as_ref().map(Analysis::new);
     let all = of_one_load(run, of_part.as_ref().unwrap_or(analysis), rule);
     let own = all.times.iter().flatten().filter(|time| time.fault == fault.number());
-    let (from, to) = own.max_by_key(|time| time.figure.value as u64)?.period();
-    all.outages.into_iter().rfind(|outage| outage.period().0 < to && from < outage.period().1)
+    let longest = own.max_by_key(|time| time.figure.value as u64)?;
+    let (from, to) = longest.period();
+    let is_part = |outage: &ListedOutage| {
+        outage.wait == longest.wait && outage.period().0 < to && from < outage.period().1
+    };
+    Some(all.outages.into_iter().filter(is_part).collect())
 }
 
 /// The start and the end of each failed or slow operation that a check judges.

@@ -14,6 +14,8 @@ use firedrill_record::history::{Call, Operation, Record, Reply, Time};
 const LAG: Duration = Duration::from_secs(1);
 /// This many writes that have survived separate two series of lost ones.
 const SURVIVORS: usize = 10;
+/// A fault can take the writes of one series at this many times: at its injection, its failover and its heal.
+const LOSSES_MAX: usize = 3;
 
 pub(super) fn add<'a>(blame: &mut Blame<'a>, run: &'a Run, finding: &Finding) {
     let record = &run.record;
@@ -27,8 +29,17 @@ pub(super) fn add<'a>(blame: &mut Blame<'a>, run: &'a Run, finding: &Finding) {
     lost.sort_by_key(|write| write.acknowledged_at);
     surviving.sort_unstable();
     let rank = |write: &LostWrite| surviving.partition_point(|at| *at < write.acknowledged_at);
+    let mut has_vanished = lost.is_empty();
     for series in lost.chunk_by(|one, next| rank(next) - rank(one) < SURVIVORS) {
-        blame.periods.extend(common_times(series.iter().map(|write| write.vanished).collect()));
+        let times = common_times(series.iter().map(|write| write.vanished).collect());
+        // If each read misses further writes, and none has seen one, they were not lost at all these times.
+        let was_read = series.iter().any(|write| write.vanished[0] > write.acknowledged_at);
+        if times.len() > LOSSES_MAX && !was_read {
+            blame.periods.push([series[0].acknowledged_at, times[times.len() - 1][1]]);
+        } else {
+            blame.periods.extend(times);
+            has_vanished = true;
+        }
         for (fault, [from, to]) in injected(record) {
             let count = |period| {
                 series.iter().filter(|write| overlap([write.acknowledged_at; 2], period)).count()
@@ -48,7 +59,7 @@ pub(super) fn add<'a>(blame: &mut Blame<'a>, run: &'a Run, finding: &Finding) {
     blame.periods.clone().into_iter().for_each(|period| blame.add(record, period));
     blame.written =
         lost.first().zip(lost.last()).map(|(a, b)| [a.acknowledged_at, b.acknowledged_at]);
-    blame.kind = Kind::Loss;
+    blame.kind = if has_vanished { Kind::Loss } else { Kind::Absence };
 }
 
 /// The fewest periods such that each of these contains one.

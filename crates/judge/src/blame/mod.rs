@@ -42,6 +42,8 @@ pub struct Blame<'a> {
 pub enum Kind {
     /// Acknowledged writes vanished at some time within each.
     Loss,
+    /// Writes were acknowledged throughout each, and no read has ever returned them.
+    Absence,
     /// Operations failed throughout each.
     Errors,
     /// Operations were slow throughout each.

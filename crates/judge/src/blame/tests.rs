@@ -126,3 +126,17 @@ fn without_a_time_all_faults_are_named() {
     );
     assert_eq!((blame.periods.len(), blame.named().len()), (0, 2));
 }
+
+#[test]
+fn writes_that_no_read_has_returned_are_missing_for_one_time() {
+    let mut all = vec![];
+    for element in 1..=30 {
+        let at = 2_000 + 200 * element;
+        all.push((at, Call::Insert { key: 0, element: element.into() }, done()));
+        all.push((at + 100, Call::Elements { key: 0 }, Outcome::Ok(Reply::Values(vec![]))));
+    }
+    let run = drill("set", all);
+    let finding = LOST_WRITES.build().check(&run.record);
+    let blame = Blame::of(&run, &crate::Analysis::new(&run.record), None, &finding);
+    assert_eq!((blame.kind, blame.periods), (Kind::Absence, vec![[ms(2_205.0), ms(8_105.0)]]));
+}

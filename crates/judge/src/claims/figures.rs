@@ -113,6 +113,22 @@ pub struct KeyFigures {
     /// The share of operations that timed out or found no worker, in percent. The latencies leave them out.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unanswered_percent: Option<f64>,
+    /// The recovery times of clients as the releases up to 0.1.3 measured them, for a comparison with their baselines.
+    /// Their own figures do not have this.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub recovery_by_earlier_rule: Option<RecoveryFigures>,
+}
+
+/// The recovery times of a run by one rule.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct RecoveryFigures {
+    /// The longest one.
+    pub longest: Option<Figure>,
+    /// That of each fault, in the order of the plan, if the run has several.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub by_fault: Vec<Option<Figure>>,
 }
 
 impl KeyFigures {
@@ -124,6 +140,16 @@ impl KeyFigures {
     /// Adds a figure, if there is one.
     pub fn set(&mut self, metric: Metric, figure: Option<Figure>) {
         self.values.extend(figure.map(|figure| (metric.name().to_string(), figure)));
+    }
+
+    /// The same figures with the recovery times that the releases up to 0.1.3 would have measured.
+    pub(crate) fn by_earlier_rule(&self) -> KeyFigures {
+        let mut figures = self.clone();
+        if let Some(earlier) = figures.recovery_by_earlier_rule.take() {
+            figures.set(Metric::Recovery, earlier.longest);
+            figures.recovery_by_fault = earlier.by_fault;
+        }
+        figures
     }
 
     /// Only the recovery time of the fault at this position. Faults that vary between runs have none.

@@ -18,9 +18,9 @@ use crate::monitoring::probe;
 use crate::service_levels::availability::Availability;
 use crate::service_levels::latency::{Latency, Timeouts};
 use crate::service_levels::recovery;
+use crate::service_levels::recovery::Context;
 use crate::service_levels::redundancy;
 use crate::times::analysis::Analysis;
-use crate::times::heals::Heals;
 use crate::times::intervals::Intervals;
 use crate::{Budget, Check, Code, Finding, Measurement, Names, Scope, ScopedCheck, Spec, spec};
 use firedrill_record::history::Record;
@@ -70,7 +70,7 @@ impl Spec {
             Spec::LostWrites(spec) => by(&lost_writes::LostWrites(spec.max)),
             Spec::Exec(spec) => by(&exec::Exec(spec)),
             Spec::Recovery(spec) => {
-                recovery::Recovery(spec).measure(&Analysis::new(record), &Heals::default())
+                recovery::Recovery(spec).measure(&Analysis::new(record), &Context::default())
             }
             Spec::Redundancy(spec) => redundancy::Redundancy(spec).measure(record),
             Spec::Availability(spec) => {
@@ -134,7 +134,8 @@ impl Requirement for ScopedCheck {
             }
             Spec::Probe(spec) => probe::Probe(spec).measure(analysis),
             Spec::Recovery(spec) => {
-                let measured = recovery::Recovery(spec.clone()).measure(analysis, &Heals::of(run));
+                let measured =
+                    recovery::Recovery(spec.clone()).measure(analysis, &Context::of(run));
                 restores::add_times(run, &spec, measured)
             }
             Spec::Alert(spec) => alert::Alert(spec).measure(record, self.until_heal),

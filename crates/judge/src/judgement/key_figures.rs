@@ -6,12 +6,12 @@
 use super::recoveries::{analyzed_recoveries, slowest};
 pub use super::recoveries::{longest, recoveries, recoveries_in};
 use crate::claims::figures::FAULTS;
-pub use crate::claims::figures::{Figure, KeyFigures, Metric};
+pub use crate::claims::figures::{Figure, KeyFigures, Metric, RecoveryFigures};
 use crate::data::protection::ProtectionCheck;
 use crate::delivery::MessageCheck;
+use crate::service_levels::recovery::Context;
 pub use crate::service_levels::recovery::{ListedOutage, Recoveries, RecoveryTime};
 use crate::spec::{self, Since};
-use crate::times::heals::Heals;
 use crate::times::load::{Load, Point};
 use crate::times::outages::{Rule, gaps};
 use crate::{Analysis, Case, CaseKind, Code, RunCheck, Scope, Spec, Verdict, analyze};
@@ -26,8 +26,9 @@ impl KeyFigures {
     /// Measures the figures. `cases` is the judgement of `checks`.
     pub fn measure(record: &Record, checks: &[RunCheck], cases: &[Case]) -> KeyFigures {
         let analysis = Analysis::new(record);
-        let recoveries = Recoveries::measure(&analysis, &Heals::default(), &recovery_rule(checks));
-        KeyFigures::with_times(&analysis, checks, cases, &recoveries.times)
+        let recoveries =
+            Recoveries::measure(&analysis, &Context::default(), &recovery_rule(checks));
+        KeyFigures::with_times(&analysis, checks, cases, &recoveries)
     }
 
     /// Like [`KeyFigures::measure`], with the further facts of a run.
@@ -57,7 +58,7 @@ impl KeyFigures {
         cases: &[Case],
         recoveries: &Recoveries,
     ) -> KeyFigures {
-        let mut figures = KeyFigures::with_times(analysis, checks, cases, &recoveries.times);
+        let mut figures = KeyFigures::with_times(analysis, checks, cases, recoveries);
         figures.set_condition(FAULTS, faults(&run.record, &run.changes));
         figures
     }
@@ -66,7 +67,7 @@ impl KeyFigures {
         analysis: &Analysis,
         checks: &[RunCheck],
         cases: &[Case],
-        times: &[Result<RecoveryTime, u64>],
+        recoveries: &Recoveries,
     ) -> KeyFigures {
         let record = analysis.record;
         let judged = || checks.iter().zip(cases.iter().filter(|c| c.kind == CaseKind::Check));
@@ -83,10 +84,12 @@ impl KeyFigures {
             {
                 figures.set_condition("peak rate", format!("{peak}/s"));
             }
-            figures.measure_service(analysis, &recovery_rule(checks), times);
-            let times = [figures.get(Metric::Recovery)].into_iter();
-            let others = cases.iter().filter_map(|case| other_recovery(case).map(Some));
-            figures.set(Metric::Recovery, slowest(times.chain(others)));
+            figures.measure_service(analysis, &recovery_rule(checks));
+            let current = RecoveryFigures::of(record, cases, &recoveries.times);
+            figures.set(Metric::Recovery, current.longest);
+            figures.recovery_by_fault = current.by_fault;
+            let earlier = RecoveryFigures::of(record, cases, &recoveries.by_earlier_rule);
+            figures.recovery_by_earlier_rule = current.longest.map(|_| earlier);
         } else {
             figures.set(Metric::Recovery, slowest(judged().filter_map(probe_return)));
             figures.measure_probes(record, checks);
@@ -98,22 +101,12 @@ impl KeyFigures {
         figures
     }
 
-    fn measure_service(
-        &mut self,
-        analysis: &Analysis,
-        rule: &spec::Recovery,
-        times: &[Result<RecoveryTime, u64>],
-    ) {
+    fn measure_service(&mut self, analysis: &Analysis, rule: &spec::Recovery) {
         let record = analysis.record;
         let from = if rule.from == Since::Heal { "the heal" } else { "the injection" };
         let spec::Recovery { window, success, rate, .. } = rule;
         let definition = format!("from {from}, window {window}, success {success}, rate {rate}");
         self.set_condition("recovery", definition);
-        self.set(Metric::Recovery, longest(times));
-        for fault in record.faults.iter().filter(|_| record.faults.len() > 1) {
-            let own = times.iter().flatten().filter(|time| time.fault == fault.number());
-            self.recovery_by_fault.push(slowest(own.map(|time| Some(time.figure))));
-        }
         let Some(load) = &analysis.load else { return };
         let step = 100.0 / load.points.len().max(1) as f64;
         let availability = load.answers().len() as f64 / load.points.len() as f64 * 100.0;
@@ -124,7 +117,8 @@ impl KeyFigures {
             load.points.iter().filter(|point| crate::times::load::is_unanswered(load, point));
         self.unanswered_percent = Some(step * unanswered.count() as f64);
         let since_due = |end: &dyn Fn(&Point) -> Time| -> Vec<u64> {
-            load.answers().map(|point| end(point).0.saturating_sub(point.due().0)).collect()
+            let usual = load.answers().filter(|point| !load.is_new_user(point));
+            usual.map(|point| end(point).0.saturating_sub(point.due().0)).collect()
         };
         // A stall, a late start and a slow client are the runner's delays, so they add to the resolution.
         let clients = crate::times::client_delay::ClientDelays::from_record(record);
@@ -180,6 +174,21 @@ impl KeyFigures {
     }
 }
 
+impl RecoveryFigures {
+    fn of(record: &Record, cases: &[Case], times: &[Result<RecoveryTime, u64>]) -> RecoveryFigures {
+        let others = cases.iter().filter_map(|case| other_recovery(case).map(Some));
+        let longest = slowest([longest(times)].into_iter().chain(others));
+        let mut by_fault = vec![];
+        if record.faults.len() > 1 {
+            for fault in &record.faults {
+                let own = times.iter().flatten().filter(|time| time.fault == fault.number());
+                by_fault.push(slowest(own.map(|time| Some(time.figure))));
+            }
+        }
+        RecoveryFigures { longest, by_fault }
+    }
+}
+
 /// The kinds and planned lengths of the faults, without their victims.
 fn faults(record: &Record, changes: &[NodeChange]) -> String {
     let faults = record.faults.iter().map(|fault| {
@@ -213,28 +222,28 @@ pub fn recovery_rule(checks: &[RunCheck]) -> spec::Recovery {
     rules.next().unwrap_or(spec::Recovery::within(Span::secs(86_400)))
 }
 
-fn of_record(record: &Record, heals: &Heals, rule: &spec::Recovery) -> Recoveries {
-    Recoveries::measure(&Analysis::new(record), heals, rule)
+fn of_record(record: &Record, context: &Context, rule: &spec::Recovery) -> Recoveries {
+    Recoveries::measure(&Analysis::new(record), context, rule)
 }
 
 /// The recovery times by this rule, in the order of the faults. Leaves out those that the record does not show.
 pub fn recovery_times(record: &Record, rule: &spec::Recovery) -> Vec<RecoveryTime> {
-    of_record(record, &Heals::default(), rule).times.into_iter().flatten().collect()
+    of_record(record, &Context::default(), rule).times.into_iter().flatten().collect()
 }
 
 /// Like [`recovery_times`], for a part of a run's record, with the further facts of that run.
 pub fn recovery_times_in(run: &Run, record: &Record, rule: &spec::Recovery) -> Vec<RecoveryTime> {
-    of_record(record, &Heals::of(run), rule).times.into_iter().flatten().collect()
+    of_record(record, &Context::of(run), rule).times.into_iter().flatten().collect()
 }
 
 /// The longest recovery time by this rule, in milliseconds. `None`: that of some fault is unknown.
 pub fn longest_recovery(record: &Record, rule: &spec::Recovery) -> Option<Figure> {
-    longest(&of_record(record, &Heals::default(), rule).times)
+    longest(&of_record(record, &Context::default(), rule).times)
 }
 
 /// Like [`longest_recovery`], with the further facts of a run.
 pub fn longest_recovery_in(run: &Run, record: &Record, rule: &spec::Recovery) -> Option<Figure> {
-    longest(&of_record(record, &Heals::of(run), rule).times)
+    longest(&of_record(record, &Context::of(run), rule).times)
 }
 
 /// The times in which no client was served: the last answer before each, and the first one after it or the end of the

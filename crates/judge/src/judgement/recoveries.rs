@@ -4,10 +4,10 @@
 use super::regions;
 use crate::claims::figures::Figure;
 use crate::faults::deploys::in_steps;
+use crate::service_levels::recovery::Context;
 use crate::service_levels::recovery::{Recoveries, RecoveryTime};
 use crate::spec::{self, Since};
 use crate::times::analysis::Analysis;
-use crate::times::heals::Heals;
 use firedrill_record::history::Record;
 use firedrill_record::history::run::Run;
 
@@ -35,6 +35,7 @@ pub fn analyzed_recoveries(run: &Run, analysis: &Analysis, rule: &spec::Recovery
     all.outages.sort_by_key(|outage| outage.period());
     for fault in run.record.faults.iter().map(|fault| fault.number()) {
         all.times.extend(of_slowest(parts.iter().map(|own| &own.times), fault));
+        all.by_earlier_rule.extend(of_slowest(parts.iter().map(|own| &own.by_earlier_rule), fault));
         all.from_injection.extend(of_slowest(parts.iter().map(|own| &own.from_injection), fault));
     }
     all
@@ -46,15 +47,17 @@ pub fn recoveries_in(run: &Run, record: &Record, rule: &spec::Recovery) -> Recov
 }
 
 pub(crate) fn of_one_load(run: &Run, analysis: &Analysis, rule: &spec::Recovery) -> Recoveries {
-    let heals = Heals::of(run);
+    let context = Context::of(run);
     let in_steps = |since| {
         let steps = in_steps(run, analysis.record, since)?;
-        Some(Recoveries::measure(&Analysis::new(&steps), &heals, rule))
+        Some(Recoveries::measure(&Analysis::new(&steps), &context, rule))
     };
-    let as_recorded = || Recoveries::measure(analysis, &heals, rule);
+    let as_recorded = || Recoveries::measure(analysis, &context, rule);
     let Some(mut all) = in_steps(Since::Injection) else { return as_recorded() };
     if rule.from == Since::Heal {
-        all.times = in_steps(Since::Heal).unwrap_or_else(as_recorded).times;
+        let of_whole_deploys = in_steps(Since::Heal).unwrap_or_else(as_recorded);
+        all.times = of_whole_deploys.times;
+        all.by_earlier_rule = of_whole_deploys.by_earlier_rule;
     }
     all
 }

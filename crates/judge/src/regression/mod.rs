@@ -170,6 +170,19 @@ impl RegressionCheck {
         if !figures.comparable {
             return Measurement::new(Code::Undecided, text::NOT_COMPARABLE);
         }
+        let is_older = |run: &BaselineRun| {
+            run.figures.get(Metric::Recovery).is_some()
+                && run.figures.recovery_by_earlier_rule.is_none()
+        };
+        if figures.recovery_by_earlier_rule.is_none() || !baseline.runs.iter().any(is_older) {
+            return self.compare_with(figures, baseline);
+        }
+        let runs = baseline.runs.iter().map(|run| (run.run.clone(), run.figures.by_earlier_rule()));
+        self.compare_with(&figures.by_earlier_rule(), &Baseline::new(runs))
+            .with_evidence([text::EARLIER_RULE.into()])
+    }
+
+    fn compare_with(&self, figures: &KeyFigures, baseline: &Baseline) -> Measurement {
         let compare = |(metric, tolerance)| {
             let outcome = compare(metric, tolerance, figures, baseline);
             Comparison { metric, fault: None, tolerance, outcome }

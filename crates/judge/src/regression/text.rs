@@ -9,6 +9,9 @@ use firedrill_record::shell::shell_quote;
 pub(super) const NOT_COMPARABLE: &str =
     "the drill is inconclusive, so its figures are not compared";
 
+pub(super) const EARLIER_RULE: &str = "the baseline is of release 0.1.3 or earlier, so the \
+     comparison uses the longest outage, and not the sum; write the baseline again";
+
 pub(super) fn not_read(file: &str) -> String {
     format!("the run has no copy of the baseline {file}; name a scenario that has it: --scenario")
 }

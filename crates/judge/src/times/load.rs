@@ -13,13 +13,15 @@
 //! [`Outcome::Ok`]: firedrill_record::history::Outcome::Ok
 //! [`LoadSpan`]: firedrill_record::history::LoadSpan
 
+use std::cell::OnceCell;
+use std::collections::HashSet;
 use std::ops::Range;
-use std::sync::OnceLock;
+use std::rc::Rc;
 use std::time::Duration;
 
 use crate::operations::NEVER;
 use crate::times::intervals::Intervals;
-use crate::times::stalls::{self, SHORT_STALL};
+use crate::times::stalls::{self, MISSED_START, SHORT_STALL};
 use firedrill_record::history::{FaultSpan, Operation, RateCurve, Record, Stage, Time};
 
 /// An operation that fails after this share of the timeout has timed out. Clients stop a little before the engine does.
@@ -30,6 +32,12 @@ pub fn is_unanswered(load: &Load, point: &Point) -> bool {
     let timeout = load.record.header.workload.timeout.0;
     let has_waited = point.duration() >= timeout.mul_f64(TIMEOUT_SHARE);
     point.is_dropped() || !point.is_ok() && !timeout.is_zero() && has_waited
+}
+
+/// The operations that the arrival rate has scheduled. The reads that wait for late writes begin later than that.
+pub fn operations_of_load(record: &Record) -> impl Iterator<Item = &Operation> {
+    let end = record.load.and_then(|load| load.ended).map_or(NEVER, |end| end + MISSED_START);
+    record.operations.iter().filter(move |o| o.stage == Stage::Load && o.intended <= end)
 }
 
 /// A scheduled operation. Borrows from the record to avoid a copy of the load.
@@ -96,9 +104,11 @@ pub struct Load<'a> {
     /// Sorted by `at`.
     pub points: Vec<Point<'a>>,
     /// The indexes of the successful points, sorted by `returned`. Many checks do not need this expensive sort.
-    answers: OnceLock<Vec<u32>>,
+    answers: OnceCell<Vec<u32>>,
     /// The times in which operations were due, but the runner invoked none.
     stalls: Intervals,
+    /// The IDs of the operations of new users.
+    new_users: Rc<HashSet<u64>>,
     /// See [`stalls::blind`].
     pub blind: Intervals,
     /// The times of the quiet stalls.
@@ -123,8 +133,7 @@ impl<'a> Load<'a> {
     /// Returns the load up to this time, or all of it.
     pub fn until(record: &'a Record, until: Option<Time>) -> Option<Load<'a>> {
         let load_start = record.load.map_or(Time::ZERO, |load| load.began);
-        let is_load = |o: &&Operation| o.stage == Stage::Load && o.invoked >= load_start;
-        let operations = record.operations.iter().filter(is_load);
+        let operations = operations_of_load(record).filter(|o| o.invoked >= load_start);
         let dropped = record.dropped.iter().filter(|due| **due >= load_start);
         let dropped = dropped.map(|due| Point::Dropped(*due));
         let mut points: Vec<_> = operations.map(Point::Started).chain(dropped).collect();
@@ -140,10 +149,11 @@ impl<'a> Load<'a> {
             started_at,
             ended_at,
             stalls: stalls::between(record, points.iter().filter_map(Point::operation)),
+            new_users: Rc::new(record.operations_of_new_users().collect()),
             blind: stalls::blind(record),
             quiet: Intervals::default(),
             points,
-            answers: OnceLock::new(),
+            answers: OnceCell::new(),
             first_fault,
             steady_ratio: 1.0,
             rate: record.header.workload.rate.per_second(),
@@ -166,9 +176,10 @@ impl<'a> Load<'a> {
     pub fn select(&self, is_kept: impl Fn(&Point) -> bool) -> Load<'a> {
         let points = Vec::from_iter(self.points.iter().copied().filter(is_kept));
         Load {
-            answers: OnceLock::new(),
+            answers: OnceCell::new(),
             points,
             stalls: self.stalls.clone(),
+            new_users: self.new_users.clone(),
             blind: self.blind.clone(),
             quiet: self.quiet.clone(),
             curve: self.curve.clone(),
@@ -212,6 +223,11 @@ impl<'a> Load<'a> {
         let Some(curve) = &self.curve else { return self.rate };
         // The record may have only some kinds of operations.
         self.rate * curve.mean(from, to) / curve.mean(self.started_at, self.first_fault)
+    }
+
+    /// Whether an operation opened a connection of its own, with a full handshake.
+    pub fn is_new_user(&self, point: &Point) -> bool {
+        point.operation().is_some_and(|operation| self.new_users.contains(&operation.id))
     }
 
     /// Returns the successful points, sorted by `returned`.
@@ -260,6 +276,11 @@ impl<'a> Load<'a> {
         let from = if point.is_dropped() { point.at() - timeout } else { point.at() };
         let returned = Some(point.returned()).filter(|at| *at < NEVER);
         self.has_stall(from, returned.unwrap_or(point.at() + timeout))
+    }
+
+    /// Whether all operations of an interval succeeded.
+    pub fn has_no_errors(&self, from: Time, to: Time) -> bool {
+        self.between(from, to).iter().all(Point::is_ok)
     }
 
     /// Returns when the next injection after this time starts, or the end of the load.

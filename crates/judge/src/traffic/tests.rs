@@ -118,7 +118,7 @@ fn load_must_reach_a_required_group_that_has_a_fault() {
     let injected = unmeasured.record.faults[0].injected.as_ref().unwrap().effective;
     let met = unmeasured.record.operations.iter_mut().find(|o| o.invoked > injected).unwrap();
     met.outcome = Outcome::Fail("status 500".into());
-    assert_eq!(groups::doubt(&unmeasured), None);
+    assert_eq!(groups::doubt(&unmeasured, &crate::Analysis::new(&unmeasured.record)), None);
 }
 
 #[test]
@@ -358,7 +358,7 @@ pub(crate) fn all() -> Vec<Finding> {
         missed,
         unused,
     ];
-    runs.iter().map(|run| judge(run, true).unwrap()).collect()
+    runs.iter().map(|run| judge(run, &crate::Analysis::new(&run.record), true).unwrap()).collect()
 }
 
 #[test]

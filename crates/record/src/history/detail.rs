@@ -1,5 +1,5 @@
 //! The facts that a record stores as samples: the lag of a probe (`lag of errors`), the age of an alert, the planned
-//! rate, firedrill's own delays, and the faults that keep pods down.
+//! rate, firedrill's own delays, the operations of new users, and the faults that keep pods down.
 //!
 //! The types of a record cannot get new fields, because programs build them, and those programs and `exec` checks need
 //! these facts to judge a record. Only this module tells them from the samples of probes; other code gets typed values.
@@ -13,6 +13,11 @@ use super::{RateCurve, Record, Sample, SampleValue, Time};
 pub const END_OF_PLAN: &str = "end of the plan";
 /// The name of the samples whose value is the position of a fault that keeps its pods down.
 const KEPT_DOWN: &str = "pods kept down by fault";
+
+/// The name of the samples whose value is the ID of an operation of a new user.
+const NEW_USER: &str = "operation of a new user";
+/// The name of the sample that says that the load has continued after the end of the plan to show further outages.
+const WATCH: &str = "watch for further outages";
 
 /// A fact about a probe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -127,6 +132,19 @@ impl Sample {
         }
     }
 
+    /// Creates a sample for [`Record::operations_of_new_users`].
+    #[doc(hidden)]
+    pub fn of_new_user(operation: u64, at: Time) -> Sample {
+        let value = SampleValue::Number(operation as f64);
+        Sample { probe: NEW_USER.into(), at, returned: at, value }
+    }
+
+    /// Creates the sample for [`Record::has_watched_for_outages`].
+    #[doc(hidden)]
+    pub fn of_watch_for_outages(at: Time) -> Sample {
+        Sample { probe: WATCH.into(), at, returned: at, value: SampleValue::Holds }
+    }
+
     /// Reads the value as seconds.
     #[doc(hidden)]
     pub fn duration(&self) -> Option<Duration> {
@@ -195,8 +213,9 @@ impl Record {
         let details = [Lag, MinLag, Refresh, Age, Diagnosis, Unguarded, Stall];
         let (delays, rates) =
             ([Sample::SATURATION, Sample::CLIENT_DELAY], [RateCurve::CORNER, RateCurve::FACTOR]);
+        let marks = [END_OF_PLAN, KEPT_DOWN, NEW_USER, WATCH];
         self.samples.iter().filter(move |Sample { probe, .. }| {
-            delays.iter().chain(&rates).chain([&END_OF_PLAN, &KEPT_DOWN]).all(|name| name != probe)
+            delays.iter().chain(&rates).chain(&marks).all(|name| name != probe)
                 && details.iter().all(|detail| detail.probe(probe).is_none())
         })
     }
@@ -212,6 +231,16 @@ impl Record {
     /// once.
     pub fn keeps_pods_down(&self, fault: u32) -> bool {
         self.numbers(KEPT_DOWN).any(|(_, position)| position == f64::from(fault))
+    }
+
+    /// Returns the IDs of the operations that opened a connection of their own, with a full handshake.
+    pub fn operations_of_new_users(&self) -> impl Iterator<Item = u64> {
+        self.numbers(NEW_USER).map(|(_, id)| id as u64)
+    }
+
+    /// Whether the check `recovery` also judges the load after the [end of the plan](Record::end_of_plan).
+    pub fn has_watched_for_outages(&self) -> bool {
+        self.samples.iter().any(|sample| sample.probe == WATCH)
     }
 
     /// Returns when the load would have ended, if the drill continued to observe its probes.

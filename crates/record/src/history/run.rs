@@ -95,6 +95,8 @@ pub struct Run {
     pub tests: Vec<TestProgram>,
     /// Lost and drained Kubernetes nodes, and pods that did not start again.
     pub cluster: Vec<ClusterObservation>,
+    /// For each `every`, the positions of its faults in the plan, in order. Runs up to 0.1.3 do not have this.
+    pub series: Vec<Vec<u32>>,
 }
 
 /// Why the final reads have waited only briefly for missing writes.
@@ -326,6 +328,8 @@ pub enum Entry {
     Test(TestProgram),
     /// A fact about a pod of a fault.
     Cluster(ClusterObservation),
+    /// See [`Run::series`].
+    Series(Vec<u32>),
 }
 
 impl From<Record> for Run {
@@ -356,6 +360,7 @@ impl From<Record> for Run {
             short_wait: None,
             tests: vec![],
             cluster: vec![],
+            series: vec![],
         }
     }
 }
@@ -428,6 +433,7 @@ impl Run {
             Entry::ShortWait(reason) => self.short_wait = Some(reason),
             Entry::Test(program) => program.add_to(&mut self.tests),
             Entry::Cluster(observation) => self.cluster.push(observation),
+            Entry::Series(faults) => self.series.push(faults),
             Entry::Note(note) => self.notes.push(note),
             Entry::Group(group) => self.groups.push(group),
             Entry::GroupMember { group, event } => {
@@ -570,9 +576,9 @@ mod tests {
             let (run, bytes) = Run::read_rest(&path, Beginning::default()).unwrap();
             Beginning { record: Some(run.record), bytes }
         };
-        append("{\"dropped\":1}\n{\"drop");
+        append("{\"d\":1}\n{\"d");
         let first = beginning();
-        append("ped\":2}\n");
+        append("\":2}\n");
         assert_eq!(Run::read_rest(&path, first).unwrap().0.record.dropped, [Time(1), Time(2)]);
 
         let second = beginning();

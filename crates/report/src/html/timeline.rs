@@ -121,8 +121,9 @@ fn recovery_bar(axis: &Axis, time: &RecoveryTime) -> Bar {
     let since = if time.since == Since::Heal { "the heal of fault" } else { "fault" };
     let over = if time.figure.at_least { "over " } else { "" };
     let share = time.served_percent.map(|share| format!(", {share}% served")).unwrap_or_default();
-    let text = format!("{over}{length} after {since} {}{share}", time.fault);
-    Bar::new(axis, (time.from_s, time.from_s + time.figure.value / 1e3), "recovery", &text)
+    let parts = time.outages.map(|count| format!(" in {count} outages")).unwrap_or_default();
+    let text = format!("{over}{length}{parts} after {since} {}{share}", time.fault);
+    Bar::new(axis, (time.from_s, time.period().1.as_secs_f64()), "recovery", &text)
 }
 
 fn problems(axis: &Axis, page: Page, run: &Run) -> Vec<Bar> {

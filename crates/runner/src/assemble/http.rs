@@ -116,6 +116,7 @@ impl Converter<'_> {
             resends: workload.resends(),
             has_labels: false,
             has_traces: false,
+            has_new_users: client.connections != Some(scenario::Connections::Keep),
             dns_cache: workload.dns_cache.map(|time| time.0).unwrap_or_default(),
             prepare: steps(&client.prepare)?,
             cleanup: steps(&client.cleanup)?,

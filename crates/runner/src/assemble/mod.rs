@@ -365,6 +365,7 @@ pub(crate) fn options_with(
         },
         final_reads: drill::final_reads::Options {
             settle: workload.map_or(SETTLE, |workload| settle.max(workload.visible_within().0)),
+            visible_within: workload.map(|one| one.visible_within().0).unwrap_or_default(),
             late_writes: late_writes(scenario),
             of_load: checks_of_load(scenario),
             entries: geography::entries(scenario),

@@ -3,15 +3,22 @@
 //! A sample shows the past, and says nothing about the time until the next one. So the drill continues until the checks
 //! of probes have their samples, too.
 
+use std::time::Duration;
+
 use super::context::Context;
 use super::probing::Probes;
 use super::readiness::Readiness;
 use super::scaling::Sizes;
 use super::subscribers::Audience;
+use super::tail::HANGING;
 use super::timeline::Timeline;
 use super::traffic::TrafficRecorder;
 use firedrill_core::event::EventKind;
-use firedrill_record::history::{END_OF_PLAN, Sample, SampleValue};
+use firedrill_judge::OutageWatch;
+use firedrill_record::history::{END_OF_PLAN, Sample, SampleValue, Time};
+
+/// The time that a check `recovery` allows after the plan, in multiples of its limit. The fifth outage fails it.
+const WATCH_LIMITS: u32 = 6;
 
 pub(super) struct Extension<'a> {
     pub context: &'a Context,
@@ -20,14 +27,92 @@ pub(super) struct Extension<'a> {
     pub probes: &'a Probes<'a>,
     pub sizes: &'a Sizes<'a>,
     pub traffic: &'a TrafficRecorder<'a>,
+    pub state: State,
+}
+
+/// What the extension has seen and done so far.
+#[derive(Default)]
+pub(super) struct State {
     /// Whether the drill has reported that it waits for the recovery.
-    pub is_announced: bool,
+    is_announced: bool,
+    /// One for each check `recovery`.
+    watches: Vec<OutageWatch>,
+    observed_at: Time,
+    /// Whether the load continues for the watches.
+    is_watching: bool,
+}
+
+impl State {
+    pub fn new(readiness: &Readiness) -> State {
+        let watches = readiness.options.recovery.iter().cloned().map(OutageWatch::new).collect();
+        State { watches, ..State::default() }
+    }
 }
 
 impl Extension<'_> {
     /// Whether the load has to continue.
     pub fn is_needed(&mut self, timeline: &mut Timeline) -> bool {
-        self.waits_for_recovery(timeline) || self.waits_for_samples(timeline)
+        self.waits_for_recovery(timeline)
+            || self.waits_for_next_outage(timeline)
+            || self.waits_for_samples(timeline)
+    }
+
+    /// Notes the outages of the load, before the monitor forgets their operations.
+    pub fn follow(&mut self) {
+        if self.context.now() >= self.state.observed_at + OutageWatch::REACH / 2 {
+            self.observe();
+        }
+    }
+
+    fn observe(&mut self) {
+        let Readiness { monitor, options, .. } = self.readiness;
+        let now = self.context.now();
+        self.state.observed_at = now;
+        let recent = monitor.over_last(now, OutageWatch::REACH);
+        let is_calm =
+            recent.ok == recent.all() && !monitor.has_in_flight(Time::ZERO..now - HANGING);
+        if self.state.watches.is_empty() || is_calm && !self.state.is_watching {
+            return;
+        }
+        let tail = monitor.tail(now);
+        for watch in &mut self.state.watches {
+            watch.observe(&tail, options.steady.success.fraction());
+        }
+    }
+
+    /// Whether an outage began after the last heal, and may come again. That time must not improve an average, so the
+    /// plan ends before it.
+    fn waits_for_next_outage(&mut self, timeline: &mut Timeline) -> bool {
+        if timeline.end_of_plan().is_some() && !self.state.is_watching {
+            return false;
+        }
+        self.observe();
+        let now = self.context.now();
+        let faults = timeline.spans_to_recover();
+        let deadline = self.state.watches.iter().filter_map(|watch| watch.deadline(&faults)).max();
+        let limit = self.readiness.options.recovery.iter().map(|check| check.within.0).max();
+        let latest =
+            timeline.end_of_plan().unwrap_or(now) + limit.unwrap_or_default() * WATCH_LIMITS;
+        let left = deadline.unwrap_or(now).min(latest).since(now);
+        if left.is_zero() {
+            return false;
+        }
+        if !self.state.is_watching {
+            self.state.is_watching = true;
+            self.context.emit(EventKind::Sample(Sample::of_watch_for_outages(now)));
+            self.end_plan(timeline, now, left);
+        }
+        true
+    }
+
+    /// Ends the plan at this time, unless it has ended. The load continues for the time that is `left`.
+    fn end_plan(&self, timeline: &mut Timeline, at: Time, left: Duration) {
+        if timeline.end_plan(at) {
+            let probe = END_OF_PLAN.into();
+            let end = Sample { probe, at, returned: at, value: SampleValue::Holds };
+            self.context.emit(EventKind::Sample(end));
+            self.context.emit(EventKind::Observing { remaining: left });
+        }
     }
 
     /// Whether the system has not recovered yet, or the subscribers are not back.
@@ -37,7 +122,8 @@ impl Extension<'_> {
         let left =
             left.max(timeline.last_heal().and_then(|at| self.audience.time_to_reconnect(at)));
         let left = left.filter(|_| timeline.end_of_plan().is_none());
-        if let Some(left) = left.filter(|_| !std::mem::replace(&mut self.is_announced, true)) {
+        if let Some(left) = left.filter(|_| !std::mem::replace(&mut self.state.is_announced, true))
+        {
             self.context.emit(EventKind::NotRecoveredYet { remaining: left });
         }
         left.is_some()
@@ -53,10 +139,8 @@ impl Extension<'_> {
             .max(self.sizes.time_to_scale(&faults, curve.as_ref()))
             .max(self.traffic.time_to_rejoin(&faults, curve.as_ref()))
             .max(self.probes.time_to_probe_tls(timeline.last_change()));
-        if let Some(left) = left.filter(|_| timeline.end_plan(end)) {
-            let (probe, value) = (END_OF_PLAN.into(), SampleValue::Holds);
-            self.context.emit(EventKind::Sample(Sample { probe, at: end, returned: end, value }));
-            self.context.emit(EventKind::Observing { remaining: left });
+        if let Some(left) = left {
+            self.end_plan(timeline, end, left);
         }
         left.is_some()
     }

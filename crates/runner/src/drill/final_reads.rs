@@ -34,6 +34,8 @@ const SHORT_WAIT: Duration = Duration::from_secs(3);
 pub struct Options {
     /// The pause before them, in which the healed system settles.
     pub settle: Duration,
+    /// How long a write may take to appear. The pause is at least that long, and has reads that show late writes.
+    pub visible_within: Duration,
     /// How long after the last heal they wait for missing writes, and the checks that count these.
     pub late_writes: Option<(Duration, Vec<RunCheck>)>,
     /// The checks that need no final read. If one has failed, the wait is short.
@@ -74,25 +76,37 @@ impl FinalReads<'_> {
             {
                 tokio::time::sleep(LEADER_PERIOD / 5).await;
             }
-            tokio::time::sleep(self.options.settle).await;
+            let sink = self.monitor.clone() as Arc<dyn Sink>;
+            let writes = self.monitor.acknowledged();
+            let mut options = final_reads::Options {
+                nodes: vec![],
+                calls: summary.final_calls,
+                process: summary.next_process,
+                timeout: self.workload.timeout.0,
+                interval: Duration::from_secs(1).div_f64(self.workload.rate.per_second()),
+                deadline: Time::ZERO,
+            };
+            let visible = final_reads::read_until_visible(
+                &options,
+                &writes,
+                self.options.visible_within,
+                driver.clone(),
+                sink.as_ref(),
+                self.context.clock,
+            );
+            let settled = tokio::time::sleep(self.options.settle);
+            options.process = tokio::join!(Box::pin(visible), settled).0;
+
             // Skip crashed and fenced nodes, because each read from them would time out.
             let dead = self.nodes.down();
             let nodes = book.serving("client").into_iter();
             let nodes = nodes.filter(|id| roster.of(id).is_none_or(|m| m == Membership::Replica));
             let is_down = !dead.is_empty() && book.read().1.keys().all(|id| dead.contains(id));
-            let options = final_reads::Options {
-                nodes: nodes.filter(|id| !dead.contains(id)).collect(),
-                calls: summary.final_calls,
-                process: summary.next_process,
-                timeout: self.workload.timeout.0,
-                interval: Duration::from_secs(1).div_f64(self.workload.rate.per_second()),
-                deadline: self.context.now()
-                    + if is_down { LEADER_LIMIT } else { FINAL_READS_LIMIT },
-            };
+            options.nodes = nodes.filter(|id| !dead.contains(id)).collect();
+            options.deadline =
+                self.context.now() + if is_down { LEADER_LIMIT } else { FINAL_READS_LIMIT };
             let reads = options.calls.len() * (1 + options.nodes.len());
             self.context.emit(EventKind::FinalReads { reads });
-            let sink = self.monitor.clone() as Arc<dyn Sink>;
-            let writes = self.monitor.acknowledged();
             let (missing, is_short) = (|| self.missing_writes().boxed(), AtomicBool::new(false));
             let late = self.options.late_writes.as_ref().map(|(wait, _)| final_reads::LateWrites {
                 until: healed + *wait,

@@ -2,7 +2,7 @@
 //! Memory use depends on the rate and the number of keys, not on the length of the drill.
 
 use parking_lot::Mutex;
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +20,9 @@ use firedrill_record::history::calls::{Value, value_of};
 use firedrill_record::history::deliveries;
 use firedrill_record::history::file::Invocation;
 use firedrill_record::history::geography::GeographyFact;
-use firedrill_record::history::{Call, DelaySource, Outcome, Record, Reply, Stage, Steady, Time};
+use firedrill_record::history::{
+    Call, DelaySource, Outcome, Record, Reply, Sample, Stage, Steady, Time,
+};
 use firedrill_record::inventory::{NodeId, Region};
 use firedrill_record::quantity::Ratio;
 use firedrill_workload::final_reads::Acknowledged;
@@ -67,6 +69,8 @@ struct Figures {
     /// The acknowledged writes with their nodes, while they are kept.
     writes: Option<Vec<(Option<NodeId>, Call)>>,
     acknowledged: Acknowledged,
+    /// The IDs of the operations in flight that come from new users.
+    new_users: HashSet<u64>,
     /// The values of these writes, if they are kept.
     values: Option<Vec<Value>>,
     /// For each kind of operation that has had an outcome, when its latest success was due.
@@ -207,9 +211,10 @@ impl Monitor {
     pub(super) fn tail(&self, now: Time) -> Record {
         let now = now - self.lag();
         let figures = self.figures();
-        let in_flight = figures.in_flight.values();
-        let in_flight =
-            in_flight.map(|(call, .., at)| Attempt::unserved(Some(call.kind()), *at, now));
+        let in_flight = figures.in_flight.iter().map(|(id, (call, .., at))| Attempt {
+            is_new_user: figures.new_users.contains(id),
+            ..Attempt::unserved(Some(call.kind()), *at, now)
+        });
         figures.tail.to_record(in_flight, now)
     }
 
@@ -368,11 +373,19 @@ impl Sink for Monitor {
         // Final reads do not count as load.
         let Some((call, process, node, invoked)) = figures.in_flight.remove(&id) else { return };
         let kind = call.kind();
-        figures.tail.add(Attempt { kind: Some(kind), due: intended, invoked, returned: at, is_ok });
+        let is_new_user = figures.new_users.remove(&id);
+        figures.tail.add(Attempt {
+            kind: Some(kind),
+            due: intended,
+            invoked,
+            returned: at,
+            is_ok,
+            is_new_user,
+        });
         let last_success = figures.kinds.entry(kind).or_default();
         if is_ok {
             *last_success = Some(intended).max(*last_success);
-            figures.acknowledged.add(&call);
+            figures.acknowledged.add(&call, at);
             figures.values.iter_mut().for_each(|values| values.extend(value_of(&call)));
             figures.acknowledged.remove(&call, value);
             if let Some(all) =
@@ -389,6 +402,14 @@ impl Sink for Monitor {
         if let Some(region) = (process as usize).checked_rem(self.regions.len()) {
             self.regions[region].1.lock().count(at, counts, latency);
         }
+    }
+
+    fn arrived(&self, id: u64) {
+        let mut figures = self.figures();
+        let Some(&(.., invoked)) = figures.in_flight.get(&id) else { return };
+        figures.new_users.insert(id);
+        drop(figures);
+        self.bus.emit(EventKind::Sample(Sample::of_new_user(id, invoked)));
     }
 
     fn exchanged(&self, id: u64, exchange: Exchange, outcome: &Outcome, latency: Duration) {

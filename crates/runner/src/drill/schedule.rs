@@ -162,6 +162,7 @@ impl Schedule<'_> {
         let context = self.context;
         let readiness = self.steady.readiness;
         self.steady.audience.follow(self.timeline);
+        self.extension.follow();
         let now = context.now();
         if ticks.is_multiple_of(TICKS_PER_PROGRESS) {
             context.emit(readiness.progress(now.since(load_start)));

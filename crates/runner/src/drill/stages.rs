@@ -9,7 +9,7 @@
 //!
 //! This module only creates the parts and calls them in order.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ use super::context::Context;
 use super::deploys::Deploys;
 use super::disks::{DiskFaults, Writes};
 use super::entries::Entries;
-use super::extension::Extension;
+use super::extension::{self, Extension};
 use super::faults::{Faults, Observers};
 use super::final_reads::FinalReads;
 use super::groups::{Group, Systems, markers};
@@ -352,7 +352,7 @@ impl Drill {
                 probes,
                 sizes,
                 traffic,
-                is_announced: false,
+                state: extension::State::new(readiness),
             };
             let result =
                 self.follow_plan(&mut timeline, faults, steady, extension, tests, commands).await;
@@ -722,10 +722,17 @@ fn start_record(
     if let Some(length) = record.tolerated_stall {
         bus.emit(EventKind::ToleratedStall(length));
     }
+    let mut series = BTreeMap::<usize, Vec<u32>>::new();
     for fault in &plan.faults {
+        if let Some(position) = fault.series {
+            series.entry(position).or_default().push(fault.id);
+        }
         if let Some(text) = fault.expect.clone() {
             bus.emit(EventKind::Hypothesis { id: fault.id, text });
         }
+    }
+    for faults in series.into_values() {
+        bus.emit(EventKind::Series(faults));
     }
     Ok(bus)
 }

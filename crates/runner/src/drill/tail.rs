@@ -3,7 +3,9 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use firedrill_record::history::{Call, LoadSpan, Operation, Outcome, Record, Reply, Time};
+use firedrill_record::history::{
+    Call, LoadSpan, Operation, Outcome, Process, Record, Reply, Sample, Time,
+};
 use firedrill_record::quantity::Rate;
 
 /// An operation that has waited for this long may be hanging.
@@ -14,6 +16,9 @@ const OPERATIONS: usize = 4_000;
 /// The time that is kept at any rate: twice a long `window`.
 const TIME: Duration = Duration::from_secs(10);
 
+/// The process that marks the operations of new users in a record of the tail.
+const NEW_USER: Process = 1;
+
 /// An operation, reduced to what shows an outage.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Attempt {
@@ -23,6 +28,7 @@ pub(super) struct Attempt {
     pub invoked: Time,
     pub returned: Time,
     pub is_ok: bool,
+    pub is_new_user: bool,
 }
 
 /// The attempts in the order of their outcomes.
@@ -41,7 +47,7 @@ impl Tail {
     /// taken twice as long as nearly all successes.
     pub fn to_record(&self, in_flight: impl Iterator<Item = Attempt>, now: Time) -> Record {
         let step = self.0.len().div_ceil(OPERATIONS).max(1);
-        let mut attempts = Vec::from_iter(self.0.iter().step_by(step).copied());
+        let mut attempts = sample(self.0.iter().copied(), step);
         let began = attempts.first().map_or(Time::ZERO, |first| first.invoked);
 
         let successes = attempts.iter().filter(|attempt| attempt.is_ok);
@@ -49,10 +55,12 @@ impl Tail {
         latencies.sort_unstable();
         let slow = latencies.get(latencies.len() * 99 / 100).copied().unwrap_or_default();
         let hanging = in_flight.filter(|one| now.since(one.invoked) > HANGING.max(2 * slow));
-        attempts.extend(hanging.step_by(step));
+        attempts.extend(sample(hanging, step));
 
         let operations = attempts.iter().copied().filter_map(Attempt::to_operation).collect();
         let mut record = Record::of_operations("requests", operations);
+        let of_new_users = record.operations.iter().filter(|one| one.process == NEW_USER);
+        record.samples = of_new_users.map(|one| Sample::of_new_user(one.id, one.invoked)).collect();
         let dropped = attempts.iter().filter(|attempt| attempt.kind.is_none());
         record.dropped = dropped.map(|attempt| attempt.due).collect();
         record.load = Some(LoadSpan { began, ended: Some(now) });
@@ -62,16 +70,23 @@ impl Tail {
     }
 }
 
+/// One in `step` attempts, and all of the few new users.
+fn sample(attempts: impl Iterator<Item = Attempt>, step: usize) -> Vec<Attempt> {
+    let kept = attempts.enumerate().filter(|(number, one)| number % step == 0 || one.is_new_user);
+    kept.map(|(_, attempt)| attempt).collect()
+}
+
 impl Attempt {
     /// An attempt that had no success at this time.
     pub fn unserved(kind: Option<u32>, due: Time, now: Time) -> Attempt {
-        Attempt { kind, due, invoked: due, returned: now, is_ok: false }
+        Attempt { kind, due, invoked: due, returned: now, is_ok: false, is_new_user: false }
     }
 
     fn to_operation(self) -> Option<Operation> {
         let call = Call::Read { key: 0 }.for_request(self.kind?);
         let outcome = if self.is_ok { Outcome::Ok(Reply::Done) } else { Outcome::Fail("".into()) };
-        let operation = Operation::new(0, call, self.invoked, Some(self.returned), outcome);
+        let process = if self.is_new_user { NEW_USER } else { 0 };
+        let operation = Operation::new(process, call, self.invoked, Some(self.returned), outcome);
         Some(Operation { intended: self.due, ..operation })
     }
 }

@@ -284,6 +284,7 @@ impl<'a> Builder<'a> {
         let of_step = self.planned.iter_mut().filter(|planned| planned.order.0 == index);
         for (turn, Planned { fault, .. }) in of_step.enumerate() {
             fault.expect.clone_from(&step.expect);
+            fault.series = is_random.then_some(index);
             if let (0, When::After { condition, timeout }) = (turn, &step.when) {
                 fault.gate = Some(Gate::new(condition, *timeout));
             }
@@ -430,6 +431,7 @@ impl<'a> Builder<'a> {
             after,
             gate,
             expect,
+            series: None,
             runbook: Default::default(),
             has_default_how: matches!(&spec.value, Spec::DatacenterLoss(it) if it.how.is_none()),
             by_runner: (Procedure::of(Some(spec)) != Procedure::Conditions)

@@ -130,6 +130,9 @@ pub struct PlannedFault {
     /// Whether it is the loss of a zone that names no `how`.
     #[serde(skip)]
     pub has_default_how: bool,
+    /// If it is a fault of an `every`: the position of that in the list of faults.
+    #[serde(skip)]
+    pub series: Option<usize>,
     /// The answer to it.
     #[serde(skip)]
     pub runbook: Runbook,

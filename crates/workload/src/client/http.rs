@@ -63,6 +63,7 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use reqwest::{Method, Url};
 use rustls::ClientConfig;
+use rustls::client::Resumption;
 use sha2::{Digest, Sha256};
 
 use super::subscriber::{History, Server, Subscriber, Texts};
@@ -157,6 +158,9 @@ struct Service {
     login: Vec<Step>,
     users: Option<Users>,
     has_traces: bool,
+    has_new_users: bool,
+    /// Whether some request uses TLS.
+    uses_tls: bool,
     /// See [`Subscriptions::acknowledged`].
     acknowledged: Mutex<HashSet<(Key, Message)>>,
     /// See [`Subscriptions::leaks`].
@@ -170,6 +174,8 @@ struct Service {
     is_strict: bool,
     timeout: Duration,
     tls: Arc<ClientConfig>,
+    /// The same for new users, which resume no session.
+    tls_without_sessions: Arc<ClientConfig>,
     /// The host name that certificates should have.
     name: Option<String>,
 }
@@ -205,6 +211,7 @@ impl Http {
             operations,
             messaging,
             http2,
+            has_new_users,
             dns_cache,
         } = api;
         let port = match &routing {
@@ -250,12 +257,15 @@ impl Http {
         };
         let name = tls.as_ref().and_then(|tls| tls.server_name.clone());
         let name = name.filter(|name| name.parse::<std::net::IpAddr>().is_err());
+        let uses_tls = tls.is_some();
         let mut tls = tls.map_or_else(tls::plain, |tls| tls.config()).map_err(client_error)?;
         tls.alpn_protocols = match http2 {
             None => vec![b"h2".into(), b"http/1.1".into()],
             Some(true) => vec![b"h2".into()],
             Some(false) => vec![],
         };
+        let mut tls_without_sessions = tls.clone();
+        tls_without_sessions.resumption = Resumption::disabled();
         let variables = Variables::default();
         variables.set("run", None, texts.run().into());
         let service = Arc::new(Service {
@@ -280,12 +290,15 @@ impl Http {
             login,
             users,
             has_traces,
+            has_new_users,
+            uses_tls,
             acknowledged: Mutex::default(),
             resends,
             probe,
             is_strict,
             timeout,
             tls: Arc::new(tls),
+            tls_without_sessions: Arc::new(tls_without_sessions),
             name,
         });
         let (balancer, steps) =

@@ -105,6 +105,11 @@ pub trait Client: Send {
     fn prepare_resend(&mut self) -> bool {
         false
     }
+    /// Makes the next call that of a new user: it opens a connection of its own, with a full handshake, and leaves the
+    /// kept one as it is. Returns whether this client does so.
+    fn arrive(&mut self) -> bool {
+        false
+    }
     /// Chooses the request that the next call sends, if the client has a mix of them. Returns its index.
     fn choose_request(&mut self) -> u32 {
         0

@@ -24,6 +24,7 @@
 //! value, and so is the same in each load generator.
 
 mod backlog;
+mod new_users;
 mod pace;
 mod reserve;
 mod saturation;
@@ -51,6 +52,7 @@ use firedrill_core::exchange::{self, Exchange};
 use firedrill_record::history::file::Invocation;
 use firedrill_record::history::{Call, Outcome, Process, Stage, Time};
 use firedrill_record::quantity::Rate;
+use new_users::NewUsers;
 use schedule::{Claim, Schedule};
 
 pub use backlog::fill_queues;
@@ -208,6 +210,7 @@ struct Shared {
     clock: Clock,
     schedule: Mutex<Schedule>,
     generator: Mutex<Generator>,
+    new_users: Mutex<NewUsers>,
     /// Wakes workers that are waiting for a start after the end of the load.
     closed: CancellationToken,
     counts: Counts,
@@ -249,6 +252,7 @@ impl Shared {
             clock,
             schedule: Mutex::new(Schedule::new(from, until, rate, workers).with_share(share)),
             generator: Mutex::new(Generator::of_share(model, keys, seed, mix, share)),
+            new_users: Mutex::default(),
             closed: CancellationToken::new(),
             counts: Counts::default(),
             reserve: Arc::default(),
@@ -441,6 +445,10 @@ impl Shared {
             stage: Stage::Load,
             call: session.choose_request(&call),
         });
+        let is_new_user = self.new_users.lock().count(intended);
+        if is_new_user && session.arrive() {
+            self.sink.arrived(id);
+        }
 
         let (outcome, exchange) = exchange::capture(self.invoke(session, &call)).await;
         let returned = self.clock.now().max(intended);

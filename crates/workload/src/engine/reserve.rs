@@ -33,6 +33,8 @@ struct State {
     is_disturbed: bool,
     /// The number of injections in progress.
     injections: u32,
+    /// The number of injections that have begun.
+    begun: u32,
     /// The number of calls so far.
     calls: u64,
     /// That number at the end of the latest injection.
@@ -82,7 +84,9 @@ impl Reserve {
         let best = written.max_by_key(|(_, object)| (object.in_flight == 0, object.written_at));
         state.reserved[0] = state.reserved[0].or(best.map(|(key, _)| *key));
         state.released = (state.share.count > 1).then(Arc::default);
-        (state.injections, state.is_disturbed) = (state.injections + 1, false);
+        state.injections += 1;
+        state.begun += 1;
+        state.is_disturbed = false;
     }
 
     pub(crate) fn end_injection(&self) {
@@ -94,8 +98,12 @@ impl Reserve {
     /// Returns the call that `generate` chooses, with its number.
     pub(super) fn start(&self, generate: impl FnOnce(Spared) -> Call) -> (Call, u64) {
         let mut state = self.0.lock();
-        let mut spared =
-            Spared { reserved: state.reserved, busy: vec![], released: state.released.clone() };
+        let mut spared = Spared {
+            reserved: state.reserved,
+            busy: vec![],
+            released: state.released.clone(),
+            injections: state.begun,
+        };
         if state.injections > 0 {
             let busy = state.objects.iter().filter(|(_, object)| object.in_flight > 0);
             spared.busy = busy.map(|(key, _)| *key).collect();

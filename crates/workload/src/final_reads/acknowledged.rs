@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use firedrill_record::history::{Call, Key, Message, Reply, Step};
+use firedrill_record::history::{Call, Key, Message, Reply, Step, Time};
 
 /// The amount and the latest value of the acknowledged writes of each set, log, list, counter and queue.
 #[derive(Debug, Clone, Default)]
@@ -14,6 +14,8 @@ struct Writes {
     amount: i64,
     /// Writes of unknown outcome can make up the amount, but a backlog usually holds the latest write.
     latest: Option<Item>,
+    /// When that write was acknowledged.
+    at: Time,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -23,11 +25,11 @@ enum Item {
 }
 
 impl Acknowledged {
-    /// Adds a call that has succeeded.
-    pub fn add(&mut self, call: &Call) {
+    /// Adds a call that has succeeded at this time.
+    pub fn add(&mut self, call: &Call, at: Time) {
         let mut add = |key: &Key, amount: i64, latest: Option<Item>| {
             let writes = self.0.entry(*key).or_default();
-            *writes = Writes { amount: writes.amount.saturating_add(amount), latest };
+            *writes = Writes { amount: writes.amount.saturating_add(amount), latest, at };
         };
         match call {
             Call::Insert { key, element } | Call::Enqueue { key, element } => {
@@ -53,6 +55,15 @@ impl Acknowledged {
             writes.amount -= 1;
             writes.latest.take_if(|latest| *latest == Item::Value(element));
         }
+    }
+
+    /// When the latest write to the object of this read was acknowledged. `None`: it is of another model, or had none.
+    pub(super) fn last_write(&self, read: &Call) -> Option<Time> {
+        let (Call::Elements { key } | Call::ReadLog { key, .. } | Call::Total { key }) = read
+        else {
+            return None;
+        };
+        Some(self.0.get(key)?.at)
     }
 
     /// Whether the answer to a final read lacks acknowledged writes.

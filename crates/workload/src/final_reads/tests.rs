@@ -238,7 +238,8 @@ async fn incomplete_read_is_repeated_while_it_gains_values() {
         [(0..10, 10, 0), (0..15, 10, 2), (0..15, 15, 7), (12..15, 15, 7), (0..99, 99, 30)]
     {
         let (clock, mut acknowledged) = (Clock::start(), Acknowledged::default());
-        elements.for_each(|element| acknowledged.add(&Call::Insert { key: 0, element }));
+        elements
+            .for_each(|element| acknowledged.add(&Call::Insert { key: 0, element }, Time::ZERO));
         let (calls, timeout) = (vec![Call::Elements { key: 0 }], Duration::from_secs(1));
         let options = Options {
             interval: Duration::ZERO,
@@ -295,5 +296,31 @@ async fn late_writes_are_awaited_while_they_are_missing_and_until_the_limit() {
         let (system, history) = (Arc::new(Draining(clock, 999)), Arc::new(Recorder::default()));
         run_expecting(options, &Acknowledged::default(), late, None, system, history, clock).await;
         assert_eq!(clock.now().as_secs_f64() as u64, end);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn set_is_read_until_its_writes_are_visible_or_overdue() {
+    // The set has 10 elements, and gains one each second. The acknowledged elements, and the time of the last read.
+    for (elements, last_second) in [(0..10, 0), (0..13, 3), (0..99, 16)] {
+        let clock = Clock::start();
+        let mut acknowledged = Acknowledged::default();
+        for element in elements {
+            acknowledged.add(&Call::Insert { key: 0, element }, Time::ZERO);
+        }
+        let options = Options {
+            interval: Duration::ZERO,
+            nodes: vec![],
+            calls: vec![Call::Elements { key: 0 }],
+            process: 0,
+            timeout: Duration::from_secs(1),
+            deadline: Time::ZERO,
+        };
+        let system = Arc::new(Draining(clock, 99));
+        let history = Recorder::default();
+        let limit = Duration::from_secs(17);
+        read_until_visible(&options, &acknowledged, limit, system, &history, clock).await;
+        let (last, _) = history.0.lock().pop().unwrap();
+        assert_eq!((last.invoked.as_secs_f64() as u64, last.stage), (last_second, Stage::Load));
     }
 }

@@ -100,12 +100,14 @@ pub(crate) struct Spared {
     pub busy: Vec<Key>,
     /// If it is set, all objects of other shares except these.
     pub released: Option<Arc<BTreeSet<Key>>>,
+    /// The number of injections that have begun.
+    pub injections: u32,
 }
 
 impl Random {
     /// Replaces a spared key with the next free one of all `keys`. If none is free, it spares fewer.
     fn unreserved(&self, key: Key, keys: u32) -> Key {
-        let Spared { reserved, busy, released } = &self.spared;
+        let Spared { reserved, busy, released, .. } = &self.spared;
         let all = || (key..keys).chain(0..key);
         let is_usable = |key: &Key| {
             released.as_ref().is_none_or(|all| self.share.has(*key) || all.contains(key))

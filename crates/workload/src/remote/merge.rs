@@ -71,7 +71,9 @@ impl Merge {
             for until in [None, Some(until)] {
                 let mut waiting = HashSet::new();
                 let is_due = |event: &mut Event| match *event {
-                    Event::Invoked(process, ..) => !waiting.contains(&process),
+                    Event::Invoked(process, ..) | Event::Arrived(process) => {
+                        !waiting.contains(&process)
+                    }
                     Event::Returned(process, at, _) => {
                         let is_due = Some(at) <= until && !waiting.contains(&process);
                         waiting.extend((!is_due).then_some(process));
@@ -95,6 +97,11 @@ impl Merge {
             Event::Returned(process, at, outcome) => {
                 if let Some((id, intended, invoked)) = self.in_flight.remove(&process) {
                     self.sink.returned(id, intended, at.max(invoked), outcome);
+                }
+            }
+            Event::Arrived(process) => {
+                if let Some((id, ..)) = self.in_flight.get(&process) {
+                    self.sink.arrived(*id);
                 }
             }
             Event::Dropped(intended) if intended < self.end => self.sink.dropped(intended),

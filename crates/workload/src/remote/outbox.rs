@@ -89,6 +89,10 @@ impl Sink for Outbox {
         self.state.lock().batch.events.push(Event::Returned(id as Process, at, outcome));
     }
 
+    fn arrived(&self, id: u64) {
+        self.state.lock().batch.events.push(Event::Arrived(id as Process));
+    }
+
     fn dropped(&self, intended: Time) {
         self.add(|convert| Event::Dropped(convert(intended)));
     }

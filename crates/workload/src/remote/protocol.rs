@@ -124,6 +124,8 @@ pub(super) enum Event {
     /// Only this time is that of the generator's clock.
     #[serde(rename = "r")]
     Returned(Process, Time, Outcome),
+    /// The operation in flight is that of a new user.
+    Arrived(Process),
     #[serde(rename = "d")]
     Dropped(Time),
     /// Since this time, the generator may have added this delay.

@@ -29,6 +29,11 @@ pub enum Pattern {
     ShortOutageAtTheEnd,
     PartialFailover,
     ShortPartialHang,
+    TwoShortRelapses,
+    Slow,
+    TooSlow,
+    Periodic,
+    PeriodicAfterHeal,
     PartialHang,
     LongRelapse,
     Flapping,
@@ -40,7 +45,7 @@ pub enum Pattern {
 
 use Pattern::*;
 
-const HEALTHY: [Pattern; 7] = [
+const HEALTHY: [Pattern; 9] = [
     StrayErrors,
     ShortRelapse,
     OnlyBackgroundErrors,
@@ -48,9 +53,21 @@ const HEALTHY: [Pattern; 7] = [
     ShortOutageAtTheEnd,
     PartialFailover,
     ShortPartialHang,
+    TwoShortRelapses,
+    Slow,
 ];
-pub const DEFECTS: [Pattern; 7] =
-    [LongRelapse, Flapping, ErrorsUntilHeal, LongHang, PartialHang, NoFailover, DownAtTheEnd];
+pub const DEFECTS: [Pattern; 10] = [
+    LongRelapse,
+    Flapping,
+    ErrorsUntilHeal,
+    LongHang,
+    PartialHang,
+    NoFailover,
+    DownAtTheEnd,
+    TooSlow,
+    Periodic,
+    PeriodicAfterHeal,
+];
 
 #[derive(Debug, Clone)]
 pub struct Setup {
@@ -87,6 +104,11 @@ impl Service {
                 failover || during(relapse, 1e3 / rate) || during(relapse + 300.0, 1e3 / rate)
             }
             ShortRelapse => failover || during(relapse, 500.0),
+            TwoShortRelapses => {
+                failover || during(relapse, 500.0) || during(relapse + 12_000.0, 500.0)
+            }
+            Periodic => time >= 0.0 && time % 16_000.0 < 7_000.0,
+            PeriodicAfterHeal => time >= FAULT && (2_000.0..8_000.0).contains(&(time % 10_000.0)),
             ShortOutageAtTheEnd => failover || during(near_end, 4_000.0),
             LongRelapse => failover || during(relapse, 14_000.0),
             Flapping => {
@@ -98,6 +120,7 @@ impl Service {
             DownAtTheEnd => failover || during(near_end, NEVER),
             PartialFailover => failover && self.meets_bad_server(),
             OnlyBackgroundErrors | Batches | LongHang | PartialHang | ShortPartialHang => false,
+            Slow | TooSlow => false,
         }
     }
 }
@@ -117,6 +140,8 @@ impl Behavior for Service {
             ShortPartialHang if (0.0..FAILOVER).contains(&time) && self.meets_bad_server() => {
                 14_000.0 - time
             }
+            Slow if time >= 0.0 => 3_500.0,
+            TooSlow if time >= 0.0 => 12_000.0,
             _ => 0.0,
         };
         let reply = if call.is_read() { Reply::Values(vec![]) } else { Reply::Done };

@@ -124,8 +124,31 @@ impl<'a> Period<'a> {
         limit: Duration,
         observe: impl Fn(Time, Time) -> Seen<T>,
     ) -> ReturnTime<T> {
-        // The first heal from which the time may have to count, although the origin is a later one.
-        let (mut period, mut earliest) = (self, None);
+        let (period, earliest) = self.past_overlapping_faults(&observe);
+        let mut time = period.measure(limit, &observe);
+        let worst = earliest.zip(time.most).map(|(from, most)| time.origin.since(from) + most);
+        time.claim = time.claim.unbounded((worst > Some(limit)).then_some(Code::CauseUnknown));
+        time
+    }
+
+    /// From when it counts.
+    pub fn origin(&self) -> Time {
+        self.origin
+    }
+
+    /// The next injection, or else the end of the observation.
+    pub fn first_end(&self) -> Time {
+        self.next_end(self.origin)
+    }
+
+    /// Moves the origin to the heal of an overlapping fault, if it was not back before that. Also returns an earlier
+    /// heal from which the time may have to count.
+    pub fn past_overlapping_faults<T>(
+        self,
+        observe: impl Fn(Time, Time) -> Seen<T>,
+    ) -> (Period<'a>, Option<Time>) {
+        let mut period = self;
+        let mut earliest = None;
         while let Some((own, other, heal)) = period.later_heal() {
             let before = Period { until: heal.min(self.until), ..period };
             if before
@@ -142,10 +165,7 @@ impl<'a> Period<'a> {
             earliest = earliest.or(Some(period.origin)).filter(|_| !began_with_other);
             (period.origin, period.injection) = (heal, Some(other));
         }
-        let mut time = period.measure(limit, &observe);
-        let worst = earliest.zip(time.most).map(|(from, most)| time.origin.since(from) + most);
-        time.claim = time.claim.unbounded((worst > Some(limit)).then_some(Code::CauseUnknown));
-        time
+        (period, earliest)
     }
 
     /// If the origin is a heal during other faults: its injection, and the injection and the heal of the last of them.

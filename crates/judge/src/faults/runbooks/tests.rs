@@ -100,10 +100,10 @@ fn each_outage_of_the_way_back_has_its_own_limit() {
     for (latency, outages, expected) in [
         (1500.0, &[(20.1, 21.0)][..], [Ok, Ok]),
         (2.0, &[(35.0, 37.0)], [Ok, Ok]),
-        (2.0, &[(21.0, 23.0), (40.0, 42.0)], [RecoveryTooSlow, Ok]),
+        (2.0, &[(21.0, 24.0), (40.0, 43.0)], [RecoveryTooSlow, Ok]),
         (2.0, &[(30.0, 33.0), (34.5, 38.0)], [RecoveryTooSlow; 2]),
-        (2.0, &[(47.0, 48.0), (55.0, 56.0)], [RecoveryTooSlow; 2]),
-        (2.0, &[(45.3, 46.0), (55.0, 56.0)], [RecoveryTooSlow, Ok]),
+        (2.0, &[(47.0, 50.0), (54.0, 57.0)], [RecoveryTooSlow; 2]),
+        (2.0, &[(45.3, 48.0), (54.0, 57.0)], [RecoveryTooSlow, Ok]),
         (2.0, &[(53.0, 99.0)], [NotRecovered; 2]),
         (2.0, &[(57.0, 99.0)], [Code::TooShort; 2]),
     ] {

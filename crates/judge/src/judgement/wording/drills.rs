@@ -176,8 +176,8 @@ fn recoveries() -> Vec<Finding> {
 fn recovery_is_described() {
     insta::assert_snapshot!(summaries(&recoveries()), @r"
 ok: outage 1.000 s (990 ms to 1.002 s), allowed 5s
-recovery-too-slow: fault 1: kill n1: outage 1.500 s (1.490 s to 1.512 s), allowed 1s
-too-uncertain: fault 1: kill n1: outage 1.000 s (990 ms to 1.012 s), allowed 1s; that is too uncertain for a verdict, because there are too few samples for reads: raise `rate`, or the `weight` of a request
+recovery-too-slow: fault 1: kill n1: outage 1.500 s (1.490 s to 1.502 s), allowed 1s
+too-uncertain: fault 1: kill n1: outage 1.000 s (990 ms to 1.002 s), allowed 1s; that is too uncertain for a verdict, because too few operations show its end: raise `rate`, or lower `timeout`
 too-uncertain: fault 1: kill n1: outage 400 ms (390 ms to 2.402 s), allowed 1s; that is too uncertain for a verdict, because the injection took 2.000 s
 not-recovered: fault 1: kill n1: not back after 7.000 s, when the load ended, allowed 1s
 too-short: fault 1: kill n1: not back after 1.000 s, when the load ended, allowed 5s; that is too short for a verdict

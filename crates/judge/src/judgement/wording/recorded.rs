@@ -124,7 +124,7 @@ fn recorded_histories_are_described() {
     recovery--back-too-late
         fault 1: kill n1: outage 1.240 s (1.220 s to 1.242 s), allowed 1s
     recovery--flapping-does-not-count-as-back
-        fault 1: kill n1: outage 3.020 s (3.000 s to 3.022 s) with 49% of all operations served, allowed 2s
+        fault 1: kill n1: outage 3.020 s (3.000 s to 3.022 s; half of the operations failed), allowed 2s
     recovery--the-heal-disturbs-longer-than-the-fault
         fault 1: kill n1: after the heal, from 7.000 s: outage 2.500 s (2.480 s to 2.520 s), allowed 2s
     redundancy--back-too-late-after-the-second-heal

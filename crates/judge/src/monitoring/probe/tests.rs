@@ -36,7 +36,7 @@ fn below() -> spec::Probe {
 }
 
 fn code(spec: spec::Probe, record: &Record) -> Code {
-    let finding = Probe(spec).measure(record).into_finding();
+    let finding = Probe(spec).measure(&crate::Analysis::new(record)).into_finding();
     assert_eq!(finding.verdict, finding.code.verdict(), "{finding:?}");
     finding.code
 }
@@ -53,7 +53,7 @@ fn each_sample_of_the_phase_must_meet_the_limit() {
     assert_eq!(code(variant(When::Faulted), &record), Code::ProbeFailed);
     assert_eq!(code(variant(When::Recovered), &record), Code::Ok);
     assert_eq!(code(variant(When::Steady), &record), Code::Ok);
-    let finding = Probe(below()).measure(&record).into_finding();
+    let finding = Probe(below()).measure(&crate::Analysis::new(&record)).into_finding();
     assert_eq!((finding.fault, finding.figures["probe_max"]), (Some(0), 0.3));
 }
 
@@ -90,7 +90,13 @@ fn condition_must_hold() {
     };
     assert_eq!(code(spec(), &drill(|_| SampleValue::Holds)), Code::Ok);
     assert_eq!(code(spec(), &drill(down)), Code::ProbeFailed);
-    assert!(Probe(spec()).measure(&drill(down)).into_finding().summary.contains("status 502"));
+    assert!(
+        Probe(spec())
+            .measure(&crate::Analysis::new(&drill(down)))
+            .into_finding()
+            .summary
+            .contains("status 502")
+    );
 }
 
 #[test]
@@ -113,7 +119,8 @@ fn return_after_a_fault_is_compared_with_the_limit() {
     assert_eq!(code(within(2, Heal), &raised(3200, 6500)), Code::Ok);
     assert_eq!(code(within(1, Heal), &raised(3200, 6500)), Code::ProbeTooSlow);
     assert_eq!(code(within(2, Heal), &raised(3200, 9000)), Code::ProbeTooSlow);
-    let finding = Probe(within(2, Heal)).measure(&raised(3200, 6500)).into_finding();
+    let finding =
+        Probe(within(2, Heal)).measure(&crate::Analysis::new(&raised(3200, 6500))).into_finding();
     assert_eq!(finding.figures["probe_return_ms"], 1510.0);
 }
 
@@ -184,7 +191,7 @@ fn limit_within_the_resolution_is_inconclusive() {
     assert_eq!(code(below(), &record), Code::TooUncertain, "the gaps are longer than the fault");
     assert_eq!(code(within(1, Since::Injection), &record), Code::TooUncertain);
     assert_eq!(
-        Probe(holds(0.9)).measure(&record).into_finding().figures["probe_resolution_ms"],
+        Probe(holds(0.9)).measure(&crate::Analysis::new(&record)).into_finding().figures["probe_resolution_ms"],
         3990.0
     );
     let mut unsampled = raised(0, 0);

@@ -108,6 +108,7 @@ impl Latency {
             };
             if !phases.is_in_phase(point.at(), self.0.when)
                 || load.quiet.includes(point.due(), point.returned())
+                || point.is_ok() && load.is_new_user(point)
             {
                 continue;
             }

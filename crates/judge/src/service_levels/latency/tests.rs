@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::fixtures::{add, done, ms, record, unknown, whole};
-use firedrill_record::history::{Call, Outcome};
+use firedrill_record::history::{Call, Outcome, Record};
 
 /// Returns 1,000 operations with a timeout of 1 s. Those from 5.0 s to 5.5 s take this long, with this outcome.
 fn drill(time: f64, outcome: &Outcome) -> Record {
@@ -18,8 +18,9 @@ fn drill(time: f64, outcome: &Outcome) -> Record {
 }
 
 fn code(record: &Record, limits: &str, timeouts: Timeouts) -> Code {
+    let analysis = Analysis::new(record);
     Latency(serde_yaml::from_str(limits).unwrap(), timeouts)
-        .measure(record, None)
+        .measure(&analysis, analysis.phases())
         .into_finding()
         .code
 }

@@ -1,11 +1,15 @@
-//! The check `recovery`: each outage of a fault ends within the limit.
+//! The check `recovery`: after each injection and each heal, users are without service for at most the limit.
 //!
-//! `outages` finds the outages and their owners. The one that a fault causes counts from the check's `from`, by the
-//! rules of `return_time`; every other one counts from its own start. An outage that lasts until firedrill heals a
-//! fault has no upper bound.
+//! `outages` finds the outages and their owners. `service` measures each: the one that a fault causes from the check's
+//! `from`, and every other one from its own start. `sums` adds them up, and only `result` applies the limit. An outage
+//! that lasts until firedrill heals a fault has no upper bound.
 
+mod context;
 mod result;
 mod service;
+#[cfg(test)]
+mod sum_tests;
+mod sums;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -15,11 +19,12 @@ use std::time::Duration;
 
 use crate::claims::claim;
 use crate::times::analysis::Analysis;
-use crate::times::heals::Heals;
 use crate::{Code, Measurement, spec};
+pub use context::Context;
 use firedrill_record::history::{FaultSpan, Record, Time};
 use result::FaultResult;
 use service::Service;
+pub use text::failed_share;
 pub use times::{ListedOutage, Recoveries, RecoveryTime};
 
 /// Compares recovery times with the limit.
@@ -27,26 +32,26 @@ pub use times::{ListedOutage, Recoveries, RecoveryTime};
 pub struct Recovery(pub spec::Recovery);
 
 impl Recovery {
-    /// Measures a record. `heals`: when its heals took effect.
-    pub fn measure(&self, analysis: &Analysis, heals: &Heals) -> Measurement {
-        let record = analysis.record;
-        let Some(service) = Service::new(analysis, heals, &self.0) else {
+    /// Measures a record.
+    pub fn measure(&self, analysis: &Analysis, context: &Context) -> Measurement {
+        let Some(service) = Service::new(analysis, context, &self.0) else {
             return Measurement::new(Code::NoOperations, text::NO_OPERATION);
         };
-        let results = service.results(self.0.from);
+        let singles = service.results(self.0.from);
+        let results = Vec::from_iter(singles.iter().map(|one| sums::add_up(one, &service.outages)));
         if results.is_empty() {
             return Measurement::new(Code::NoFault, text::no_fault(self.0.fault.as_deref()));
         }
 
-        let writer = text::Writer { check: &self.0, model: &record.header.workload.model };
-        let (evaluation, deciding) = claim::combine(&results, FaultResult::evaluation);
+        let writer = text::Writer { check: &self.0, load: service.outages.load, context };
+        let (evaluation, deciding) = claim::combine(&results, |one| one.evaluate(self.0.within.0));
         let summary = match deciding {
             Some(result) => writer.problem(result),
             None => writer.pass(&results),
         };
         let mut measured = Measurement::new(evaluation, summary)
             .during(deciding.map(|result| result.fault))
-            .with_evidence(results.iter().map(|result| writer.evidence(result)));
+            .with_evidence(singles.iter().map(|result| writer.evidence(result)));
         add_figures(&mut measured, "", &results);
         // A deploy has a result for each replacement.
         for own in results.chunk_by(|one, next| one.fault.id == next.fault.id) {
@@ -61,7 +66,7 @@ impl Recovery {
         if at.since(injected.effective) <= record.header.workload.timeout.0 + self.0.window.0 {
             return false;
         }
-        Service::new(&Analysis::new(record), &Heals::default(), &self.0)
+        Service::new(&Analysis::new(record), &Context::default(), &self.0)
             .is_some_and(|service| service.has_survived(injected.effective, at))
     }
 }

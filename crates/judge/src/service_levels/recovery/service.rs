@@ -1,19 +1,20 @@
-//! Measures the outages of each fault, and compares them with the limit.
+//! Measures each outage of each fault by itself.
+//!
+//! Invariant: it never reads the limit, so no figure depends on that.
 
 use std::time::Duration;
 
+use super::context::Context;
 use super::result::{Doubts, Downtime, Ending, FaultResult, Help, NoFigure, Unserved};
 use crate::Code;
-use crate::claims::claim::{Claim, Evaluation};
 use crate::claims::return_time::{NoStart, Period, Seen};
 use crate::operations::NEVER;
 use crate::spec::{self, Since};
 use crate::times::analysis::Analysis;
-use crate::times::heals::Heals;
 use crate::times::load::{Load, Point};
-use crate::times::outages::owners::{self, OwnedOutage, Role, begins_by};
+use crate::times::outages::owners::{self, begins_by};
 use crate::times::outages::{
-    Edge, LateAnswer, NOTICEABLE, Outages, PartialOutage, Rule, Symptom, gaps,
+    Edge, NOTICEABLE, Outage, Outages, OwnedOutage, PartialOutage, Role, Rule, Symptom, gaps,
 };
 use crate::times::window::{Window, last_active};
 use firedrill_record::history::{FaultKind, FaultSpan, Time};
@@ -21,7 +22,7 @@ use firedrill_record::history::{FaultKind, FaultSpan, Time};
 /// The service that the clients observed, by the rule of one check.
 pub struct Service<'a> {
     load: &'a Load<'a>,
-    heals: &'a Heals,
+    context: &'a Context<'a>,
     check: &'a spec::Recovery,
     pub outages: Outages<'a>,
     /// The outages that count.
@@ -36,33 +37,36 @@ struct Return {
     /// `None`: the service stayed up.
     outage: Option<OwnedOutage>,
     end: Edge,
-    late_answer: Option<LateAnswer>,
+    /// When each kind of operation was back at the latest. [`NEVER`]: nothing shows that.
+    latest: Time,
+}
+
+impl Return {
+    fn after(owned: OwnedOutage) -> Return {
+        Return { outage: Some(owned), end: owned.outage.end, latest: owned.outage.end.latest }
+    }
 }
 
 impl<'a> Service<'a> {
     /// `None`: the record has no load.
     pub fn new(
         analysis: &'a Analysis<'a>,
-        heals: &'a Heals,
+        context: &'a Context<'a>,
         check: &'a spec::Recovery,
     ) -> Option<Service<'a>> {
+        let has_watched = analysis.record.has_watched_for_outages();
+        let analysis = if has_watched { analysis.extended() } else { analysis };
         let outages = analysis.outages(Rule::from_spec(check))?;
         let load = outages.load;
-        let owned = owners::assign(&outages, heals, check);
-        Some(Service { load, heals, check, outages, owned, normal_gap: gaps::normal_gap(load) })
+        let owned = owners::assign(&outages, &context.heals, check.from);
+        Some(Service { load, context, check, outages, owned, normal_gap: gaps::normal_gap(load) })
     }
 
-    /// The results of the faults that the check selects, with times that count from `since`.
+    /// The single times of the faults that the check selects. The first one of each counts from `since`.
     pub fn results(&self, since: Since) -> Vec<FaultResult<'a>> {
         let faults = self.load.record.faults.iter().enumerate();
-        let selected = faults.filter(|(_, fault)| self.judges(fault));
+        let selected = faults.filter(|(_, fault)| self.check.judges(fault));
         selected.map(|(position, fault)| self.check_fault(position, fault, since)).collect()
-    }
-
-    fn judges(&self, fault: &FaultSpan) -> bool {
-        self.check.fault.as_ref().is_none_or(|name| {
-            name.eq_ignore_ascii_case(&fault.fault) || *name == fault.number().to_string()
-        })
     }
 
     fn check_fault(&self, position: usize, fault: &'a FaultSpan, since: Since) -> FaultResult<'a> {
@@ -88,7 +92,7 @@ impl<'a> Service<'a> {
                 && (owned.owner.change == Since::Injection
                     || last_active(record, owned.outage.noticed_at).is_some());
             if !is_allowed && Some(owned.outage) != first_outage {
-                later.push(self.later_downtime(owned));
+                later.push(self.later_downtime(fault, owned, since));
             }
         }
         FaultResult { fault, first, later, unserved: Some(self.unserved(window, since)) }
@@ -105,133 +109,183 @@ impl<'a> Service<'a> {
             Since::Injection => window.injected.effective.since(window.injected.issued),
             Since::Heal => Duration::ZERO,
         };
-        // Evictions take place one by one, as the budgets allow.
-        let is_gradual = matches!(window.fault.kind(), FaultKind::Drain | FaultKind::Evict);
-        let observe = |origin, next| self.observe(origin, next, injection_time, is_gradual);
-        let time = period.time_until_back(self.check.within.0, observe);
-        let back = time.detail?;
-
-        let ending = match (time.most, back.late_answer) {
-            (Some(most), _) if time.includes_later_faults => Ending::BackAfterLaterFaults(most),
-            (Some(most), _) => Ending::Back(most),
-            (None, Some(answer)) => Ending::NoSuccess(answer.kind),
-            (None, None) => self.ending_at(time.end),
-        };
-        let mut doubts =
-            Doubts { late_answer: back.late_answer, injection_time, ..Doubts::default() };
-        if time.most.is_some() {
-            doubts.partial = self.partial_outage(time.origin, back.end, time.end);
-        }
-        if time.most.is_some() && since == Since::Injection {
-            self.add_help(&mut doubts, window, time.origin, &back);
-        }
-
-        let mut claim = time.claim;
-        if !window.has_witness(self.load) {
-            claim = claim.unbounded(Some(Code::NoWitness));
-        }
-        if since == Since::Injection && self.has_unjudged_outage(window) {
-            claim = claim.unbounded(Some(Code::CauseUnknown));
-        }
+        let (period, earlier_heal) = period.past_overlapping_faults(|at, next| self.seen(at, next));
+        let origin = period.origin();
+        let next = period.first_end();
+        let back = self.observe(origin, next, injection_time)?;
 
         // A slow stop fails requests long before it is confirmed.
-        let start = back.outage.map_or(time.origin, |owned| owned.outage.start.at);
-        let lead = time.origin.since(start).min(injection_time);
-        let from = if lead > self.check.window.0 / 2 { time.origin - lead } else { time.origin };
-        let until = if time.most.is_some() { back.end.at } else { back.end.at.min(time.end) };
-        Ok(Downtime {
-            outage: back.outage,
-            since,
-            from,
-            length: until.since(from),
-            least: time.least,
-            ending,
-            served_percent: self.outages.served_percent(from, until),
-            doubts,
-            evaluation: judge(claim, ending, &doubts),
-        })
+        let began = back.outage.map_or(origin, |owned| owned.outage.start.at);
+        let lead = origin.since(began).min(injection_time);
+        let at = if lead > self.check.window.0 / 2 { origin - lead } else { origin };
+        let mut start = Edge { earliest: origin - injection_time, at, latest: origin };
+        // Evictions take place one by one, as the budgets allow. The time in which the service was up does not count.
+        if matches!(window.fault.kind(), FaultKind::Drain | FaultKind::Evict) {
+            start.earliest = self.last_service(&back, start.earliest, origin);
+            start.latest = origin.min(back.latest);
+        }
+        let mut time = self.downtime(window.fault, since, start, &back, next, since);
+
+        let last_answer = self.outages.first_answers(back.end.at.max(origin));
+        let last_answer = last_answer.max_by_key(|answer| answer.at);
+        time.doubts.late_answer = last_answer.filter(|answer| answer.at > back.end.latest);
+        time.doubts.injection_time = injection_time;
+        time.doubts.earlier_heal = origin.since(earlier_heal.unwrap_or(origin));
+        if !window.has_witness(self.load) {
+            time.doubts.objection = Some(Code::NoWitness);
+        } else if since == Since::Injection && self.has_unjudged_outage(window) {
+            time.doubts.objection = Some(Code::CauseUnknown);
+        }
+        if let Some(answer) = time.doubts.late_answer {
+            if answer.at == NEVER {
+                time.ending = Ending::NoSuccess(answer.kind);
+            }
+            time.doubts.confirmation = answer.at.since(back.latest);
+        }
+        if time.most().is_some() {
+            let until = if back.end.at < next { next } else { self.load.ended_at };
+            time.doubts.partial = self.partial_outage(origin, back.end, until);
+            if since == Since::Injection {
+                self.add_help(&mut time.doubts, window, origin, &back);
+            }
+        }
+        Ok(time)
+    }
+
+    /// Until when the service certainly worked during an injection.
+    fn last_service(&self, back: &Return, issued: Time, effective: Time) -> Time {
+        let mut sent = self.load.between(issued, effective).iter();
+        let last_success = sent.rfind(|point| point.is_ok() && point.returned() < effective);
+        let outage_start = back.outage.map(|owned| owned.outage.start.earliest);
+        outage_start.or(last_success.map(Point::at)).unwrap_or(issued).clamp(issued, effective)
     }
 
     /// Measures an outage from its own start.
-    fn later_downtime(&self, owned: &OwnedOutage) -> Downtime<'a> {
+    fn later_downtime(&self, fault: &FaultSpan, owned: &OwnedOutage, since: Since) -> Downtime<'a> {
         let outage = &owned.outage;
-        let limit = self.check.within.0;
-        let next = self.load.next_fault(outage.noticed_at);
-        let least = self.outages.down_until(outage, next).since(outage.start.latest);
-        let most = outage.end.latest.since(outage.start.earliest);
-        let meets_next_fault = next < self.load.ended_at && outage.last_sign >= next;
-        let (ending, claim, until) = if outage.is_open() || meets_next_fault && most > limit {
-            let claim = Claim::at_least(least, limit, Code::TooShort);
-            (self.ending_at(next), claim, outage.end.at.min(next))
-        } else {
-            (Ending::Back(most), Claim::new(least, Some(most), limit), outage.end.at)
-        };
+        let mut back = Return::after(*owned);
+        let mut next = self.load.next_fault(outage.noticed_at);
+        if outage.symptom == Symptom::Slowness || owned.role == Role::Excused {
+            // Neither a later fault nor the end of the load could have changed them.
+            next = self.load.ended_at;
+            back.latest = outage.end.at;
+        }
+        let mut time = self.downtime(fault, owned.owner.change, outage.start, &back, next, since);
+        if owned.role == Role::Excused {
+            time.length = time.least;
+        }
 
-        let mut doubts = Doubts::default();
-        let is_slight = owned.role == Role::ShortWait
-            || outage.symptom == Symptom::StrayErrors && owned.parts == 1;
-        if ending == Ending::Back(most) && !is_slight {
-            doubts.partial = self.partial_outage(outage.start.at, outage.end, next);
+        let is_slight = owned.is_slight()
+            || outage.symptom == Symptom::StrayErrors
+            || self.is_usual_wait(owned);
+        if time.most().is_some() && !is_slight {
+            time.doubts.partial = self.partial_outage(outage.start.at, outage.end, next);
             if let Some(window) = last_active(self.load.record, outage.noticed_at) {
-                let back = Return { outage: Some(*owned), end: outage.end, late_answer: None };
-                self.add_help(&mut doubts, window, outage.start.at, &back);
+                self.add_help(&mut time.doubts, window, outage.start.at, &back);
             }
         }
+        time
+    }
+
+    /// Whether its owner had an earlier wait of about that length, as with answers in batches.
+    fn is_usual_wait(&self, wait: &OwnedOutage) -> bool {
+        let is_like = |other: &OwnedOutage| {
+            other.owner == wait.owner
+                && other.outage.symptom == Symptom::Wait
+                && other.outage.start.at < wait.outage.start.at
+                && 2 * other.outage.length() >= wait.outage.length()
+        };
+        wait.role == Role::Wait && self.owned.iter().any(is_like)
+    }
+
+    /// Measures the whole time from a `start` after a `change` of a fault. Only the part before the `next` injection is
+    /// certainly due to that fault. `since`: from where the check counts.
+    fn downtime(
+        &self,
+        fault: &FaultSpan,
+        change: Since,
+        start: Edge,
+        back: &Return,
+        mut next: Time,
+        since: Since,
+    ) -> Downtime<'a> {
+        // With `from: heal`, each further fault allows its own outage.
+        if since == Since::Injection {
+            next = self.end_of_series(fault, next);
+        }
+        let outage = back.outage.map(|owned| owned.outage);
+        let down_until = outage.map_or(Time::ZERO, |one| self.outages.down_until(&one, next));
+        let most = back.latest.max(start.latest).since(start.earliest);
+        let ending = if back.latest == NEVER {
+            Ending::EndOfLoad
+        } else if next < self.load.ended_at
+            && outage.map_or(back.end.at, |one| one.last_sign) >= next
+        {
+            Ending::BackAfterLaterFaults(most)
+        } else {
+            Ending::Back(most)
+        };
         Downtime {
-            outage: Some(*owned),
-            since: owned.owner.change,
-            from: outage.start.at,
-            length: until.since(outage.start.at),
-            least,
+            outage: back.outage,
+            parts: 1,
+            since: change,
+            start,
+            end: back.end.at,
+            length: back.end.at.since(start.at),
+            least: down_until.since(start.latest),
             ending,
-            served_percent: self.outages.served_percent(outage.start.at, until),
-            doubts,
-            evaluation: judge(claim, ending, &doubts),
+            served_percent: self.outages.served_percent(start.at, back.end.at),
+            doubts: Doubts::default(),
         }
     }
 
-    fn ending_at(&self, end: Time) -> Ending {
-        if end < self.load.ended_at { Ending::NextFault } else { Ending::EndOfLoad }
+    /// The faults of one `every` share an unbroken outage. If the `next` injection is of the same one as this fault,
+    /// returns the first that is not.
+    fn end_of_series(&self, fault: &FaultSpan, next: Time) -> Time {
+        let later = || Window::all(self.load.record).filter(|other| other.injected.issued >= next);
+        if later().all(|other| other.injected.issued != next) {
+            return next;
+        }
+        let others = later().filter(|other| !self.context.are_of_one_series(fault, other.fault));
+        others.map(|other| other.injected.issued).fold(self.load.ended_at, Time::min)
     }
 
-    /// Says when the service was back after a change, as far as that shows before the `next` fault. The change was
-    /// complete at `origin`, and may have taken effect `lead` earlier. If it `is_gradual`, the part of that time in
-    /// which the service was up does not count.
+    /// What the rule for overlapping faults needs to know about the time between a change and the `next` one.
+    fn seen(&self, origin: Time, next: Time) -> Seen<()> {
+        let back = match self.observe(origin, next, Duration::ZERO) {
+            Ok(back) => back,
+            Err(reason) => return Seen::nothing(reason.code(), ()),
+        };
+        let down_until = |outage: Outage| self.outages.down_until(&outage, next);
+        let down_until = back.outage.map_or(Time::ZERO, |owned| down_until(owned.outage));
+        let is_still_down = back.outage.map_or(back.end.at, |owned| owned.outage.last_sign) >= next;
+        if back.latest == NEVER || is_still_down && next < self.load.ended_at {
+            return Seen::not_back(down_until, Code::TooShort, ());
+        }
+        Seen::back(down_until, back.latest.max(origin), ())
+    }
+
+    /// Says when the service was back after a change that was complete at `origin`, and may have taken effect `lead`
+    /// earlier. If nothing shows that before the `next` fault, it looks beyond that.
     fn observe(
         &self,
         origin: Time,
-        next: Time,
+        mut next: Time,
         lead: Duration,
-        is_gradual: bool,
-    ) -> Seen<Result<Return, NoFigure<'a>>> {
-        let mut back = match self.find_return(origin, next, lead) {
-            Ok(back) => back,
-            Err(reason) => return Seen::nothing(reason.code(), Err(reason)),
-        };
-        let mut down_until = Time::ZERO;
-        if let Some(OwnedOutage { outage, .. }) = &back.outage {
-            down_until = self.outages.down_until(outage, next);
-            if outage.is_open() || next < self.load.ended_at && outage.last_sign >= next {
-                return Seen::not_back(down_until, Code::TooShort, Ok(back));
-            }
+    ) -> Result<Return, NoFigure<'a>> {
+        let first_try = self.find_return(origin, next, lead);
+        let mut found = first_try;
+        while matches!(found, Err(NoFigure::TooShort(_))) && next < self.load.ended_at {
+            next = self.load.next_fault(next);
+            found = self.find_return(origin, next, lead);
         }
+        let mut back = found.or(first_try)?;
 
         // The service is back only when each kind of operation is.
-        let served_from = back.end.at.max(origin);
-        let late_answer = self.outages.late_answer(served_from, origin + self.check.within.0);
-        back.late_answer = late_answer.filter(|answer| answer.at > back.end.latest);
-        match back.late_answer.map_or(back.end.latest, |answer| answer.at) {
-            NEVER => Seen::not_back(down_until, Code::TooUncertain, Ok(back)),
-            latest if is_gradual => {
-                let mut sent = self.load.between(origin - lead, origin).iter();
-                let last_success = sent.rfind(|point| point.is_ok() && point.returned() < origin);
-                let start = back.outage.map(|owned| owned.outage.start.earliest);
-                let start = start.or(last_success.map(|point| point.at())).unwrap_or(Time::ZERO);
-                let latest = latest + origin.since(start).min(lead);
-                Seen::back(down_until, latest.max(origin), Ok(back))
-            }
-            latest => Seen::back(down_until, latest.max(origin) + lead, Ok(back)),
-        }
+        let answers = self.outages.first_answers(back.end.at.max(origin));
+        let doubtful = answers.filter(|answer| !answer.agrees).map(|answer| answer.at);
+        back.latest = doubtful.fold(back.latest, Time::max);
+        Ok(back)
     }
 
     /// Looks up the outage that was in effect after a change, or else the first success.
@@ -247,10 +301,12 @@ impl<'a> Service<'a> {
                 let is_caused = *role == Role::Direct && owner.issued <= origin;
                 let precedes_next = outage.noticed_at < next || outage.start.at + NOTICEABLE < next;
                 outage.end.at > origin - lead
+                    && outage.symptom != Symptom::Slowness
+                    && *role != Role::Excused
                     && (is_caused || precedes_next && begins_by(outage, origin, window))
             });
         if let Some(owned) = candidates.next_back() {
-            return Ok(Return { outage: Some(*owned), end: owned.outage.end, late_answer: None });
+            return Ok(Return::after(*owned));
         }
 
         let too_short = NoFigure::TooShort(next.since(origin));
@@ -263,7 +319,7 @@ impl<'a> Service<'a> {
             return Err(if is_idle { NoFigure::Idle } else { too_short });
         };
         let end = Edge { earliest: origin, at: success.at(), latest: success.returned() };
-        Ok(Return { outage: None, end, late_answer: None })
+        Ok(Return { outage: None, end, latest: end.latest })
     }
 
     /// Returns the errors since `from` that may continue, although the outage seemed to `end`. Looks `until` a time,
@@ -292,8 +348,8 @@ impl<'a> Service<'a> {
     /// Whether the service had been back from a fault for a window at this time.
     pub fn has_survived(&self, injected: Time, at: Time) -> bool {
         let recent = at - self.check.window.0;
-        let is_down = self.owned.iter().any(|OwnedOutage { outage, role, .. }| {
-            *role != Role::ShortWait && outage.noticed_at < at && outage.end.at > recent
+        let is_down = self.owned.iter().any(|owned| {
+            !owned.is_slight() && owned.outage.noticed_at < at && owned.outage.end.at > recent
         });
         let back = self.find_return(injected, at, Duration::ZERO);
         !is_down && back.is_ok_and(|back| self.was_back(injected, &back, at))
@@ -301,11 +357,12 @@ impl<'a> Service<'a> {
 
     /// Adds the heal that may have ended an outage during a fault.
     fn add_help(&self, doubts: &mut Doubts<'a>, window: Window<'a>, from: Time, back: &Return) {
-        let latest = back.late_answer.map_or(back.end.latest, |answer| answer.at);
         let helper = window.helped_by(
-            self.heals,
+            &self.context.heals,
             |heal| self.was_back(from, back, heal),
-            |heal| (from..=latest).contains(&heal) && self.may_be_down(from, heal, back.end.at),
+            |heal| {
+                (from..=back.latest).contains(&heal) && self.may_be_down(from, heal, back.end.at)
+            },
         );
         let Some(fault) = helper else { return };
         let healed = fault.healed.as_ref().map_or(NEVER, |heal| heal.issued);
@@ -337,11 +394,11 @@ impl<'a> Service<'a> {
     /// result would have that outage, although this fault may have caused it.
     fn has_unjudged_outage(&self, window: Window) -> bool {
         let Some(heal) = &window.fault.healed else { return false };
-        self.owned.iter().any(|OwnedOutage { outage, owner, role, .. }| {
+        self.owned.iter().any(|owned @ OwnedOutage { outage, owner, .. }| {
             (window.injected.issued..heal.issued).contains(&owner.issued)
-                && *role != Role::ShortWait
+                && !owned.is_slight()
                 && outage.end.latest >= heal.issued
-                && !self.judges(&self.load.record.faults[owner.fault])
+                && !self.check.judges(&self.load.record.faults[owner.fault])
         })
     }
 
@@ -360,25 +417,4 @@ impl<'a> Service<'a> {
             resolution: resolution + from.since(window.injected.issued) + self.normal_gap,
         }
     }
-}
-
-/// Applies the doubts to the claim that a time is within the limit.
-fn judge(mut claim: Claim<Duration>, ending: Ending, doubts: &Doubts) -> Evaluation {
-    if doubts.help.is_some() {
-        claim = claim.unbounded(Some(Code::EndedByHeal));
-    }
-    if doubts.partial.is_some() {
-        claim = claim.unbounded(Some(Code::TooUncertain));
-    }
-    if doubts.down_until_heal().is_some() {
-        let evaluation = claim.judge(Code::NotRecovered);
-        // A finer range would not lead to a pass.
-        return if evaluation == Code::TooUncertain {
-            Code::EndedByHeal.into()
-        } else {
-            evaluation
-        };
-    }
-    let stays_down = matches!(ending, Ending::NextFault | Ending::EndOfLoad);
-    claim.judge(if stays_down { Code::NotRecovered } else { Code::RecoveryTooSlow })
 }

@@ -4,8 +4,8 @@ use std::ops::Range;
 
 use crate::blame::{Blame, Relation};
 use crate::fixtures::{add, done, kill, ms, record, whole};
+use crate::service_levels::recovery::Context;
 use crate::spec::{Recovery, Since};
-use crate::times::heals::Heals;
 use crate::{Analysis, Code, Finding, Scope, ScopedCheck, Spec, key_figures};
 use firedrill_record::history::FaultSpan;
 use firedrill_record::history::run::{NodeChange, NodeState, Run};
@@ -15,7 +15,7 @@ use firedrill_record::quantity::{Rate, Span};
 
 /// Returns a load of 30 s at 200/s, with a fault from 6 s to 16 s. One operation in `every` is `rare`. Those fail
 /// during `down`, in ms.
-fn drill(model: &str, rare: &Call, every: u32, down: Range<f64>) -> Record {
+pub(super) fn drill(model: &str, rare: &Call, every: u32, down: Range<f64>) -> Record {
     let mut record = record(model);
     whole(&mut record, 30_000.0);
     record.header.workload.rate = Rate::per_second_of(200.0).unwrap();
@@ -34,7 +34,7 @@ fn mix(every: u32, down: Range<f64>) -> Record {
     drill("requests", &Call::Read { key: 3 }.for_request(1), every, down)
 }
 
-fn judge(record: &Record, seconds: u64) -> Finding {
+pub(super) fn judge(record: &Record, seconds: u64) -> Finding {
     Spec::Recovery(Recovery::within(Span::secs(seconds))).build().check(record)
 }
 
@@ -42,7 +42,7 @@ fn judge(record: &Record, seconds: u64) -> Finding {
 fn service_is_back_when_its_rare_request_is() {
     let record = mix(200, 6000.0..16_000.0);
     insta::assert_snapshot!(judge(&record, 5).summary, @r"
-    fault 1: kill n1: still down after 10.000 s for request 2 of the mix with 99% of all operations served, when firedrill restarted n1; back 5.0 ms later, allowed 5s
+    fault 1: kill n1: still down after 10.000 s for request 2 of the mix (1% of the operations failed), when firedrill restarted n1; back 5.0 ms later, allowed 5s
     ");
     let record = mix(200, 6000.0..14_000.0);
     let codes = [5, 8, 10].map(|limit| judge(&record, limit).code);
@@ -147,12 +147,12 @@ fn late_outage_after_a_heal_fails_only_beyond_the_limit() {
     assert_eq!(codes([29_500.0, 30_000.0]), [Code::TooShort; 2]);
     assert_eq!(codes([23_000.0, 29_200.0]), [Code::NotRecovered; 2]);
     insta::assert_snapshot!(judge(&mix(2, 28_000.0..30_000.0), 5).summary, @r"
-    fault 1: kill n1: after the heal, from 28.005 s: not back after 1.995 s for request 2 of the mix with 49% of all operations served, when the load ended, allowed 5s; that is too short for a verdict
+    fault 1: kill n1: after the heal, from 28.005 s: not back after 1.995 s for request 2 of the mix (half of the operations failed), when the load ended, allowed 5s; that is too short for a verdict
     ");
 }
 
 #[test]
-fn later_outage_is_no_part_of_a_recovery_after_the_heal() {
+fn later_outages_are_added_to_a_recovery_after_the_heal() {
     // The fault is healed at 16 s, and service is back at 17 s.
     let code = |later: &[[f64; 2]]| {
         let all = [[6000.0, 17_000.0]].iter().chain(later).map(|[from, to]| *from..*to);
@@ -163,12 +163,13 @@ fn later_outage_is_no_part_of_a_recovery_after_the_heal() {
     assert_eq!(code(&[[23_000.0, 23_500.0]]), Code::Ok);
     assert_eq!(code(&[[23_000.0, 26_000.0]]), Code::RecoveryTooSlow);
     assert_eq!(code(&[[18_500.0, 19_000.0]]), Code::RecoveryTooSlow, "not back for long");
-    assert_eq!(code(&[[21_000.0, 21_500.0], [26_000.0, 26_500.0]]), Code::RecoveryTooSlow);
-    assert_eq!(code(&[[28_500.0, 30_000.0]]), Code::TooShort);
+    assert_eq!(code(&[[21_000.0, 21_400.0], [26_000.0, 26_400.0]]), Code::Ok);
+    assert_eq!(code(&[[21_000.0, 21_600.0], [26_000.0, 26_600.0]]), Code::RecoveryTooSlow);
+    assert_eq!(code(&[[29_300.0, 30_000.0]]), Code::TooShort);
 }
 
 #[test]
-fn blame_is_on_the_outage_that_missed_the_limit() {
+fn blame_has_the_outages_that_missed_the_limit() {
     let outages = [6000.0..17_000.0, 23_000.0..26_000.0];
     let run = Run::from(with_outages(mix(2, 0.0..0.0), &outages));
     let spec: Spec = serde_yaml::from_str("recovery: {within: 2s, from: heal}").unwrap();
@@ -179,7 +180,8 @@ fn blame_is_on_the_outage_that_missed_the_limit() {
         Some(&check),
         &check.spec.build().check(&run.record),
     );
-    assert_eq!((blame.periods[0][0], blame.faults[0].1), (ms(23_000.0), Relation::Earlier));
+    assert_eq!(blame.periods.last(), Some(&[ms(23_000.0), ms(26_000.0)]));
+    assert_eq!(blame.faults[0].1, Relation::Injected);
 }
 
 #[test]
@@ -233,7 +235,7 @@ fn cut_off_and_stopped(node: &str, state: NodeState) -> Run {
 
 fn judge_run(run: &Run) -> Code {
     let check = super::Recovery(Recovery::within(Span::secs(14)));
-    check.measure(&Analysis::new(&run.record), &Heals::of(run)).evaluation.code()
+    check.measure(&Analysis::new(&run.record), &Context::of(run)).evaluation.code()
 }
 
 #[test]
@@ -371,7 +373,7 @@ fn reads_of_a_cache_do_not_hide_that_writes_wait() {
 
 /// A load of 50 s at 20/s, with a fault from 5 s to 35 s. `answer` gets the time since the injection in ms, and returns
 /// the wait for a success.
-fn pattern(answer: impl Fn(u32) -> Option<u32>) -> Record {
+pub(super) fn pattern(answer: impl Fn(u32) -> Option<u32>) -> Record {
     let mut record = record("register");
     whole(&mut record, 50_000.0);
     record.header.workload.rate = Rate::per_second_of(20.0).unwrap();
@@ -385,7 +387,7 @@ fn pattern(answer: impl Fn(u32) -> Option<u32>) -> Record {
     record
 }
 
-fn failing(fails: impl Fn(u32) -> bool) -> Record {
+pub(super) fn failing(fails: impl Fn(u32) -> bool) -> Record {
     pattern(|at| if fails(at) { None } else { Some(0) })
 }
 
@@ -393,13 +395,16 @@ fn failing(fails: impl Fn(u32) -> bool) -> Record {
 fn rows_of_the_manual_have_their_figures() {
     let records = [
         failing(|at| at < 2000 || [18_000, 18_300, 25_000].contains(&at)),
-        failing(|at| at < 2000 || (18_000..18_500).contains(&at)),
+        failing(|at| at < 2000 || at < 20_000 && (9000..9500).contains(&(at % 10_000))),
+        failing(|at| at < 30_000 && at % 16_000 < 7000),
         failing(|at| at < 2000 || (8000..22_000).contains(&at)),
         failing(|at| at < 2000 || at < 30_000 && (1500..2000).contains(&(at % 4000))),
         failing(|at| at < 30_000 && at % 1000 == 0),
         failing(|at| at % 10_000 == 4000),
         pattern(|at| Some(if at < 30_000 { 1500 - at % 1500 } else { 0 })),
         pattern(|at| Some(12_000_u32.saturating_sub(at))),
+        pattern(|_| Some(8000)),
+        failing(|at| at < 30_000 && at % 150 == 0),
         failing(|at| at < 32_400),
         failing(|at| !(2000..43_300).contains(&at)),
     ];
@@ -407,32 +412,35 @@ fn rows_of_the_manual_have_their_figures() {
     let lines = findings.map(|finding| format!("{}: {}", finding.code, finding.summary));
     insta::assert_snapshot!(lines.join("\n"), @r"
 ok: outage 2.000 s (1.950 s to 2.002 s), allowed 10s
-ok: outage 2.000 s (1.950 s to 2.002 s), later 500 ms, allowed 10s
-recovery-too-slow: fault 1: kill n1: later, from 13.000 s: outage 14.000 s (13.950 s to 14.050 s), allowed 10s
-not-recovered: fault 1: kill n1: not stable: 8 outages in 30.000 s with 81% of all operations served, allowed 10s
-not-recovered: fault 1: kill n1: still down after 30.000 s with 94% of all operations served, when firedrill restarted n1; back 0 ms later, allowed 10s
+ok: down for 3.000 s in 3 outages (2.850 s to 3.102 s), allowed 10s
+recovery-too-slow: fault 1: kill n1: down for 14.000 s in 2 outages (13.900 s to 14.052 s), allowed 10s
+recovery-too-slow: fault 1: kill n1: down for 16.000 s in 2 outages (15.900 s to 16.052 s), allowed 10s
+not-recovered: fault 1: kill n1: not stable: 8 outages in 30.000 s (19% of the operations failed), allowed 10s
+not-recovered: fault 1: kill n1: still down after 30.000 s (6% of the operations failed), when firedrill restarted n1; back 0 ms later, allowed 10s
 ok: outage 0 ms (0 ms to 2.0 ms), allowed 10s
-ok: outage 1.450 s (1.300 s to 1.502 s), longest wait 1.450 s, allowed 10s
+ok: no errors; the longest wait was 1.502 s, allowed 10s
 recovery-too-slow: fault 1: kill n1: outage 12.000 s (11.950 s to 12.002 s), allowed 10s
+ok: no errors; the longest wait was 8.002 s, allowed 10s
+not-recovered: fault 1: kill n1: still down after 30.000 s (a third of the operations failed), when firedrill restarted n1; back 0 ms later, allowed 10s
 not-recovered: fault 1: kill n1: still down after 30.000 s, when firedrill restarted n1; back 2.400 s later, allowed 10s
 too-short: fault 1: kill n1: after the heal, from 48.300 s: not back after 1.700 s, when the load ended, allowed 10s; that is too short for a verdict
 ");
 }
 
 #[test]
-fn check_key_figure_list_and_blame_have_the_same_outage() {
+fn check_key_figure_list_and_blame_have_the_same_outages() {
     let run = Run::from(failing(|at| at < 2000 || (8000..22_000).contains(&at)));
     let rule = Recovery::within(Span::secs(10));
     let finding = judge(&run.record, 10);
     let all = key_figures::recoveries(&run, &rule);
-    assert_eq!(finding.figures["recovery_ms"], 14_000.0);
-    assert_eq!(key_figures::longest(&all.times).unwrap().value, 14_000.0);
+    assert_eq!(finding.figures["recovery_ms"], 16_000.0);
+    assert_eq!(key_figures::longest(&all.times).unwrap().value, 16_000.0);
     let periods = Vec::from_iter(all.outages.iter().map(|outage| outage.period()));
     assert_eq!(periods, [(ms(5000.0), ms(7000.0)), (ms(13_000.0), ms(27_000.0))]);
     let check = ScopedCheck::new(Spec::Recovery(rule), Scope::All, None);
     assert_eq!(
         Blame::of(&run, &crate::Analysis::new(&run.record), Some(&check), &finding).periods,
-        [[ms(13_000.0), ms(27_000.0)]]
+        [[ms(5000.0), ms(7000.0)], [ms(13_000.0), ms(27_000.0)]]
     );
 }
 
@@ -451,7 +459,7 @@ fn clients_that_slow_down_are_not_served() {
 }
 
 #[test]
-fn operations_that_hang_next_to_served_ones_count_but_slow_ones_do_not() {
+fn operations_that_wait_next_to_served_ones_count() {
     // Every second operation goes to a bad server until this time, and then takes this long.
     let half = |until: u32, time: fn(u32) -> u32| {
         pattern(|at| Some(if at < until && at % 100 == 0 { time(at) } else { 0 }))
@@ -460,9 +468,9 @@ fn operations_that_hang_next_to_served_ones_count_but_slow_ones_do_not() {
         [half(30_000, |at| 30_000 - at), half(2000, |at| 30_000 - at), half(30_000, |_| 2000)];
     let findings = records.map(|record| judge(&record, 10));
     assert_eq!(findings.each_ref().map(|one| one.code), [Code::NotRecovered, Code::Ok, Code::Ok]);
-    assert_eq!(findings.map(|one| (one.figures["recovery_ms"] / 1e3).round()), [30.0, 2.0, 0.0]);
+    assert_eq!(findings.map(|one| (one.figures["recovery_ms"] / 1e3).round()), [30.0, 2.0, 2.0]);
     let retried_late = half(30_000, |at| (30_000 - at).min(12_000));
-    assert_eq!(judge(&retried_late, 10).code, Code::NotRecovered);
+    assert_eq!(judge(&retried_late, 10).code, Code::RecoveryTooSlow);
 }
 
 #[test]

@@ -2,11 +2,13 @@
 
 use std::time::Duration;
 
+use super::context::Context;
 use super::result::{Downtime, Ending, FaultResult, NoFigure};
 use crate::spec::{self, Since};
-use crate::times::outages::owners::Role;
+use crate::times::load::Load;
+use crate::times::outages::{NEW_USERS, Role, Symptom, UNSTABLE};
 use crate::{Code, describe};
-use firedrill_record::history::FaultSpan;
+use firedrill_record::history::{FaultSpan, Record};
 
 pub const NO_OPERATION: &str = "the clients invoked no operation: no figure";
 
@@ -19,9 +21,13 @@ pub fn no_fault(name: Option<&str>) -> String {
 }
 
 /// Names a kind of operation.
-pub fn kind(model: &str, kind: u32) -> String {
-    match (model, kind) {
-        ("requests", _) => format!("request {} of the mix", kind + 1),
+pub fn kind(record: &Record, context: &Context, kind: u32) -> String {
+    match (record.header.workload.model.as_str(), kind) {
+        (_, NEW_USERS) => "new connections".into(),
+        ("requests", _) => match context.requests.get(kind as usize) {
+            Some(name) => format!("`{name}`"),
+            None => format!("request {} of the mix", kind + 1),
+        },
         ("queue", 0) => "dequeues".into(),
         ("queue", _) => "enqueues".into(),
         (_, 0) => "reads".into(),
@@ -29,18 +35,47 @@ pub fn kind(model: &str, kind: u32) -> String {
     }
 }
 
-/// Describes the results of a check, for a workload with this model.
+/// Says which share of the operations failed or waited, if this percentage was served.
+pub fn failed_share(record: &Record, served_percent: u8, is_wait: bool) -> String {
+    let fractions = [
+        (25, "a quarter"),
+        (33, "a third"),
+        (50, "half"),
+        (67, "two thirds"),
+        (75, "three quarters"),
+    ];
+    let percent = 100_u8.saturating_sub(served_percent);
+    let share = match fractions.iter().find(|(near, _)| percent.abs_diff(*near) <= 3) {
+        Some((_, words)) => words.to_string(),
+        None => format!("{percent}%"),
+    };
+    let noun = if record.header.workload.client == "http" { "requests" } else { "operations" };
+    format!("{share} of the {noun} {}", if is_wait { "waited" } else { "failed" })
+}
+
+/// Describes the results of a check.
 pub struct Writer<'a> {
     pub check: &'a spec::Recovery,
-    pub model: &'a str,
+    pub load: &'a Load<'a>,
+    pub context: &'a Context<'a>,
 }
 
 impl Writer<'_> {
-    /// Summarizes a pass: the longest first time, the longest other outage, and the longest wait.
+    /// Summarizes a pass: the longest first time, the longest other one, and the longest wait.
     pub fn pass(&self, results: &[FaultResult]) -> String {
-        let mut parts = vec![];
+        let later = results.iter().flat_map(|result| &result.later);
+        let wait = later.clone().filter(|time| time.has_role(Role::Wait)).max_by_key(|t| t.length);
         let firsts = results.iter().filter_map(|result| Some((result.fault, result.first.ok()?)));
-        if let Some((fault, time)) = firsts.max_by_key(|(_, time)| time.length) {
+        let first = firsts.max_by_key(|(_, time)| time.length);
+        if let Some(wait) = wait
+            && self.has_no_errors()
+            && first.is_none_or(|(_, first)| first.length < wait.length)
+        {
+            return format!("no errors; {}, allowed {}", longest_wait(wait), self.check.within);
+        }
+
+        let mut parts = vec![];
+        if let Some((fault, time)) = first {
             let mut text = self.first(&time);
             // The outage of the whole drill may have begun earlier.
             if self.check.fault.is_some() {
@@ -49,12 +84,10 @@ impl Writer<'_> {
             }
             parts.push(text);
         }
-        let later = results.iter().flat_map(|result| &result.later);
-        let others = later.clone().filter(|time| !is_short_wait(time));
-        if let Some(time) = others.max_by_key(|time| time.length) {
-            parts.push(format!("{} {}", occasion(time), ms(time.length)));
+        if let Some(time) = later.filter(|time| is_listed(time)).max_by_key(|time| time.length) {
+            parts.push(format!("{} {}", occasion(time), amount(time)));
         }
-        parts.extend(longest_wait(later));
+        parts.extend(wait.map(longest_wait));
         format!("{}, allowed {}", parts.join(", "), self.check.within)
     }
 
@@ -62,7 +95,7 @@ impl Writer<'_> {
     pub fn problem(&self, result: &FaultResult) -> String {
         let fault = describe::fault(result.fault);
         let within = self.check.within;
-        let time = match result.deciding() {
+        let time = match result.deciding(within.0) {
             Ok(time) => time,
             Err(reason) => return format!("{fault}: {}, allowed {within}", no_figure(reason)),
         };
@@ -71,12 +104,16 @@ impl Writer<'_> {
         format!("{fault}: {figure}, allowed {within}{}", self.doubt(result.fault, time))
     }
 
-    /// Describes a fault with all its outages.
+    /// Describes a fault with each of its outages.
     pub fn evidence(&self, result: &FaultResult) -> String {
         let mut parts = vec![result.first.map_or_else(no_figure, |time| self.first(&time))];
-        let others = result.later.iter().filter(|time| !is_short_wait(time));
-        parts.extend(others.map(|time| self.later(time)));
-        parts.extend(longest_wait(result.later.iter()));
+        let others = Vec::from_iter(result.later.iter().filter(|time| is_listed(time)));
+        parts.extend(others.iter().take(UNSTABLE).map(|time| self.later(time)));
+        if others.len() > UNSTABLE {
+            parts.push(describe::count(others.len() - UNSTABLE, "further outage"));
+        }
+        let waits = result.later.iter().filter(|time| time.has_role(Role::Wait));
+        parts.extend(waits.max_by_key(|time| time.length).map(longest_wait));
         if let Some(unserved) = result.unserved.filter(|time| !time.total.is_zero()) {
             let mut text = format!("no client was served for {}", ms(unserved.total));
             if unserved.longest < unserved.total {
@@ -87,50 +124,78 @@ impl Writer<'_> {
         format!("{}: {}", describe::fault(result.fault), parts.join("; "))
     }
 
+    fn has_no_errors(&self) -> bool {
+        self.load.has_no_errors(self.load.first_fault, self.load.ended_at)
+    }
+
+    fn kind(&self, number: u32) -> String {
+        kind(self.load.record, self.context, number)
+    }
+
     fn first(&self, time: &Downtime) -> String {
         self.figure(if time.since == Since::Heal { "recovery" } else { "outage" }, time)
     }
 
     fn later(&self, time: &Downtime) -> String {
-        format!("{}, from {}: {}", occasion(time), time.from, self.figure("outage", time))
+        if time.outage.is_some_and(|owned| owned.outage.symptom == Symptom::Slowness) {
+            let errors = if self.has_no_errors() { "no errors; " } else { "" };
+            let when = if time.since == Since::Heal { " after the heal" } else { "" };
+            return format!("{errors}{}{when}", longest_wait(time));
+        }
+        format!("{}, from {}: {}", occasion(time), time.start.at, self.figure("outage", time))
     }
 
     fn figure(&self, name: &str, time: &Downtime) -> String {
+        let lagging = time.outage.and_then(|owned| owned.outage.lagging_kind());
+        let subject = lagging.map(|kind| format!(" for {}", self.kind(kind))).unwrap_or_default();
+        let share = time
+            .served_percent
+            .map(|percent| failed_share(self.load.record, percent, !time.has_errors()))
+            .filter(|_| time.outage.is_some());
+        let detail = |range: Option<String>| {
+            let remarks = Vec::from_iter(range.into_iter().chain(share.clone())).join("; ");
+            if remarks.is_empty() { subject.clone() } else { format!("{subject} ({remarks})") }
+        };
         let length = ms(time.length);
-        let mut detail = String::new();
-        if let Some(lagging) = time.outage.and_then(|owned| owned.outage.lagging_kind()) {
-            detail += &format!(" for {}", kind(self.model, lagging));
+        if time.parts >= UNSTABLE {
+            return format!("not stable: {} outages in {length}{}", time.parts, detail(None));
         }
-        if let Some(share) = time.served_percent {
-            detail += &format!(" with {share}% of all operations served");
+        let until_heal = time.doubts.help.and_then(|help| Some((help.fault, help.down_for?)));
+        if time.parts > 1 {
+            let end = match (until_heal, time.ending) {
+                (Some((fault, _)), _) => format!(", the last until {}", describe_heal(fault)),
+                (None, Ending::EndOfLoad) => ", the last until the load ended".into(),
+                _ => String::new(),
+            };
+            return format!("down for {}{}{end}", amount(time), detail(range(time)));
         }
-        let parts = time.outage.map_or(1, |owned| owned.parts);
-        if parts > 1 {
-            return format!("not stable: {parts} outages in {length}{detail}");
-        }
-        if let Some(help) = time.doubts.help
-            && let Some(down_for) = help.down_for
-        {
-            let (before, after) = (ms(down_for), ms(time.length.saturating_sub(down_for)));
-            let heal = describe_heal(help.fault);
-            return format!("still down after {before}{detail}, when {heal}; back {after} later");
+        if let Some((fault, down_for)) = until_heal {
+            return format!(
+                "still down after {}{}, when {}; back {} later",
+                ms(down_for),
+                detail(None),
+                describe_heal(fault),
+                ms(time.length.saturating_sub(down_for))
+            );
         }
         match time.ending {
-            Ending::Back(most) if ms(time.least) != ms(most) => {
-                format!("{name} {length} ({} to {}){detail}", ms(time.least), ms(most))
+            Ending::Back(_) | Ending::NoSuccess(_) => {
+                format!("{name} {length}{}", detail(range(time)))
             }
-            Ending::Back(_) | Ending::NoSuccess(_) => format!("{name} {length}{detail}"),
-            Ending::BackAfterLaterFaults(_) => format!("{name} at most {length}"),
-            Ending::NextFault => {
-                format!("not back after {length}{detail}, when the next fault began")
+            Ending::BackAfterLaterFaults(_) => format!(
+                "{name} {length}{}, of which {} came before the next fault",
+                detail(None),
+                ms(time.least)
+            ),
+            Ending::EndOfLoad => {
+                format!("not back after {length}{}, when the load ended", detail(None))
             }
-            Ending::EndOfLoad => format!("not back after {length}{detail}, when the load ended"),
         }
     }
 
     /// Says why a time has no verdict, and what to change.
     fn doubt(&self, fault: &FaultSpan, time: &Downtime) -> String {
-        match (time.evaluation.code(), time.doubts.help, time.doubts.partial) {
+        match (time.evaluate(self.check.within.0).code(), time.doubts.help, time.doubts.partial) {
             (Code::EndedByHeal | Code::TooUncertain, help, Some(partial)) => format!(
                 "; but {:.0}% of the operations still failed until {}, and too few succeeded in \
                  time to show that this has ended: raise `rate`, or {}",
@@ -149,6 +214,9 @@ impl Writer<'_> {
             (Code::TooUncertain, ..) => {
                 format!("; that is too uncertain for a verdict, because {}", self.uncertainty(time))
             }
+            (Code::TooShort, ..) if time.ending != Ending::EndOfLoad => {
+                "; that fault may have prolonged it: leave more time between them".into()
+            }
             (Code::TooShort, ..) => "; that is too short for a verdict".into(),
             (Code::NoWitness, ..) => describe::without_witness(fault),
             _ => String::new(),
@@ -158,39 +226,54 @@ impl Writer<'_> {
     /// The main cause of a wide range.
     fn uncertainty(&self, time: &Downtime) -> String {
         if let Ending::NoSuccess(number) = time.ending {
-            return format!("there was no later success for {}", kind(self.model, number));
+            return format!("there was no later success for {}", self.kind(number));
         }
         if Some(2 * time.doubts.injection_time) > time.resolution() {
             return format!("the injection took {}", ms(time.doubts.injection_time));
         }
-        let late_answer = time.doubts.late_answer;
+        let is_range_met = time.most().is_some_and(|most| most <= self.check.within.0);
+        let late_answer = time.doubts.late_answer.filter(|answer| !answer.agrees || is_range_met);
         if let Some(answer) = late_answer.filter(|answer| answer.has_waited) {
-            return format!("{} waited that long for an answer", kind(self.model, answer.kind));
+            return format!("{} waited that long for an answer", self.kind(answer.kind));
         }
         let lagging = time.outage.and_then(|owned| owned.outage.lagging_kind());
         match late_answer.map(|answer| answer.kind).or(lagging) {
             Some(number) => format!(
                 "there are too few samples for {}: raise `rate`, or the `weight` of a request",
-                kind(self.model, number)
+                self.kind(number)
             ),
             None => "too few operations show its end: raise `rate`, or lower `timeout`".into(),
         }
     }
 }
 
-fn is_short_wait(time: &Downtime) -> bool {
-    time.outage.is_some_and(|owned| owned.role == Role::ShortWait)
+/// Whether it is an outage with errors that count.
+fn is_listed(time: &Downtime) -> bool {
+    !time.has_role(Role::Wait) && !time.has_role(Role::Excused)
 }
 
-fn longest_wait<'a>(times: impl Iterator<Item = &'a Downtime<'a>>) -> Option<String> {
-    let longest = times.filter(|time| is_short_wait(time)).map(|time| time.length).max()?;
-    Some(format!("longest wait {}", ms(longest)))
+fn longest_wait(time: &Downtime) -> String {
+    format!("the longest wait was {}", ms(time.length))
+}
+
+/// Its length, with the number of its outages if it has several.
+fn amount(time: &Downtime) -> String {
+    match time.parts {
+        1 => ms(time.length),
+        parts => format!("{} in {parts} outages", ms(time.length)),
+    }
+}
+
+/// `None`: it has no end, or is known exactly.
+fn range(time: &Downtime) -> Option<String> {
+    let [least, most] = [time.least, time.most()?].map(ms);
+    (least != most).then(|| format!("{least} to {most}"))
 }
 
 /// When an outage other than the first one began.
 fn occasion(time: &Downtime) -> &'static str {
     match time.since {
-        _ if time.outage.is_some_and(|owned| owned.role == Role::Planned) => "in the failback",
+        _ if time.has_role(Role::Planned) => "in the failback",
         Since::Injection => "later",
         Since::Heal => "after the heal",
     }

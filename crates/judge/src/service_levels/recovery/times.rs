@@ -4,15 +4,15 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::context::Context;
 use super::result::{Downtime, Ending, FaultResult};
 use super::service::Service;
-use super::text;
+use super::{sums, text};
 use crate::claims::figures::Figure;
 use crate::spec::{self, Since};
 use crate::times::analysis::Analysis;
-use crate::times::heals::Heals;
 use crate::times::load::Load;
-use crate::times::outages::{Edge, Outage, Outages, Symptom};
+use crate::times::outages::{Edge, Outage, Outages, Role, Symptom};
 use firedrill_record::history::Time;
 
 /// How long service took to come back after an injection or a heal.
@@ -34,6 +34,15 @@ pub struct RecoveryTime {
     /// If the service was down until firedrill healed a fault: the time until that heal, in milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until_heal_ms: Option<f64>,
+    /// The number of its outages, if it has several.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outages: Option<usize>,
+    /// The end of the last of these outages, in seconds since the start of the drill.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub to_s: Option<f64>,
+    /// Whether its operations only waited, and then succeeded.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub wait: bool,
 }
 
 /// An outage in the list of a run. Its times are seconds since the start of the drill.
@@ -58,7 +67,7 @@ pub struct ListedOutage {
     pub open: bool,
     /// Whether its operations only waited, and then succeeded.
     pub wait: bool,
-    /// The number of separate outages that count as this one, because the service was not stable.
+    /// 1. Up to release 0.1.3, the outages of a service that was not stable were listed as one with several parts.
     pub parts: usize,
     /// See [`RecoveryTime::served_percent`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -76,6 +85,8 @@ pub struct Recoveries {
     pub times: Vec<Result<RecoveryTime, u64>>,
     /// The same with times that count from the injection, even if the rule has `from: heal`.
     pub from_injection: Vec<Result<RecoveryTime, u64>>,
+    /// The `times` as the releases up to 0.1.3 measured them.
+    pub(crate) by_earlier_rule: Vec<Result<RecoveryTime, u64>>,
 }
 
 impl ListedOutage {
@@ -95,7 +106,7 @@ impl RecoveryTime {
 
     /// Its start and its end.
     pub fn period(&self) -> (Time, Time) {
-        (time(self.from_s), time(self.from_s + self.figure.value / 1e3))
+        (time(self.from_s), time(self.to_s.unwrap_or(self.from_s + self.figure.value / 1e3)))
     }
 }
 
@@ -104,28 +115,45 @@ fn time(seconds: f64) -> Time {
 }
 
 impl Recoveries {
-    pub(crate) fn measure(analysis: &Analysis, heals: &Heals, rule: &spec::Recovery) -> Recoveries {
-        let Some(service) = Service::new(analysis, heals, rule) else {
+    pub(crate) fn measure(
+        analysis: &Analysis,
+        context: &Context,
+        rule: &spec::Recovery,
+    ) -> Recoveries {
+        let Some(service) = Service::new(analysis, context, rule) else {
             return Recoveries::default();
         };
-        let load = service.outages.load;
-        let record = load.record;
-        let times = |since| service.results(since).iter().flat_map(times_of_fault).collect();
+        let Outages { load, .. } = service.outages;
+        let list = |outage| listed(&service.outages, context, outage);
         let mut outages = vec![];
         for outage in service.outages.noticeable() {
             if outage.end.at <= load.first_fault && outage.symptom != Symptom::StrayErrors {
-                outages.push(listed(&service.outages, outage));
+                outages.push(list(outage));
             }
         }
-        outages.extend(service.owned.iter().map(|owned| ListedOutage {
-            fault: Some(record.faults[owned.owner.fault].number()),
-            since: Some(owned.owner.change),
-            parts: owned.parts,
-            ..listed(&service.outages, &owned.outage)
-        }));
-        Recoveries { outages, times: times(rule.from), from_injection: times(Since::Injection) }
+        for owned in service.owned.iter().filter(|owned| owned.role != Role::Excused) {
+            outages.push(ListedOutage {
+                fault: Some(load.record.faults[owned.owner.fault].number()),
+                since: Some(owned.owner.change),
+                ..list(&owned.outage)
+            });
+        }
+
+        let times = |singles: &[FaultResult], combine: Combine| {
+            singles.iter().flat_map(|one| times_of_fault(&combine(one, &service.outages))).collect()
+        };
+        let singles = service.results(rule.from);
+        Recoveries {
+            outages,
+            times: times(&singles, sums::add_up),
+            from_injection: times(&service.results(Since::Injection), sums::add_up),
+            by_earlier_rule: times(&singles, sums::by_earlier_rule),
+        }
     }
 }
+
+/// A rule that combines the single times of a fault.
+type Combine = for<'a> fn(&FaultResult<'a>, &Outages) -> FaultResult<'a>;
 
 fn times_of_fault(result: &FaultResult) -> Vec<Result<RecoveryTime, u64>> {
     let fault = result.fault.number();
@@ -134,8 +162,9 @@ fn times_of_fault(result: &FaultResult) -> Vec<Result<RecoveryTime, u64>> {
         Ok(first) => vec![Ok(recovery_time(fault, first))],
     };
     // An outage without an end neither hides a longer one, nor is hidden by it.
-    let groups =
-        result.later.chunk_by(|one, next| one.since == next.since && next.most().is_some());
+    let mut later = result.later.clone();
+    later.retain(|time| !time.has_role(Role::Excused) || !time.length.is_zero());
+    let groups = later.chunk_by(|one, next| one.since == next.since && next.most().is_some());
     let longest = groups.filter_map(|group| group.iter().max_by_key(|time| time.length));
     times.extend(longest.map(|time| Ok(recovery_time(fault, time))));
     times
@@ -143,10 +172,11 @@ fn times_of_fault(result: &FaultResult) -> Vec<Result<RecoveryTime, u64>> {
 
 fn recovery_time(fault: u64, time: &Downtime) -> RecoveryTime {
     let millis = |span: Duration| span.as_secs_f64() * 1e3;
+    let has_parts = time.parts > 1;
     RecoveryTime {
         fault,
         since: time.since,
-        from_s: time.from.as_secs_f64(),
+        from_s: time.start.at.as_secs_f64(),
         figure: Figure {
             value: millis(time.length),
             resolution: time.resolution().map_or(0.0, millis),
@@ -155,10 +185,13 @@ fn recovery_time(fault: u64, time: &Downtime) -> RecoveryTime {
         },
         served_percent: time.served_percent,
         until_heal_ms: time.doubts.down_until_heal().map(millis),
+        outages: has_parts.then_some(time.parts),
+        to_s: has_parts.then(|| time.end.as_secs_f64()),
+        wait: time.outage.is_some_and(|owned| owned.outage.is_wait()),
     }
 }
 
-fn listed(outages: &Outages, outage: &Outage) -> ListedOutage {
+fn listed(outages: &Outages, context: &Context, outage: &Outage) -> ListedOutage {
     let Load { record, ended_at, .. } = outages.load;
     let seconds = |edge: Edge| [edge.earliest, edge.at, edge.latest].map(|at| at.as_secs_f64());
     let mut end = outage.end;
@@ -170,11 +203,11 @@ fn listed(outages: &Outages, outage: &Outage) -> ListedOutage {
         fault: None,
         since: None,
         region: None,
-        kind: outage.lagging_kind().map(|kind| text::kind(&record.header.workload.model, kind)),
+        kind: outage.lagging_kind().map(|kind| text::kind(record, context, kind)),
         start_s: seconds(outage.start),
         end_s: seconds(end),
         open: outage.is_open(),
-        wait: outage.symptom == Symptom::Wait,
+        wait: outage.is_wait(),
         parts: 1,
         served_percent: outages.served_percent(outage.start.at, end.at),
     }

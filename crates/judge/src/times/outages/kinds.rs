@@ -1,17 +1,17 @@
 //! The outages of each kind of operation (`Call::kind`). Among all operations, a rare kind may fail unnoticed, and a
-//! cache may answer reads while no write is served.
+//! cache may answer reads while no write is served. New users are like a further kind, but only their errors count.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::errors::{self, Allowance};
 use super::gaps::{self, Gap};
-use super::outage::{Outage, Source, Symptom};
+use super::outage::{NEW_USERS, Outage, Source, Symptom};
 use super::rule::{NOTICEABLE, Rule, STRAGGLERS_MAX};
 use crate::operations::NEVER;
 use crate::times::intervals::Intervals;
-use crate::times::load::{Load, Point};
-use firedrill_record::history::{Stage, Time};
+use crate::times::load::{Load, Point, operations_of_load};
+use firedrill_record::history::Time;
 
 /// A kind is rare if its operations are further apart than this on average. The default window then has fewer than two
 /// of them.
@@ -33,6 +33,8 @@ const RELIABLE_SHARE: f64 = 0.02;
 pub struct Kinds<'a> {
     /// Empty if the load has only one kind.
     pub(super) all: Vec<Kind<'a>>,
+    /// The operations of new users, if there are any. Each is also of one of the other kinds.
+    pub(super) new_users: Option<Kind<'a>>,
 }
 
 /// One kind of operation in a load.
@@ -45,7 +47,7 @@ pub struct Kind<'a> {
     interval: Duration,
 }
 
-/// The first sign of service for a kind, if it came so late that the kind may still have been down.
+/// The first sign of service for a kind, after the service seemed to be back.
 #[derive(Debug, Clone, Copy)]
 pub struct LateAnswer {
     pub kind: u32,
@@ -53,11 +55,18 @@ pub struct LateAnswer {
     pub at: Time,
     /// Whether the operation had to wait for it.
     pub has_waited: bool,
+    /// Whether the kind is frequent, and its next operation succeeded at once. Otherwise it may still have been down.
+    pub agrees: bool,
 }
 
 impl<'a> Kinds<'a> {
     pub fn of(load: &Load<'a>) -> Kinds<'a> {
-        Kinds { all: Kind::all(load) }
+        Kinds { all: Kind::all(load), new_users: Kind::of_new_users(load) }
+    }
+
+    /// Those of the calls, and the new users.
+    pub fn iter(&self) -> impl Iterator<Item = &Kind<'a>> {
+        self.all.iter().chain(&self.new_users)
     }
 }
 
@@ -65,7 +74,7 @@ impl<'a> Kind<'a> {
     fn all(load: &Load<'a>) -> Vec<Kind<'a>> {
         // The operations before the steady state count here, so that the rarest kind is known.
         let mut counts: BTreeMap<u32, usize> = BTreeMap::new();
-        for operation in load.record.operations.iter().filter(|o| o.stage == Stage::Load) {
+        for operation in operations_of_load(load.record) {
             *counts.entry(operation.call.kind()).or_default() += 1;
         }
         if counts.len() < 2 {
@@ -85,6 +94,15 @@ impl<'a> Kind<'a> {
         kinds.collect()
     }
 
+    fn of_new_users(load: &Load<'a>) -> Option<Kind<'a>> {
+        let mut part = load.select(|point| load.is_new_user(point));
+        let count = u32::try_from(part.points.len()).ok()?;
+        let interval = load.ended_at.since(load.started_at).checked_div(count)?;
+        part.rate *= part.points.len() as f64 / load.points.len() as f64;
+        part.steady_ratio = low_steady_ratio(&part);
+        Some(Kind { number: NEW_USERS, load: part, interval })
+    }
+
     fn is_rare(&self) -> bool {
         self.interval > RARE_INTERVAL
     }
@@ -97,18 +115,37 @@ impl<'a> Kind<'a> {
         expected + 4.0 * (expected * (1.0 - share)).sqrt()
     }
 
+    fn allowance(&self, rule: &Rule) -> Allowance {
+        let operations = (self.load.rate * rule.window.as_secs_f64()).max(WINDOW_OPERATIONS);
+        let allowed = self.allowed_failures(operations, rule);
+        Allowance { share: allowed / operations, count: allowed.max(1.0) }
+    }
+
+    /// Returns the times in which these new users failed, while the others of the `whole` load were served.
+    pub fn outages_of_new_users(&self, whole: &Load, rule: &Rule) -> Vec<Outage> {
+        let are_others_served = |at: Time| {
+            let near = whole.between(at - rule.window, at + rule.window).iter();
+            let others = near.filter(|point| !whole.is_new_user(point));
+            let failures = others.clone().filter(|point| !point.is_ok()).count();
+            rule.tolerates(failures, others.count(), whole.steady_ratio)
+        };
+        let load = self.load.select(|point| point.is_ok() || are_others_served(point.at()));
+        let mut allowance = self.allowance(rule);
+        allowance.count = allowance.count.max(STRAGGLERS_MAX as f64);
+        errors::find(&load, rule, allowance, Source::NewUsers)
+    }
+
     /// Returns its outages. `common` are the gaps of the whole load, whose operations say nothing about a kind.
     pub fn outages(&self, rule: &Rule, common: &[Gap]) -> Vec<Outage> {
         let common = Intervals::from_iter(common.iter().map(|gap| gap.from..gap.to));
         let load = self.load.select(|point| !common.contains(point.at()));
         let source = Source::Kind(self.number);
 
-        let operations = (load.rate * rule.window.as_secs_f64()).max(WINDOW_OPERATIONS);
-        let allowed = self.allowed_failures(operations, rule);
+        let mut allowance = self.allowance(rule);
         // Among few operations, a single failure may be all that shows a long outage.
-        let counts_each = self.is_rare() && rule.error_share(load.steady_ratio) <= RELIABLE_SHARE;
-        let count = if counts_each { 0.0 } else { allowed.max(1.0) };
-        let allowance = Allowance { share: allowed / operations, count };
+        if self.is_rare() && rule.error_share(load.steady_ratio) <= RELIABLE_SHARE {
+            allowance.count = 0.0;
+        }
         let mut outages = errors::find(&load, rule, allowance, source);
 
         for gap in gaps::find(&load, rule.window, NOTICEABLE) {
@@ -120,20 +157,19 @@ impl<'a> Kind<'a> {
         outages
     }
 
-    /// Returns its first answer since the service seemed to be `back`. `None`: it agrees, and does so before the
-    /// `deadline`.
-    pub fn late_answer(&self, back: Time, deadline: Time) -> Option<LateAnswer> {
+    /// Returns its first answer since the service seemed to be `back`.
+    pub fn first_answer(&self, back: Time) -> LateAnswer {
         let later = self.load.between(back, NEVER);
         let Some(success) = later.iter().find(|point| point.is_ok()) else {
-            return Some(LateAnswer { kind: self.number, at: NEVER, has_waited: false });
+            return LateAnswer { kind: self.number, at: NEVER, has_waited: false, agrees: false };
         };
         let has_waited = success.duration() > NOTICEABLE;
         let mut at = success.returned();
         if self.is_rare() {
             at = at.max(back + self.interval);
         }
-        let is_late = self.is_rare() || has_waited || !later[0].is_ok() || at > deadline;
-        is_late.then_some(LateAnswer { kind: self.number, at, has_waited })
+        let agrees = !self.is_rare() && !has_waited && later[0].is_ok();
+        LateAnswer { kind: self.number, at, has_waited, agrees }
     }
 
     /// Whether an operation was invoked and served in this interval.

@@ -5,15 +5,14 @@ use std::time::Duration;
 
 use super::errors::{self, Allowance};
 use super::gaps::{self, Gap};
-use super::kinds::{Kind, Kinds, LateAnswer};
+use super::kinds::{Kinds, LateAnswer};
 use super::outage::{Outage, Source, Symptom, join_overlapping};
 use super::rule::{Rule, STRAGGLERS_MAX};
 use super::{hangs, partial};
 use crate::operations::NEVER;
-use crate::spec;
 use crate::times::intervals::Intervals;
 use crate::times::load::{Load, Point};
-use firedrill_record::history::{Record, Time};
+use firedrill_record::history::Time;
 
 /// Fewer successes than this may have been in flight when an outage began or ended.
 const SERVED_MIN: usize = 5;
@@ -22,8 +21,9 @@ const SERVED_MIN: usize = 5;
 #[derive(Debug, Clone)]
 pub struct OutageList {
     pub rule: Rule,
-    all: Rc<[Outage]>,
+    pub(super) all: Rc<[Outage]>,
     gaps: Rc<[Gap]>,
+    slow_latency: Duration,
 }
 
 /// A load with its outages.
@@ -34,7 +34,9 @@ pub struct Outages<'a> {
     pub all: Rc<[Outage]>,
     /// The times in which no client at all was served.
     pub gaps: Rc<[Gap]>,
-    kinds: &'a [Kind<'a>],
+    kinds: &'a Kinds<'a>,
+    /// See [`hangs::slow_latency`].
+    slow_latency: Duration,
 }
 
 impl OutageList {
@@ -42,10 +44,12 @@ impl OutageList {
     pub fn find(load: &Load, kinds: &Kinds, rule: Rule) -> OutageList {
         let gaps = gaps::find(load, rule.window, Duration::ZERO);
         let mut all = errors::find(load, &rule, Allowance::of_load(load, &rule), Source::Share);
-        all.extend(hangs::find(load, &rule));
+        let slow_latency = hangs::slow_latency(load, &rule);
+        all.extend(hangs::find(load, &rule, slow_latency));
         all.extend(errors::shortfalls(load, &rule));
         all.extend(gaps.iter().filter_map(|gap| gap.to_outage(load, &rule, Source::AllKinds)));
         all.extend(kinds.all.iter().flat_map(|kind| kind.outages(&rule, &gaps)));
+        all.extend(kinds.new_users.iter().flat_map(|kind| kind.outages_of_new_users(load, &rule)));
 
         // Stray errors must not tie two waits together, so each joins the other outages in a turn of its own.
         for symptom in [Symptom::Wait, Symptom::StrayErrors] {
@@ -56,18 +60,18 @@ impl OutageList {
         all.sort_by_key(|outage| outage.start.at);
 
         for outage in &mut all {
-            if outage.symptom != Symptom::Wait && outage.end.at + rule.window > load.ended_at {
+            if !outage.is_wait() && outage.end.at + rule.window > load.ended_at {
                 outage.end.latest = NEVER;
             }
         }
-        OutageList { rule, all: all.into(), gaps: gaps.into() }
+        OutageList { rule, all: all.into(), gaps: gaps.into(), slow_latency }
     }
 }
 
 impl<'a> Outages<'a> {
     pub fn new(load: &'a Load<'a>, kinds: &'a Kinds<'a>, list: OutageList) -> Outages<'a> {
-        let OutageList { rule, all, gaps } = list;
-        Outages { load, rule, all, gaps, kinds: &kinds.all }
+        let OutageList { rule, all, gaps, slow_latency } = list;
+        Outages { load, rule, all, gaps, kinds, slow_latency }
     }
 
     /// The outages without the pauses of a busy machine, which are a matter for `latency`.
@@ -112,71 +116,31 @@ impl<'a> Outages<'a> {
             })
     }
 
-    /// The latest [`LateAnswer`] of any kind.
-    pub fn late_answer(&self, back: Time, deadline: Time) -> Option<LateAnswer> {
-        let answers = self.kinds.iter().filter_map(|kind| kind.late_answer(back, deadline));
-        answers.max_by_key(|answer| answer.at)
+    /// The first answer to each kind of operation since the service seemed to be `back`.
+    pub fn first_answers(&self, back: Time) -> impl Iterator<Item = LateAnswer> {
+        self.kinds.all.iter().map(move |kind| kind.first_answer(back))
+    }
+
+    /// The longest wait for a slow service among the operations of an interval.
+    pub fn longest_slowness(&self, from: Time, to: Time) -> Option<Outage> {
+        let points = self.load.between(from, to);
+        hangs::longest_slowness(self.load, &self.rule, points, self.slow_latency)
     }
 
     /// Whether each kind has an operation that was invoked and served in this interval.
     pub fn was_each_kind_served(&self, from: Time, to: Time) -> bool {
-        self.kinds.iter().all(|kind| kind.was_served(from, to))
+        self.kinds.all.iter().all(|kind| kind.was_served(from, to))
     }
 
     /// The percentage of the operations of an interval that succeeded in it. `None`: hardly any client was served.
     pub fn served_percent(&self, from: Time, to: Time) -> Option<u8> {
         let due = self.load.between(from, to);
         let answered = due.iter().filter(|point| point.is_ok() && point.returned() <= to);
-        let count = answered.filter(|point| point.duration() <= self.rule.longest_wait).count();
+        let count = answered.filter(|point| point.duration() <= self.slow_latency).count();
         let unserved: Duration = self.gaps.iter().map(|gap| gap.within(from, to)).sum();
         let percent = (100 * count / due.len().max(1)).min(99);
         let is_partial =
             count >= SERVED_MIN && percent >= 10 && unserved < to.since(from).mul_f64(0.75);
         is_partial.then_some(percent as u8)
-    }
-}
-
-/// Returns the start of an outage that a running load has not shown to be over. `tail` has its latest operations, and
-/// `steady` is the share of successes in its steady state.
-pub fn ongoing_outage(tail: &Record, check: &spec::Recovery, steady: f64) -> Option<Time> {
-    let load = Load::of_tail(tail, steady)?;
-    // The tail does not have the planned rate.
-    let rule = Rule { rate: 0.0, ..Rule::from_spec(check) };
-    let outages = OutageList::find(&load, &Kinds::of(&load), rule);
-    // An operation of a good window may still fail, so one window is not enough.
-    let recent = load.ended_at - 2 * outages.rule.window;
-    let mut failing = outages.all.iter().filter(|outage| outage.symptom != Symptom::Wait);
-    // After a hang, the first success was sent long before the service was back. So its answer counts.
-    failing.rfind(|outage| outage.end.latest > recent).map(|outage| outage.start.at)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::fixtures::{add, done, ms, record, unknown, whole};
-    use firedrill_record::history::Call;
-    use firedrill_record::quantity::Span;
-
-    /// A server hangs from 5 s to 20 s, and then answers the operations that have not timed out, the oldest first.
-    fn ongoing_at(now: f64) -> Option<Time> {
-        let mut tail = record("requests");
-        whole(&mut tail, now);
-        for number in 0..3_000 {
-            let sent = f64::from(number) * 10.0;
-            let (returned, outcome) = match number {
-                500..1_500 => (sent + 5e3, unknown()),
-                1_500..2_050 => (20e3 + f64::from(number - 1_500), done()),
-                _ => (sent + 2.0, done()),
-            };
-            if returned <= now {
-                add(&mut tail, number, Call::Read { key: 0 }, ms(sent), ms(returned), outcome);
-            }
-        }
-        ongoing_outage(&tail, &spec::Recovery::within(Span::secs(90)), 1.0)
-    }
-
-    #[test]
-    fn hang_is_not_over_with_its_first_late_answers() {
-        assert_eq!([ongoing_at(20_020.0), ongoing_at(23e3)], [Some(ms(5e3)), None]);
     }
 }

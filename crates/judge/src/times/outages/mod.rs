@@ -1,8 +1,10 @@
 //! The one definition of an outage: a time in which users are not served.
 //!
 //! `list` finds the outages of a load without a look at the faults, from the evidence in `gaps`, `hangs`, `errors` and
-//! `kinds`. `owners` then gives each to an injection or a heal. Checks, phases, reports and the runner only read these
-//! results.
+//! `kinds`. `owners` then gives each to an injection or a heal, and `strays` removes the errors that `success` allows.
+//! Checks, phases and reports only read these results. The runner follows its latest operations with a `watch`.
+//!
+//! Invariant: no outage depends on the limit of a check.
 
 mod errors;
 pub mod gaps;
@@ -10,12 +12,17 @@ mod hangs;
 mod kinds;
 mod list;
 mod outage;
+mod owned;
 pub mod owners;
 mod partial;
 mod rule;
+mod strays;
+mod watch;
 
 pub use kinds::{Kinds, LateAnswer};
-pub use list::{OutageList, Outages, ongoing_outage};
-pub use outage::{Edge, Outage, Symptom};
+pub use list::{OutageList, Outages};
+pub use outage::{Edge, NEW_USERS, Outage, Symptom};
+pub use owned::{OwnedOutage, Role};
 pub use partial::PartialOutage;
-pub use rule::{NOTICEABLE, Rule};
+pub use rule::{NOTICEABLE, Rule, UNSTABLE};
+pub use watch::{OutageWatch, ongoing_outage};

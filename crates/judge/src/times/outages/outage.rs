@@ -7,6 +7,9 @@ use super::rule::NOTICEABLE;
 use crate::operations::NEVER;
 use firedrill_record::history::Time;
 
+/// The number that stands for new users, where one of a kind of operation is expected.
+pub const NEW_USERS: u32 = u32::MAX;
+
 /// The start or the end of an outage. A drill does not see the time between two operations, so each has a range.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Edge {
@@ -17,10 +20,19 @@ pub struct Edge {
     pub latest: Time,
 }
 
+impl Edge {
+    /// A time that is known exactly.
+    pub fn exactly(at: Time) -> Edge {
+        Edge { earliest: at, at, latest: at }
+    }
+}
+
 /// How users felt an outage, the mildest first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Symptom {
-    /// Operations waited, and then succeeded.
+    /// The service kept answering, but late. The outage is the wait of one operation.
+    Slowness,
+    /// Operations waited until the service was back, and then succeeded.
     Wait,
     /// A few operations failed. They count only if there are more than `success` allows over a longer time.
     StrayErrors,
@@ -37,6 +49,8 @@ pub enum Source {
     Kind(u32),
     /// All kinds alike were not served.
     AllKinds,
+    /// New users were not served, although the others were.
+    NewUsers,
 }
 
 /// A time in which users were not served.
@@ -64,15 +78,21 @@ impl Outage {
         self.end.latest == NEVER
     }
 
+    /// Whether its operations succeeded in the end.
+    pub fn is_wait(&self) -> bool {
+        self.symptom <= Symptom::Wait
+    }
+
     /// Whether it is a wait of less than this time.
     pub fn is_wait_below(&self, limit: Duration) -> bool {
-        self.symptom == Symptom::Wait && self.length() < limit
+        self.is_wait() && self.length() < limit
     }
 
     /// The kind of operation that was the last to come back, if it came later than the others.
     pub fn lagging_kind(&self) -> Option<u32> {
         match self.source {
             Source::Kind(kind) => Some(kind),
+            Source::NewUsers => Some(NEW_USERS),
             Source::Share | Source::AllKinds => None,
         }
     }
@@ -85,7 +105,10 @@ impl Outage {
         // No kind lags if another one comes back at about the same time.
         let are_both_specific = self.source.min(next.source) != Source::Share;
         let end_together = self.last_sign.min(next.last_sign) + NOTICEABLE > last.last_sign;
-        let is_common = are_both_specific && self.source != next.source && end_together;
+        let is_common = are_both_specific
+            && self.source != next.source
+            && end_together
+            && last.source != Source::NewUsers;
         self.source = if is_common { Source::AllKinds } else { last.source };
         self.last_sign = last.last_sign;
         self.noticed_at = self.noticed_at.min(next.noticed_at);

@@ -11,6 +11,12 @@ pub const NOTICEABLE: Duration = Duration::from_millis(250);
 /// This many errors show no error rate, however few operations there are. A pool finds its dead connections one by one.
 pub const STRAGGLERS_MAX: usize = 2;
 
+/// After this time of service, or a longer `window`, the next outage is one of its own.
+pub const QUIET: Duration = Duration::from_secs(3);
+
+/// With this many outages after one change, the service is not stable, and the time between them counts, too.
+pub const UNSTABLE: usize = 5;
+
 /// The conditions under which the service counts as up.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Rule {
@@ -20,8 +26,6 @@ pub struct Rule {
     pub success: f64,
     /// The required fraction of the offered rate.
     pub rate: f64,
-    /// An operation that takes longer was not served, even if it succeeds. It is the check's `within`.
-    pub longest_wait: Duration,
 }
 
 impl Default for Rule {
@@ -34,9 +38,12 @@ impl Rule {
     /// Returns the rule of a `recovery` check.
     pub fn from_spec(spec: &spec::Recovery) -> Rule {
         let window = spec.window.0.max(Duration::from_millis(1));
-        // Without a check, `within` is zero.
-        let longest_wait = if spec.within.0.is_zero() { Duration::MAX } else { spec.within.0 };
-        Rule { window, longest_wait, success: spec.success.fraction(), rate: spec.rate.fraction() }
+        Rule { window, success: spec.success.fraction(), rate: spec.rate.fraction() }
+    }
+
+    /// The time of service that separates two outages.
+    pub fn quiet(&self) -> Duration {
+        QUIET.max(self.window)
     }
 
     /// The share of operations that may fail, if the share `steady` succeeded in the steady state.

@@ -224,8 +224,11 @@ fn seeds_give_different_plans_and_digests() {
 fn plan_round_trips_through_json() {
     let mut plan = plan(MIXED, 7).unwrap();
     let text = serde_json::to_string(&plan).unwrap();
-    // It is not stored, because it would change the digests of released plans.
-    plan.faults.iter_mut().for_each(|fault| fault.has_default_how = false);
+    // These are not stored, because they would change the digests of released plans.
+    for fault in &mut plan.faults {
+        fault.has_default_how = false;
+        fault.series = None;
+    }
     assert_eq!(serde_json::from_str::<Plan>(&text).unwrap(), plan);
 }
 

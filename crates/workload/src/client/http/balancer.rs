@@ -66,6 +66,11 @@ impl Balancer {
         Balancer { service, health, entries, renewal, operations: 0.into(), turns: 0.into() }
     }
 
+    /// Whether each operation has a connection of its own.
+    pub(super) fn renews_always(&self) -> bool {
+        self.renewal == Some(NonZeroU64::MIN)
+    }
+
     /// The position of a client without a connection.
     pub(super) fn next_position(&self) -> Position {
         Position {
@@ -111,6 +116,13 @@ impl Balancer {
             index: None,
             backends: Some(Arc::clone(&backends)),
         })
+    }
+
+    /// Lets a client without a connection use another backend for its next request.
+    pub(super) fn pass_turn(&self, position: &mut Position) {
+        if position.connected.is_none() {
+            *position = self.next_position();
+        }
     }
 
     /// Updates a client's position after an operation. Returns whether the client must close its connection.

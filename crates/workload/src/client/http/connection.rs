@@ -31,7 +31,7 @@ const FORBIDDEN: u16 = 403;
 
 /// The connection of one user.
 pub(super) struct Connection {
-    transport: Transport,
+    pub(super) transport: Transport,
     /// The text of the latest URL, and its parsed form.
     latest: Option<(String, Arc<Destination>)>,
     pub(super) session: Arc<Session>,

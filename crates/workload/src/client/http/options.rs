@@ -48,6 +48,8 @@ pub struct Api {
     pub messaging: Option<Messaging>,
     /// Whether to use HTTP/2. `None`: if the server offers it in the TLS handshake.
     pub http2: Option<bool>,
+    /// Whether the engine may make an operation that of a [new user](crate::client::Client::arrive).
+    pub has_new_users: bool,
     /// How long each user keeps the addresses of a name.
     pub dns_cache: Duration,
 }

@@ -80,6 +80,8 @@ impl SendError {
 /// The connections of one user: at most one to each server.
 pub(super) struct Transport {
     idle: IdleConnections,
+    /// The connections of a new user, which take the place of the others during its operation.
+    of_new_user: Option<IdleConnections>,
     /// The server that it uses under the name of the service.
     pub alias: Option<Alias>,
     pub keepalive: Duration,
@@ -112,12 +114,26 @@ pub(super) struct Response {
 
 impl Transport {
     pub fn new() -> Transport {
-        Transport { idle: Arc::default(), alias: None, keepalive: KEEPALIVE }
+        Transport { idle: Arc::default(), of_new_user: None, alias: None, keepalive: KEEPALIVE }
     }
 
     /// Closes the connections. One that still has an answer closes after it.
     pub fn close(&mut self) {
         self.idle = Arc::default();
+        self.set_new_user(self.is_new_user());
+    }
+
+    /// Begins or ends the operation of a new user.
+    pub fn set_new_user(&mut self, is_new_user: bool) {
+        self.of_new_user = is_new_user.then(Arc::default);
+    }
+
+    pub fn is_new_user(&self) -> bool {
+        self.of_new_user.is_some()
+    }
+
+    fn idle(&self) -> &IdleConnections {
+        self.of_new_user.as_ref().unwrap_or(&self.idle)
     }
 
     /// Sends a request with the cookies of the session, and returns the beginning of its answer.
@@ -167,7 +183,7 @@ impl Transport {
         }
         connection.used_at = Instant::now();
         let is_shared = matches!(connection.sender, Sender::Http2(_));
-        let connection = Some((connection, self.idle.clone()));
+        let connection = Some((connection, self.idle().clone()));
         let mut response = Response { from: to.clone(), message, connection };
         if is_shared {
             response.release();
@@ -178,7 +194,7 @@ impl Transport {
     /// The connection to this server, unless that has closed it, or may close it under a write.
     async fn take_idle(&self, Outgoing { to, is_safe, .. }: &Outgoing) -> Option<OpenConnection> {
         let mut connection = {
-            let mut idle = self.idle.lock();
+            let mut idle = self.idle().lock();
             idle.retain(|connection| connection.used_at.elapsed() < IDLE_LIMIT);
             let index = idle.iter().position(|connection| connection.to.has_origin_of(to))?;
             idle.swap_remove(index)
@@ -229,7 +245,8 @@ impl Transport {
         let (stream, is_http2) = if to.url.scheme() == "https" {
             let host = to.url.host_str().unwrap_or_default().trim_matches(['[', ']']);
             let name = ServerName::try_from(host.to_string()).map_err(Error::external)?;
-            let stream = TlsConnector::from(service.tls.clone()).connect(name, stream).await;
+            let tls = if self.is_new_user() { &service.tls_without_sessions } else { &service.tls };
+            let stream = TlsConnector::from(tls.clone()).connect(name, stream).await;
             let stream = stream.map_err(|e| describe(&e))?;
             let is_http2 = stream.get_ref().1.alpn_protocol() == Some(b"h2");
             (Either::Right(Box::new(stream)), is_http2)

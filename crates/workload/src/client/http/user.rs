@@ -144,6 +144,11 @@ impl User {
         let is_open = has_response && !self.connection.is_closed;
         // With HTTP/2, an abandoned request would leave a dead connection in use.
         let is_lost = matches!(result, Err(RequestError { is_lost: true, .. }));
+        if self.connection.transport.is_new_user() {
+            // The kept connection had no part in this.
+            self.balancer.pass_turn(&mut self.position);
+            return result;
+        }
         if self.balancer.finish(&mut self.position, server, is_open) || is_lost {
             self.connection.close();
         }
@@ -161,6 +166,28 @@ impl User {
             failure.error = HttpError::AtGuest { guest, error: failure.error.into() }.into();
         }
         failure
+    }
+
+    async fn carry_out(&mut self, call: &Call) -> Outcome {
+        let service = Arc::clone(&self.service);
+        match (&service.data, &service.messaging, call) {
+            (Some(data), ..) => return self.operate(data, call).await,
+            (_, Some(messaging), Call::Append { key, message }) => {
+                return self.publish(messaging.probe(), *key, *message).await;
+            }
+            _ => {}
+        }
+        let index = self.next_request.take().unwrap_or_else(|| service.requests.next());
+        let (Call::Read { key }, Some(request)) = (call, service.requests.all().get(index)) else {
+            return Outcome::Fail(format!("not supported for a web page: {call:?}").into());
+        };
+        match self.send(request, service.placeholders(*key), None, service.timeout).await {
+            Ok(answer) => {
+                service.reach.lock().extend(Reach::of(request, &answer));
+                Outcome::Ok(Reply::Value(Some(answer.status.into())))
+            }
+            Err(failure) => self.outcome(request, failure),
+        }
     }
 
     /// The outcome of an operation whose last request did not succeed.
@@ -188,26 +215,9 @@ impl Drop for User {
 impl Client for User {
     fn invoke<'a>(&'a mut self, call: &'a Call) -> BoxFuture<'a, Outcome> {
         Box::pin(async move {
-            let service = Arc::clone(&self.service);
-            match (&service.data, &service.messaging, call) {
-                (Some(data), ..) => return self.operate(data, call).await,
-                (_, Some(messaging), Call::Append { key, message }) => {
-                    return self.publish(messaging.probe(), *key, *message).await;
-                }
-                _ => {}
-            }
-            let index = self.next_request.take().unwrap_or_else(|| service.requests.next());
-            let (Call::Read { key }, Some(request)) = (call, service.requests.all().get(index))
-            else {
-                return Outcome::Fail(format!("not supported for a web page: {call:?}").into());
-            };
-            match self.send(request, service.placeholders(*key), None, service.timeout).await {
-                Ok(answer) => {
-                    service.reach.lock().extend(Reach::of(request, &answer));
-                    Outcome::Ok(Reply::Value(Some(answer.status.into())))
-                }
-                Err(failure) => self.outcome(request, failure),
-            }
+            let outcome = self.carry_out(call).await;
+            self.connection.transport.set_new_user(false);
+            outcome
         })
     }
     fn access<'a>(
@@ -220,6 +230,13 @@ impl Client for User {
 
     fn prepare_resend(&mut self) -> bool {
         true
+    }
+
+    fn arrive(&mut self) -> bool {
+        let is_like_the_others = self.balancer.renews_always() && !self.service.uses_tls;
+        let is_new_user = self.service.has_new_users && !is_like_the_others;
+        self.connection.transport.set_new_user(is_new_user);
+        is_new_user
     }
 
     fn choose_request(&mut self) -> u32 {

@@ -1,0 +1,80 @@
+//! Keeps reading after the load, until each write was seen or is overdue.
+//!
+//! Only a read that starts more than `visible_within` after a write shows that the write is late. For the last writes,
+//! the load has no such read, and the final reads come when the delay may be over. These reads fill the time between.
+//! They are recorded like those of the load, because they may be as stale.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use parking_lot::Mutex;
+
+use super::{Acknowledged, CONCURRENCY, Options, invocation};
+use crate::client::Driver;
+use crate::session::{Session, Sessions};
+use crate::{Clock, Sink};
+use firedrill_record::history::{Outcome, Process, Stage};
+
+/// The time until the first read. The judge takes an operation for a part of the load up to 250 ms after its end.
+const FIRST_PAUSE: Duration = Duration::from_millis(300);
+/// The time between two reads of one object.
+const PAUSE: Duration = Duration::from_millis(500);
+
+/// Reads the objects of the final reads while they lack writes, for at most `visible_within`. Returns the first unused
+/// process number.
+pub async fn read_until_visible(
+    options: &Options,
+    acknowledged: &Acknowledged,
+    visible_within: Duration,
+    driver: Arc<dyn Driver>,
+    sink: &dyn Sink,
+    clock: Clock,
+) -> Process {
+    let start = clock.now() + FIRST_PAUSE;
+    let end = clock.now() + visible_within;
+    let is_by_id = driver.reads_by_id();
+    let written =
+        options.calls.iter().filter_map(|call| Some((acknowledged.last_write(call)?, call)));
+    let mut reads: Vec<_> = if is_by_id {
+        // Each object has one write, and needs one read when that is overdue.
+        let overdue = written.map(|(at, call)| (at + visible_within + FIRST_PAUSE, call));
+        overdue.filter(|(due, _)| *due >= start).collect()
+    } else {
+        (0..)
+            .zip(written)
+            .map(|(turn, (_, call))| (start + options.interval * turn, call))
+            .collect()
+    };
+    reads.sort_by_key(|(due, _)| *due);
+    let pause = PAUSE.max(options.interval * reads.len() as u32);
+    let reads = Mutex::new(VecDeque::from(reads));
+    let next_read = || reads.lock().pop_front().filter(|(due, _)| clock.now().max(*due) < end);
+
+    let sessions = Arc::new(Sessions::new(driver, options.timeout, options.process));
+    let reader = || async {
+        let mut session = None;
+        while let Some((due, call)) = next_read() {
+            clock.sleep_until(due).await;
+            let session = session.get_or_insert_with(|| Session::open(&sessions));
+            let now = clock.now();
+            let id = sink.invoked(invocation(
+                session.process(),
+                session.node(call),
+                now,
+                Stage::Load,
+                call,
+            ));
+            let outcome = session.invoke(call).await;
+            sink.returned(id, now, clock.now(), outcome.clone());
+            session.renew(&outcome);
+            let is_complete = matches!(&outcome, Outcome::Ok(reply) if !acknowledged.is_missing_from(call, reply));
+            if !is_complete && !is_by_id {
+                reads.lock().push_back((clock.now() + pause, call));
+            }
+        }
+    };
+    join_all((0..CONCURRENCY).map(|_| reader())).await;
+    sessions.next_process()
+}
