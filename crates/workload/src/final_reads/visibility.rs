@@ -69,7 +69,10 @@ pub async fn read_until_visible(
             let outcome = session.invoke(call).await;
             sink.returned(id, now, clock.now(), outcome.clone());
             session.renew(&outcome);
-            let is_complete = matches!(&outcome, Outcome::Ok(reply) if !acknowledged.is_missing_from(call, reply));
+            let is_complete = match &outcome {
+                Outcome::Ok(reply) => !acknowledged.is_missing_from(call, reply),
+                _ => false,
+            };
             if !is_complete && !is_by_id {
                 reads.lock().push_back((clock.now() + pause, call));
             }
