@@ -170,7 +170,7 @@ impl Agent {
 
     fn measure(&mut self) -> Measured {
         match self.order(Order::Measure { folders: Default::default() }) {
-            Ok(Done::Measured(measured)) => measured,
+            Ok(Done::Measured(measured)) => *measured,
             other => panic!("{other:?}"),
         }
     }

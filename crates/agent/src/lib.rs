@@ -13,7 +13,7 @@
 //! | [`disks`] | the agent that owns the nodes' data: power loss, stalled syncs, damaged files |
 //! | `conversation` | the line protocol that all agents speak, with its lease |
 //! | `network` | the agent in a node's network namespace: link and DNS faults |
-//! | `node_process` | the agent in a node's process namespace: resources, disks, clocks, pauses |
+//! | `node_process` | the agent in a node's process namespace: resources, disks, syncs, clocks, pauses |
 //! | `relay` | forwards the clients' connections to a Kubernetes Service |
 //! | `control` | the runner's side of the agents: sends orders, and proves their effect |
 //! | `error` | all errors, and their messages |

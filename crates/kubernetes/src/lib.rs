@@ -80,6 +80,7 @@ pub use planning::provider;
 pub use planning::provider::KubernetesProvider;
 pub use planning::survey::{FaultNeeds, Needs, Survey, survey};
 
+use firedrill_agent::control::ProcessFaults;
 use firedrill_core::condition::{Closed, Condition, Life};
 use firedrill_record::inventory::NodeId;
 
@@ -155,9 +156,15 @@ fn needs_services(condition: &Condition) -> bool {
 
 /// Whether a condition needs an agent among the node's processes.
 fn needs_process_agent(condition: &Condition) -> bool {
-    let Condition { life, load, disk, clock, .. } = condition;
-    let has_resource_faults = !load.is_healthy() || !disk.is_healthy() || !clock.is_none();
-    matches!(life, Life::Crashed | Life::Paused) || has_resource_faults
+    matches!(condition.life, Life::Crashed | Life::Paused)
+        || !process_faults(condition).is_healthy()
+}
+
+/// The faults of a condition that the agent among the node's processes holds. The cluster itself limits the CPUs.
+fn process_faults(condition: &Condition) -> ProcessFaults {
+    let mut faults = ProcessFaults::from(condition);
+    faults.load.cpu_limit = None;
+    faults
 }
 
 /// Whether a condition ends the pod, by deletion or eviction.

@@ -20,7 +20,12 @@ pub fn cannot(condition: &Condition) -> Option<String> {
             "its nodes share this machine's clock and resolvers; use a target with containers",
         );
     }
-    if !load.is_healthy() {
+    if !condition.folder_stalls.is_empty() {
+        return Some(
+            "a stall affects the whole folder `{data}` of its nodes; remove `path`".into(),
+        );
+    }
+    if !load.is_healthy() || condition.is_out_of_memory {
         return docker(
             "its nodes have no resource limits of their own; use a target with containers",
         );

@@ -11,6 +11,7 @@ use tokio::sync::mpsc;
 
 use crate::TargetError;
 use firedrill_agent::command::{Output, OutputSink};
+use firedrill_agent::disks::protocol::TracedCalls;
 use firedrill_core::condition::Condition;
 use firedrill_record::history::scaling::GroupSize;
 use firedrill_record::history::spared::Spared;
@@ -83,6 +84,10 @@ pub trait Containers: Send + Sync {
         &'a self,
         groups: &'a [String],
     ) -> BoxFuture<'a, Result<Vec<GroupSize>, TargetError>>;
+    /// What the agents of a node have counted so far while they followed its system calls.
+    fn traced_calls<'a>(&'a self, _node: &'a NodeId) -> BoxFuture<'a, TracedCalls> {
+        Box::pin(async { TracedCalls::default() })
+    }
     /// What the loss of a zone leaves running there, as far as the nodes call or name it.
     fn spared<'a>(&'a self, _loss: ZoneLoss<'a>) -> BoxFuture<'a, Vec<Spared>> {
         Box::pin(async { vec![] })

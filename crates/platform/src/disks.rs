@@ -21,7 +21,7 @@ pub trait Disks: Send + Sync {
 
 /// Returns why no target can apply the faults of a drive together with the rest of a condition.
 pub fn conflict(condition: &Condition) -> Option<String> {
-    (condition.life == Life::Paused && !condition.drive.stall.is_healthy()).then(|| {
+    (condition.life == Life::Paused && condition.is_stalled()).then(|| {
         "a process that waits for its disk cannot be paused; let `pause` and `disk-stall` follow \
          each other"
             .into()

@@ -158,7 +158,7 @@ pub trait Target: Send + Sync {
     /// Applies the whole condition of a node, and returns when it is in effect. Idempotent.
     ///
     /// The default condition starts a node again that firedrill killed, and waits until it is ready. The drill runs
-    /// `condition.commands` itself, and sends `condition.drive.stall` to [`Target::disks`].
+    /// `condition.commands` itself, and sends `condition.drive.stall` to [`Target::disks`] if the target has those.
     fn apply<'a>(
         &'a self,
         node: &'a NodeId,

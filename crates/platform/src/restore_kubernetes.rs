@@ -8,6 +8,8 @@ use serde::{Deserialize, Serialize};
 
 /// With this suffix, the name of an image is invalid, so the kubelet cannot start its container.
 pub const DOWN_SUFFIX: &str = "@firedrill-down";
+/// The annotation of a pod that records its original CPU limit and request.
+pub const CPU_ANNOTATION: &str = "firedrill.cpu-limit";
 
 /// A step that reverts a change in a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -31,6 +33,8 @@ pub enum What {
     Machine(String),
     /// Give a pod that the run keeps down its images back.
     Pod(String),
+    /// Give a pod the CPU limit and request back that its annotation records.
+    CpuLimit(String),
     /// Restore a controller's number of replicas.
     Replicas {
         /// The controller's kind.
@@ -54,6 +58,7 @@ impl std::fmt::Display for What {
         match self {
             What::Machine(name) => write!(f, "cordon or taints of Kubernetes node {name}"),
             What::Pod(name) => write!(f, "stopped pod {name}"),
+            What::CpuLimit(name) => write!(f, "lowered CPU limit of pod {name}"),
             What::Replicas { kind, name } => write!(f, "scaled {} {name}", kind.name()),
             What::Version { kind, name, .. } => write!(f, "new version of {} {name}", kind.name()),
         }
@@ -166,6 +171,10 @@ impl Restore {
             What::Pod(name) => format!(
                 "{kubectl} --namespace {namespace} edit pod {name}, and remove {DOWN_SUFFIX} from \
                  its images"
+            ),
+            What::CpuLimit(name) => format!(
+                "{kubectl} --namespace {namespace} edit pod {name} --subresource resize, and set \
+                 the values of its annotation {CPU_ANNOTATION}"
             ),
             What::Replicas { kind, name } => format!(
                 "{kubectl} --namespace {namespace} scale {} {name} --replicas, to as many as its \

@@ -57,6 +57,7 @@ fn describe(condition: &Condition) -> String {
     let mut parts = vec![];
     parts.extend(match life {
         Life::Running => None,
+        Life::Crashed if condition.is_out_of_memory => Some("ran out of memory".to_string()),
         Life::Crashed => Some("process crashed".to_string()),
         Life::Paused => Some("process paused".into()),
         Life::Evicted => Some("pod evicted".into()),
@@ -89,6 +90,7 @@ fn describe(condition: &Condition) -> String {
         ("resources", !load.is_healthy(), fields(load)),
         ("disk", !disk.is_healthy(), fields(disk)),
         ("syncs", !condition.drive.stall.is_healthy(), fields(&condition.drive.stall)),
+        ("syncs below", !condition.folder_stalls.is_empty(), fields(&condition.folder_stalls)),
         ("a file damaged", condition.drive.is_damaged, String::new()),
         ("clock", !clock.is_none(), fields(clock)),
         ("DNS", !dns.is_healthy(), fields(dns)),

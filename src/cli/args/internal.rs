@@ -40,6 +40,9 @@ pub enum OfAgent {
     /// Consume CPU time and memory of a node
     #[command(hide = true)]
     AgentStress(Passed),
+    /// Follow the system calls of a node
+    #[command(hide = true)]
+    AgentTrace,
     /// Read from disk to measure a node's read throughput
     #[command(hide = true)]
     AgentReads(Passed),

@@ -28,6 +28,7 @@ pub fn run(command: OfAgent) -> Result<Exit, CliError> {
         OfAgent::AgentWithin(passed) => agent_within(passed.args),
         OfAgent::AgentRelay(passed) => agent_relay(passed.args),
         OfAgent::AgentStress(passed) => agent_stress(&passed.args),
+        OfAgent::AgentTrace => agent_trace(),
         OfAgent::AgentReads(passed) => agent_reads(&passed.args),
         OfAgent::AgentLimits(passed) => agent_limits(&passed.args),
         OfAgent::AgentData(passed) => agent_data(&passed.args),
@@ -216,6 +217,12 @@ fn agent_stress(args: &[OsString]) -> Result<Exit, CliError> {
     let expected = || UsageError::Expected("workers, a share, and bytes");
     let (workers, share, memory) = stress().ok_or_else(expected)?;
     agent::node_process::run_stress(workers, share, memory).map_err(CliError::failed)?;
+    Ok(Exit::Pass)
+}
+
+/// Follows the system calls of the processes that its parent, an agent, can see.
+fn agent_trace() -> Result<Exit, CliError> {
+    agent::node_process::run_tracer().map_err(CliError::failed)?;
     Ok(Exit::Pass)
 }
 

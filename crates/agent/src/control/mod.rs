@@ -14,6 +14,7 @@ mod node_network;
 mod node_process;
 mod resources;
 mod shaping;
+mod traced_calls;
 mod traffic;
 mod version;
 
@@ -29,6 +30,7 @@ pub use node_network::{
 pub use node_process::{ProcessAgent, ProcessProtocol};
 pub use resources::{InjectedFaults, ProcessFaults};
 pub use shaping::{cannot_shape, is_networked, is_shaped, missing_feature, uses_netem};
+pub use traced_calls::TracingTotals;
 pub use traffic::TrafficMeter;
 pub use version::{VERSION, too_old};
 

@@ -3,12 +3,15 @@
 use std::time::Duration;
 
 use super::connection::{AgentConnection, Protocol};
+use crate::error::ControlError;
 use crate::node_process::protocol::{Done, Hello, Order};
 
 /// Timeout for a load to start: its memory must be allocated.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(70);
 /// Timeout for a measurement.
 const MEASURE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long an agent that does not answer may take to disconnect.
+const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The protocol of an agent inside a node's process namespace.
 #[derive(Debug)]
@@ -27,9 +30,11 @@ impl Protocol for ProcessProtocol {
     }
     fn max_duration(order: &Order) -> Duration {
         match order {
-            Order::Load { .. } => LOAD_TIMEOUT,
+            Order::Load { .. } | Order::FillMemory(_) => LOAD_TIMEOUT,
             Order::Measure { .. } | Order::Clock(_) | Order::Halt(_) => MEASURE_TIMEOUT,
-            Order::Grounds(_) => MEASURE_TIMEOUT,
+            Order::Grounds(_) | Order::Stalls(_) | Order::SuspendTracing => MEASURE_TIMEOUT,
+            // The agent executes one order at a time, and the counts are lost if their answer comes too late.
+            Order::TakeTracedCalls => LOAD_TIMEOUT,
             Order::Beat | Order::Limits | Order::Foresee { .. } | Order::Disk(_) | Order::Crash => {
                 Duration::ZERO
             }
@@ -39,3 +44,11 @@ impl Protocol for ProcessProtocol {
 
 /// A connection to an agent inside a node's process namespace.
 pub type ProcessAgent = AgentConnection<ProcessProtocol>;
+
+impl ProcessAgent {
+    /// Sends an order that kills the node's first process. The agent dies with that process, possibly before it answers.
+    pub async fn end_node(&self, order: Order) -> Result<(), ControlError> {
+        let Err(error) = self.request(order).await else { return Ok(()) };
+        tokio::time::timeout(DISCONNECT_TIMEOUT, self.gone.cancelled()).await.map_err(|_| error)
+    }
+}

@@ -3,12 +3,16 @@
 //!
 //! Invariant: an agent receives only changes. A new agent holds no faults.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
 use super::judge::{Measurement, confirmed, ms, refuted};
 use super::node_process::ProcessAgent;
+use super::traced_calls::{TracingTotals, check_stalls};
 use crate::error::ControlError;
 use crate::node_process::protocol::{Clocks, Done, Measured, Order, Room};
 use crate::node_process::{Limits, files_of};
-use firedrill_core::condition::{ClockSkew, Condition, Disk, Limit, Replaced, Resources};
+use firedrill_core::condition::{ClockSkew, Condition, Disk, Limit, Replaced, Resources, Stall};
 use firedrill_record::quantity::Bytes;
 
 /// Faults that an agent injects among a node's processes.
@@ -20,12 +24,15 @@ pub struct ProcessFaults {
     pub disk: Disk,
     /// Of its clocks.
     pub clock: ClockSkew,
+    /// Of its syncs below each folder.
+    pub stalls: BTreeMap<String, Stall>,
 }
 
 impl From<&Condition> for ProcessFaults {
     fn from(condition: &Condition) -> ProcessFaults {
         let Condition { load, disk, clock, .. } = condition;
-        ProcessFaults { load: load.clone(), disk: disk.clone(), clock: *clock }
+        let stalls = condition.stalls();
+        ProcessFaults { load: load.clone(), disk: disk.clone(), clock: *clock, stalls }
     }
 }
 
@@ -41,6 +48,8 @@ impl ProcessFaults {
 pub struct InjectedFaults {
     /// The faults that the current agent was asked to inject.
     pub sent: ProcessFaults,
+    /// What its tracer and those of earlier agents have reported.
+    pub tracing: TracingTotals,
     /// Earlier faults that are not yet proven to be gone.
     replaced: Replaced<ProcessFaults>,
     /// Whether a new agent must receive all these faults again.
@@ -92,7 +101,7 @@ impl InjectedFaults {
     /// can change them. Adds interruptions of earlier faults to `lapses`.
     pub async fn inject(
         &mut self,
-        agent: &ProcessAgent,
+        agent: &Arc<ProcessAgent>,
         requested: &ProcessFaults,
         original: Limits,
         lapses: &mut Vec<String>,
@@ -100,12 +109,15 @@ impl InjectedFaults {
         // Set before the injection, so that a partial failure is measured against the request.
         let sent = self.replace(requested.clone());
         let must_resend = std::mem::take(&mut self.must_resend);
-        let ProcessFaults { load, disk, clock } = requested.clone();
+        let ProcessFaults { load, disk, clock, stalls } = requested.clone();
+        let has_new_clock = clock != sent.clock || must_resend && !clock.is_none();
+        let has_new_stalls = stalls != sent.stalls || must_resend && !stalls.is_empty();
         let orders = [
             (load != sent.load || must_resend && !load.is_healthy())
                 .then_some(Order::Load { load, own: original }),
             (disk != sent.disk || must_resend && !disk.is_healthy()).then_some(Order::Disk(disk)),
-            (clock != sent.clock || must_resend && !clock.is_none()).then_some(Order::Clock(clock)),
+            has_new_clock.then_some(Order::Clock(clock)),
+            has_new_stalls.then_some(Order::Stalls(stalls)),
         ];
         let mut result = Ok(());
         for order in orders.into_iter().flatten() {
@@ -123,6 +135,9 @@ impl InjectedFaults {
                 Ok(other) => Err(ControlError::unexpected(other)),
                 Err(cause) => Err(cause),
             });
+        }
+        if (has_new_clock || has_new_stalls) && agent.hello.traces_calls {
+            self.tracing.collect(agent).await;
         }
         result
     }
@@ -163,6 +178,11 @@ impl InjectedFaults {
         }
         findings.extend(check_disk(&sent.disk, &measured));
         findings.extend(measured.clocks.as_ref().map(|clocks| check_clocks(sent.clock, clocks)));
+        findings.extend(self.tracing.check_waits(&measured.traced));
+        if self.to_measure().any(|faults| !faults.stalls.is_empty()) {
+            let has_skew = !sent.clock.is_none();
+            findings.push(check_stalls(!sent.stalls.is_empty(), has_skew, &measured.traced));
+        }
         findings
     }
 }

@@ -126,3 +126,23 @@ impl Missing {
         power.or_else(|| self.stall.clone().filter(|_| !drive.stall.is_healthy()))
     }
 }
+
+/// What has happened while an agent followed a running node's system calls.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TracedCalls {
+    /// Number of syncs that a stall has affected.
+    pub syncs: u64,
+    /// An estimate of the time that the node's threads have lost to the tracer, without the stalls themselves.
+    pub cost: Duration,
+    /// Whether the node has used io_uring or AIO during a stall.
+    pub has_async_io: bool,
+}
+
+impl TracedCalls {
+    /// Adds the counts of a later time.
+    pub fn add(&mut self, later: TracedCalls) {
+        self.syncs += later.syncs;
+        self.cost += later.cost;
+        self.has_async_io |= later.has_async_io;
+    }
+}

@@ -156,7 +156,7 @@ pub(crate) enum ReadRateError {
     Cgroup(#[from] CgroupError),
 }
 
-/// Why processes cannot be stopped or killed with ptrace.
+/// Why processes cannot be stopped, followed or killed with ptrace.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum TraceError {
     #[error("cannot start the thread that stops processes: {0}")]
@@ -169,4 +169,25 @@ pub(crate) enum TraceError {
     StopTimeout { pid: i32, timeout: Duration },
     #[error("cannot kill process {pid}: {cause}")]
     Kill { pid: i32, cause: nix::errno::Errno },
+    #[error("this fault follows system calls, which requires x86_64 nodes, found {0}")]
+    Architecture(&'static str),
+    #[error("the process that follows its system calls has failed: {0}")]
+    Tracer(io::Error),
+    /// Has the process and the cause.
+    #[error(
+        "cannot follow the system calls of {0}; detach its debugger, or allow ptrace on its machine"
+    )]
+    Follow(String),
+    #[error(
+        "its memory limit is {limit}, and its machine has only {available} free, so other programs \
+         would run out of memory first; lower the limit"
+    )]
+    LimitTooHigh { limit: Bytes, available: Bytes },
+    #[error("process {pid} cannot allocate the memory: {cause}")]
+    Allocate { pid: i32, cause: nix::errno::Errno },
+    #[error(
+        "it has allocated {0} without being killed; limit its swap space, and check that its \
+         machine enforces memory limits"
+    )]
+    Survived(Bytes),
 }

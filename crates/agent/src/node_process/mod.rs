@@ -1,6 +1,6 @@
 //! The agent inside a node's process namespace. It runs in its own container, which sees the node's processes. It
 //! takes CPU time, memory, disk space and disk throughput from the node, within the node's own limits; it skews the
-//! node's clocks; and it pauses or kills its processes.
+//! node's clocks, and holds back its syncs; and it pauses or kills its processes.
 //!
 //! Invariant: all of this except limits reverts automatically when the agent exits for any reason. Helper processes
 //! die with it, files have no name, clock skews expire, and paused threads resume. The runner reads the limits first
@@ -25,6 +25,8 @@ mod serve;
 mod shared_disk;
 mod skew_renewal;
 mod stress;
+mod syscalls;
+mod threads;
 mod tracer;
 
 pub use crate::error::CgroupError;
@@ -33,3 +35,4 @@ pub(crate) use cgroup::files_of;
 pub use read_rate::{Reads, run_reader};
 pub use serve::{CGROUPS, restore_limits, serve};
 pub use stress::run_stress;
+pub use syscalls::run_tracer;

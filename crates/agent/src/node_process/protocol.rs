@@ -9,13 +9,18 @@ use serde::{Deserialize, Serialize};
 
 use super::cgroup::Limits;
 use super::read_rate::Reads;
-use firedrill_core::condition::{ClockSkew, Disk, Resources};
+pub use crate::disks::protocol::TracedCalls;
+use firedrill_core::condition::{ClockSkew, Disk, Resources, Stall};
+use firedrill_record::quantity::Bytes;
 
 /// The agent's first line.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
     /// firedrill's version. The runner rejects an agent with a different version.
     pub version: String,
+    /// Whether it can follow the node's system calls. Agents of 0.1.3 and earlier cannot.
+    #[serde(default)]
+    pub traces_calls: bool,
 }
 
 /// A command to the agent.
@@ -46,10 +51,19 @@ pub enum Order {
     Disk(Disk),
     /// Replaces the clock offset of the node's processes. Idempotent; the default value heals.
     Clock(ClockSkew),
+    /// Replaces what happens to the node's syncs below each folder. Idempotent; an empty map heals.
+    Stalls(BTreeMap<String, Stall>),
+    /// Requests what the tracer has counted since the last such request.
+    TakeTracedCalls,
+    /// Ends the tracer, so that another program can trace the node until its end.
+    SuspendTracing,
     /// Pauses or resumes the node's processes. Idempotent.
     Halt(bool),
     /// Kills the node's first process, as SIGKILL does. The agent dies with it, and may not answer.
     Crash,
+    /// Fills the node's memory, which has this limit, until the kernel kills the node. The agent dies with it, and may
+    /// not answer.
+    FillMemory(Bytes),
     /// Measures the active faults.
     Measure {
         /// Folders whose free space is measured, whether they are kept full or not.
@@ -84,7 +98,14 @@ pub enum Done {
         rooms: BTreeMap<String, Room>,
     },
     /// The measurements.
-    Measured(Measured),
+    Measured(Box<Measured>),
+    /// What the tracer has counted.
+    Traced {
+        /// The counts since the last request.
+        calls: TracedCalls,
+        /// Whether a fault still needs the tracer.
+        is_active: bool,
+    },
 }
 
 /// Measurements of the active faults.
@@ -107,6 +128,19 @@ pub struct Measured {
     pub clocks: Option<Clocks>,
     /// Threads of the node's processes, if these were paused.
     pub standstill: Option<Standstill>,
+    /// Threads whose system calls the agent follows.
+    pub traced: TracedThreads,
+}
+
+/// Threads whose system calls the agent follows.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TracedThreads {
+    /// Number of threads.
+    pub count: usize,
+    /// Whether another tracer has the threads, as during a pause.
+    pub is_suspended: bool,
+    /// Processes with a wait that may last too long because of a skew that has ended, as text.
+    pub late_processes: Vec<String>,
 }
 
 /// Threads of paused processes.

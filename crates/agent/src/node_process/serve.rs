@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use tokio::sync::Mutex;
-use tokio::task::JoinSet;
+use tokio::task::{JoinSet, spawn_blocking};
 
 use super::cgroup::{Cgroup, Limits};
 use super::disk::DiskFiller;
@@ -17,10 +17,12 @@ use super::read_rate;
 use super::shared_disk;
 use super::skew_renewal::SkewRenewal;
 use super::stress::{Stress, needs_stress_process};
+use super::syscalls::{self, Tracing};
+use super::threads::FIRST_PID;
 use super::tracer::{self, StoppedProcesses};
 use crate::AgentError;
 use crate::conversation::{ExitReason, OrderHandler, Responder, SessionOptions, run_session};
-use crate::error::{CgroupError, OrderError};
+use crate::error::{CgroupError, OrderError, TraceError};
 use firedrill_core::condition::{ClockSkew, Resources};
 use firedrill_core::runtime;
 
@@ -28,9 +30,7 @@ use firedrill_core::runtime;
 pub const CGROUPS: &str = "/cgroup";
 /// The node's root folder, as seen from its process namespace.
 const NODE_ROOT: &str = "/proc/1/root";
-/// ID of the node's first process in its process namespace.
-const FIRST_PID: i32 = 1;
-/// Interval at which full file systems are refilled, and new processes get the clock offset.
+/// Interval at which full file systems are refilled, and new processes get the clock offset and the tracer.
 const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 /// Interval at which restored limits are checked again.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(50);
@@ -39,7 +39,8 @@ const RECHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// process reverts the faults.
 pub async fn serve(options: SessionOptions) -> Result<ExitReason, AgentError> {
     let node = Arc::new(Mutex::new(Node::default()));
-    let hello = Hello { version: env!("CARGO_PKG_VERSION").into() };
+    let version = env!("CARGO_PKG_VERSION").into();
+    let hello = Hello { version, traces_calls: syscalls::IS_SUPPORTED };
     let refreshed = node.clone();
     runtime::spawn(async move {
         loop {
@@ -51,6 +52,7 @@ pub async fn serve(options: SessionOptions) -> Result<ExitReason, AgentError> {
             if !node.clock.is_idle() {
                 node.clock.renew_or_record().await;
             }
+            node.tracing.refresh().await;
         }
     });
     let mut shared = Shared { node: node.clone(), orders: JoinSet::new() };
@@ -88,6 +90,7 @@ impl OrderHandler for Shared {
 struct Node {
     filler: DiskFiller,
     clock: SkewRenewal,
+    tracing: Tracing,
     stress: Option<Stress>,
     load: Resources,
     /// The node's original limits while a load is active.
@@ -102,10 +105,17 @@ struct Node {
 
 impl Default for Node {
     fn default() -> Self {
-        let (stress, load, original, stopped) = (None, Resources::default(), None, None);
-        let (set, changed) = Default::default();
-        let (filler, clock) = (DiskFiller::new(Path::new(NODE_ROOT)), SkewRenewal::default());
-        Node { filler, clock, stress, load, original, set, changed, stopped }
+        Node {
+            filler: DiskFiller::new(Path::new(NODE_ROOT)),
+            clock: SkewRenewal::default(),
+            tracing: Tracing::default(),
+            stress: None,
+            load: Resources::default(),
+            original: None,
+            set: Limits::new(),
+            changed: Limits::new(),
+            stopped: None,
+        }
     }
 }
 
@@ -142,30 +152,68 @@ impl Node {
                 Ok(Done::Held { lapses: self.filler.lapses(), rooms })
             }
             Order::Clock(skew) => {
-                let lapses = self.clock.lapses();
-                self.clock.set(skew).await?;
+                let lapses = [self.clock.lapses(), self.tracing.take_lapses()].concat();
+                self.set_clock(skew).await?;
                 Ok(Done::Held { lapses, rooms: BTreeMap::new() })
+            }
+            Order::Stalls(stalls) => {
+                let lapses = self.tracing.take_lapses();
+                self.tracing.set_stalls(Path::new(NODE_ROOT), stalls).await?;
+                Ok(Done::Held { lapses, rooms: BTreeMap::new() })
+            }
+            Order::TakeTracedCalls => {
+                self.tracing.refresh().await;
+                let is_active = self.tracing.has_faults();
+                Ok(Done::Traced { calls: self.tracing.take_calls(), is_active })
+            }
+            Order::SuspendTracing => {
+                self.tracing.set_suspended(true).await;
+                Ok(Done::Beaten)
             }
             Order::Halt(halted) => {
-                let lapses = self.halt(halted)?;
-                Ok(Done::Held { lapses, rooms: BTreeMap::new() })
+                self.halt(halted).await?;
+                Ok(Done::Held { lapses: vec![], rooms: BTreeMap::new() })
             }
             Order::Crash => {
-                self.stopped = None; // only one thread can trace a process
+                self.release_threads().await;
                 tracer::kill(FIRST_PID)?;
                 Ok(Done::Beaten)
             }
-            Order::Measure { folders } => self.measure(&folders).await.map(Done::Measured),
+            Order::FillMemory(limit) => {
+                self.release_threads().await;
+                let filled = spawn_blocking(move || syscalls::fill_memory(FIRST_PID, limit)).await;
+                self.tracing.set_suspended(false).await;
+                filled.map_err(|_| TraceError::Panicked)??;
+                Ok(Done::Beaten)
+            }
+            Order::Measure { folders } => Ok(Done::Measured(self.measure(&folders).await?.into())),
         }
     }
 
-    fn halt(&mut self, halted: bool) -> Result<Vec<String>, OrderError> {
+    /// The tracer must know an offset before a thread can compute a deadline with it.
+    async fn set_clock(&mut self, skew: ClockSkew) -> Result<(), OrderError> {
+        let traced = self.tracing.set_clock(skew).await;
+        if traced.is_ok() || skew.is_none() {
+            self.clock.set(skew).await?;
+        }
+        Ok(traced?)
+    }
+
+    /// Ends both kinds of tracing, because a thread can have only one tracer.
+    async fn release_threads(&mut self) {
+        self.stopped = None;
+        self.tracing.set_suspended(true).await;
+    }
+
+    async fn halt(&mut self, halted: bool) -> Result<(), OrderError> {
         if !halted {
             self.stopped = None;
+            self.tracing.set_suspended(false).await;
         } else if self.stopped.is_none() {
+            self.release_threads().await;
             self.stopped = Some(StoppedProcesses::stop(tracer::is_foreign)?);
         }
-        Ok(vec![])
+        Ok(())
     }
 
     /// Returns the node's original limits, updated with changes that other programs made.
@@ -221,7 +269,8 @@ impl Node {
         let rooms = self.filler.measure(folders)?;
         let clocks = self.clock.measure().await?;
         let standstill = self.stopped.as_ref().map(StoppedProcesses::measure);
-        let mut measured = Measured { rooms, clocks, standstill, ..Measured::default() };
+        let traced = self.tracing.measure().await;
+        let mut measured = Measured { rooms, clocks, standstill, traced, ..Measured::default() };
         if let (Some(original), Some(group)) = (&self.original, mounted_group()?) {
             measured.asked = Some(group.limits_under(original, &self.load)?);
             measured.limits = Some(group.limits());
@@ -240,12 +289,14 @@ impl Node {
     }
 
     async fn restore(&mut self) {
-        // The skew would expire by itself, but that would leave the stub in the processes.
-        let _ = self.clock.set(ClockSkew::NONE).await;
+        let _ = self.tracing.set_stalls(Path::new(NODE_ROOT), BTreeMap::new()).await;
+        // The skew would expire by itself, but no tracer would correct the waits until then.
+        let _ = self.set_clock(ClockSkew::NONE).await;
         if let (Some(original), Ok(group)) = (self.original.take(), group()) {
             // Errors are ignored: the journal also contains the limits.
             let _ = group.restore(&original, &self.set);
         }
+        self.tracing.finish().await;
     }
 }
 

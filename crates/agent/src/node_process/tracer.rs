@@ -5,7 +5,6 @@
 //! it.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::sync::mpsc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
@@ -14,6 +13,7 @@ use nix::sys::ptrace::{self, Options};
 use nix::unistd::Pid;
 
 use super::protocol::Standstill;
+use super::threads::{self, state};
 use crate::error::TraceError;
 
 /// Timeout for threads to stop. A thread in an uninterruptible system call stops only when the call returns.
@@ -74,7 +74,7 @@ fn seize_all(is_selected: &dyn Fn(i32) -> bool) -> Result<BTreeSet<i32>, TraceEr
     let mut seized = BTreeSet::new();
     loop {
         let new: Vec<i32> =
-            threads(is_selected).into_iter().filter(|t| !seized.contains(t)).collect();
+            threads_of(is_selected).into_iter().filter(|t| !seized.contains(t)).collect();
         if new.is_empty() {
             break;
         }
@@ -102,39 +102,14 @@ fn seize_all(is_selected: &dyn Fn(i32) -> bool) -> Result<BTreeSet<i32>, TraceEr
     Ok(seized)
 }
 
-fn threads(is_selected: &dyn Fn(i32) -> bool) -> Vec<i32> {
-    let processes = numbers("/proc").into_iter().filter(|pid| is_selected(*pid));
-    processes.flat_map(|pid| numbers(&format!("/proc/{pid}/task"))).collect()
-}
-
-fn numbers(folder: &str) -> Vec<i32> {
-    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
-    entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect()
-}
-
-/// Returns the state of a thread and its parent process; `None` if it no longer exists.
-fn status(thread: i32) -> Option<(char, i32)> {
-    let stat = fs::read_to_string(format!("/proc/{thread}/stat")).ok()?;
-    // The name before this may contain any characters.
-    let mut rest = stat.rsplit_once(')')?.1.split_whitespace();
-    Some((rest.next()?.chars().next()?, rest.next()?.parse().ok()?))
-}
-
-fn state(thread: i32) -> Option<char> {
-    status(thread).map(|(state, _)| state).filter(|state| !matches!(state, 'Z' | 'X'))
+fn threads_of(is_selected: &dyn Fn(i32) -> bool) -> Vec<i32> {
+    let processes = threads::processes().into_iter().filter(|pid| is_selected(*pid));
+    processes.flat_map(threads::of).collect()
 }
 
 /// Returns true if a process is neither this one nor a descendant of it.
 pub(super) fn is_foreign(process: i32) -> bool {
-    let agent = std::process::id().cast_signed();
-    let mut ancestor = process;
-    while ancestor > 1 {
-        if ancestor == agent {
-            return false;
-        }
-        ancestor = status(ancestor).map_or(0, |(_, parent)| parent);
-    }
-    agent != 1
+    threads::is_foreign(process, std::process::id().cast_signed())
 }
 
 /// Kills a process, as SIGKILL does, even the first of this namespace. With `PTRACE_O_EXITKILL` the kernel kills a

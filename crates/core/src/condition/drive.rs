@@ -40,6 +40,16 @@ impl Stall {
     pub fn is_healthy(&self) -> bool {
         *self == Stall::default()
     }
+
+    /// Combines the faults of both sides.
+    #[must_use]
+    pub fn join(self, other: Stall) -> Stall {
+        Stall {
+            latency: self.latency.max(other.latency),
+            blocks: self.blocks || other.blocks,
+            fails: self.fails || other.fails,
+        }
+    }
 }
 
 impl Drive {
@@ -66,11 +76,7 @@ impl Drive {
         Drive {
             is_off: self.is_off || other.is_off,
             is_damaged: self.is_damaged || other.is_damaged,
-            stall: Stall {
-                latency: self.stall.latency.max(other.stall.latency),
-                blocks: self.stall.blocks || other.stall.blocks,
-                fails: self.stall.fails || other.stall.fails,
-            },
+            stall: self.stall.join(other.stall),
         }
     }
 }

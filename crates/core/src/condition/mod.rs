@@ -31,7 +31,7 @@ mod replaced;
 mod resources;
 mod version;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -60,6 +60,9 @@ pub struct Condition {
     /// Whether it stays down after it is killed, even if a controller would replace it.
     #[serde(default, skip_serializing_if = "is_false")]
     pub stays_down: bool,
+    /// Whether its crash comes from memory that is filled up to its limit.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub is_out_of_memory: bool,
     /// Whether its eviction is expected to be refused: [`Life::Evicted`] is then in effect while it is.
     #[serde(default, skip_serializing_if = "is_false")]
     pub expect_refusal: bool,
@@ -84,6 +87,9 @@ pub struct Condition {
     /// Faults of the drive that has its data.
     #[serde(default, skip_serializing_if = "Drive::is_healthy")]
     pub drive: Drive,
+    /// What happens to its syncs below these folders, in addition to the stall of its drive.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub folder_stalls: BTreeMap<String, Stall>,
     /// Offset of its wall clock.
     #[serde(default, skip_serializing_if = "ClockSkew::is_none")]
     pub clock: ClockSkew,
@@ -163,10 +169,15 @@ impl Condition {
     #[must_use]
     pub fn join(mut self, mut other: Condition) -> Condition {
         self.commands.append(&mut other.commands);
+        for (folder, stall) in other.folder_stalls {
+            let known = self.folder_stalls.entry(folder).or_default();
+            *known = known.join(stall);
+        }
         Condition {
             life: self.life.max(other.life),
             is_silent: self.is_silent || other.is_silent,
             stays_down: self.stays_down || other.stays_down,
+            is_out_of_memory: self.is_out_of_memory || other.is_out_of_memory,
             expect_refusal: self.expect_refusal || other.expect_refusal,
             recreate: self.recreate || other.recreate,
             is_fenced: self.is_fenced || other.is_fenced,
@@ -175,6 +186,7 @@ impl Condition {
             load: self.load.join(other.load),
             disk: self.disk.join(other.disk),
             drive: self.drive.join(other.drive),
+            folder_stalls: self.folder_stalls,
             clock: self.clock.join(other.clock),
             dns: self.dns.join(other.dns),
             calls: self.calls.join(other.calls),
@@ -196,6 +208,19 @@ impl Condition {
     /// Returns true if the node's Kubernetes node is drained.
     pub fn is_drain(&self) -> bool {
         self.life == Life::Evicted && self.machine.closed != Closed::Open
+    }
+    /// Returns true if some of the node's syncs wait or fail.
+    pub fn is_stalled(&self) -> bool {
+        !self.drive.stall.is_healthy() || !self.folder_stalls.is_empty()
+    }
+    /// Returns what happens to the node's syncs below each folder. The stall of its drive has the folder `/`.
+    pub fn stalls(&self) -> BTreeMap<String, Stall> {
+        let mut all = self.folder_stalls.clone();
+        if !self.drive.stall.is_healthy() {
+            let of_root = all.entry("/".into()).or_default();
+            *of_root = of_root.join(self.drive.stall);
+        }
+        all
     }
     /// Returns true if the node's end must not reach the network.
     pub fn ends_silently(&self) -> bool {

@@ -135,11 +135,12 @@ fn condition() -> impl Strategy<Value = Condition> {
     ];
     let name = prop::sample::select(&["*", "*.a", "b"][..]).prop_map(|n| n.parse().unwrap());
     let dns = prop::collection::btree_map(name, resolution, 0..2).prop_map(|names| Dns { names });
-    let node_faults = (disk(), drive(), clock, dns, commands);
+    let folder_stalls = prop::collection::btree_map("/[ab]", drive().prop_map(|d| d.stall), 0..2);
+    let node_faults = (disk(), (drive(), folder_stalls), clock, dns, commands);
     let release =
         prop::option::of("[ab]").prop_map(|image| Release { image, ..Release::default() });
     let version = prop::collection::btree_set((0..2_u32, release), 0..3).prop_map(Version);
-    let life = (life, any::<bool>(), any::<bool>(), version, calls(), any::<[bool; 3]>());
+    let life = (life, any::<bool>(), any::<bool>(), version, calls(), any::<[bool; 4]>());
     (life, links, load(), node_faults, machine(), controller()).prop_map(
         |(life, links, load, (disk, drive, clock, dns, commands), machine, controller)| Condition {
             life: life.0,
@@ -150,10 +151,12 @@ fn condition() -> impl Strategy<Value = Condition> {
             is_fenced: life.5[0],
             is_silent: life.5[1],
             stays_down: life.5[2],
+            is_out_of_memory: life.5[3],
             links,
             load,
             disk,
-            drive,
+            drive: drive.0,
+            folder_stalls: drive.1,
             clock,
             dns,
             machine,

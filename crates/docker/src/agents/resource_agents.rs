@@ -1,5 +1,5 @@
 //! A node's resource agents, which run in the PID namespace of its container. One handles CPU, memory and disk
-//! throughput, the other handles file systems and clocks. They are separate from the network agent, so that each
+//! throughput, the other handles file systems, syncs and clocks. They are separate from the network agent, so that each
 //! agent has only the privileges that it needs.
 //!
 //! Invariant: an agent that the plan needs runs for the whole drill. Any other agent runs from the first request for

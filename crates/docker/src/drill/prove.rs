@@ -132,7 +132,12 @@ impl RunningTarget {
                     true => format!("process {old} is gone; process {} replaced it", observed.pid),
                     false => format!("process {old} is gone (exit code {})", observed.exit_code),
                 };
-                vec![finding(gone, successor, format!("process {old} is still running"))]
+                let mut findings =
+                    vec![finding(gone, successor, format!("process {old} is still running"))];
+                if state.is_out_of_memory {
+                    findings.insert(0, member.prove_oom_kill(state).await);
+                }
+                findings
             }
             Life::Paused => vec![finding(
                 observed.paused,

@@ -32,6 +32,7 @@ use crate::nodes::storage::Volumes;
 use crate::{Error, Options, Selector, revert};
 use firedrill_agent::command::Output;
 use firedrill_agent::control::{Agent, ProcessFaults, missing_feature, uses_netem};
+use firedrill_agent::disks::protocol::TracedCalls;
 use firedrill_agent::network::protocol::Shaping;
 use firedrill_core::condition::{Condition, Life};
 use firedrill_record::history::scaling::GroupSize;
@@ -174,6 +175,10 @@ impl Docker {
                 && let Err(error) = member.apply_resource_faults(&target.context, &mut state).await
             {
                 tracing::warn!("{error}"); // the journal still lists the remaining changes
+            }
+            let late_waits = state.resource_agents.disk_and_clock.faults.tracing.leftovers();
+            if keeps_containers {
+                remaining.extend(late_waits.iter().map(|text| format!("{}: {text}", member.id)));
             }
             state.resource_agents.forget();
             if keeps_containers
@@ -486,6 +491,14 @@ impl Versions for Docker {
 }
 
 impl Containers for Docker {
+    fn traced_calls<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, TracedCalls> {
+        Box::pin(async move {
+            let Ok(target) = self.handle.up() else { return TracedCalls::default() };
+            let Ok(member) = target.member(node) else { return TracedCalls::default() };
+            member.state.lock().await.resource_agents.disk_and_clock.faults.tracing.calls()
+        })
+    }
+
     fn spared<'a>(&'a self, loss: ZoneLoss<'a>) -> BoxFuture<'a, Vec<Spared>> {
         Box::pin(async move {
             let Ok(target) = self.handle.up() else { return vec![] };

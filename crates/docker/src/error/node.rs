@@ -14,8 +14,16 @@ pub(crate) enum NodeError {
     Agent(#[from] ControlError),
     #[error("No such container: {container}")]
     NoContainer { container: String },
-    #[error("it has no volume on a disk; give its service one for its data")]
+    #[error(
+        "it has no volume on a disk; give its service one for its data, or give a `disk-stall` a \
+         `path`"
+    )]
     NoOwnVolume,
+    #[error(
+        "container {container} has no memory limit, so `oom: true` would fill the memory of its \
+         machine; give it one with `mem_limit` or `--memory`"
+    )]
+    NoMemoryLimit { container: String },
     #[error(
         "it shares the volume at {path} with another container; a fault of its disk needs a volume \
          of its own"

@@ -1,16 +1,24 @@
 //! Simulates a crash: SIGKILL ends the node's process, and the container's restart policy applies. `docker kill` does
-//! not simulate a crash, because the engine then ignores the restart policy.
+//! not simulate a crash, because the engine then ignores the restart policy. For an OOM kill, the kernel sends it.
 
 use std::sync::atomic::Ordering;
 
 use bollard::Docker as Api;
 use bollard::models::HostConfig;
+use tokio::time::{Duration, Instant, sleep};
 
 use crate::agents::agent_container::AgentSpec;
 use crate::agents::helper_container::Helper;
+use crate::agents::resource_agents::Access;
 use crate::error::{Error, NodeError};
-use crate::nodes::member::{Context, Member, NodeState};
+use crate::nodes::member::{Context, Member, NodeState, POLL_INTERVAL};
+use firedrill_agent::control::judge::{Measurement, confirmed, refuted};
+use firedrill_agent::node_process::protocol::Order;
+use firedrill_record::quantity::Bytes;
 use firedrill_target::TargetError;
+
+/// How long the engine may take to report an OOM kill after the end of the container.
+const OOM_EVENT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Kills the process with this PID on the engine's host. The helper container shares the host's PID namespace, and
 /// its only capability is KILL.
@@ -34,6 +42,42 @@ async fn kill(api: &Api, spec: AgentSpec, pid: i64) -> Result<(), Error> {
 }
 
 impl Member {
+    /// Returns the limit up to which an OOM kill may fill the node's memory.
+    pub(crate) fn memory_limit(&self, state: &NodeState) -> Result<Bytes, TargetError> {
+        let container = state.observed.name.clone();
+        state
+            .observed
+            .memory_limit
+            .ok_or_else(|| self.error(NodeError::NoMemoryLimit { container }))
+    }
+
+    async fn fill_memory(
+        &self,
+        context: &Context,
+        state: &mut NodeState,
+    ) -> Result<(), TargetError> {
+        let limit = self.memory_limit(state)?;
+        let agent = self.resource_agent(context, state, Access::Memory).await?;
+        self.has_oom_kill.store(false, Ordering::Release);
+        agent.end_node(Order::FillMemory(limit)).await.map_err(|e| self.error(e))
+    }
+
+    /// Checks that a lack of memory has ended the node. A restart resets the container's own flag.
+    pub(crate) async fn prove_oom_kill(&self, state: &NodeState) -> Measurement {
+        let deadline = Instant::now() + OOM_EVENT_TIMEOUT;
+        while !self.has_oom_kill.load(Ordering::Acquire) && Instant::now() < deadline {
+            sleep(POLL_INTERVAL).await;
+        }
+        let name = &state.observed.name;
+        if self.has_oom_kill.load(Ordering::Acquire) {
+            confirmed(format!("the engine reports an OOM kill in container {name}"))
+        } else if !state.observed.running && state.observed.is_oom_killed {
+            confirmed(format!("container {name} was killed while its memory was filled"))
+        } else {
+            refuted(format!("the engine reports no OOM kill in container {name}"))
+        }
+    }
+
     /// Kills the process, and leaves the restart to the container's restart policy.
     pub(crate) async fn crash(
         &self,
@@ -48,8 +92,13 @@ impl Member {
         let pid = state.observed.pid;
         state.crashed = Some(pid);
         state.ready = false;
-        let killed = kill(&context.api, self.agent_spec(context), pid).await;
-        killed.map_err(|e| self.error(e))?;
+        if state.is_out_of_memory {
+            let filled = self.fill_memory(context, state).await;
+            filled.inspect_err(|_| self.expects_exit.store(false, Ordering::Release))?;
+        } else {
+            let killed = kill(&context.api, self.agent_spec(context), pid).await;
+            killed.map_err(|e| self.error(e))?;
+        }
         state.forget_agents();
         self.wait_until(context, state, "crash", |observed| {
             !observed.running || observed.pid != pid

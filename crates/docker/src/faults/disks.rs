@@ -132,6 +132,12 @@ impl Disks for Drives {
     fn request(&self, order: Order) -> BoxFuture<'_, Result<Done, TargetError>> {
         Box::pin(async {
             let agent = self.agent.lock().clone().ok_or(TargetError::NotStarted)?;
+            if let Order::Trace(nodes) = &order {
+                let target = self.handle.up()?;
+                for (node, _) in nodes {
+                    target.member(node)?.suspend_tracing().await;
+                }
+            }
             agent.request(order).await.map_err(TargetError::platform)
         })
     }

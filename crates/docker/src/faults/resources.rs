@@ -1,4 +1,4 @@
-//! Applies and measures the faults of a node's processors, memory, disks and clocks, with its resource agents.
+//! Applies and measures the faults of a node's processors, memory, disks, syncs and clocks, with its resource agents.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,6 +14,15 @@ use firedrill_agent::node_process::Limits;
 use firedrill_agent::node_process::protocol::{Done, Order};
 use firedrill_core::condition::{Condition, Disk, Resources};
 use firedrill_target::TargetError;
+
+/// The faults of a condition that the resource agents hold. The disk agent stalls the drives that it has prepared.
+pub(crate) fn process_faults(context: &Context, condition: &Condition) -> ProcessFaults {
+    let mut faults = ProcessFaults::from(condition);
+    if !context.options.drives.is_empty() {
+        faults.stalls = condition.folder_stalls.clone();
+    }
+    faults
+}
 
 impl Member {
     /// Sends an order to a resource agent. `extract` returns `None` for an unexpected answer.
@@ -86,7 +95,7 @@ impl Member {
     }
 
     /// Returns the resource agent with this access. Starts one if there is none.
-    async fn resource_agent(
+    pub(crate) async fn resource_agent(
         &self,
         context: &Context,
         state: &mut NodeState,
@@ -120,7 +129,12 @@ impl Member {
         state: &mut NodeState,
         condition: &Condition,
     ) -> Result<(), TargetError> {
-        let needs_memory = !condition.disk.is_healthy() || !condition.clock.is_none();
+        if condition.is_out_of_memory && state.observed.running {
+            self.memory_limit(state)?;
+        }
+        let faults = process_faults(context, condition);
+        let needs_memory = condition.is_out_of_memory
+            || !ProcessFaults { load: Resources::default(), ..faults }.is_healthy();
         let planned =
             [(Access::Cgroups, !condition.load.is_healthy()), (Access::Memory, needs_memory)];
         state.resource_agents.planned =
@@ -161,7 +175,7 @@ impl Member {
             state.resource_agents.forget();
             return Ok(());
         }
-        let ProcessFaults { load, disk, clock } = state.agents.requested.clone();
+        let ProcessFaults { load, disk, clock, stalls } = state.agents.requested.clone();
         let load = ProcessFaults { load, ..ProcessFaults::default() };
         if state.resource_agents.is_due(Access::Cgroups, &load) {
             if load.load.has_limits() && state.resource_agents.original_limits.is_none() {
@@ -170,7 +184,7 @@ impl Member {
             let original = self.original_limits(context, state).await?;
             self.inject(context, state, Access::Cgroups, &load, original).await?;
         }
-        let mut disk_and_clock = ProcessFaults { disk, clock, ..ProcessFaults::default() };
+        let mut disk_and_clock = ProcessFaults { disk, clock, stalls, load: Resources::default() };
         if !state.resource_agents.is_due(Access::Memory, &disk_and_clock) {
             return Ok(());
         }
@@ -200,6 +214,15 @@ impl Member {
         let faults = &mut state.resource_agents.slot(access).faults;
         let injected = faults.inject(&agent, requested, original, &mut state.agents.lapses).await;
         injected.map_err(|e| self.error(e))
+    }
+
+    /// Frees the node's threads for the tracer of a power loss, because a thread can have only one.
+    pub(crate) async fn suspend_tracing(&self) {
+        let agent = self.state.lock().await.resource_agents.disk_and_clock.alive().cloned();
+        if let Some(agent) = agent {
+            // The power loss reports a thread that is still traced.
+            let _ = agent.request(Order::SuspendTracing).await;
+        }
     }
 
     /// Measures the requested resource faults, and earlier ones that should be gone.

@@ -48,7 +48,7 @@ pub(crate) fn watch(target: Arc<RunningTarget>, agents: Losses) {
 async fn listen(target: Arc<RunningTarget>) {
     let filters = HashMap::from([
         ("type", vec!["container", "network"]),
-        ("event", vec!["die", "start", "connect", "disconnect"]),
+        ("event", vec!["die", "oom", "start", "connect", "disconnect"]),
     ]);
     loop {
         let options = EventsOptionsBuilder::default().filters(&filters).build();
@@ -101,6 +101,7 @@ async fn handle_event(target: &Arc<RunningTarget>, event: EventMessage) {
             }
             report_exit(target, member, cause, exit);
         }
+        (Some("oom"), Some(member)) => member.has_oom_kill.store(true, Ordering::Release),
         (Some("start"), Some(member)) => {
             member.expects_exit.store(false, Ordering::Release);
             member.exit_reported.store(false, Ordering::Release);

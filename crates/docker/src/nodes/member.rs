@@ -65,6 +65,8 @@ pub(crate) struct Member {
     pub expects_exit: AtomicBool,
     /// Whether its death has been reported, after an engine event or because it was found stopped.
     pub exit_reported: AtomicBool,
+    /// Whether the engine has reported an OOM kill since the last crash fault began.
+    pub has_oom_kill: AtomicBool,
     /// The ID of its container, for callers that must not wait for the lock on `state`.
     container: parking_lot::Mutex<String>,
     /// The IDs of the containers that the drill itself has replaced or created.
@@ -100,6 +102,8 @@ pub(crate) struct NodeState {
     pub is_silent: bool,
     /// Whether its syncs are delayed or fail.
     pub is_stalled: bool,
+    /// Whether its crash is to come from memory that is filled up to its limit.
+    pub is_out_of_memory: bool,
     /// Whether a runbook keeps it down.
     pub is_fenced: bool,
     /// Whether it was down when the drill began, as a cold standby.
@@ -232,6 +236,7 @@ impl Member {
             state,
             expects_exit,
             exit_reported,
+            has_oom_kill: AtomicBool::new(false),
             container,
             own_containers: Default::default(),
             served_ports: Default::default(),

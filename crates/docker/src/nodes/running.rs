@@ -21,6 +21,7 @@ use crate::api::host::DESKTOP_NAME;
 use crate::cleanup::restore::What;
 use crate::clients::ports::{self, Ports};
 use crate::error::NodeError;
+use crate::faults::resources::process_faults;
 use crate::nodes::bypass::{Bypasses, Exposure};
 use crate::nodes::member::{Context, Member, NodeState};
 use firedrill_agent::control::Wiring;
@@ -236,11 +237,13 @@ impl RunningTarget {
             }
         }
         state.agents.request(condition);
+        state.agents.requested = process_faults(&self.context, condition);
         if state.agents.network.agent_exited() {
             // The agent may have ended together with the node. A stopped node cannot have an agent.
             member.refresh(&self.context, &mut state).await?;
         }
-        state.is_stalled = !condition.drive.stall.is_healthy();
+        state.is_stalled = condition.is_stalled();
+        state.is_out_of_memory = condition.is_out_of_memory;
         state.is_fenced = condition.is_fenced;
         let before = state.life;
         let silenced =

@@ -35,6 +35,7 @@ pub struct Survey {
 struct Container {
     name: String,
     auto_remove: bool,
+    has_memory_limit: bool,
     /// Why its writable layer must not be filled. `None`: the layer has a size limit.
     layer: Option<String>,
     mounts: Vec<Storage>,
@@ -96,6 +97,11 @@ impl Survey {
             || condition.load.memory_limit.is_some(); // the kernel may kill what exceeds it
         if ends && container.auto_remove {
             return Some(NodeError::AutoRemove { container: container.name.clone() }.to_string());
+        }
+        if condition.is_out_of_memory && !container.has_memory_limit {
+            return Some(
+                NodeError::NoMemoryLimit { container: container.name.clone() }.to_string(),
+            );
         }
         condition.disk.full.keys().find_map(|folder| {
             let reason = match container.storage(folder) {
@@ -180,6 +186,7 @@ impl Container {
         Ok(Container {
             name: inspected.name.unwrap_or_default().trim_start_matches('/').to_string(),
             auto_remove: settings.auto_remove.unwrap_or_default(),
+            has_memory_limit: settings.memory.is_some_and(|bytes| bytes > 0),
             layer: (!is_limited).then(|| "this folder is on the engine's disk".into()),
             mounts,
         })

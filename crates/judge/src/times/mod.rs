@@ -13,4 +13,5 @@ pub(crate) mod proxy_errors;
 pub(crate) mod saturation;
 pub(crate) mod stalls;
 pub(crate) mod timeline;
+pub(crate) mod tracing_cost;
 pub(crate) mod window;

@@ -5,7 +5,9 @@ use std::ops::Range;
 use crate::times::heals::Heals;
 use crate::times::load::Load;
 use firedrill_record::abilities::is_orchestrated;
-use firedrill_record::history::{Change, FaultKind, FaultSpan, NodeEventKind, Record, Time};
+use firedrill_record::history::{
+    Change, FaultKind, FaultSpan, NodeEvent, NodeEventKind, Record, Time,
+};
 use firedrill_record::inventory::NodeId;
 
 /// Whether the end of a fault belongs to the event, or the platform of this target brings its nodes back. The heal of
@@ -50,8 +52,19 @@ impl<'a> Window<'a> {
         if self.fault.kind() == FaultKind::Kill && self.record.keeps_pods_down(self.fault.id) {
             return self.was_restarted_before_heal();
         }
-        ends_by_itself(self.fault.kind(), &self.record.header.target, &self.fault.nodes)
-            || self.fault.kind() == FaultKind::Crash && self.was_restarted_before_heal()
+        let kind = if self.is_oom_kill() { FaultKind::Crash } else { self.fault.kind() };
+        ends_by_itself(kind, &self.record.header.target, &self.fault.nodes)
+            || kind == FaultKind::Crash && self.was_restarted_before_heal()
+    }
+
+    /// Whether the fault has filled the memory of its nodes so that they ended.
+    fn is_oom_kill(&self) -> bool {
+        let has_ended = |event: &NodeEvent| {
+            matches!(event.kind, NodeEventKind::Ended(_))
+                && self.fault.nodes.contains(&event.node)
+                && (self.injected.issued..=self.injected.measured).contains(&event.at)
+        };
+        self.fault.kind() == FaultKind::MemoryStress && self.record.nodes.iter().any(has_ended)
     }
 
     /// The heal starts the nodes that no supervisor has started, and that no controller has replaced.

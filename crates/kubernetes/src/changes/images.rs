@@ -46,7 +46,7 @@ pub(crate) async fn restore(pods: &Api<Pod>, name: &str, run: &str) -> Result<bo
 }
 
 /// Uses a list, because a drill's role does not allow `get`.
-async fn read(pods: &Api<Pod>, name: &str) -> Result<Option<Pod>, ChangeError> {
+pub(super) async fn read(pods: &Api<Pod>, name: &str) -> Result<Option<Pod>, ChangeError> {
     let listed = pods.list(&ListParams::default().fields(&format!("metadata.name={name}"))).await;
     let listed = listed.map_err(|e| ChangeError::Api(Subject::Pod(name.into()), e.into()))?;
     Ok(listed.into_iter().next())

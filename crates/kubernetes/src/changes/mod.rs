@@ -3,6 +3,7 @@
 //! May use `objects`, `error`, `api` and `discovery`.
 
 pub(crate) mod controller;
+pub(crate) mod cpu_limit;
 pub(crate) mod images;
 pub(crate) mod machines;
 pub(crate) mod ownership;

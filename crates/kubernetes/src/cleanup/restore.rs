@@ -15,6 +15,7 @@ use tower::BoxError;
 
 use crate::api::cluster::{self, Cluster, Which};
 use crate::changes::controller::{self, ControllerStatus};
+use crate::changes::cpu_limit;
 use crate::changes::images;
 use crate::changes::machines;
 use crate::changes::ownership::{self, MachineSettings};
@@ -71,6 +72,11 @@ pub(crate) async fn revert(
             let changed = images::restore(&cluster.pods(), name, run).await?;
             Ok(changed.then(|| format!("started pod {name} in {} again", cluster.namespace)))
         }
+        What::CpuLimit(name) => {
+            let changed = cpu_limit::restore(&cluster.pods(), name, run).await?;
+            let namespace = &cluster.namespace;
+            Ok(changed.then(|| format!("restored the CPU limit of pod {name} in {namespace}")))
+        }
         What::Replicas { kind, name } => {
             let mut kept = None;
             let observe = |current: &ControllerStatus| kept = current.replicas_of_others(run);
@@ -118,6 +124,7 @@ pub(crate) fn unmark(restore: &Restore) -> Result<(), RestoreError> {
             What::Pod(name) => {
                 (Subject::Pod(name.clone()), remove_mark(cluster.pods(), name, run).await)
             }
+            What::CpuLimit(name) => return cpu_limit::unmark(&cluster.pods(), name, run).await,
             What::Replicas { kind, name } | What::Version { kind, name, .. } => (
                 Subject::Controller(name.clone()),
                 remove_mark(cluster.controllers(*kind), name, run).await,

@@ -7,6 +7,7 @@ use kube::api::ListParams;
 
 use crate::api::cluster::{self, Cluster, Which, is_forbidden, is_missing};
 use crate::changes::controller::Kind;
+use crate::changes::cpu_limit;
 use crate::changes::ownership::Mark;
 use crate::cleanup::restore::{self, What};
 use crate::discovery::discover::list_pods;
@@ -14,6 +15,7 @@ use crate::error::describe_error;
 use crate::objects::{MARK_ANNOTATION, Pod};
 use firedrill_agent::control::RUN_LABEL;
 use firedrill_target::Refused;
+use firedrill_target::restore_kubernetes::CPU_ANNOTATION;
 pub use firedrill_target::restore_kubernetes::Swept;
 
 /// Restores all changes by runs that have ended. `is_run_active` reports whether a run is still active, as far as this
@@ -43,7 +45,8 @@ pub async fn sweep(
             }
         };
         for (name, annotations) in found {
-            let run = match Mark::owner(&annotations) {
+            let owner = Mark::owner(&annotations);
+            let run = match owner.map(|run| run.or_else(|| cpu_limit::owner(&annotations))) {
                 Ok(Some(run)) => run,
                 Ok(None) => continue,
                 Err(error) => {
@@ -56,7 +59,7 @@ pub async fn sweep(
             }
             let changes = match kind_of_object {
                 Object::Machine => vec![What::Machine(name)],
-                Object::Pod => vec![What::Pod(name)],
+                Object::Pod => vec![What::Pod(name.clone()), What::CpuLimit(name)],
                 Object::Controller(kind) => vec![
                     What::Version { kind, name: name.clone(), revision: None },
                     What::Replicas { kind, name },
@@ -116,7 +119,9 @@ async fn marked(cluster: &Cluster) -> Vec<(Object, Listed)> {
     for kind in Kind::ALL {
         all.push((Object::Controller(kind), list_marked(cluster.controllers(kind)).await));
     }
-    let is_marked = |pod: &Pod| pod.annotations().contains_key(MARK_ANNOTATION);
+    let is_marked = |pod: &Pod| {
+        [MARK_ANNOTATION, CPU_ANNOTATION].iter().any(|key| pod.annotations().contains_key(*key))
+    };
     let describe = |pod: Pod| (pod.name_any(), pod.annotations().clone());
     let pods = list_pods(cluster, "", is_marked).await;
     all.push((Object::Pod, pods.map(|pods| pods.into_iter().map(describe).collect())));

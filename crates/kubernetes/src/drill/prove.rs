@@ -127,7 +127,11 @@ async fn prove_life(context: &Context, member: &Member, state: &NodeState) -> Ve
             };
             let text = format!("container {} of pod {pod} is gone; {afterwards}", before.name);
             let remaining = format!("container {} of pod {pod} is still there", before.name);
-            vec![if gone { confirmed(text) } else { refuted(remaining) }]
+            let mut findings = vec![if gone { confirmed(text) } else { refuted(remaining) }];
+            if gone && state.is_out_of_memory {
+                findings.insert(0, prove_oom_kill(&member.current.borrow()));
+            }
+            findings
         }
         Life::Evicted => match (&state.eviction_refusal, state.expect_refusal) {
             (Some((reason, _)), true) => {
@@ -166,6 +170,13 @@ async fn prove_life(context: &Context, member: &Member, state: &NodeState) -> Ve
             description.into_iter().chain(end).collect()
         }
     }
+}
+
+fn prove_oom_kill(PodState { container, .. }: &PodState) -> Measurement {
+    if container.was_oom_killed() {
+        return confirmed("the cluster reports OOMKilled".into());
+    }
+    refuted(format!("the cluster does not report OOMKilled: its container {}", container.reason))
 }
 
 /// Checks that a pod is silent if it should be, and that it is down once the cluster would have noticed that.

@@ -160,6 +160,8 @@ impl RunningTarget {
         let cluster_result = self.cluster_faults.apply_cluster_faults(member, condition).await;
         let mut state = member.state.lock().await;
         state.agents.request(condition);
+        state.agents.requested = crate::process_faults(condition);
+        state.is_out_of_memory = condition.is_out_of_memory;
         member.refresh(&mut state);
         // Only the injection retries an eviction, not the heal of another fault.
         let was_refused = state.eviction_refusal.is_some() && !state.expect_refusal;
@@ -196,7 +198,7 @@ impl RunningTarget {
                 agents_result = Ok(());
             }
         }
-        let links_healthy = !state.agents.network.links.has_faults();
+        let can_start = !state.agents.network.links.has_faults() && !condition.is_stalled();
         drop(state);
         let added_pods_result = self.added.update_added_pods(&member.zone()).await;
         let life_result = silenced.and(life_result);
@@ -215,7 +217,7 @@ impl RunningTarget {
             {
                 return Ok(()); // the command stopped it
             }
-            member.await_ready(&self.context, &mut state, links_healthy, Instant::now()).await?;
+            member.await_ready(&self.context, &mut state, can_start, Instant::now()).await?;
             member.expects_termination.store(false, Ordering::Release);
             // The old agent is gone with its lease, also if the pod has survived.
             if was_machine_lost && self.network.needs_network_agents() {

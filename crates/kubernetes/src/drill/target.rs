@@ -34,7 +34,8 @@ use crate::{
     Options, cordons_zone, needs_network_agent, needs_process_agent, prefers_agent, terminates_pod,
 };
 use firedrill_agent::command::Output;
-use firedrill_agent::control::{Agent, cannot_shape, missing_feature, too_old};
+use firedrill_agent::control::{Agent, UPGRADE, cannot_shape, missing_feature, too_old};
+use firedrill_agent::disks::protocol::TracedCalls;
 use firedrill_core::condition::{Condition, Life};
 use firedrill_core::event::Event;
 use firedrill_record::history::cluster::ClusterFact;
@@ -140,6 +141,10 @@ impl Kubernetes {
             if condition.stays_down && !state.current.uid.is_empty() {
                 member.check_hold(&target.context, &state).await.map_err(|e| member.failed(e))?;
             }
+            if let Some(cpus) = condition.load.cpu_limit {
+                let checked = member.check_cpu_limit(&target.context, &state.current, cpus).await;
+                checked.map_err(|e| member.failed(e))?;
+            }
         }
         target.cluster_faults.rollouts().check_versions(&upcoming).await?;
         let is_network_affected = upcoming.values().any(needs_network_agent);
@@ -192,10 +197,11 @@ impl Kubernetes {
             }
             // In a joined condition, a kill hides a pause. So a node that will be killed may have to be paused, too.
             if needs_process_agent(&condition) || needs_ptrace && condition.life > Life::Running {
-                member
-                    .process_agent(&target.context, &mut state)
-                    .await
-                    .map_err(|e| member.failed(e))?;
+                let agent = member.process_agent(&target.context, &mut state).await;
+                let agent = agent.map_err(|e| member.failed(e))?;
+                if !agent.hello.traces_calls {
+                    check_without_tracer(member, &condition)?;
+                }
             }
             Ok(())
         });
@@ -232,12 +238,11 @@ impl Kubernetes {
             if let Err(e) = resumed {
                 tracing::warn!("{e}"); // the agent has exited, and its faults ended with it
             }
-            member
-                .wait_for_agents_to_exit(
-                    &target.context,
-                    target.context.options.lease + AGENT_EXIT_TIMEOUT,
-                )
-                .await
+            let late_waits = state.process.faults.tracing.leftovers().into_iter();
+            let late_waits = late_waits.map(|text| format!("{}: {text}", member.id));
+            let limit = target.context.options.lease + AGENT_EXIT_TIMEOUT;
+            let agents = member.wait_for_agents_to_exit(&target.context, limit).await;
+            Vec::from_iter(late_waits.chain(agents))
         });
         let added_pods = target.context.added_pods.all();
         let added_leftovers = added_pods.iter().map(|added_pod| async {
@@ -253,8 +258,8 @@ impl Kubernetes {
             tokio::join!(join_all(leftovers), join_all(added_leftovers));
         let leftovers = leftovers
             .into_iter()
-            .chain(added_leftovers)
             .flatten()
+            .chain(added_leftovers.into_iter().flatten())
             .chain(unready_machines)
             .chain(target.cluster_faults.rollouts().remaining_versions())
             .collect();
@@ -266,6 +271,23 @@ impl Kubernetes {
         target.context.watch_token.cancel();
         leftovers
     }
+}
+
+/// Refuses the faults that need an agent which can follow system calls.
+fn check_without_tracer(member: &Member, condition: &Condition) -> Result<(), TargetError> {
+    if condition.is_stalled() || condition.is_out_of_memory {
+        return Err(member.failed(format!(
+            "`disk-stall` and `oom: true` need an x86_64 machine, and an agent that is newer than \
+             0.1.3; {UPGRADE}"
+        )));
+    }
+    if !condition.clock.is_none() {
+        tracing::warn!(
+            "{}: with this old agent, a wait for a time of day can outlast `clock-skew`; {UPGRADE}",
+            member.id
+        );
+    }
+    Ok(())
 }
 
 async fn has_process_agent(context: &Context) -> bool {
@@ -430,6 +452,14 @@ impl Versions for Kubernetes {
 }
 
 impl Containers for Kubernetes {
+    fn traced_calls<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, TracedCalls> {
+        Box::pin(async move {
+            let Ok(target) = self.handle.up() else { return TracedCalls::default() };
+            let Ok(member) = target.member(node) else { return TracedCalls::default() };
+            member.state.lock().await.process.faults.tracing.calls()
+        })
+    }
+
     fn spared<'a>(&'a self, loss: ZoneLoss<'a>) -> BoxFuture<'a, Vec<Spared>> {
         Box::pin(async move {
             let Ok(target) = self.handle.up() else { return vec![] };

@@ -46,6 +46,24 @@ pub enum ChangeError {
          {ready} are ready"
     )]
     RolloutTimeout { name: String, timeout: Duration, updated: i32, replicas: i32, ready: i32 },
+    #[error(
+        "the container of pod {0} has no CPU limit, and Kubernetes cannot remove one again; give it \
+         `resources.limits.cpu`, or use `cpu-stress`"
+    )]
+    NoCpuLimit(String),
+    #[error(
+        "pod {pod} is already limited to {cpus} CPUs, so the fault has no effect; lower `cpus`"
+    )]
+    LimitNotLower { pod: String, cpus: f64 },
+    #[error(
+        "run {run} has lowered the CPU limit of pod {pod}; if it has ended, use `firedrill heal`"
+    )]
+    LimitOfOtherRun { pod: String, run: String },
+    #[error(
+        "the kubelet has not applied the CPU limit and request of pod {pod} within {timeout:?}: \
+         {reason}"
+    )]
+    ResizePending { pod: String, timeout: Duration, reason: String },
     #[error("the history of {0} lacks the revision for a rollback")]
     NoRevision(String),
     #[error("{0} is in the middle of a rollout; start the drill after that")]

@@ -8,10 +8,22 @@ use firedrill_core::condition::Power;
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum UnsupportedFault {
     #[error(
-        "a pod's limits are its controller's, and the cluster would make its container anew for \
-         others; load it (cpu-stress, memory-stress), or use target docker, which can limit"
+        "of a pod's limits, firedrill changes only that of its CPUs; use `memory-stress` with `oom: \
+         true`, `disk-stall`, or target docker"
     )]
     Limits,
+    #[error(
+        "its container has no memory limit, so `oom: true` would fill the memory of its Kubernetes \
+         node; give it `resources.limits.memory`"
+    )]
+    NoMemoryLimit,
+    #[error("`cpu-limit` needs Kubernetes 1.33 or later, found 1.{0}; use `cpu-stress`")]
+    NoResize(u32),
+    #[error(
+        "the `resizePolicy` of its container restarts it when its CPUs change; set that to \
+         `NotRequired`, or use `cpu-stress`"
+    )]
+    RestartOnResize,
     #[error(
         "this fault needs an agent in the pod, and `agent_image` is not set: build an image with \
          `firedrill image`, and name it in `agent_image`"

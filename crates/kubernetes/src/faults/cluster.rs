@@ -110,6 +110,10 @@ impl ClusterFaults {
             let pod = member.current.borrow().pod.clone();
             all.extend((!pod.is_empty()).then(|| restore(What::Pod(pod))));
         }
+        if requested.load.cpu_limit.is_some() {
+            let pod = member.current.borrow().pod.clone();
+            all.extend((!pod.is_empty()).then(|| restore(What::CpuLimit(pod))));
+        }
         all.extend(self.rollouts().version_change(member, &requested.version).await.map(restore));
         all
     }
@@ -187,9 +191,10 @@ impl ClusterFaults {
         let version_changed = self.rollouts().request_version(member, &requested.version).await;
         let controller_changed =
             self.change_controller(member, &previous, &requested.controller).await;
+        let limit_changed = member.apply_cpu_limit(&self.context, requested).await;
         member.state.lock().await.agents.lapses.extend(self.machine_faults.lapses.take());
         member.join_errors(
-            [machines_changed, version_changed, controller_changed]
+            [machines_changed, version_changed, controller_changed, limit_changed]
                 .map(|result| result.map_err(|error| member.failed(error))),
         )
     }
@@ -395,6 +400,7 @@ impl ClusterFaults {
             findings.push(prove_taint_eviction(member, state).await);
         }
         findings.extend(self.rollouts().prove_version(member).await);
+        findings.extend(member.prove_cpu_limit(state).await);
         // Report the controller only once, for its first node.
         if self.context.siblings(member).next().is_some_and(|first| first.id == member.id) {
             findings.extend(self.prove_controller(member, &state.controller).await);

@@ -6,6 +6,7 @@
 pub(crate) mod added_pods;
 pub(crate) mod cluster;
 pub(crate) mod confinement;
+pub(crate) mod cpu_limit;
 pub(crate) mod fences;
 pub(crate) mod image_probe;
 pub(crate) mod lifecycle;

@@ -1,12 +1,14 @@
-//! Faults on a node's CPU, memory, file systems and clocks. The agent among the node's processes injects them.
+//! Faults on a node's CPU, memory, file systems, syncs and clocks. The agent among the node's processes injects them.
 //!
 //! Invariant: the requested faults outlive the agent and the process. A new agent gets them again.
 //!
 //! Stress runs in the agent's own container, because no container can see the control groups of its Kubernetes node. So
 //! it uses the resources of the pod as a whole.
 
+use tokio::time::Instant;
+
 use crate::nodes::context::Context;
-use crate::nodes::member::{Member, NodeState};
+use crate::nodes::member::{Member, NodeState, SETTLE_TIMEOUT};
 use firedrill_agent::control::judge::{Measurement, refuted};
 use firedrill_agent::node_process::Limits;
 use firedrill_target::TargetError;
@@ -26,7 +28,8 @@ impl Member {
             return Ok(());
         }
         let agent = self.process_agent(context, state).await.map_err(|e| self.failed(e))?;
-        // This target never changes the container's limits.
+        self.expect_liveness_kill(state);
+        // No agent of a pod changes the container's limits.
         let injected = state.process.faults.inject(
             &agent,
             &state.agents.requested,
@@ -34,6 +37,15 @@ impl Member {
             &mut state.agents.lapses,
         );
         injected.await.map_err(|error| self.failed(error))
+    }
+
+    /// A node whose syncs wait may fail its liveness probe, as a paused one does. It has not died by itself then.
+    fn expect_liveness_kill(&self, state: &NodeState) {
+        if !state.agents.requested.stalls.is_empty() {
+            self.causes().record_pause(&state.current.container.id);
+        } else if !state.process.faults.sent.stalls.is_empty() {
+            self.causes().record_resume(Instant::now() + state.current.grace + SETTLE_TIMEOUT);
+        }
     }
 
     /// Measures the requested faults, and whether earlier ones are healed.

@@ -17,7 +17,7 @@ use tokio::time::{Duration, Instant, sleep, timeout};
 
 use crate::agents::capabilities::PROCESS_CAPABILITIES;
 use crate::api::cluster::{is_missing_or_conflict, is_throttled};
-use crate::error::{AgentError, NodeError, describe_error};
+use crate::error::{AgentError, NodeError, UnsupportedFault, describe_error};
 use crate::faults::lifecycle::{CONNECT_TIMEOUT, POLL_INTERVAL};
 use crate::nodes::context::Context;
 use crate::nodes::member::{KillResult, Member, NodeState, SETTLE_TIMEOUT};
@@ -31,18 +31,12 @@ use firedrill_target::TargetError;
 
 /// What happens to a process that no agent can kill.
 pub(crate) const SIGTERM_FIRST: &str = "asked to end first (SIGTERM, and SIGKILL up to 2 s later)";
-/// How long an agent that does not answer may take to disconnect.
-const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Pause between attempts of a refused eviction. `kubectl drain` waits as long.
 const EVICTION_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Asks an agent to kill the first of the node's processes.
 pub(crate) async fn kill_init_process(agent: &ProcessAgent) -> Result<(), NodeError> {
-    let Err(error) = agent.request(Order::Crash).await else { return Ok(()) };
-    // The agent dies with that process, possibly before it answers.
-    timeout(DISCONNECT_TIMEOUT, agent.gone.cancelled())
-        .await
-        .map_err(|_| AgentError::Request(error.into()).into())
+    agent.end_node(Order::Crash).await.map_err(|error| AgentError::Request(error.into()).into())
 }
 
 impl Member {
@@ -277,14 +271,22 @@ impl Member {
         }
     }
 
-    /// Kills the node's process. The cluster restarts it.
+    /// Kills the node's process, or lets it run out of memory. The cluster restarts it.
     pub async fn crash(&self, context: &Context, state: &mut NodeState) -> Result<(), TargetError> {
         let process_agent = self.process_agent(context, state).await.map_err(|e| self.failed(e))?;
+        let order = match state.current.limits.memory_limit {
+            _ if !state.is_out_of_memory => Order::Crash,
+            Some(limit) => Order::FillMemory(limit),
+            None => return Err(self.failed(UnsupportedFault::NoMemoryLimit)),
+        };
         self.causes().expect_termination(&state.current.container.id);
         state.affected_pod = state.current.clone();
         state.process.agent = None;
         state.process.faults.forget();
-        kill_init_process(&process_agent).await.map_err(|error| self.failed(error))?;
+        if let Err(error) = process_agent.end_node(order).await {
+            self.causes().cancel_termination();
+            return Err(self.failed(error));
+        }
         // The cluster reports this up to 2 s later. `await_crash` waits for it.
         state.current.container.running = false;
         Ok(())

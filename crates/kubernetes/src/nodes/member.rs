@@ -24,6 +24,7 @@ use firedrill_agent::control::{self, ProcessAgent};
 use firedrill_core::condition::{Controller, Life, Links, Machine, Power};
 use firedrill_record::history::cluster::ClusterFact;
 use firedrill_record::inventory::NodeId;
+use firedrill_record::quantity::Cpus;
 use firedrill_target::TargetError;
 use firedrill_target::agents::{NodeAgents, ProcessSlot};
 
@@ -67,6 +68,20 @@ pub(crate) struct Member {
     pub facts: Mutex<Vec<ClusterFact>>,
 }
 
+/// What the drill has done to the CPU limit of a node.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) enum CpuLimit {
+    #[default]
+    Original,
+    /// Has the name and the uid of the pod.
+    Lowered {
+        pod: String,
+        uid: String,
+        cpus: Cpus,
+    },
+    Restored,
+}
+
 /// The known state of a node, and its requested condition.
 #[derive(Debug, Default, Clone)]
 pub(crate) struct NodeState {
@@ -79,6 +94,9 @@ pub(crate) struct NodeState {
     pub held: Option<HeldPod>,
     /// Whether the last condition has forbidden a replacement.
     pub stays_down: bool,
+    /// Whether its crash is to come from memory that is filled up to its limit.
+    pub is_out_of_memory: bool,
+    pub cpu_limit: CpuLimit,
     /// Whether the current pod is on a Kubernetes node that a command has taken away. No agent can work there.
     pub is_unreachable: bool,
     /// Whether a runbook has scaled its controller to zero.

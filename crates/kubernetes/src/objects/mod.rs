@@ -13,6 +13,7 @@ pub(crate) mod labels;
 pub(crate) mod managers;
 pub(crate) mod pod;
 pub(crate) mod pod_identity;
+pub(crate) mod pod_limits;
 pub(crate) mod pod_loss;
 pub(crate) mod pod_version;
 pub(crate) mod selection;
@@ -152,7 +153,20 @@ objects! {
         readiness_probe: Option<Probe>,
         ports: Option<Vec<ContainerPort>>,
         #[serde(skip_serializing)]
+        resize_policy: Vec<ResizePolicy>,
+        #[serde(skip_serializing)]
+        resources: Resources,
+        #[serde(skip_serializing)]
         restart_policy: String,
+    }
+    ResizePolicy {
+        resource_name: String,
+        restart_policy: String,
+    }
+    /// Quantities by the name of their resource.
+    Resources {
+        limits: std::collections::BTreeMap<String, String>,
+        requests: std::collections::BTreeMap<String, String>,
     }
     ContainerPort {
         container_port: u16,
@@ -192,6 +206,8 @@ objects! {
         phase: Option<String>,
         #[serde(rename = "podIPs")]
         pod_ips: Option<Vec<PodIp>>,
+        #[serde(skip_serializing)]
+        qos_class: String,
     }
     PodIp {
         ip: String,
@@ -203,6 +219,9 @@ objects! {
         #[serde(rename = "imageID")]
         image_id: String,
         last_state: Option<ContainerState>,
+        /// Those that are in effect.
+        #[serde(skip_serializing)]
+        resources: Resources,
         restart_count: i32,
         state: Option<ContainerState>,
     }

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use crate::objects::container_status::StatusReason;
+use crate::objects::pod_limits::ContainerLimits;
 use crate::objects::pod_loss::LossSettings;
 use crate::objects::pod_version::PodVersion;
 use crate::objects::site::Site;
@@ -54,6 +55,8 @@ pub(crate) struct PodState {
     pub ready: bool,
     /// The container that runs the node's process.
     pub container: Container,
+    /// The limits of that container.
+    pub limits: ContainerLimits,
     /// The other containers that run, including init containers.
     pub sidecars: Vec<Container>,
     /// Another container that the cluster had to restart.
@@ -138,6 +141,12 @@ impl Container {
     pub fn is_backing_off(&self) -> bool {
         let StatusReason::Waiting(reason) = &self.reason else { return false };
         reason.starts_with("CrashLoopBackOff")
+    }
+
+    /// Whether the kernel has ended its current or its previous process for lack of memory.
+    pub fn was_oom_killed(&self) -> bool {
+        let mut exits = std::iter::once(&self.reason).chain(&self.last_exit);
+        exits.any(|exit| exit.exit_cause().contains("(OOMKilled)"))
     }
 
     /// Whether the cluster may have ended the container because of its liveness probe.
@@ -296,6 +305,7 @@ pub(crate) fn read_state(pod: &Pod, container: Option<&str>) -> PodState {
             .map(|volume| volume.name.clone()),
         controlled: owners.into_iter().any(|owner| owner.controller == Some(true)),
         ready: conditions.iter().any(|c| c.type_ == "Ready" && c.status == "True"),
+        limits: ContainerLimits::read(pod, &name),
         container: Container {
             has_liveness_probe: spec
                 .containers

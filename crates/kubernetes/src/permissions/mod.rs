@@ -218,7 +218,12 @@ pub(super) fn required_permissions(facts: &DrillFacts) -> Vec<Permission> {
     if let Some(purpose) = purpose_of(&deletes_pod) {
         permissions.push(Permission::new("delete", "", "pods", &purpose).named(names));
     }
-    if let Some(purpose) = purpose_of(&|condition| condition.stays_down) {
+    if let Some(purpose) = purpose_of(&|condition| condition.load.cpu_limit.is_some()) {
+        permissions.push(Permission::new("patch", "", "pods/resize", &purpose).named(names));
+    }
+    let marks_pod =
+        |condition: &Condition| condition.stays_down || condition.load.cpu_limit.is_some();
+    if let Some(purpose) = purpose_of(&marks_pod) {
         permissions.push(Permission::new("patch", "", "pods", &purpose).named(names));
     } else if let Some(purpose) = purpose_of(&Condition::keeps_pod_down) {
         let purpose = format!("{purpose}: without it, a silent pod is deleted at once");

@@ -1,5 +1,7 @@
 //! What a drill observed about power losses, stalled disks and damaged files.
 
+use std::time::Duration;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -44,6 +46,9 @@ pub enum DiskFact {
     Down { log: String },
     /// It ended by itself while its syncs failed, and the heal started it again.
     Restarted,
+    /// The agent has followed its system calls, for a stall or a clock skew. That has delayed its threads by about this
+    /// `cost` in all. `has_async_io`: it has used io_uring or AIO during a stall.
+    Traced { cost: Duration, has_async_io: bool },
 }
 
 /// How a file is damaged.

@@ -16,7 +16,7 @@ use super::monitor::Monitor;
 use super::nodes::NodeStates;
 use super::reconcile::Reconciler;
 use crate::error::{Abort, DiskError};
-use firedrill_agent::disks::protocol::{DamageOrder, Done, Hold, Order};
+use firedrill_agent::disks::protocol::{DamageOrder, Done, Hold, Order, TracedCalls};
 use firedrill_agent::plaintext::Marks;
 use firedrill_core::condition::{Condition, Drive, Life};
 use firedrill_core::event::EventKind;
@@ -55,6 +55,8 @@ pub(super) struct DiskFaults<'a> {
     active: Mutex<BTreeMap<u32, Active>>,
     /// The nodes that were started on what a fault has left of their files, and had no fault since.
     restarted: Mutex<BTreeMap<NodeId, u32>>,
+    /// For each node, the cost of tracing that the record already has.
+    recorded_costs: Mutex<BTreeMap<NodeId, Duration>>,
 }
 
 /// The clients' writes, at which the faults aim.
@@ -80,6 +82,8 @@ struct Cut {
 
 struct Active {
     drive: Drive,
+    /// Whether the agents among the nodes' processes hold its syncs back, and not the disk agent.
+    is_traced: bool,
     /// Its nodes, each with the number of syncs that earlier stalls had released.
     nodes: BTreeMap<NodeId, u64>,
 }
@@ -91,8 +95,16 @@ impl<'a> DiskFaults<'a> {
         reconciler: &'a Reconciler,
         writes: Writes<'a>,
     ) -> DiskFaults<'a> {
-        let (nodes, (active, restarted)) = (&*reconciler.states, Default::default());
-        DiskFaults { context, target, reconciler, nodes, writes, active, restarted }
+        DiskFaults {
+            context,
+            target,
+            reconciler,
+            nodes: &reconciler.states,
+            writes,
+            active: Mutex::default(),
+            restarted: Mutex::default(),
+            recorded_costs: Mutex::default(),
+        }
     }
 
     fn disks(&self) -> Result<&dyn Disks, DiskError> {
@@ -143,7 +155,12 @@ impl<'a> DiskFaults<'a> {
     /// `seed`: that of the fault.
     pub async fn inject(&self, (id, seed): (u32, u64), spec: &Spec, effect: Effect) -> Change {
         let nodes = effect.victims.iter().map(|node| (node.clone(), 0)).collect();
-        let (mut active, issued) = (Active { drive: spec.drive(), nodes }, self.context.now());
+        let mut active = Active { drive: spec.drive(), is_traced: false, nodes };
+        if let Spec::DiskStall(stall) = spec {
+            active.drive.stall = stall.stall();
+            active.is_traced = stall.path.is_some() || self.target.disks().is_none();
+        }
+        let issued = self.context.now();
         let change = match spec {
             Spec::Damage(damage) => Ok(self.damage((id, seed), damage, effect).await),
             Spec::DiskStall(_) => self.stall(id, &mut active, effect).await,
@@ -313,7 +330,30 @@ impl<'a> DiskFaults<'a> {
         }
     }
 
-    async fn count_syncs(&self, node: &NodeId) -> Result<(u64, u64), DiskError> {
+    async fn traced_calls(&self, node: &NodeId) -> TracedCalls {
+        match self.target.containers() {
+            Some(containers) => containers.traced_calls(node).await,
+            None => TracedCalls::default(),
+        }
+    }
+
+    /// After the heal of a fault, records what it has cost these nodes that an agent followed their system calls.
+    pub async fn record_tracing(&self, id: u32, nodes: &[NodeId]) {
+        for node in nodes {
+            let TracedCalls { cost: total, has_async_io, .. } = self.traced_calls(node).await;
+            let recorded = self.recorded_costs.lock().insert(node.clone(), total);
+            let cost = total.saturating_sub(recorded.unwrap_or_default());
+            if !cost.is_zero() || has_async_io {
+                self.record(id, node, DiskFact::Traced { cost, has_async_io });
+            }
+        }
+    }
+
+    /// Returns how many syncs of a node stalls have affected, and how many of these still wait.
+    async fn count_syncs(&self, node: &NodeId, is_traced: bool) -> Result<(u64, u64), DiskError> {
+        if is_traced {
+            return Ok((self.traced_calls(node).await.syncs, 0));
+        }
         match self.order_at(node, Order::CountSyncs(node.clone())).await {
             Ok(Done::Syncs { affected, waiting }) => Ok((affected, waiting)),
             other => Err(DiskError::of(other)),
@@ -326,9 +366,11 @@ impl<'a> DiskFaults<'a> {
         active: &mut Active,
         effect: Effect,
     ) -> Result<Change, DiskError> {
-        self.survey(id, &effect.victims).await?;
+        if !active.is_traced {
+            self.survey(id, &effect.victims).await?;
+        }
         for (node, released) in &mut active.nodes {
-            let (affected, waiting) = self.count_syncs(node).await?;
+            let (affected, waiting) = self.count_syncs(node, active.is_traced).await?;
             *released = affected.saturating_sub(waiting);
         }
         if active.drive.stall.fails {
@@ -357,7 +399,7 @@ impl<'a> DiskFaults<'a> {
 
     /// Heals a fault, if it is one of these.
     pub async fn heal(&self, id: u32) -> Option<Change> {
-        let Active { drive, nodes } = self.active.lock().remove(&id)?;
+        let Active { drive, is_traced, nodes } = self.active.lock().remove(&id)?;
         let mut restarted = Vec::from_iter(nodes.keys().cloned());
         let mut change = None;
         if !drive.stall.is_healthy() {
@@ -373,7 +415,7 @@ impl<'a> DiskFaults<'a> {
             healed = Change { issued: first.issued, effective, ..healed };
         }
         for (node, released) in nodes.iter().filter(|_| !drive.stall.is_healthy()) {
-            match self.count_syncs(node).await {
+            match self.count_syncs(node, is_traced).await {
                 Ok((all, _)) => self.record(
                     id,
                     node,
@@ -415,7 +457,8 @@ impl<'a> DiskFaults<'a> {
             }
         }
         for (node, condition) in &mut effect.conditions {
-            if self.target.failure(node).await.is_some() {
+            // The kubelet restarts the container of a pod.
+            if !self.reconciler.is_pod(node) && self.target.failure(node).await.is_some() {
                 condition.life = Life::Killed;
                 effect.victims.push(node.clone());
                 self.record(id, node, DiskFact::Restarted);

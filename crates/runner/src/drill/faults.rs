@@ -192,6 +192,7 @@ impl Faults<'_> {
         if fault.has_steps(Phase::Failback) && !self.runbooks.commands.ending.is_cancelled() {
             self.reconciler.expect_failback(id);
         }
+        let traced = self.reconciler.traced_nodes(id);
         let change = match Procedure::of(fault.by_runner.as_deref()) {
             Procedure::Conditions | Procedure::Switchover(_) => None,
             Procedure::Surge(_) => Some(self.rate.end_surge(id, self.lift(id).await).await),
@@ -204,6 +205,7 @@ impl Faults<'_> {
             Some(change) => change,
             None => self.lift(id).await,
         };
+        self.disks.record_tracing(id, &traced).await;
         self.observers.probes.all().for_each(|probe| probe.mark_fault(false));
         CompletedChange { id, kind: Kind::Heal(change), result: Ok(()) }
     }

@@ -152,6 +152,14 @@ impl Reconciler {
         !self.condition(node, &BTreeSet::new()).drive.stall.is_healthy()
     }
 
+    /// The nodes whose system calls an agent may follow for an active fault.
+    pub fn traced_nodes(&self, id: u32) -> Vec<NodeId> {
+        let active = self.active();
+        let conditions = active.get(&id).into_iter().flat_map(|effect| &effect.conditions);
+        let traced = conditions.filter(|(_, one)| one.is_stalled() || !one.clock.is_none());
+        traced.map(|(node, _)| node.clone()).collect()
+    }
+
     /// Runs a step, and injects a fault if it succeeds. No other change reaches the fault's nodes in between.
     pub async fn inject_after<T, E>(
         &self,

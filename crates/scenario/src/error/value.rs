@@ -125,6 +125,10 @@ pub enum ValueError {
     ProcessesOutOfRange(u32),
     #[error("expected `read`, `write` or both")]
     MissingThroughput,
+    #[error("expected `size`, or `oom: true` to fill the node's whole limit")]
+    MissingMemorySize,
+    #[error("`oom: true` fills the node's whole limit; remove `size`")]
+    SizeWithOom,
     #[error("expected an absolute `path` without `..`, found `{0}`")]
     InvalidDiskPath(String),
     #[error("expected an offset other than 0s")]

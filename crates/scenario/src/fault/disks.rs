@@ -5,7 +5,7 @@ use serde::de::{Deserializer, Error};
 use serde::{Deserialize, Serialize};
 
 use super::Nodes;
-use super::resources::PerNodeFault;
+use super::resources::{PerNodeFault, absolute_folder};
 use crate::error::ValueError;
 use crate::values::bounds;
 use firedrill_core::condition::{Condition, Drive, Life, Stall};
@@ -32,6 +32,21 @@ pub struct DiskStall {
     /// Let each sync fail with an I/O error. Default: false.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub error: bool,
+    /// Affect only the files below this folder of a container or pod. Default: all.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "folder")]
+    pub path: Option<String>,
+}
+
+impl DiskStall {
+    /// What happens to each sync.
+    pub fn stall(&self) -> Stall {
+        let blocks = self.latency.is_none() && !self.error;
+        Stall { latency: self.latency, fails: self.error, blocks }
+    }
+}
+
+fn folder<'de, D: Deserializer<'de>>(d: D) -> Result<Option<String>, D::Error> {
+    absolute_folder(String::deserialize(d)?).map(Some).map_err(D::Error::custom)
 }
 
 fn latency<'de, D: Deserializer<'de>>(d: D) -> Result<Option<Span>, D::Error> {
@@ -85,6 +100,8 @@ impl PerNodeFault for DiskStall {
         &self.nodes
     }
     fn describe(&self, nodes: &str) -> String {
+        let below = self.path.as_ref().map(|path| format!(" below {path}")).unwrap_or_default();
+        let nodes = format!("{nodes}{below}");
         match (self.latency, self.error) {
             (None, false) => format!("block the syncs of {nodes}"),
             (None, true) => format!("fail the syncs of {nodes}"),
@@ -93,9 +110,12 @@ impl PerNodeFault for DiskStall {
         }
     }
     fn condition(&self) -> Condition {
-        let (latency, fails) = (self.latency, self.error);
-        let stall = Stall { latency, fails, blocks: latency.is_none() && !fails };
-        Condition { drive: Drive { stall, ..Drive::default() }, ..Condition::default() }
+        let mut condition = Condition::default();
+        match &self.path {
+            Some(path) => condition.folder_stalls = [(path.clone(), self.stall())].into(),
+            None => condition.drive.stall = self.stall(),
+        }
+        condition
     }
 }
 

@@ -13,7 +13,7 @@ use super::nodes::Nodes;
 use super::selection::Selector;
 use super::{Effect, names};
 use crate::error::{FaultError, ValueError};
-use firedrill_core::condition::{Condition, Disk, Resources};
+use firedrill_core::condition::{Condition, Disk, Life, Resources};
 use firedrill_record::quantity::{Bytes, Cpus, Ratio, Throughput};
 
 /// Consume CPU time within a node's own limits.
@@ -49,14 +49,46 @@ fn deserialize_load<'de, D: Deserializer<'de>>(d: D) -> Result<Ratio, D::Error> 
     }
 }
 
-/// Consume memory within a node's own limit. Without a limit, this is the machine's memory.
+/// Consume memory within a node's own limit. Set either `size` or `oom`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, try_from = "RawMemoryStress", into = "RawMemoryStress")]
 pub struct MemoryStress {
     /// The affected nodes.
     pub nodes: Nodes,
-    /// Amount of memory. If memory runs out, the kernel kills the process that holds it first.
-    pub size: Bytes,
+    /// Amount of memory. `None`: the whole limit, so that the kernel kills the node.
+    pub size: Option<Bytes>,
+}
+
+/// Consume memory within a node's own limit. Set either `size` or `oom`.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(rename = "MemoryStressFault", deny_unknown_fields)]
+struct RawMemoryStress {
+    /// The affected nodes.
+    nodes: Nodes,
+    /// Amount of memory. If memory runs out, the kernel kills the process that holds it first. Without a limit, this is
+    /// the machine's memory.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    size: Option<Bytes>,
+    /// Fill the memory limit of the container until the kernel kills the application. Default: false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    oom: bool,
+}
+
+impl TryFrom<RawMemoryStress> for MemoryStress {
+    type Error = ValueError;
+    fn try_from(RawMemoryStress { nodes, size, oom }: RawMemoryStress) -> Result<Self, ValueError> {
+        match (size, oom) {
+            (None, false) => Err(ValueError::MissingMemorySize),
+            (Some(_), true) => Err(ValueError::SizeWithOom),
+            _ => Ok(MemoryStress { nodes, size }),
+        }
+    }
+}
+
+impl From<MemoryStress> for RawMemoryStress {
+    fn from(MemoryStress { nodes, size }: MemoryStress) -> Self {
+        RawMemoryStress { nodes, size, oom: size.is_none() }
+    }
 }
 
 /// Reduce the number of CPUs of a node.
@@ -179,11 +211,16 @@ impl TryFrom<RawDiskFull> for DiskFull {
     type Error = ValueError;
     fn try_from(raw: RawDiskFull) -> Result<Self, ValueError> {
         let RawDiskFull { nodes, path, at_most } = raw;
-        match path.starts_with('/') && !path.split('/').any(|part| part == "..") {
-            true => Ok(DiskFull { nodes, path, at_most }),
-            false => Err(ValueError::InvalidDiskPath(path)),
-        }
+        Ok(DiskFull { nodes, path: absolute_folder(path)?, at_most })
     }
+}
+
+/// Checks the path of a folder of a node.
+pub(super) fn absolute_folder(path: String) -> Result<String, ValueError> {
+    if !path.starts_with('/') || path.split('/').any(|part| part == "..") {
+        return Err(ValueError::InvalidDiskPath(path));
+    }
+    Ok(path)
 }
 
 impl From<DiskFull> for RawDiskFull {
@@ -231,10 +268,20 @@ impl PerNodeFault for MemoryStress {
         &self.nodes
     }
     fn describe(&self, nodes: &str) -> String {
-        format!("hold {} of the memory of {nodes}", self.size)
+        match self.size {
+            Some(size) => format!("hold {size} of the memory of {nodes}"),
+            None => format!("fill the memory of {nodes} until the OOM kill"),
+        }
     }
     fn condition(&self) -> Condition {
-        resource_condition(Resources { memory: Some(self.size), ..Resources::default() })
+        if self.size.is_none() {
+            return Condition {
+                life: Life::Crashed,
+                is_out_of_memory: true,
+                ..Condition::default()
+            };
+        }
+        resource_condition(Resources { memory: self.size, ..Resources::default() })
     }
 }
 

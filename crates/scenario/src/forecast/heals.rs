@@ -16,11 +16,14 @@ pub fn needs_heal(fault: &PlannedFault, plan: &Plan) -> bool {
     if effects.iter().flat_map(|effect| effect.conditions.values()).any(Condition::keeps_pod_down) {
         return true;
     }
+    let mut conditions = effects.iter().flat_map(|effect| effect.conditions.values());
+    let is_oom_kill = conditions.any(|condition| condition.is_out_of_memory);
+    let kind = if is_oom_kill { FaultKind::Crash } else { fault.kind() };
     let victims = Vec::from_iter(effects.into_iter().flat_map(|effect| effect.victims));
-    !ends_by_itself(fault.kind(), &plan.target, &victims)
+    !ends_by_itself(kind, &plan.target, &victims)
         && fault.by_runner.as_ref().is_none_or(|spec| spec.needs_length())
         // Whether a restart policy brings a container back shows only in the drill.
-        && !(fault.kind() == FaultKind::Crash && Abilities::of(&plan.target).may_restart_crashes())
+        && !(kind == FaultKind::Crash && Abilities::of(&plan.target).may_restart_crashes())
 }
 
 /// When the heal of a fault takes effect at the earliest, if the faults that overlap it find the same leaders.

@@ -53,7 +53,7 @@ pub fn admit(
     if matches!(spec, Spec::Surge(_)) && scenario.surge_factors().next().is_none() {
         return Err(NotAdmitted::UnpreparedSurge);
     }
-    if !scenario.drive_on_demand().covers(&spec.drive()) {
+    if !scenario.drive_on_demand().covers(&scenario.preparation(spec.drive())) {
         return Err(NotAdmitted::UnpreparedDisks { fault: spec.name() });
     }
     if length.is_zero() && spec.needs_length() || length > LENGTH_MAX {

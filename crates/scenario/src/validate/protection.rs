@@ -59,7 +59,9 @@ impl Rules<'_> {
                     }
                 }
                 Spec::RestoreCopy(copy) => self.copy(place, copy),
-                other if !other.drive().is_healthy() => self.disk_fault(place),
+                other if !scenario.preparation(other.drive()).is_healthy() => {
+                    self.disk_fault(place)
+                }
                 _ => {}
             }
         }

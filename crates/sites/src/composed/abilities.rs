@@ -11,6 +11,7 @@ use super::site::RunningSite;
 use super::target::Sites;
 use firedrill_agent::calls::Report;
 use firedrill_agent::command::Output;
+use firedrill_agent::disks::protocol::TracedCalls;
 use firedrill_agent::folders::Examined;
 use firedrill_agent::plaintext::{Marks, Scan};
 use firedrill_core::event::{Event, EventKind};
@@ -111,6 +112,15 @@ impl Network for Sites {
 }
 
 impl Containers for Sites {
+    fn traced_calls<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, TracedCalls> {
+        Box::pin(async move {
+            match self.ability(node, Target::containers) {
+                Ok((containers, _, name)) => containers.traced_calls(&name).await,
+                Err(_) => TracedCalls::default(),
+            }
+        })
+    }
+
     fn execute<'a>(
         &'a self,
         node: &'a NodeId,

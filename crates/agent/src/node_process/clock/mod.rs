@@ -14,8 +14,8 @@
 //!
 //! This works for all callers of the vDSO, including static and Go programs. Limits:
 //! - A program that makes the system call itself, or reads the time-stamp counter, sees the correct time.
-//! - Timers on the wall clock (`timerfd`, `clock_nanosleep`, timeouts given as a wall time) expire by the correct
-//!   time. Timestamps from the kernel (files, sockets) are also correct.
+//! - The kernel compares deadlines with the correct time, so the agent's tracer corrects them (`syscalls::waits`).
+//!   Timestamps from the kernel (files, sockets) are correct.
 //! - A new process sees the correct time until the next call of `hold`.
 //! - 32-bit programs, and those in a time namespace of their own, are rejected with their name.
 //! - Clocks do not go back beyond 1970; they stop there.
@@ -27,7 +27,7 @@
 //! could write a jump while another removes the stub it leads to, and the process would crash.
 //!
 //! Rejected alternatives:
-//! - ptrace interrupts system calls, and allows only one tracer.
+//! - ptrace does not see calls of the vDSO, and slows each system call down.
 //! - SIGSTOP does not revert by itself, and a namespace's first process ignores it from within.
 //! - `LD_PRELOAD` must be present from the start, and does not work in static programs.
 //! - Time namespaces shift only monotonic clocks.

@@ -19,6 +19,7 @@ use crate::compose::Service;
 use crate::error::Error;
 use firedrill_agent::network::protocol::{Mac, Transport};
 use firedrill_record::inventory::NodeId;
+use firedrill_record::quantity::Bytes;
 use firedrill_record::shorten;
 pub(crate) use firedrill_target::restore_docker::PROJECT;
 use firedrill_target::versions::without_secrets;
@@ -122,6 +123,8 @@ pub(crate) struct ContainerState {
     pub exit_code: i64,
     /// Whether it has ended as it does without memory. An engine may miss that cause, and report only SIGKILL.
     pub is_oom_killed: bool,
+    /// Its memory limit, if it has one.
+    pub memory_limit: Option<Bytes>,
     pub addresses: BTreeSet<IpAddr>,
     /// Its addresses by network name.
     pub networks: BTreeMap<String, BTreeSet<IpAddr>>,
@@ -418,6 +421,8 @@ fn parse_state(inspected: ContainerInspectResponse) -> ContainerState {
         line.or_else(|| Some(format!("exit code {}", check.exit_code?)))
     });
     let health = state.health.and_then(|h| h.status);
+    let memory_limit = host.memory.and_then(|bytes| u64::try_from(bytes).ok());
+    let memory_limit = memory_limit.filter(|bytes| *bytes > 0).map(Bytes::of);
     ContainerState {
         container: inspected.id.unwrap_or_default(),
         image: inspected.image.unwrap_or_default(),
@@ -433,6 +438,7 @@ fn parse_state(inspected: ContainerInspectResponse) -> ContainerState {
         },
         pid: state.pid.unwrap_or_default(),
         is_oom_killed: state.oom_killed == Some(true) || state.exit_code == Some(137),
+        memory_limit,
         exit_code: state.exit_code.unwrap_or_default(),
         addresses: by_network.values().flatten().copied().collect(),
         networks: by_network,

@@ -386,6 +386,11 @@ impl DockerPlatform {
         *self.has_old_kernel.get_or_init(|| query().unwrap_or_default())
     }
 
+    /// Whether the drill gives the nodes drives of its own for the faults of disks.
+    fn prepares_drives(&self) -> bool {
+        self.spec.compose.is_some() && !self.spec.keep
+    }
+
     /// Surveys the running containers. Containers that a drill creates need no survey.
     fn survey(&self) -> Option<&Survey> {
         let query = || match self.spec.compose {
@@ -405,7 +410,7 @@ impl Platform for DockerPlatform {
             .or_else(|| self.cannot_replace(node, condition))
             .or_else(|| self.cannot_shape(condition))
             .or_else(|| firedrill_target::disks::conflict(condition))
-            .or_else(|| self.cannot_mount(&condition.drive))
+            .or_else(|| self.prepares_drives().then(|| self.cannot_mount(&condition.drive))?)
     }
 
     fn scopes(&self) -> Vec<Scope> {
@@ -495,7 +500,8 @@ impl Platform for DockerPlatform {
     fn notes(&self, plan: &Plan) -> Vec<String> {
         let upcoming = plan.upcoming();
         let mut notes = self.survey().map_or_else(Vec::new, |survey| survey.notes(upcoming.iter()));
-        if upcoming.values().any(|condition| condition.drive.needs_mount()) {
+        let needs_mount = upcoming.values().any(|condition| condition.drive.needs_mount());
+        if needs_mount && self.prepares_drives() {
             notes.push("a privileged container mounts the disks on the drill's own volumes".into());
         }
         notes

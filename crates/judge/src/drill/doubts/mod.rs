@@ -22,6 +22,7 @@ use crate::times::load::Load;
 use crate::times::proxy_errors;
 use crate::times::saturation;
 use crate::times::stalls::{self, MISSED_START, SHORT_STALL};
+use crate::times::tracing_cost;
 use crate::times::window::Window;
 use crate::{Code, Finding, Measurement};
 use firedrill_record::history::Record;
@@ -183,6 +184,8 @@ impl Doubts<'_> {
             text::SATURATED.into()
         } else if is_explained_by(&|record| clients.best_case(record)) {
             text::CLIENT_SLOW.into()
+        } else if is_explained_by(&|record| tracing_cost::best_case(run, record)) {
+            text::TRACED.into()
         } else {
             return None;
         };

@@ -21,6 +21,9 @@ pub const ABORTED: &str = "; but the drill was aborted, and its rest might have 
 pub const CLIENT_SLOW: &str = "; the client program was too slow or had to be restarted, or a \
                                generator's link was slow: see firedrill's log, or lower `rate`";
 
+pub const TRACED: &str = "; but firedrill followed the system calls of the nodes during the fault, \
+                          which alone can have slowed them down that much: lower `rate`";
+
 pub const PROXIES_STALLED: &str = "; but firedrill stood still just before that, and with it the \
                                    proxies of the local nodes: repeat the drill";
 

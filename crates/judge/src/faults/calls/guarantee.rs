@@ -129,7 +129,7 @@ fn missing_witness(facts: &Facts, acknowledged: usize) -> Option<Doubt> {
             .any(|call| of_write(call) || is_blocked && call.acceptance == Acceptance::No)
     };
     let is_spared = !own.is_empty() && !own.iter().any(has_met_write);
-    let unmet = Window::first_without_witness(&facts.load).map(describe::no_witness);
+    let unmet = Window::first_without_witness(facts.load).map(describe::no_witness);
     let reason = unmet
         .or((acknowledged == 0).then(|| text::NO_WRITE.into()))
         .or(is_spared.then(|| text::SPARED.into()));

@@ -81,6 +81,9 @@ fn judge(run: &Run, facts: &Facts, checks_data: bool) -> Option<Finding> {
         (_, Some((node, file)), ..) => {
             about(node, Finding::new(Code::DataElsewhere, text::elsewhere(node, file)))
         }
+        (.., Some(0)) if facts.iter().any(|(_, fact)| has_async_io(fact)) => {
+            Finding::new(Code::NoSyncs, text::ONLY_ASYNC_IO)
+        }
         (.., Some(0)) => Finding::new(Code::NoSyncs, text::NO_SYNCS),
         (.., Some(count)) => Finding::pass(text::syncs(count)).with_figure("syncs", count as f64),
         _ if needs_writes && !has_written => {
@@ -175,6 +178,15 @@ pub(crate) fn hides_failed_syncs(run: &Run) -> bool {
             && during.any(|write| write.outcome.is_ok() && !write.call.is_read())
             && !Window::all(&run.record).any(is_cut)
     })
+}
+
+/// The nodes that have used asynchronous I/O while an agent held back their syncs.
+pub(crate) fn nodes_with_async_io(run: &Run) -> Vec<&NodeId> {
+    run.disks.iter().filter(|one| has_async_io(&one.fact)).map(|one| &one.node).collect()
+}
+
+fn has_async_io(fact: &DiskFact) -> bool {
+    matches!(fact, DiskFact::Traced { has_async_io: true, .. })
 }
 
 /// The damaged nodes that run again, and whose data no client has read. `is_checked`: a check judges what the clients

@@ -13,6 +13,9 @@ const FILES_MAX: usize = 10;
 pub const NO_SYNCS: &str = "the nodes made no sync during the fault, so it did not affect them; \
                             let it last longer, or use `power-loss` to test nodes that never sync";
 
+pub const ONLY_ASYNC_IO: &str = "the nodes made no sync that the fault can reach, and used io_uring \
+                                 or AIO; turn that kind of I/O off for the drill";
+
 pub const NOTHING_WRITTEN: &str = "the nodes wrote no data to their disks under load, so the power \
                                    loss could discard none; let them keep their data in `{data}`, \
                                    or in a volume of their own";
@@ -101,6 +104,9 @@ pub fn evidence(node: &NodeId, fact: &DiskFact) -> Vec<String> {
         }
         DiskFact::Syncs { count: number, .. } => vec![count(*number as usize, "sync")],
         DiskFact::Down { log } => log.lines().map(|line| line.trim().into()).collect(),
+        DiskFact::Traced { cost, .. } => {
+            vec![format!("lost about {} ms in all to the tracing of its calls", cost.as_millis())]
+        }
         DiskFact::Restarted => {
             vec!["ended while its syncs failed; the heal started it again".into()]
         }
@@ -113,6 +119,14 @@ pub fn unread(nodes: Vec<&NodeId>) -> String {
     format!(
         "the damaged data of {}: no check has read it there; add a fault after which that node \
          leads, and a check of the data",
+        names(nodes.into_iter().collect::<std::collections::BTreeSet<_>>())
+    )
+}
+
+pub fn async_io(nodes: Vec<&NodeId>) -> String {
+    format!(
+        "a stall of the I/O that {} started through io_uring or AIO: the fault reached only the \
+         other syncs; turn that kind of I/O off for the drill",
         names(nodes.into_iter().collect::<std::collections::BTreeSet<_>>())
     )
 }

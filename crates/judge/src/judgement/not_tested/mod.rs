@@ -91,6 +91,8 @@ pub enum NotTestedCode {
     MachineLoss,
     /// A drain has left pods on its Kubernetes node that a real one would evict.
     SparedNeighbour,
+    /// A node has used io_uring or AIO, which the stall of a running container does not reach.
+    AsyncIo,
 }
 
 impl NotTestedCode {
@@ -124,6 +126,7 @@ impl NotTestedCode {
             NotTestedCode::OldAgent => "old-agent",
             NotTestedCode::MachineLoss => "machine-loss",
             NotTestedCode::SparedNeighbour => "spared-neighbour",
+            NotTestedCode::AsyncIo => "async-io",
         }
     }
 }
@@ -156,6 +159,7 @@ pub fn list(
     let all = [
         (NotTestedCode::TooFewOperations, too_few_operations(run, analysis, &passed)),
         (NotTestedCode::UnsyncedWrites, unsynced_writes(run, &passed)),
+        (NotTestedCode::AsyncIo, async_io(run)),
         (NotTestedCode::RestoreSize, restore_size(run, &passed)),
         (NotTestedCode::BackupSchedule, backup_schedule(run, &passed)),
         (NotTestedCode::UnknownOutcomes, unknown_outcomes(run, &passed)),
@@ -273,6 +277,11 @@ fn count_operations(
     Some(load.points.iter().filter(|point| phases.is_in_phase(point.at(), when)).count() as u64)
 }
 
+fn async_io(run: &Run) -> Option<String> {
+    let nodes = disks::nodes_with_async_io(run);
+    (!nodes.is_empty()).then(|| disks::text::async_io(nodes))
+}
+
 fn unsynced_writes(run: &Run, passed: &[Passed]) -> Option<String> {
     let has_node_down = |fault: &FaultSpan| {
         let mut changes = run.changes.iter().filter(|change| change.fault == fault.id);
@@ -288,7 +297,7 @@ fn unsynced_writes(run: &Run, passed: &[Passed]) -> Option<String> {
     }
     let (kill, _) = injected(run).find(|(fault, _)| match fault.fault.as_str() {
         "kill" | "crash" => true,
-        "datacenter-loss" => has_node_down(fault),
+        "datacenter-loss" | "memory-stress" => has_node_down(fault),
         _ => false,
     })?;
     Some(text::unsynced_writes(kill))

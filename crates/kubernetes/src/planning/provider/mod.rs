@@ -23,7 +23,7 @@ use crate::{
 };
 use crate::{FaultNeeds, Kind};
 use firedrill_agent::control::{self, is_networked, is_shaped};
-use firedrill_core::condition::{Closed, Condition, Power};
+use firedrill_core::condition::{Closed, Condition, Limit, Power};
 use firedrill_core::runtime::Runtime;
 use firedrill_record::history::spared::Spared;
 use firedrill_record::inventory::NodeId;
@@ -343,6 +343,8 @@ impl Platform for KubernetesPlatform {
                 condition.controller.replicas.filter(|_| is_daemon_set)?;
                 Some(UnsupportedFault::ScaledDaemonSet.to_string())
             })
+            .or_else(|| self.survey.limit_blocker(node, condition))
+            .or_else(|| firedrill_target::disks::conflict(condition))
             .or_else(|| Some(ports::ambiguous(&self.ports, condition)?.to_string()))
             .or_else(|| {
                 let support = self.shaping.get(node)?.as_ref().ok()?;
@@ -509,7 +511,7 @@ fn unsupported_fault(
         Power::Cut => spec.node_commands.cut.is_some(),
         Power::Off => spec.node_commands.off.is_some(),
     };
-    if condition.load.has_limits() {
+    if condition.load.limits().iter().any(|limit| *limit != Limit::Cpu) {
         Some(UnsupportedFault::Limits)
     } else if !has_commands && condition.machine.closed != Closed::Zone {
         // The loss of a whole zone needs no commands, because the Kubernetes API does the rest.

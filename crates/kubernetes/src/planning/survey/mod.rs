@@ -20,10 +20,12 @@ use crate::clients::forward::{self, ClientAccess};
 use crate::discovery::discover::{self, Discovered, FoundNode, ZoneNeed};
 use crate::drill::placements::placement;
 use crate::drill::spared::UsedPods;
-use crate::error::{NodeError, RolloutBlocker, SetupError, ShapingError};
+use crate::error::{
+    ChangeError, NodeError, RolloutBlocker, SetupError, ShapingError, UnsupportedFault,
+};
 use crate::faults::cluster::SWITCH_OFF_HELP;
 use crate::objects::Node;
-use crate::objects::pod::Tolerance;
+use crate::objects::pod::{PodState, Tolerance};
 use crate::objects::pod_loss::{default_grace_period, replaces_evicted_pod};
 use crate::objects::selection::{PodSelection, renames_pods};
 use crate::objects::site::{ControllerId, Site};
@@ -40,6 +42,8 @@ use firedrill_target::{Refused, TargetError, ZoneLoss, managed};
 
 /// The maximum number of concurrent requests.
 const MAX_CONCURRENT_REQUESTS: usize = 16;
+/// Since this release (1.N), pods have the subresource `resize`.
+const RESIZE_RELEASE: u32 = 33;
 
 /// The state of the nodes while planning.
 #[derive(Debug, Clone)]
@@ -218,6 +222,27 @@ impl Survey {
             condition.controller.replicas.map(|_| "`scale`")?
         };
         self.manager_warning(node, fault)
+    }
+
+    /// Why the limits of the node's container do not allow this condition.
+    pub(crate) fn limit_blocker(&self, node: &NodeId, condition: &Condition) -> Option<String> {
+        let PodState { pod, limits, .. } = &self.found.iter().find(|one| one.node == *node)?.state;
+        if pod.is_empty() {
+            return None;
+        }
+        if condition.is_out_of_memory && limits.memory_limit.is_none() {
+            return Some(format!("{node}: {}", UnsupportedFault::NoMemoryLimit));
+        }
+        condition.load.cpu_limit?;
+        if (1..RESIZE_RELEASE).contains(&self.release) {
+            Some(UnsupportedFault::NoResize(self.release).to_string())
+        } else if limits.cpu_limit.is_none() {
+            Some(ChangeError::NoCpuLimit(pod.clone()).to_string())
+        } else if limits.restarts_on_resize {
+            Some(format!("{node}: {}", UnsupportedFault::RestartOnResize))
+        } else {
+            None
+        }
     }
 
     /// Warns that a GitOps tool or an operator may undo this change of the node's controller.

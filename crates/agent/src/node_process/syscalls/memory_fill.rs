@@ -1,0 +1,129 @@
+//! Fills the memory of a container until the kernel kills it.
+//!
+//! The agent has its own control group, and no container of a pod can join another one's. So the agent makes the
+//! container's first process allocate the memory, in place of its next system call.
+//!
+//! Invariant: it allocates no more than the container's limit and the swap space that may belong to it.
+
+use std::fs;
+
+use nix::errno::Errno;
+use nix::libc;
+use nix::sys::ptrace::{self, Options};
+use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
+use nix::unistd::Pid;
+
+use super::call::{self, Call, IS_SUPPORTED};
+use crate::error::TraceError;
+use crate::node_process::threads;
+use firedrill_record::quantity::Bytes;
+
+/// How much it allocates beyond the limit, so that a container without any other memory exceeds that, too.
+const EXCESS: u64 = 16 << 20;
+
+/// Lets a process allocate more than `limit`. Blocks until the process has ended; fails if it survives.
+pub fn fill_memory(process: i32, limit: Bytes) -> Result<(), TraceError> {
+    if !IS_SUPPORTED {
+        return Err(TraceError::Architecture(std::env::consts::ARCH));
+    }
+    let agent = std::process::id().cast_signed();
+    let processes = threads::foreign_processes(agent).into_iter();
+    let used: u64 = processes.map(|pid| size_in(&format!("/proc/{pid}/status"), "RssAnon:")).sum();
+    let available = size_in("/proc/meminfo", "MemAvailable:");
+    if limit.count() > used + available {
+        return Err(TraceError::LimitTooHigh { limit, available: Bytes::of(available) });
+    }
+
+    // By default, Docker allows as much swap space as memory.
+    let size = limit.count() + limit.count().min(size_in("/proc/meminfo", "SwapFree:")) + EXCESS;
+    // The kernel detaches a tracer when its thread ends.
+    let tracer = std::thread::spawn(move || allocate(Pid::from_raw(process), size));
+    match tracer.join().map_err(|_| TraceError::Panicked)? {
+        Err(Errno::ESRCH) => Ok(()),
+        Err(cause) => Err(TraceError::Allocate { pid: process, cause }),
+        Ok(()) => Err(TraceError::Survived(Bytes::of(size))),
+    }
+}
+
+/// Lets a thread allocate memory and free it again. Fails with ESRCH if it ends meanwhile.
+fn allocate(thread: Pid, size: u64) -> Result<(), Errno> {
+    ptrace::seize(thread, Options::PTRACE_O_TRACESYSGOOD)?;
+    ptrace::interrupt(thread)?;
+    let original = await_call(thread)?;
+
+    // From here on, the program cannot continue without the tracer.
+    ptrace::setoptions(thread, Options::PTRACE_O_TRACESYSGOOD | Options::PTRACE_O_EXITKILL)?;
+    let protection = (libc::PROT_READ | libc::PROT_WRITE) as u64;
+    let flags = libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_NORESERVE | libc::MAP_POPULATE;
+    let map = Call::new(libc::SYS_mmap, [0, size, protection, flags as u64, u64::MAX, 0]);
+    call::replace(thread, &map);
+    let address = next_call(thread)?.result;
+    if address >= 0 {
+        let unmap = Call::new(libc::SYS_munmap, [address.cast_unsigned(), size, 0, 0, 0, 0]);
+        call::repeat(thread, &unmap);
+        next_call(thread)?;
+        next_call(thread)?;
+    }
+    call::repeat(thread, &original);
+    ptrace::detach(thread, None)?;
+    if address < 0 { Err(Errno::from_raw(-address as i32)) } else { Ok(()) }
+}
+
+/// Lets a stopped thread run to the next start or end of a call.
+fn next_call(thread: Pid) -> Result<Call, Errno> {
+    ptrace::syscall(thread, None)?;
+    await_call(thread)
+}
+
+fn await_call(thread: Pid) -> Result<Call, Errno> {
+    loop {
+        match waitpid(thread, Some(WaitPidFlag::__WALL))? {
+            WaitStatus::PtraceSyscall(_) => return call::read(thread).ok_or(Errno::ENOEXEC),
+            WaitStatus::Stopped(_, signal) => ptrace::syscall(thread, signal)?,
+            WaitStatus::PtraceEvent(..) => ptrace::syscall(thread, None)?,
+            _ => return Err(Errno::ESRCH),
+        }
+    }
+}
+
+/// Reads a size in bytes from a line such as `MemAvailable: 812 kB`.
+fn size_in(file: &str, label: &str) -> u64 {
+    let text = fs::read_to_string(file).unwrap_or_default();
+    let line = text.lines().find_map(|line| line.strip_prefix(label)).unwrap_or_default();
+    line.trim().trim_end_matches(" kB").parse::<u64>().unwrap_or_default() * 1024
+}
+
+#[cfg(test)]
+#[cfg(target_arch = "x86_64")]
+mod tests {
+    use std::io::{BufRead, BufReader, Write};
+    use std::process::{Command, Stdio};
+
+    use super::*;
+
+    #[test]
+    fn process_without_such_a_limit_frees_the_memory_and_continues() {
+        let mut command = Command::new("cat");
+        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        let mut output = BufReader::new(child.stdout.take().unwrap()).lines();
+        let mut input = child.stdin.take().unwrap();
+        let mut echo = |text: &str| {
+            writeln!(input, "{text}").unwrap();
+            assert_eq!(output.next().unwrap().unwrap(), text);
+        };
+        echo("before");
+        let result = fill_memory(child.id().cast_signed(), Bytes::mebibytes(16));
+        assert!(matches!(result, Err(TraceError::Survived(_))), "{result:?}");
+        echo("after");
+        let status = format!("/proc/{}/status", child.id());
+        assert!(size_in(&status, "VmHWM:") >= EXCESS && size_in(&status, "VmRSS:") < EXCESS);
+        drop(input);
+        assert!(child.wait().unwrap().success());
+    }
+
+    #[test]
+    fn limit_above_the_free_memory_of_the_machine_is_refused() {
+        let result = fill_memory(0, Bytes::mebibytes(1 << 30));
+        assert!(matches!(result, Err(TraceError::LimitTooHigh { .. })), "{result:?}");
+    }
+}
