@@ -149,7 +149,14 @@ chat-api/chat-primary-lost:
   place: docker
   images: [etcd, patroni]
   manifests: [chat=chat-api, chat-api/kubernetes]
-  drills: {healthy: {}, processes: {target: local}, pods: {target: kubernetes}}
+  drills:
+    healthy: {}
+    processes: {target: local}
+    pods: {target: kubernetes}
+    disk-hangs:             # Patroni keeps a primary whose commits hang
+      target: kubernetes
+      set: ["faults=[{at: 10s, for: 45s, inject: {disk-stall: {nodes: db/leader}}}]"]
+      fails: [recovery-too-slow]
 chat-api/chat-zone-lost: {tested_in: tests/kubernetes/exclusive/zones.rs}
 chat-api/dependencies:
   place: docker
@@ -361,9 +368,17 @@ kubernetes/forgetful:
     no-volume: {fails: [member-not-restored]}
 kubernetes/halves: *pods
 kubernetes/leader-crashed: *pods
+kubernetes/leader-disk-hangs: *pods
 kubernetes/leader-pod-deleted: *pods
 kubernetes/leader-zone-cut: *pods
 kubernetes/machine-drained: *pods
+kubernetes/out-of-memory:
+  place: kubernetes
+  images: [redis]
+  manifests: [kubernetes/manifests/redis]
+  drills:
+    healthy: {}
+    snapshots: {set: [target.kubernetes.statefulset=redis-snapshots], fails: [lost-write]}
 kubernetes/random-quarter: *pods
 kubernetes/rolling-restart: *pods
 kubernetes/rollout: *pods

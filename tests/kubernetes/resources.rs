@@ -1,8 +1,10 @@
 //! Resource faults in a real cluster: CPU, memory, disk space and clock skew. Each is measured, survives a restart of
 //! the container and the death of its agent, and is reverted at the end.
 
+use rustix::process::Signal;
+
 use firedrill_testkit::eventually;
-use firedrill_testkit::lab::{Members, cluster, ensure};
+use firedrill_testkit::lab::{Members, cluster, ensure, text_at};
 
 /// Faults on etcd-2, and the message that confirms each.
 const RESOURCE_FAULTS: [(&str, &str); 4] = [
@@ -46,10 +48,56 @@ fn resource_faults_are_measured_and_reverted() {
     let agents = pod["spec"]["ephemeralContainers"].as_array().unwrap();
     assert_eq!(agents.len(), 1, "{}", out.err);
     members.assert_no_agents();
-    // The limits belong to the container, so planning refuses to change them.
-    members.scenario("  - {at: 1s, for: 1s, inject: {cpu-limit: {nodes: etcd-2, cpus: 0.5}}}\n");
-    let refused = members.run("plan s.yaml");
-    refused.expect(2, &["cpu-limit", "target docker"]);
+    for (inject, refusal) in [
+        ("memory-limit: {nodes: etcd-2, limit: 1GiB}", "target docker"),
+        ("cpu-limit: {nodes: etcd-2, cpus: 0.5}", "has no CPU limit"),
+        ("memory-stress: {nodes: etcd-2, oom: true}", "has no memory limit"),
+    ] {
+        members.scenario(&one_after_the_other(&[inject]));
+        members.run("plan s.yaml").expect(2, &[refusal]);
+    }
+}
+
+#[test]
+fn running_pod_has_a_slow_disk_and_runs_out_of_memory() {
+    let Some(cluster) = cluster() else { return };
+    let members = cluster.members_with_limits();
+    members.scenario(
+        "  - {at: 1s, for: 3s, inject: {disk-stall: {nodes: etcd-2, latency: 100ms}}}\n  - {after: \
+         previous, for: 1s, inject: {memory-stress: {nodes: etcd-2, oom: true}}}\n",
+    );
+    let (uid, restarts) = members.pod("etcd-2");
+    members.run("run s.yaml -v").expect(0, &["the fault met", "the cluster reports OOMKilled"]);
+    assert_eq!(members.pod("etcd-2"), (uid, restarts + 1));
+    let last_exit = "/status/containerStatuses/0/lastState/terminated/reason";
+    assert_eq!(text_at(&members.get("pods/etcd-2"), last_exit), "OOMKilled");
+    members.assert_no_agents();
+}
+
+/// The limit is below the container's request, so that changes, too.
+#[test]
+fn cpu_limit_returns_after_sigkill() {
+    let Some(cluster) = cluster() else { return };
+    let members = cluster.members_with_limits();
+    let cpus = || {
+        let pod = members.get("pods/etcd-2");
+        let applied =
+            |kind| text_at(&pod, &format!("/status/containerStatuses/0/resources/{kind}/cpu"));
+        let is_marked = pod["metadata"]["annotations"].get("firedrill.cpu-limit").is_some();
+        (applied("limits"), applied("requests"), is_marked)
+    };
+    let before = members.pod("etcd-2");
+    members.scenario("  - {at: 1s, for: 5m, inject: {cpu-limit: {nodes: etcd-2, cpus: 0.04}}}\n");
+    let mut drill = members.home.start_command(members.command("run s.yaml"));
+    drill.wait_for("fault 1: injected");
+    assert_eq!(cpus(), ("40m".into(), "39m".into(), true));
+    drill.signal(Signal::KILL);
+    drill.end();
+    eventually("the limit is back", || {
+        let now = cpus();
+        ensure(now == ("1".into(), "50m".into(), false), || format!("{now:?}"))
+    });
+    assert_eq!(members.pod("etcd-2"), before);
 }
 
 mod long {

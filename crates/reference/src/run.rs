@@ -68,7 +68,10 @@ fn deploy(drill: &Drill) -> Result<Members, String> {
         )),
         None => read(&format!("scenarios/{path}.yaml")),
     });
-    let manifest = Vec::from_iter(manifests).join("\n---\n");
+    let mut manifest = Vec::from_iter(manifests).join("\n---\n");
+    if read(&drill.file()).contains("disk-stall") {
+        manifest = cluster.with_syncs(&manifest);
+    }
     if manifest.contains("HorizontalPodAutoscaler") {
         execute(&mut Command::new(lab::scripts().join("metrics-server")))?;
     }

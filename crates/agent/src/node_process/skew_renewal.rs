@@ -11,6 +11,7 @@ use tokio::task::{JoinHandle, spawn_blocking};
 
 use super::clock::{ClockSkewer, Held, Witness};
 use super::protocol::Clocks;
+use super::syscalls::is_tracer;
 use crate::error::SkewError;
 use firedrill_core::condition::ClockSkew;
 
@@ -68,7 +69,8 @@ impl SkewRenewal {
             return Ok(());
         }
         if self.skewer.is_none() {
-            let all = ClockSkewer::new("/proc", |_| true)?;
+            // The tracer needs the true time to correct deadlines.
+            let all = ClockSkewer::new("/proc", |process| !is_tracer(process))?;
             self.skewer = Some(Arc::new(all));
         }
         self.skew = skew;

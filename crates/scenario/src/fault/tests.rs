@@ -391,6 +391,19 @@ fn nodes_are_isolated_from_external_hosts() {
 }
 
 #[test]
+fn memory_stress_needs_either_a_size_or_oom() {
+    let refused = |fields| {
+        let fault = serde_json::json!({"memory-stress": fields});
+        serde_json::from_value::<Spec>(fault).unwrap_err().to_string()
+    };
+    assert!(
+        refused(serde_json::json!({"nodes": "n1"})).contains("expected `size`, or `oom: true`")
+    );
+    let both = serde_json::json!({"nodes": "n1", "size": "1GiB", "oom": true});
+    assert!(refused(both).contains("remove `size`"));
+}
+
+#[test]
 fn resource_faults_are_described_and_round_trip() {
     for (fault, what) in [
         (
@@ -400,6 +413,14 @@ fn resource_faults_are_described_and_round_trip() {
         (
             serde_json::json!({"memory-stress": {"nodes": "n1", "size": "64MiB"}}),
             "hold 64MiB of the memory of n1 (dc1)",
+        ),
+        (
+            serde_json::json!({"memory-stress": {"nodes": "n1", "oom": true}}),
+            "fill the memory of n1 (dc1) until the OOM kill",
+        ),
+        (
+            serde_json::json!({"disk-stall": {"nodes": "n1", "path": "/data"}}),
+            "block the syncs of n1 (dc1) below /data",
         ),
         (
             serde_json::json!({"cpu-limit": {"nodes": "n1", "cpus": 0.5}}),

@@ -21,12 +21,13 @@ pub use start::{cluster, folder};
 
 /// The manifest of the etcd members, which the shipped scenarios use as well.
 const ETCD: &str = include_str!("../../../../scenarios/kubernetes/manifests/etcd.yaml");
+const ETCD_PROGRAM: &str = "[/usr/local/bin/etcd]";
 
 /// Replaces images and programs of the shipped manifests with those of the lab, which has no registry. The lab's etcd
 /// does not sync to disk, because all nodes and the compiler share one disk and no test simulates a power failure.
 const LAB_REPLACEMENTS: [(&str, &str); 4] = [
     ("registry.k8s.io/etcd:3.6.5-0", "lab.local/etcd:3.6"),
-    ("[/usr/local/bin/etcd]", "[/etcd, --unsafe-no-fsync]"),
+    (ETCD_PROGRAM, "[/etcd, --unsafe-no-fsync]"),
     ("docker.io/library/busybox:1.37", "lab.local/busybox:1"),
     ("/bin/busybox", "/busybox"),
 ];
@@ -150,6 +151,20 @@ impl Cluster {
             "{volumes}        - {{name: full, emptyDir: {{medium: Memory, sizeLimit: 16Mi}}}}\n"
         );
         self.members_of(&ETCD.replace(mounts, &mount).replace(volumes, &volume))
+    }
+
+    /// Like `members`, with limits of their CPUs and memory. They sync their data.
+    pub fn members_with_limits(&'static self) -> Members {
+        let mounts = "          volumeMounts:\n";
+        let resources = "          resources: {limits: {cpu: 1, memory: 384Mi}, requests: {cpu: 50m, \
+                         memory: 32Mi}}\n";
+        self.members_of(&self.with_syncs(ETCD).replace(mounts, &format!("{resources}{mounts}")))
+    }
+
+    /// Lets the etcd of a manifest sync its data, also in the lab.
+    pub fn with_syncs(&self, manifest: &str) -> String {
+        let program = if self.is_lab() { "[/etcd]" } else { ETCD_PROGRAM };
+        manifest.replace(ETCD_PROGRAM, program)
     }
 
     /// Creates members with a grace period of one second. By default, they would wait five seconds for open streams of

@@ -30,7 +30,7 @@ use firedrill_core::condition::{ClockSkew, Stall};
 pub(super) use self::call::IS_SUPPORTED;
 pub(super) use self::memory_fill::fill_memory;
 pub use self::tracer::run_tracer;
-pub(super) use self::tracing::Tracing;
+pub(super) use self::tracing::{Tracing, is_tracer};
 
 /// The faults that need the tracer.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -18,6 +18,13 @@ use firedrill_core::condition::{ClockSkew, Stall};
 
 /// The pause between two requests while the tracer corrects the last waits after a skew.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const SUBCOMMAND: &str = "agent-trace";
+
+/// Whether a process is the tracer of an agent.
+pub fn is_tracer(process: u32) -> bool {
+    let command = std::fs::read(format!("/proc/{process}/cmdline")).unwrap_or_default();
+    command.split(|byte| *byte == 0).nth(1) == Some(SUBCOMMAND.as_bytes())
+}
 
 /// The faults that need the tracer, and what it has reported.
 #[derive(Debug, Default)]
@@ -172,7 +179,7 @@ struct TracerProcess {
 impl TracerProcess {
     fn start() -> io::Result<TracerProcess> {
         let mut command = Command::new(std::env::current_exe()?);
-        command.arg("agent-trace").stdin(Stdio::piped()).stdout(Stdio::piped());
+        command.arg(SUBCOMMAND).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child = command.kill_on_drop(true).spawn()?;
         let (input, output) =
             child.stdin.take().zip(child.stdout.take()).ok_or(io::ErrorKind::BrokenPipe)?;

@@ -7,6 +7,7 @@ use crate::fixtures::{kill, ms};
 use crate::judgement::judge_tests::passing_record;
 use crate::{Budget, RunCheck};
 use firedrill_record::history::calls::{CallFact, ProxyError};
+use firedrill_record::history::disks::{DiskFact, DiskObservation};
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{DelaySource, Outcome};
 
@@ -123,4 +124,21 @@ fn each_late_refusal_finds_its_operation_although_a_slower_one_began_earlier() {
     let fact = |at| CallFact::ProxyError { at: ms(at), error: ProxyError::LateRefusal };
     run.calls.facts.extend([7011.0, 7200.0].map(|at| ("n1".into(), fact(at))));
     assert_eq!(code(&run, r#"{"availability": {"at_least": "100%"}}"#), Code::RunnerBusy);
+}
+
+#[test]
+fn cost_of_tracing_explains_only_as_much_as_it_can_have_caused() {
+    let code = |latency: f64, cost_ms| {
+        let mut run = Run::from(passing_record());
+        let operations = run.record.operations.iter_mut();
+        for operation in operations.filter(|o| (ms(3100.0)..ms(4900.0)).contains(&o.invoked)) {
+            operation.returned = Some(operation.invoked + Duration::from_secs_f64(latency / 1e3));
+        }
+        let fact = DiskFact::Traced { cost: Duration::from_millis(cost_ms), has_async_io: false };
+        run.disks.push(DiskObservation::new(0, "n1".into(), fact));
+        code(&run, r#"{"latency": {"p99": "10ms"}}"#)
+    };
+    // 200 operations share the cost.
+    assert_eq!([code(14.0, 0), code(14.0, 600)], [Code::LatencyTooHigh, Code::RunnerBusy]);
+    assert_eq!([code(300.0, 600), code(300.0, 1500)], [Code::LatencyTooHigh, Code::RunnerBusy]);
 }

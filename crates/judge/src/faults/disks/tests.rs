@@ -117,3 +117,13 @@ fn damaged_node_is_unread_unless_it_leads_at_the_end() {
 fn errors_of_a_system_that_answers_nothing_are_no_unreadable_data() {
     assert_eq!(with_unreadable_key(false).code, Code::Ok);
 }
+
+#[test]
+fn asynchronous_io_is_named_if_a_stall_cannot_reach_it() {
+    let traced = |has_async_io| DiskFact::Traced { cost: Default::default(), has_async_io };
+    let syncs = |count| DiskFact::Syncs { count, failed: false };
+    let only_async = cases(&run(&[syncs(0), traced(true)]), true).remove(0).finding;
+    assert_eq!((only_async.code, &*only_async.summary), (Code::NoSyncs, text::ONLY_ASYNC_IO));
+    assert_eq!(nodes_with_async_io(&run(&[syncs(3), traced(true)])).len(), 1);
+    assert!(nodes_with_async_io(&run(&[syncs(3), traced(false)])).is_empty());
+}

@@ -78,6 +78,16 @@ fn heal_of_a_pod_that_was_kept_down_is_help() {
 }
 
 #[test]
+fn heal_of_an_oom_kill_is_no_help() {
+    let mut run = run(45, &[]);
+    run.record.faults[0].fault = "memory-stress".into();
+    assert_eq!(recovery(&run, 50).code, Code::EndedByHeal, "the heal has freed the memory");
+    let kind = NodeEventKind::Ended("signal 9 (OOMKilled)".into());
+    run.record.nodes.insert(0, NodeEvent { at: ms(5e3), node: "n1".into(), kind });
+    assert_eq!(recovery(&run, 50).code, Code::Ok, "the kubelet restarts the container");
+}
+
+#[test]
 fn blocked_drain_fails_unless_another_fault_keeps_pods_down() {
     let mut run = run(0, &[ClusterFact::DrainBlocked("the budget".into())]);
     assert_eq!(cases(&run)[0].finding.code, Code::DrainBlocked);
