@@ -156,7 +156,7 @@ chat-api/chat-primary-lost:
     disk-hangs:             # Patroni keeps a primary whose commits hang
       target: kubernetes
       set: ["faults=[{at: 10s, for: 45s, inject: {disk-stall: {nodes: db/leader}}}]"]
-      fails: [recovery-too-slow]
+      fails: [not-recovered]
 chat-api/chat-zone-lost: {tested_in: tests/kubernetes/exclusive/zones.rs}
 chat-api/dependencies:
   place: docker

@@ -36,7 +36,11 @@ pub fn run(drill: &Drill, is_busy: bool) -> Result<Outcome, String> {
         return Ok(observe(drill, &home, command(drill, &home), is_busy, Vec::new));
     }
     let members = deploy(drill)?;
-    let scenario = drill.file() + drill.variant.target.map_or("", |_| " --target kubernetes");
+    let mut scenario = drill.file() + drill.variant.target.map_or("", |_| " --target kubernetes");
+    // The role names the pods of the target.
+    for setting in drill.variant.set.iter().filter(|setting| setting.starts_with("target.")) {
+        scenario += &format!(" --set {setting}");
+    }
     let account = members.account(&scenario).ok_or("`manifests rbac` refused the scenario")?;
     // The printed role allows neither to create a job nor what a scenario's own `kubectl` does.
     let is_admin =

@@ -14,8 +14,9 @@ use firedrill_record::history::{Operation, Record, Stage};
 
 /// An operation may also have waited for others, so it can have lost this many times its share of the cost.
 const QUEUEING_FACTOR: u32 = 3;
-/// If a node has lost more than this share of the fault's time, the tracer may have overloaded it.
-const OVERLOAD_SHARE: f64 = 0.5;
+/// If a node has lost more than this share of the fault's time, the tracer may have overloaded it. The agent's estimate
+/// is too high, by up to a factor of two.
+const OVERLOAD_SHARE: f64 = 0.8;
 
 /// Returns the best record without the cost. `None`: no node was traced.
 pub fn best_case(run: &Run, record: &Record) -> Option<Record> {

@@ -18,6 +18,17 @@ const SURVEY_TIME: Duration = Duration::from_secs(2);
 /// How long the first sync waits before it fails. The node may end then, and the runner must have counted the sync.
 const FIRST_FAILURE_DELAY: Duration = Duration::from_millis(300);
 
+/// The work of the followers.
+#[derive(Debug, Default)]
+pub(super) struct Work {
+    /// How often a thread has stopped for them.
+    pub stops: u32,
+    /// How often they have found no stopped thread while a sync waited.
+    pub empty_polls: u32,
+    /// How long stopped threads have waited for the next of these polls, at most.
+    pub poll_delay: Duration,
+}
+
 #[derive(Debug)]
 pub(super) struct Faults {
     settings: Settings,
@@ -31,6 +42,8 @@ pub(super) struct Faults {
     pub syncs: u64,
     /// Whether a thread has used asynchronous I/O during a stall since the last report.
     pub has_async_io: bool,
+    /// What the followers have done since the last report.
+    pub work: Work,
 }
 
 impl Faults {
@@ -43,6 +56,7 @@ impl Faults {
             waiting_processes: BTreeSet::new(),
             syncs: 0,
             has_async_io: false,
+            work: Work::default(),
         }
     }
 

@@ -77,7 +77,7 @@ impl Follower {
 
     fn run(mut self) {
         let _ = set_current_timer_slack(NonZeroU64::new(1)); // the default is longer than the pause
-        let mut pause = PAUSE_MIN;
+        let mut pause = Duration::ZERO;
         loop {
             self.release_syncs();
             let mut flags =
@@ -85,12 +85,15 @@ impl Follower {
             flags.set(WaitPidFlag::WNOHANG, !self.held.is_empty());
             match waitid(Id::All, flags) {
                 Ok(WaitStatus::StillAlive) | Err(Errno::EINTR) => {
+                    self.faults.lock().work.empty_polls += 1;
+                    pause = (pause * 2).clamp(PAUSE_MIN, PAUSE_MAX);
                     std::thread::sleep(pause);
-                    pause = PAUSE_MAX.min(pause * 2);
                 }
                 Ok(status) => {
                     self.handle(status);
-                    pause = PAUSE_MIN;
+                    let work = &mut self.faults.lock().work;
+                    work.stops += 1;
+                    work.poll_delay += std::mem::take(&mut pause);
                 }
                 Err(_) => return, // it has no threads left, or one has a real-time signal
             }

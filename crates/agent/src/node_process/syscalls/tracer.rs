@@ -11,7 +11,7 @@ use nix::unistd::{Pid, getppid};
 use parking_lot::Mutex;
 
 use super::call::Call;
-use super::faults::Faults;
+use super::faults::{Faults, Work};
 use super::{Report, Settings, follower, waits};
 use crate::node_process::protocol::TracedCalls;
 use crate::node_process::threads::{self, FIRST_PID};
@@ -140,8 +140,10 @@ impl Tracer {
             running += now.running.saturating_sub(before.running);
             longest_wait = longest_wait.max(now.waiting.saturating_sub(before.waiting));
         }
-        // To stop and to continue takes a thread about as long as its follower works.
-        2 * running + longest_wait
+        let Work { stops, empty_polls, poll_delay } = std::mem::take(&mut self.faults.lock().work);
+        let share_of_stops = f64::from(stops) / f64::from((stops + empty_polls).max(1));
+        // To stop and to continue takes a thread at most as long as its follower works.
+        (2 * running + longest_wait).mul_f64(share_of_stops) + poll_delay / 2
     }
 }
 

@@ -140,5 +140,5 @@ fn cost_of_tracing_explains_only_as_much_as_it_can_have_caused() {
     };
     // 200 operations share the cost.
     assert_eq!([code(14.0, 0), code(14.0, 600)], [Code::LatencyTooHigh, Code::RunnerBusy]);
-    assert_eq!([code(300.0, 600), code(300.0, 1500)], [Code::LatencyTooHigh, Code::RunnerBusy]);
+    assert_eq!([code(300.0, 600), code(300.0, 1900)], [Code::LatencyTooHigh, Code::RunnerBusy]);
 }
