@@ -422,6 +422,10 @@ slow-link: {}
 
 # The team's own programs, whose output confirms both halves of each pair.
 
+own-tests/faults-on-request:
+  drills:
+    healthy: {}
+    no-retries: {env: {RETRY_SECONDS: "0"}, fails: [test-failed]}
 own-tests/import-while-crashing:
   place: docker
   images: [patroni]

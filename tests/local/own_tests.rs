@@ -78,6 +78,102 @@ teardown: [{run: [sh, -c, 'echo $KEY $WORD >>torn'], env: {KEY: {file: key}, WOR
     }
 }
 
+/// Asks for faults until one is in effect, and requires that none is before and after that.
+const ON_REQUEST: &str = r#"
+ask() { curl --noproxy '*' -sS -o answer -w '%{http_code}' -X POST -H "Authorization: Bearer $2" $FIREDRILL_URL/faults/$1; }
+[ $(ask start wrong) = 401 ] || exit 10
+for round in 1 2; do
+    sleep 1.5; [ -e on ] && exit 11
+    [ $(ask start $FIREDRILL_TOKEN) = 204 ] && [ $(ask start $FIREDRILL_TOKEN) = 409 ] || exit 12
+    until [ -e on ]; do sleep 0.05; done
+    [ $(ask stop $FIREDRILL_TOKEN) = 204 ] && [ ! -e on ] || exit 13
+done
+"#;
+/// A fault that is in effect while the file `on` exists.
+const MARKER: &str =
+    "{command: {inject: [touch, 'on'], prove: [test, -e, 'on'], heal: [rm, -f, 'on']}}";
+
+#[test]
+fn faults_run_only_between_the_requests_of_a_program() {
+    let home = home_with(&format!(
+        "tests: [{{run: [bash, ask], faults: on-request, timeout: 2m}}]
+faults: [{{every: 200ms, for: 1s, inject: {MARKER}}}]"
+    ));
+    home.write("ask", ON_REQUEST);
+    home.run("run s.yaml").expect(0, &["exit code 0"]);
+    home.run("run s.yaml --set tests.0.run=[sleep,1]").expect(3, &["never asked for faults"]);
+}
+
+#[test]
+fn cases_of_a_junit_file_become_cases_of_the_drill() {
+    let home = home_with("tests: [{name: go, run: [sh, suite], junit: 'out/*.xml'}]");
+    let fixture = firedrill_testkit::repository().join("tests/fixtures/junit/gotestsum.xml");
+    home.write("suite", &format!("mkdir out && cp {} out; exit 1", fixture.display()));
+    let failed = "test go > shop/orders.TestImport";
+    let shown = [failed, "status 503, expected 200", "1 of its 2 cases failed"];
+    let output = home.run("run s.yaml --junit j.xml").expect(1, &shown);
+    assert!(!output.out.contains("TestCreate"), "{}", output.out);
+    assert!(home.read("j.xml").contains("shop/orders.TestCreate"));
+    home.run("run s.yaml --set tests.0.run=[pwd]").expect(0, &["is older than this run"]);
+}
+
+#[test]
+fn program_that_uses_the_system_only_after_the_fault_gives_no_verdict() {
+    let home = home_with("faults: [{at: 0s, for: 1s, inject: {kill: {nodes: n1}}}]");
+    home.write("late", "until [ -e healed ]; do sleep 0.1; done; sleep 8");
+    let mut drill = home.start("run s.yaml -- sh late");
+    drill.wait_for("fault 1: healed");
+    home.write("healed", "");
+    drill.end().expect(3, &["no-fault-during-tests"]);
+}
+
+#[test]
+fn program_shows_its_output_and_cleans_up_after_the_heal() {
+    for timeout in ["1h", "4s"] {
+        let home = home_with(&format!(
+            "tests: [{{name: suite, run: [bash, suite], timeout: {timeout}, env: {{KEY: {{file: key}}}}}}]
+faults: [{{at: 0s, for: 10m, inject: {MARKER}}}]"
+        ));
+        let trap = "trap 'sleep 0.5; [ -e on ] || touch clean; exit 130' INT";
+        home.write("suite", &format!("{trap}; echo uses $KEY; while :; do sleep 0.1; done"));
+        let mut drill = home.start("run s.yaml");
+        drill.wait_for("suite | uses <redacted>").wait_for("fault 1: injected");
+        let output = if timeout == "1h" { drill.interrupt() } else { drill.end() };
+        assert!(home.path("clean").exists(), "{timeout}: {}", output.err);
+    }
+}
+
+#[test]
+fn program_may_have_the_name_of_a_folder() {
+    let home = home_with("");
+    home.write("pwd/settings.yaml", "vus: 10");
+    home.run("run s.yaml -- pwd").expect(0, &["test pwd: exit code 0"]);
+}
+
+#[test]
+fn command_of_serve_has_the_addresses_and_leaves_no_child() {
+    let home = home_with("");
+    home.write("suite", "setsid sleep 600 >/dev/null 2>&1 & echo $FIREDRILL_N1_CLIENT >address");
+    home.run("serve --scenario s.yaml -- sh suite").expect(0, &[]);
+    assert!(home.read("address").starts_with("127."));
+    home.assert_nothing_left();
+}
+
+#[test]
+fn only_server_is_cut_off_from_its_clients() {
+    let home = home_with("");
+    for fault in [
+        "partition: {isolate: n1, clients: true}",
+        "partition: {isolate: n1, clients: only}",
+        "reset: {nodes: n1, clients: only}",
+        "latency: {nodes: n1, clients: only, latency: 50ms}",
+    ] {
+        let mut command = home.command("inject --scenario s.yaml --for 200ms");
+        command.arg(fault);
+        home.run_command(command).expect(0, &["n1 (dc1) | the clients"]);
+    }
+}
+
 #[test]
 fn each_list_of_steps_has_env_and_until() {
     let step = |list: &str| {

@@ -223,6 +223,15 @@ pub enum EventKind {
     Invariant(InvariantResult),
     /// A program of `tests` is planned, has started, or has ended.
     Test(Box<firedrill_record::history::test_programs::TestProgram>),
+    /// A program of `tests` has written these lines.
+    TestOutput {
+        /// Its name.
+        name: String,
+        /// The lines, without secrets and control characters.
+        lines: Vec<String>,
+    },
+    /// The environment variables with the nodes' addresses, for the command of `serve`.
+    Addresses(Vec<(String, String)>),
     /// The final reads wait only briefly for missing writes.
     ShortWait(ShortWait),
     /// The longest stall of the runner that the user accepts in a pass.

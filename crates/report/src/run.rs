@@ -16,6 +16,7 @@ use firedrill_consistency::explanation::Explanation;
 use firedrill_judge::key_figures::{KeyFigures, ListedOutage, RecoveryTime};
 use firedrill_judge::regions::Side;
 use firedrill_judge::{CaseKind, Code};
+use firedrill_record::history::test_programs::CASE_SEPARATOR;
 use firedrill_record::history::{LoadClock, Time};
 
 /// One run of one scenario.
@@ -358,6 +359,11 @@ pub struct CaseReport {
 }
 
 impl CaseReport {
+    /// Whether it is a case from the JUnit files of a program of `tests`.
+    pub(crate) fn is_of_suite(&self) -> bool {
+        self.name.starts_with("test ") && self.name.contains(CASE_SEPARATOR)
+    }
+
     /// A case about the drill or the scenario that needs no record. Its code is `ok`, `skipped` or `other`.
     pub fn new(name: impl Into<String>, status: Status, summary: impl Into<String>) -> CaseReport {
         let code = match status {

@@ -5,6 +5,9 @@ use super::plain::one_line;
 use super::run::{RunReport, Status, WorkloadReport};
 use firedrill_judge::CaseKind;
 
+/// How many cases of the programs' own reports a verdict names.
+const SUITE_NAMES_MAX: usize = 3;
+
 pub(super) fn describe_workload(w: &WorkloadReport) -> String {
     format!(
         "client {}, model {}: {} operations/s by {} on {}, time-out {}",
@@ -22,20 +25,21 @@ pub(super) fn describe_workload(w: &WorkloadReport) -> String {
 
 /// For example: `2 of 9 failed (recovery, linearizable)`.
 pub(super) fn describe_verdict(run: &RunReport) -> String {
-    let names_with = |status: Status| -> Vec<String> {
-        let cases =
-            run.cases.iter().filter(|c| c.status == status && !run.follows_from_early_end(c));
-        cases.map(|c| one_line(&c.name)).collect()
-    };
-    let (failed, inconclusive, skipped) =
-        (names_with(Status::Fail), names_with(Status::Inconclusive), names_with(Status::Skipped));
     let all = run.cases.len();
     let mut parts = vec![];
-    for (names, word) in
-        [(&failed, "failed"), (&inconclusive, "inconclusive"), (&skipped, "skipped")]
-    {
-        if !names.is_empty() {
-            parts.push(format!("{} of {all} {word} ({})", names.len(), names.join(", ")));
+    for status in [Status::Fail, Status::Inconclusive, Status::Skipped] {
+        let cases =
+            run.cases.iter().filter(|c| c.status == status && !run.follows_from_early_end(c));
+        let (of_suites, own): (Vec<_>, Vec<_>) = cases.partition(|case| case.is_of_suite());
+        let named = own.iter().chain(of_suites.iter().take(SUITE_NAMES_MAX));
+        let mut names = Vec::from_iter(named.map(|case| one_line(&case.name)));
+        if of_suites.len() > SUITE_NAMES_MAX {
+            names.push("...".into());
+        }
+        let word = if status == Status::Fail { "failed" } else { status.name() };
+        let count = own.len() + of_suites.len();
+        if count > 0 {
+            parts.push(format!("{count} of {all} {word} ({})", names.join(", ")));
         }
     }
     let following = run.cases.iter().filter(|case| run.follows_from_early_end(case)).count();

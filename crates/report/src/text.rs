@@ -22,6 +22,8 @@ pub use super::layout::Colour;
 
 /// The lines into which one failure, the verdict and the commands fit.
 const SCREEN: usize = 25;
+/// How many failed cases of the programs' own reports a summary shows.
+const SUITE_FAILURES_MAX: usize = 5;
 
 /// How much detail to show.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -69,8 +71,18 @@ pub fn tally(runs: &[RunReport], colour: Colour) -> String {
 /// Renders one run with this title.
 fn summary(run: &RunReport, name: &str, detail: Detail, colour: Colour) -> String {
     let is_full = detail == Detail::Figures;
+    let mut all = Vec::from_iter(&run.cases);
+    // The case of their program counts those that are left out.
+    let mut suite_failures = 0;
+    all.retain(|case| {
+        if is_full || !case.is_of_suite() {
+            return true;
+        }
+        suite_failures += usize::from(case.status == Status::Fail);
+        case.status == Status::Fail && suite_failures <= SUITE_FAILURES_MAX
+    });
     let (mut problems, passed): (Vec<_>, Vec<_>) =
-        run.cases.iter().partition(|case| case.status != Status::Pass);
+        all.into_iter().partition(|case| case.status != Status::Pass);
     problems.sort_by_key(|case| std::cmp::Reverse(case.status));
     let following = problems.extract_if(.., |case| !is_full && run.follows_from_early_end(case));
     let following = following.count();
@@ -236,7 +248,8 @@ fn fault_rows(fault: &FaultReport, all_proofs: bool) -> Vec<(f64, String, Vec<St
 
 fn figures(run: &RunReport) -> Vec<String> {
     // The timeline already shows the durations of injections and heals.
-    let checks = run.cases.iter().filter(|case| case.kind == CaseKind::Check);
+    let checks =
+        run.cases.iter().filter(|case| case.kind == CaseKind::Check && !case.is_of_suite());
     let named = checks.flat_map(|case| {
         let name = one_line(&case.name);
         case.figures.iter().map(move |(figure, value)| (format!("{name}.{figure}"), *value))

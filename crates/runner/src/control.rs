@@ -76,7 +76,10 @@ pub fn channel() -> (Controller, Commands) {
     let (request_sender, requests) = mpsc::unbounded_channel();
     let controller =
         Controller { stop: stop.clone(), injections: sender, requests: request_sender };
-    (controller, Commands { stop, injections, requests, steering: Steering::None })
+    (
+        controller,
+        Commands { stop, injections, requests, steering: Steering::None, has_program: false },
+    )
 }
 
 /// The sending end of the channel. Dropping it does not stop the drill.
@@ -148,6 +151,8 @@ pub struct Commands {
     pub(crate) requests: mpsc::UnboundedReceiver<Request>,
     /// Whether people steer the drills.
     pub steering: Steering,
+    /// Whether the caller runs a program that needs [`crate::EventKind::Addresses`].
+    pub has_program: bool,
 }
 
 impl Commands {

@@ -94,6 +94,8 @@ impl Recorder {
             | EventKind::Healing { .. }
             | EventKind::Progress(_)
             | EventKind::Status(_)
+            | EventKind::TestOutput { .. }
+            | EventKind::Addresses(_)
             | EventKind::ProbeProgress { .. }
             | EventKind::NotRecoveredYet { .. }
             | EventKind::Observing { .. }

@@ -37,10 +37,30 @@ fn rewrite(arguments: &[OsString]) -> Option<Vec<OsString>> {
     Some(rewritten)
 }
 
-/// Whether a word names a folder or a YAML file. A scenario may have any name, but is not executable then.
+/// Whether a folder has a YAML file with a field that only scenarios have at their top level.
+fn has_scenario(folder: &Path) -> bool {
+    let files = firedrill_runner::scenario_files(&[folder.into()]).unwrap_or_default();
+    let is_field = |line: &str| {
+        let line = line.trim_start_matches('\u{feff}');
+        ["target:", "faults:", "extends:"].iter().any(|field| line.starts_with(field))
+    };
+    let mut texts = files.iter().filter_map(|file| std::fs::read_to_string(file).ok());
+    texts.any(|text| text.lines().any(is_field))
+}
+
+fn is_in_path(program: &Path) -> bool {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    std::env::split_paths(&path).any(|folder| folder.join(program).is_file())
+}
+
+/// Whether a word names a folder of scenarios or a YAML file. A scenario may have any name, but is not executable then.
 fn is_scenario(path: &Path) -> bool {
     let extension = path.extension().unwrap_or_default().to_ascii_lowercase();
-    if extension == "yaml" || extension == "yml" || path.is_dir() {
+    if path.is_dir() {
+        // A project may keep its tests in a folder with the name of their runner.
+        return path.components().count() > 1 || has_scenario(path) || !is_in_path(path);
+    }
+    if extension == "yaml" || extension == "yml" {
         return true;
     }
     match path.metadata() {

@@ -4,6 +4,7 @@ use std::io::Write;
 use std::time::Duration;
 
 use firedrill_core::event::{Event, EventKind, Progress};
+use firedrill_report::plain;
 
 use super::event_text::{Severity, Stamps, clock, describe, millis, samples};
 
@@ -29,6 +30,14 @@ impl<W: Write> Lines<W> {
     /// Writes a line for the event, if it has a text.
     pub fn print(&mut self, event: &Event) {
         let text = match &event.kind {
+            EventKind::TestOutput { name, lines } => {
+                for line in lines {
+                    let text = format!("{} | {line}", plain(name));
+                    let _ = writeln!(self.out, "{}", self.stamps.line(event, &text));
+                }
+                let _ = self.out.flush();
+                None
+            }
             EventKind::Progress(progress) if self.is_due(progress.elapsed) => {
                 Some(figures(progress))
             }

@@ -12,7 +12,7 @@ use firedrill_core::runtime;
 use firedrill_record::history::action::ActionKind;
 use firedrill_record::quantity::Span;
 use firedrill_report::plain;
-use firedrill_runner::{Controller, Demand, Prepared, Rejection, Subscriber, subscribe};
+use firedrill_runner::{Controller, Demand, EventKind, Prepared, Rejection, Subscriber, subscribe};
 use firedrill_scenario::fault::Spec;
 use firedrill_scenario::{FaultRequest, OnDemand, Scenario, plan};
 
@@ -70,7 +70,9 @@ impl Session {
         takes_any_fault: bool,
     ) -> (Arc<Session>, Subscriber) {
         let Prepared { scenario, plan, .. } = prepared;
-        let (subscriber, mut events) = subscribe(|kind| !kind.is_measurement());
+        let (subscriber, mut events) = subscribe(|kind| {
+            !kind.is_measurement() && !matches!(kind, EventKind::TestOutput { .. })
+        });
         let (sender, state) =
             watch::channel(State::new(plan.inventory.clone(), scenario.members.clone()));
         runtime::spawn(async move {
@@ -91,6 +93,11 @@ impl Session {
             admission: Mutex::new(()),
         };
         (Arc::new(session), subscriber)
+    }
+
+    /// The environment variables with the nodes' addresses, once the load has started.
+    pub fn addresses(&self) -> Vec<(String, String)> {
+        self.state.borrow().addresses.clone()
     }
 
     /// Waits for a state. Returns `false` if the drill ends before.

@@ -117,6 +117,8 @@ pub struct State {
     /// The current stage, if any has begun.
     pub stage: Option<Stage>,
     pub has_load_started: bool,
+    /// The environment variables with the nodes' addresses, for the command of `serve`.
+    pub addresses: Vec<(String, String)>,
     pub is_aborting: bool,
     /// Whether the drill sends no more events.
     pub is_over: bool,
@@ -201,6 +203,7 @@ impl State {
                     if let StepState::Asking(text) = step.state { Some(text) } else { None };
                 self.change(step.fault, |fault| fault.question = question);
             }
+            EventKind::Addresses(variables) => self.addresses = variables,
             EventKind::Status(status) => self.status = *status,
             EventKind::Progress(progress) => self.progress = Some(progress),
             EventKind::ProbeProgress { latest, .. } if !latest.is_empty() => {

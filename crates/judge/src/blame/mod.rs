@@ -129,10 +129,17 @@ impl<'a> Blame<'a> {
         }
     }
 
-    /// Names the faults during a program's last run. It may have stopped at its first error, so the latest is first.
+    /// Names the faults during a program's last run, or one of its cases. It may have stopped at its first error, so the
+    /// latest is first.
     fn add_test(&mut self, run: &'a Run, finding: &Finding) {
-        for program in run.tests.iter().filter(|program| Some(program.label()) == finding.object) {
-            let period = [program.last_start, program.to];
+        for program in &run.tests {
+            let is_named = |label: String| Some(label) == finding.object;
+            let case = program.cases.iter().find(|case| is_named(program.label_of(case)));
+            if case.is_none() && !is_named(program.label()) {
+                continue;
+            }
+            let period =
+                case.and_then(|case| case.time).unwrap_or([program.last_start, program.to]);
             self.periods.push(period);
             self.add(&run.record, period);
         }

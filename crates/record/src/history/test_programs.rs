@@ -1,5 +1,7 @@
 //! How the programs of a scenario's `tests` have run.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 
 use super::Time;
@@ -7,6 +9,8 @@ use crate::inventory::NodeId;
 
 /// The folder with the programs' output, in that of a run.
 pub const LOG_FOLDER: &str = "tests";
+/// In the name of a case, separates a program from a case of its own report.
+pub const CASE_SEPARATOR: &str = " > ";
 
 /// A program, on the runner's machine or in one node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,6 +38,51 @@ pub struct TestProgram {
     pub outcome: TestOutcome,
     /// The last lines of that run's output, unless it has succeeded.
     pub output: Vec<String>,
+    /// With `faults: on-request`: how often it has asked for faults.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fault_requests: Option<u64>,
+    /// The cases in the JUnit files of its last run.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub cases: Vec<SuiteCase>,
+    /// Why JUnit files were not read.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub junit_problems: Vec<String>,
+}
+
+/// A case of a program's own report.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct SuiteCase {
+    /// Its name, with that of its class or file.
+    pub name: String,
+    /// Its result.
+    pub result: SuiteResult,
+    /// The message of its failure.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub message: String,
+    /// The further lines of its failure.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub details: Vec<String>,
+    /// How long it took.
+    pub duration: Duration,
+    /// Its start and its end, if the report shows them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time: Option<[Time; 2]>,
+}
+
+/// The result of a [`SuiteCase`].
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum SuiteResult {
+    /// It has passed.
+    #[default]
+    Passed,
+    /// It has not run.
+    Skipped,
+    /// It has a failure or an error.
+    Failed,
 }
 
 /// How a run of a program has ended.
@@ -67,6 +116,11 @@ impl TestProgram {
             Some(earlier) => *earlier = self,
             None => all.push(self),
         }
+    }
+
+    /// The name of one of its cases in reports.
+    pub fn label_of(&self, case: &SuiteCase) -> String {
+        format!("{}{CASE_SEPARATOR}{}", self.label(), case.name)
     }
 
     /// Its name in reports, with its node.

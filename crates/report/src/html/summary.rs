@@ -29,7 +29,8 @@ fn is_probe(case: &CaseReport) -> bool {
 
 /// The verdict in one sentence.
 pub(crate) fn sentence(report: &RunReport) -> String {
-    let checks = || report.cases.iter().filter(|case| case.kind == CaseKind::Check);
+    let checks =
+        || report.cases.iter().filter(|case| case.kind == CaseKind::Check && !case.is_of_suite());
     let Some(case) = report.cause() else {
         let applied = checks().filter(|case| case.code != Code::NotApplicable).count();
         let faults = match report.faults.len() {
@@ -103,8 +104,12 @@ pub(super) fn summary(page: Page, limit: usize) -> Value {
     let (following, mut cases): (Vec<_>, Vec<_>) =
         report.cases.iter().partition(|case| report.follows_from_early_end(case));
     cases.sort_by_key(|case| std::cmp::Reverse(case.status));
-    let (listed, routine): (Vec<_>, Vec<_>) =
-        cases.into_iter().partition(|c| c.status != Status::Pass || c.kind == CaseKind::Check);
+    let (listed, routine): (Vec<_>, Vec<_>) = cases.into_iter().partition(|case| {
+        if case.is_of_suite() {
+            return case.status == Status::Fail;
+        }
+        case.status != Status::Pass || case.kind == CaseKind::Check
+    });
     let diagnosed = page.run.zip(page.diagnosis);
     let describe = |case: &&CaseReport| {
         let drawings = case.explanations.iter().take(DRAWINGS_MAX.min(limit / 8)).map(|drawing| {

@@ -48,6 +48,7 @@ mod names;
 mod nodes;
 pub mod observation;
 pub mod pace;
+mod pause;
 mod pods;
 mod preflight;
 pub mod probe_guard;

@@ -130,11 +130,16 @@ impl Readiness<'_> {
     /// Returns why a fault that is not the first one may not start now. `changed`: the last injection or heal.
     pub fn objection(&self, changed: Option<Time>, now: Time) -> Option<String> {
         self.guard_objection(now).or_else(|| {
-            let steady = self.options.steady.before_each.then(|| self.steady_load(now))?;
-            let load = (!steady.held).then(|| self.describe_unsteady(&steady));
-            let why = load.or_else(|| self.unsteady_probe(changed, now))?;
+            let why = self.options.steady.before_each.then(|| self.unsteady(changed, now))??;
             Some(format!("no steady state: {why}"))
         })
+    }
+
+    /// Returns why the load or a probe has no steady state. `changed`: the last injection or heal.
+    pub fn unsteady(&self, changed: Option<Time>, now: Time) -> Option<String> {
+        let steady = self.steady_load(now);
+        let load = (!steady.held).then(|| self.describe_unsteady(&steady));
+        load.or_else(|| self.unsteady_probe(changed, now))
     }
 
     /// Returns the first guard whose condition holds now, or which has no result.

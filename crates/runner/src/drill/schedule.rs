@@ -15,6 +15,7 @@ use super::faults::{CompletedChange, Faults};
 use super::gates::Gates;
 use super::health::Health;
 use super::live_checker::Alarm;
+use super::pause::Pause;
 use super::preflight::Preflight;
 use super::runbook;
 use super::stalls::Stalls;
@@ -45,6 +46,7 @@ pub(super) struct Schedule<'a> {
     pub extension: Extension<'a>,
     pub health: Health<'a>,
     pub tests: &'a TestPrograms<'a>,
+    pub pause: Pause,
 }
 
 /// What has to happen before the faults that are due can start.
@@ -103,8 +105,10 @@ impl Schedule<'_> {
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut ticks = 0u32;
         let load_start = self.timeline.origin();
+        let mut next_request = self.tests.requests.changes();
         loop {
             self.stalls.notice();
+            self.follow_pause();
             if !self.tests.is_running() {
                 self.timeline.drop_unreached();
             }
@@ -113,6 +117,8 @@ impl Schedule<'_> {
             if is_idle && self.has_ended() {
                 return Ok(());
             }
+            let next_heal = || Some(self.timeline.heal_times().first()?.0);
+            let next = if self.pause.is_active() { next_heal() } else { next };
             let wake = next.unwrap_or(self.timeline.end().max(context.now() + TICK));
             tokio::select! {
                 biased;
@@ -149,12 +155,17 @@ impl Schedule<'_> {
                         let _ = reply.send(prepared.and_then(admit));
                     }
                 }
+                () = next_request() => {}
                 _ = tick.tick() => {
                     ticks += 1;
                     self.on_tick(ticks, load_start, commands)?;
                 }
             }
         }
+    }
+
+    fn follow_pause(&mut self) {
+        self.pause.follow(self.timeline, self.tests, self.steady.readiness, self.context.now());
     }
 
     /// Checks the guards and the drill's own health, and reports the progress on some of the ticks.
@@ -199,7 +210,11 @@ impl Schedule<'_> {
     /// Starts all changes that are due.
     fn start_due_changes(&mut self) -> Result<Needs, Abort> {
         self.stalls.notice();
+        self.follow_pause();
         let now = self.context.now();
+        if self.pause.is_active() {
+            return self.start_due_heals(now).map(|()| Needs::Nothing);
+        }
         // It comes before the heals, so that a stall does not heal a fault that the next one was to overlap.
         if let Some((due, fault)) = self.timeline.next_fault()
             && due <= now

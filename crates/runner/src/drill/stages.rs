@@ -288,7 +288,8 @@ impl Drill {
         sizes.count(false).await.map_err(Abort::failed)?;
         let traffic = &TrafficRecorder::new(context, target, &options.traffic, &options.book);
         let is_measured = context.unless_stopped(traffic.start_counting(has_clients)).await?;
-        let tests = &TestPrograms::new(&clients.commands, options.admission.as_deref(), nodes)?;
+        let prepared = options.admission.as_deref();
+        let tests = &TestPrograms::new(&clients.commands, prepared, nodes, commands.has_program)?;
 
         // Start the load.
         let start = context.now();
@@ -356,6 +357,7 @@ impl Drill {
             };
             let result =
                 self.follow_plan(&mut timeline, faults, steady, extension, tests, commands).await;
+            tests.requests.close();
             clients.commands.ending.cancel();
             end.cancel();
             let began = timeline.counts_from();
@@ -417,6 +419,7 @@ impl Drill {
         let Drill { context, options, .. } = self;
         let health = self.health();
         if self.is_tryout {
+            tests.requests.close();
             return context
                 .unless_stopped(steady.try_out(&options.plan, health, tests))
                 .await
@@ -441,6 +444,7 @@ impl Drill {
             extension,
             health,
             tests,
+            pause: Default::default(),
         };
         schedule.run(commands, &self.alarm).await
     }

@@ -52,6 +52,9 @@ pub enum FaultError {
     IsolatesAll { selection: String },
     #[error("a bridge needs at least two other nodes")]
     BridgeTooSmall,
+    /// A fault names two kinds of links.
+    #[error("`clients: only` does not go with `outside`; remove one of them")]
+    OnlyClientsWithOutside,
     #[error("a majorities ring needs at least 4 nodes, found {0}")]
     RingTooSmall(usize),
     #[error(

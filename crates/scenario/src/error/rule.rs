@@ -187,6 +187,8 @@ pub enum RuleError {
     BothNodesAndIn,
     #[error("another test has the name `{0}`; give each its own `name`")]
     DuplicateTest(String),
+    #[error("`{0}` needs a program on firedrill's own machine; remove `in`")]
+    OnlyOnThisMachine(&'static str),
     #[error("missing field `until`, required by `every`")]
     MissingUntil,
     #[error("a test has `repeat`, so the plan needs an end; add `until` here, or set `duration`")]

@@ -101,6 +101,10 @@ pub enum ValueError {
     OutsideWithoutIsolate,
     #[error("`outside` needs `nodes` in place of `between`")]
     OutsideWithoutNodes,
+    #[error("`clients: only` needs `nodes`, and goes with neither `between` nor `outside`")]
+    OnlyClientsWithOtherLinks,
+    #[error("`clients: only` needs `isolate`, which selects the nodes, and no `outside`")]
+    OnlyClientsWithoutIsolate,
     #[error("`outside` already names the hosts to cut off: leave out `clients`")]
     OutsideWithClients,
     #[error("expected a host name or an address in `outside`, found `{0}`; put ports into `ports`")]

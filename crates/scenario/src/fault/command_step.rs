@@ -7,6 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::{Argv, At, Nodes};
+use crate::error::ValueError;
 use crate::values::bounds;
 use crate::values::braces::placeholders_in;
 use crate::values::placeholders::Variable;
@@ -44,6 +45,12 @@ pub struct CommandStep {
     /// In `tests`: start the program again and again, until the plan ends. Default: false.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub repeat: bool,
+    /// In `tests`: `on-request` lets faults run only while the program asks for them. Default: at any time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub faults: Option<FaultTiming>,
+    /// In `tests`: the JUnit file that the program writes, or a pattern such as `target/surefire-reports/*.xml`.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "pattern")]
+    pub junit: Option<String>,
     /// In a runbook: let this time pass, which stands for the time that people need.
     pub wait: Option<Span>,
     /// In a runbook: show this text, and wait until a person confirms it.
@@ -61,6 +68,24 @@ pub struct CommandStep {
 
 fn positive_timeout<'de, D: Deserializer<'de>>(d: D) -> Result<Option<Span>, D::Error> {
     bounds::positive_duration(d).map(Some)
+}
+
+fn pattern<'de, D: Deserializer<'de>>(d: D) -> Result<Option<String>, D::Error> {
+    let pattern = String::deserialize(d)?;
+    let reason = match glob::Pattern::new(&pattern) {
+        Err(error) => error.msg,
+        Ok(_) if pattern.is_empty() => "it is empty",
+        Ok(_) => return Ok(Some(pattern)),
+    };
+    Err(serde::de::Error::custom(ValueError::InvalidFilePattern { pattern, reason }))
+}
+
+/// When faults may run during a program of `tests`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum FaultTiming {
+    /// Only between its requests to start and to stop them.
+    OnRequest,
 }
 
 /// When a step of a restore runs.
@@ -99,7 +124,7 @@ impl StepKind {
         match self {
             StepKind::Setup => &["retry", "until"],
             StepKind::Initialize => &["in", "retry", "until"],
-            StepKind::Test => &["name", "in", "repeat"],
+            StepKind::Test => &["name", "in", "repeat", "faults", "junit"],
             StepKind::Restore => &["name", "in", "retry", "until", "when"],
             StepKind::Migration => &["name", "in", "retry", "until"],
             StepKind::Runbook => &["name", "in", "retry", "until", "wait", "ask", "stop", "start"],
@@ -176,6 +201,8 @@ impl CommandStep {
             ("retry", self.retry),
             ("until", self.until.is_some()),
             ("repeat", self.repeat),
+            ("faults", self.faults.is_some()),
+            ("junit", self.junit.is_some()),
             ("wait", self.wait.is_some()),
             ("ask", self.ask.is_some()),
             ("stop", self.stop.is_some()),

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::link_faults::{Direction, LinkFaults};
+use super::link_faults::{Direction, LinkFault, LinkFaults};
 use super::nodes::Nodes;
 use super::selection::Selector;
 use super::{Effect, names};
@@ -28,6 +28,14 @@ pub struct Latency {
     pub direction: Direction,
 }
 
+/// Limits a fault to the links of the clients.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum OnlyClients {
+    /// The nodes keep their links to each other and to other hosts.
+    Only,
+}
+
 /// The links that a fault affects.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LinkEnds {
@@ -37,6 +45,8 @@ pub enum LinkEnds {
     Between([Nodes; 2]),
     /// The links of these nodes to external hosts.
     Outside(Nodes, Vec<String>),
+    /// The links of these nodes to the clients.
+    Clients(Nodes),
 }
 
 /// Delay network traffic. Set either `nodes` (all their links, including those to clients) or `between` (the links
@@ -53,6 +63,9 @@ struct RawLatency {
     /// Only the traffic of `nodes` with these external hosts: addresses, or host names that the nodes resolve.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     outside: Vec<String>,
+    /// `only`: affect only the links between `nodes` and the clients.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    clients: Option<OnlyClients>,
     /// Additional one-way latency.
     latency: Span,
     /// Maximum deviation of the additional latency in either direction, uniformly distributed. Default: 0s.
@@ -71,6 +84,7 @@ impl TryFrom<RawLatency> for Latency {
     type Error = ValueError;
     fn try_from(raw: RawLatency) -> Result<Self, ValueError> {
         let links = LinkEnds::try_from((raw.nodes, raw.between))?.with_hosts(raw.outside)?;
+        let links = links.with_clients(raw.clients)?;
         if raw.latency.0.is_zero() && raw.jitter.0.is_zero() {
             return Err(ValueError::ZeroLatency);
         }
@@ -82,9 +96,10 @@ impl TryFrom<RawLatency> for Latency {
 impl From<Latency> for RawLatency {
     fn from(spec: Latency) -> Self {
         let outside = spec.links.hosts();
+        let clients = spec.links.clients();
         let (nodes, between) = spec.links.into();
         let Latency { latency, jitter, direction, .. } = spec;
-        RawLatency { nodes, between, outside, latency, jitter, direction }
+        RawLatency { nodes, between, outside, clients, latency, jitter, direction }
     }
 }
 
@@ -120,7 +135,9 @@ impl TryFrom<(Option<Nodes>, Option<[Nodes; 2]>)> for LinkEnds {
 impl From<LinkEnds> for (Option<Nodes>, Option<[Nodes; 2]>) {
     fn from(ends: LinkEnds) -> Self {
         match ends {
-            LinkEnds::AllOf(nodes) | LinkEnds::Outside(nodes, _) => (Some(nodes), None),
+            LinkEnds::AllOf(nodes) | LinkEnds::Outside(nodes, _) | LinkEnds::Clients(nodes) => {
+                (Some(nodes), None)
+            }
             LinkEnds::Between(sides) => (None, Some(sides)),
         }
     }
@@ -133,8 +150,22 @@ impl LinkEnds {
         match self {
             _ if hosts.is_empty() => Ok(self),
             LinkEnds::AllOf(nodes) => Ok(LinkEnds::Outside(nodes, hosts)),
+            LinkEnds::Clients(_) => Err(ValueError::OnlyClientsWithOtherLinks),
             _ => Err(ValueError::OutsideWithoutNodes),
         }
+    }
+
+    /// Limits them to those with the clients, if the fault asks for that.
+    pub(super) fn with_clients(self, clients: Option<OnlyClients>) -> Result<LinkEnds, ValueError> {
+        match (self, clients) {
+            (links, None) => Ok(links),
+            (LinkEnds::AllOf(nodes), Some(_)) => Ok(LinkEnds::Clients(nodes)),
+            _ => Err(ValueError::OnlyClientsWithOtherLinks),
+        }
+    }
+
+    pub(super) fn clients(&self) -> Option<OnlyClients> {
+        matches!(self, LinkEnds::Clients(_)).then_some(OnlyClients::Only)
     }
 
     pub(super) fn hosts(&self) -> Vec<String> {
@@ -143,7 +174,9 @@ impl LinkEnds {
 
     pub(super) fn selections(&self) -> &[Nodes] {
         match self {
-            LinkEnds::AllOf(nodes) | LinkEnds::Outside(nodes, _) => std::slice::from_ref(nodes),
+            LinkEnds::AllOf(nodes) | LinkEnds::Outside(nodes, _) | LinkEnds::Clients(nodes) => {
+                std::slice::from_ref(nodes)
+            }
             LinkEnds::Between(sides) => sides,
         }
     }
@@ -154,6 +187,7 @@ impl LinkEnds {
             LinkEnds::AllOf(nodes) => nodes.to_string(),
             LinkEnds::Between([a, b]) => format!("{a} | {b}"),
             LinkEnds::Outside(nodes, hosts) => format!("{nodes} | {}", hosts.join(", ")),
+            LinkEnds::Clients(nodes) => format!("{nodes} | the clients"),
         };
         format!("{what} {links}{}", direction.describe())
     }
@@ -175,6 +209,9 @@ impl LinkEnds {
                     format!("{what} {ends}{suffix}")
                 })
             }
+            LinkEnds::Clients(nodes) => client_links(selector, nodes, direction, link, |ends| {
+                format!("{what} {ends}{suffix}")
+            }),
             LinkEnds::Between(sides) => {
                 let [a, b] = selector.choose_sides(sides)?;
                 let mut link_faults = LinkFaults::default();
@@ -197,6 +234,9 @@ pub struct BandwidthLimit {
     /// Only the traffic of `nodes` with these external hosts: addresses, or host names that the nodes resolve.
     #[serde(default, deserialize_with = "hosts", skip_serializing_if = "Vec::is_empty")]
     pub outside: Vec<String>,
+    /// `only`: affect only the links between `nodes` and the clients.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clients: Option<OnlyClients>,
     /// Maximum bandwidth of each link, in each direction.
     pub rate: Bandwidth,
     /// The affected direction. Default: both.
@@ -211,11 +251,13 @@ impl BandwidthLimit {
     pub(super) fn effect(&self, selector: &mut Selector) -> Result<Effect, FaultError> {
         let link = Link { bandwidth: Some(self.rate), ..Link::default() };
         let what = |nodes: &str| self.describe(nodes);
-        match self.outside.is_empty() {
-            true => all_links(selector, &self.nodes, self.direction, link, what),
-            false => {
+        match (self.outside.is_empty(), self.clients) {
+            (true, None) => all_links(selector, &self.nodes, self.direction, link, what),
+            (true, Some(_)) => client_links(selector, &self.nodes, self.direction, link, what),
+            (false, None) => {
                 outside_links(selector, (&self.nodes, &self.outside), self.direction, link, what)
             }
+            (false, Some(_)) => Err(FaultError::OnlyClientsWithOutside),
         }
     }
 }
@@ -232,6 +274,9 @@ fn hosts<'de, D: serde::Deserializer<'de>>(d: D) -> Result<Vec<String>, D::Error
 pub struct Refusal {
     /// The affected nodes.
     pub nodes: Nodes,
+    /// `only`: affect only the links between `nodes` and the clients.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clients: Option<OnlyClients>,
 }
 
 impl Refusal {
@@ -249,7 +294,10 @@ impl Refusal {
     ) -> Result<Effect, FaultError> {
         let link = Link { delivery, ..Link::default() };
         let what = |nodes: &str| self.describe(delivery, nodes);
-        all_links(selector, &self.nodes, Direction::Both, link, what)
+        match self.clients {
+            Some(_) => client_links(selector, &self.nodes, Direction::Both, link, what),
+            None => all_links(selector, &self.nodes, Direction::Both, link, what),
+        }
     }
 }
 
@@ -267,6 +315,20 @@ fn all_links(
     link_faults.with_clients(&victims, direction, link);
     link_faults.with_others(&victims, direction, link);
     let what = what(&names(selector.inventory, &victims));
+    Ok(Effect { what, victims, conditions: link_faults.conditions() })
+}
+
+pub(super) fn client_links(
+    selector: &mut Selector,
+    nodes: &Nodes,
+    direction: Direction,
+    fault: impl Into<LinkFault>,
+    what: impl Fn(&str) -> String,
+) -> Result<Effect, FaultError> {
+    let victims = selector.choose(nodes)?;
+    let mut link_faults = LinkFaults::default();
+    link_faults.with_clients(&victims, direction, fault);
+    let what = what(&format!("{} | the clients", names(selector.inventory, &victims)));
     Ok(Effect { what, victims, conditions: link_faults.conditions() })
 }
 

@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::Effect;
-use super::link::{LinkEnds, default_direction};
+use super::link::{LinkEnds, OnlyClients, default_direction};
 use super::link_faults::Direction;
 use super::nodes::Nodes;
 use super::selection::Selector;
@@ -43,11 +43,16 @@ impl Packets {
         format!("{} of the packets of", shares.join(", "))
     }
 
-    fn new(ends: Ends, link: Link, direction: Direction) -> Result<Packets, ValueError> {
+    fn new(
+        ends: Ends,
+        clients: Option<OnlyClients>,
+        link: Link,
+        direction: Direction,
+    ) -> Result<Packets, ValueError> {
         if !link.has_random_faults() {
             return Err(ValueError::ZeroProbability);
         }
-        Ok(Packets { links: ends.try_into()?, link, direction })
+        Ok(Packets { links: LinkEnds::try_from(ends)?.with_clients(clients)?, link, direction })
     }
 }
 
@@ -70,6 +75,9 @@ struct RawLoss {
     /// Two sides. Only the links between them are affected.
     #[serde(skip_serializing_if = "Option::is_none")]
     between: Option<[Nodes; 2]>,
+    /// `only`: affect only the links between `nodes` and the clients.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    clients: Option<OnlyClients>,
     /// Only the traffic of `nodes` with these external hosts: addresses, or host names that the nodes resolve.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     outside: Vec<String>,
@@ -88,7 +96,7 @@ impl TryFrom<RawLoss> for Loss {
     type Error = ValueError;
     fn try_from(raw: RawLoss) -> Result<Self, ValueError> {
         let link = Link { loss: raw.loss, correlation: raw.correlation, ..Link::default() };
-        let packets = Packets::new((raw.nodes, raw.between), link, raw.direction)?;
+        let packets = Packets::new((raw.nodes, raw.between), raw.clients, link, raw.direction)?;
         Ok(Loss(Packets { links: packets.links.with_hosts(raw.outside)?, ..packets }))
     }
 }
@@ -96,10 +104,12 @@ impl TryFrom<RawLoss> for Loss {
 impl From<Loss> for RawLoss {
     fn from(Loss(Packets { links, link, direction }): Loss) -> Self {
         let outside = links.hosts();
+        let clients = links.clients();
         let (nodes, between) = links.into();
         RawLoss {
             nodes,
             between,
+            clients,
             outside,
             loss: link.loss,
             correlation: link.correlation,
@@ -125,6 +135,9 @@ struct RawDuplicate {
     /// Two sides. Only the links between them are affected.
     #[serde(skip_serializing_if = "Option::is_none")]
     between: Option<[Nodes; 2]>,
+    /// `only`: affect only the links between `nodes` and the clients.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    clients: Option<OnlyClients>,
     /// Percentage of packets to duplicate, such as 10%.
     duplicate: Ratio,
     /// How strongly the outcome for a packet depends on the previous one. Higher values cause bursts with the same
@@ -141,16 +154,18 @@ impl TryFrom<RawDuplicate> for Duplicate {
     fn try_from(raw: RawDuplicate) -> Result<Self, ValueError> {
         let link =
             Link { duplicate: raw.duplicate, correlation: raw.correlation, ..Link::default() };
-        Packets::new((raw.nodes, raw.between), link, raw.direction).map(Duplicate)
+        Packets::new((raw.nodes, raw.between), raw.clients, link, raw.direction).map(Duplicate)
     }
 }
 
 impl From<Duplicate> for RawDuplicate {
     fn from(Duplicate(Packets { links, link, direction }): Duplicate) -> Self {
+        let clients = links.clients();
         let (nodes, between) = links.into();
         RawDuplicate {
             nodes,
             between,
+            clients,
             duplicate: link.duplicate,
             correlation: link.correlation,
             direction,
@@ -175,6 +190,9 @@ struct RawCorrupt {
     /// Two sides. Only the links between them are affected.
     #[serde(skip_serializing_if = "Option::is_none")]
     between: Option<[Nodes; 2]>,
+    /// `only`: affect only the links between `nodes` and the clients.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    clients: Option<OnlyClients>,
     /// Percentage of packets to corrupt by flipping one bit, such as 10%.
     corrupt: Ratio,
     /// How strongly the outcome for a packet depends on the previous one. Higher values cause bursts with the same
@@ -190,16 +208,18 @@ impl TryFrom<RawCorrupt> for Corrupt {
     type Error = ValueError;
     fn try_from(raw: RawCorrupt) -> Result<Self, ValueError> {
         let link = Link { corrupt: raw.corrupt, correlation: raw.correlation, ..Link::default() };
-        Packets::new((raw.nodes, raw.between), link, raw.direction).map(Corrupt)
+        Packets::new((raw.nodes, raw.between), raw.clients, link, raw.direction).map(Corrupt)
     }
 }
 
 impl From<Corrupt> for RawCorrupt {
     fn from(Corrupt(Packets { links, link, direction }): Corrupt) -> Self {
+        let clients = links.clients();
         let (nodes, between) = links.into();
         RawCorrupt {
             nodes,
             between,
+            clients,
             corrupt: link.corrupt,
             correlation: link.correlation,
             direction,
@@ -224,6 +244,9 @@ struct RawReorder {
     /// Two sides. Only the links between them are affected.
     #[serde(skip_serializing_if = "Option::is_none")]
     between: Option<[Nodes; 2]>,
+    /// `only`: affect only the links between `nodes` and the clients.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    clients: Option<OnlyClients>,
     /// Percentage of packets that overtake others, such as 10%.
     reorder: Ratio,
     /// Additional one-way latency of the packets that are overtaken. Must be above 0s.
@@ -253,16 +276,18 @@ impl TryFrom<RawReorder> for Reorder {
             jitter: raw.jitter,
             ..Link::default()
         };
-        Packets::new((raw.nodes, raw.between), link, raw.direction).map(Reorder)
+        Packets::new((raw.nodes, raw.between), raw.clients, link, raw.direction).map(Reorder)
     }
 }
 
 impl From<Reorder> for RawReorder {
     fn from(Reorder(Packets { links, link, direction }): Reorder) -> Self {
+        let clients = links.clients();
         let (nodes, between) = links.into();
         RawReorder {
             nodes,
             between,
+            clients,
             reorder: link.reorder,
             correlation: link.correlation,
             latency: link.latency,

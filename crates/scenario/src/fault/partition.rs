@@ -1,13 +1,14 @@
 //! Network partitions, with Jepsen's topologies.
 //!
-//! Invariant: a partition only affects traffic between nodes, unless `clients` also isolates the affected nodes from
-//! the clients. With `ports`, it only affects traffic on those ports.
+//! Invariant: a partition only affects traffic between nodes, unless `clients` isolates the affected nodes from the
+//! clients. With `ports`, it only affects traffic on those ports.
 
 use std::collections::BTreeSet;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::link::{OnlyClients, client_links};
 use super::link_faults::{Direction, LinkFault, LinkFaults};
 use super::nodes::{Nodes, Zone};
 use super::selection::Selector;
@@ -41,6 +42,8 @@ pub enum Shape {
     Isolate(Nodes),
     /// Nodes isolated from external hosts.
     Outside(Nodes, Vec<String>),
+    /// Nodes isolated only from the clients.
+    Clients(Nodes),
     /// Two halves that are connected only through these nodes.
     Bridge(Nodes),
     /// Each of these nodes can reach a majority of them, and no two reach the same majority.
@@ -77,13 +80,28 @@ struct RawPartition {
     /// receives. Default: both. Only with `halves`, `isolate` and `zones`.
     #[serde(default)]
     direction: Direction,
-    /// Whether to isolate the affected nodes (the smaller one of two sides) from the clients, too. Default: false.
+    /// Whether to isolate the affected nodes (the smaller one of two sides) from the clients, too. With `isolate`,
+    /// `only` isolates them from nothing else. Default: false.
     #[serde(default)]
-    clients: bool,
+    clients: Clients,
     /// The ports whose traffic is dropped, by number or by name in the target. It does not matter which end of a
     /// connection listens on the port. Default: all traffic.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     ports: BTreeSet<Port>,
+}
+
+/// `true`, `false` or `only`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename = "PartitionClients", untagged, expecting = "expected `true`, `false` or `only`")]
+enum Clients {
+    Also(bool),
+    Only(OnlyClients),
+}
+
+impl Default for Clients {
+    fn default() -> Self {
+        Clients::Also(false)
+    }
 }
 
 impl TryFrom<RawPartition> for Partition {
@@ -95,9 +113,19 @@ impl TryFrom<RawPartition> for Partition {
             return Err(ValueError::OutsideWithoutIsolate);
         }
         outside.iter().try_for_each(|host| validate_host(host))?;
-        let isolated = |nodes| match outside.is_empty() {
-            true => Shape::Isolate(nodes),
-            false => Shape::Outside(nodes, outside),
+        let is_only_clients = matches!(clients, Clients::Only(_));
+        if is_only_clients && (isolate.is_none() || !outside.is_empty()) {
+            return Err(ValueError::OnlyClientsWithoutIsolate);
+        }
+        let clients = clients == Clients::Also(true);
+        let isolated = |nodes| {
+            if is_only_clients {
+                Shape::Clients(nodes)
+            } else if outside.is_empty() {
+                Shape::Isolate(nodes)
+            } else {
+                Shape::Outside(nodes, outside)
+            }
         };
         let mut shapes = [
             halves.map(Shape::Halves),
@@ -129,7 +157,7 @@ impl From<Partition> for RawPartition {
     fn from(spec: Partition) -> Self {
         let mut raw = RawPartition {
             direction: spec.direction,
-            clients: spec.clients,
+            clients: Clients::Also(spec.clients),
             ports: spec.ports,
             ..RawPartition::default()
         };
@@ -138,6 +166,10 @@ impl From<Partition> for RawPartition {
             Shape::Isolate(nodes) => raw.isolate = Some(nodes),
             Shape::Outside(nodes, outside) => {
                 (raw.isolate, raw.outside) = (Some(nodes), outside);
+            }
+            Shape::Clients(nodes) => {
+                raw.isolate = Some(nodes);
+                raw.clients = Clients::Only(OnlyClients::Only);
             }
             Shape::Bridge(nodes) => raw.bridge = Some(nodes),
             Shape::MajoritiesRing(nodes) => raw.majorities_ring = Some(nodes),
@@ -153,6 +185,7 @@ impl Partition {
             Shape::Halves(sides) => sides,
             Shape::Isolate(nodes)
             | Shape::Outside(nodes, _)
+            | Shape::Clients(nodes)
             | Shape::Bridge(nodes)
             | Shape::MajoritiesRing(nodes) => std::slice::from_ref(nodes),
             Shape::Zones(_) => &[],
@@ -164,6 +197,7 @@ impl Partition {
             Shape::Halves([a, b]) => format!("partition {a} | {b}"),
             Shape::Isolate(nodes) => format!("isolate {nodes}"),
             Shape::Outside(nodes, hosts) => format!("isolate {nodes} from {}", hosts.join(", ")),
+            Shape::Clients(nodes) => format!("isolate {nodes} from the clients"),
             Shape::Bridge(nodes) => format!("partition with {nodes} as the bridge"),
             Shape::MajoritiesRing(Nodes::All) => "partition into a majorities ring".to_string(),
             Shape::MajoritiesRing(nodes) => format!("partition {nodes} into a majorities ring"),
@@ -206,12 +240,17 @@ impl Partition {
             Shape::Isolate(nodes) => {
                 let inside = selector.choose(nodes)?;
                 let rest = without(&all_nodes, &inside);
+                if rest.is_empty() && self.clients {
+                    return Partition { clients: false, ..self.clone() }
+                        .cut_clients(selector, nodes);
+                }
                 if rest.is_empty() {
                     return Err(FaultError::IsolatesAll { selection: nodes.to_string() });
                 }
                 let victims = inside.clone();
                 Ok(self.sides(selector, "isolate", [inside, rest], Some(victims)))
             }
+            Shape::Clients(nodes) => self.cut_clients(selector, nodes),
             Shape::Outside(nodes, hosts) => {
                 let victims = selector.choose(nodes)?;
                 let mut link_faults = LinkFaults::default();
@@ -248,6 +287,11 @@ impl Partition {
                 self.ring(selector, nodes)
             }
         }
+    }
+
+    fn cut_clients(&self, selector: &mut Selector, nodes: &Nodes) -> Result<Effect, FaultError> {
+        let what = |ends: &str| format!("isolate {ends}{}", self.describe_options());
+        client_links(selector, nodes, self.direction, self.link_fault(), what)
     }
 
     fn sides(

@@ -391,6 +391,33 @@ fn nodes_are_isolated_from_external_hosts() {
 }
 
 #[test]
+fn each_network_fault_can_affect_only_the_clients() {
+    for (name, fields) in [
+        ("partition", "isolate: n1"),
+        ("latency", "nodes: n1, latency: 1s"),
+        ("bandwidth", "nodes: n1, rate: 1mbit"),
+        ("loss", "nodes: n1, loss: 1%"),
+        ("duplicate", "nodes: n1, duplicate: 1%"),
+        ("corrupt", "nodes: n1, corrupt: 1%"),
+        ("reorder", "nodes: n1, reorder: 1%, latency: 1s"),
+        ("reset", "nodes: n1"),
+        ("reject", "nodes: n1"),
+    ] {
+        let text = format!("{name}: {{{fields}, clients: only}}");
+        let fault: serde_json::Value = serde_yaml::from_str(&text).unwrap();
+        let spec: Spec = serde_json::from_value(fault.clone()).unwrap();
+        assert_eq!(serde_json::from_value::<Spec>(serde_json::json!(spec)).unwrap(), spec);
+        let conditions = effect_of(fault, None, 1).unwrap().conditions;
+        let [(_, Condition { links, .. })] = &Vec::from_iter(conditions)[..] else {
+            panic!("{text}")
+        };
+        let peers = BTreeSet::from_iter(links.from.keys().chain(links.to.keys()));
+        assert_eq!(peers, [&Peer::Clients].into(), "{text}");
+        assert!(links.from_others.is_healthy() && links.to_others.is_healthy(), "{text}");
+    }
+}
+
+#[test]
 fn memory_stress_needs_either_a_size_or_oom() {
     let refused = |fields| {
         let fault = serde_json::json!({"memory-stress": fields});

@@ -26,6 +26,12 @@ impl Rules<'_> {
             if !names.insert(test.name()) {
                 self.refuse(test.place, RuleError::DuplicateTest(test.name()));
             }
+            if test.nodes.is_some() && test.faults.is_some() {
+                self.refuse(test.place, RuleError::OnlyOnThisMachine("faults"));
+            }
+            if test.nodes.is_some() && test.junit.is_some() {
+                self.refuse(test.place, RuleError::OnlyOnThisMachine("junit"));
+            }
         }
         for (index, step) in scenario.faults.iter().enumerate().filter(|(_, it)| it.is_endless()) {
             if scenario.tests.is_empty() {

@@ -13,6 +13,11 @@ use firedrill_runner::{Event, EventKind, Subscriber};
 /// Prints the events that show the start, the waits and the cleanup.
 pub fn progress(verbosity: Verbosity) -> Subscriber {
     Box::new(move |Event { kind, .. }: &Event| {
+        if let EventKind::TestOutput { name, lines } = kind
+            && !verbosity.quiet
+        {
+            lines.iter().for_each(|line| terminal::say(&format!("{} | {line}", plain(name))));
+        }
         let is_shown = match kind {
             EventKind::CleanedUp { kept: Some(_), .. }
             | EventKind::Node(NodeEvent { kind: NodeEventKind::Died(_), .. }) => true,

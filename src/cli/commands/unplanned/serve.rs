@@ -15,7 +15,7 @@ use crate::cli::exit::Exit;
 use crate::cli::steering::{Server, Session};
 use crate::cli::terminal::Show;
 use crate::cli::{CliError, UsageError, terminal};
-use firedrill_agent::process::Roster;
+use firedrill_agent::process::{Reaper, Roster};
 use firedrill_record::history::action::ActionKind;
 use firedrill_record::inventory::NodeId;
 
@@ -71,8 +71,13 @@ async fn run_command(
     let guarded = firedrill_agent::process::guarded_in_terminal(&binary, &name);
     let mut command =
         Command::from(guarded.map_err(|e| cannot(std::io::Error::other(e.to_string())))?);
+    // It kills the command's processes when it is dropped, or when firedrill dies.
+    let mark = format!("serve/{:016x}", rand::random::<u64>());
+    let _reaper = Reaper::start(&binary, &mark).map_err(cannot)?;
     command
         .args(arguments)
+        .envs(session.addresses())
+        .env(firedrill_agent::process::RUN, &mark)
         .env("FIREDRILL_URL", server.url())
         .env("FIREDRILL_TOKEN", server.control_token());
     let mut child = command.kill_on_drop(true).spawn().map_err(cannot)?;

@@ -130,6 +130,7 @@ impl Drill<'_> {
         }
         let (runtime, (controller, mut commands)) =
             (Runtime::multi_thread()?, firedrill_runner::channel());
+        commands.has_program = listen.is_some() && !ends_by_signal;
         let launch = Launch {
             runner: &runner(),
             drill: &drill,

@@ -1,14 +1,16 @@
 //! Judges the programs of `tests`: each by how it has ended, and all together by whether they have met a fault.
 
 mod text;
+mod usage;
 
 use std::time::Duration;
 
+use self::usage::Usage;
 use crate::times::window::Window;
 use crate::{Case, CaseKind, Code, Finding};
-use firedrill_record::history::FaultSpan;
 use firedrill_record::history::run::{NodeState, Run};
-use firedrill_record::history::test_programs::{TestOutcome, TestProgram};
+use firedrill_record::history::test_programs::{SuiteCase, SuiteResult, TestOutcome, TestProgram};
+use firedrill_record::history::{FaultSpan, Time};
 
 pub use text::describe;
 
@@ -17,7 +19,8 @@ const KILLED: [i64; 2] = [137, 143];
 /// How long a platform may take to report that a program has ended with its container.
 const REPORT_DELAY: Duration = Duration::from_secs(1);
 
-/// One case for each program. If it ran in several nodes, the worst result counts.
+/// One case for each program. If it ran in several nodes, the worst result counts. The cases of their own reports
+/// follow.
 pub(crate) fn cases(run: &Run) -> Vec<Case> {
     let mut cases: Vec<Case> = vec![];
     for program in &run.tests {
@@ -34,13 +37,40 @@ pub(crate) fn cases(run: &Run) -> Vec<Case> {
             None => cases.push(case),
         }
     }
+    for program in &run.tests {
+        cases.extend(program.cases.iter().map(|case| Case {
+            name: program.label_of(case),
+            kind: CaseKind::Check,
+            line: program.line,
+            finding: judge_case(run, case).about(program.label_of(case)),
+            seconds: case.duration.as_secs_f64(),
+        }));
+    }
     cases
 }
 
+fn judge_case(run: &Run, case: &SuiteCase) -> Finding {
+    let faults = case.time.map(|time| faults_during(run, time));
+    match case.result {
+        SuiteResult::Passed => Finding::pass(text::case_passed(faults.as_deref())),
+        SuiteResult::Skipped => Finding::new(Code::NotApplicable, text::CASE_SKIPPED),
+        _ => Finding::new(Code::TestFailed, text::case_failed(case, faults.as_deref()))
+            .with_evidence(case.details.iter().map(|line| format!("| {line}"))),
+    }
+}
+
 fn judge(run: &Run, program: &TestProgram) -> Finding {
+    let has_met_fault = |time: &[Time; 2]| !faults_during(run, *time).is_empty();
+    let tested = program.cases.iter().filter_map(|case| case.time).filter(has_met_fault).count();
+    let mut finding = judge_exit(run, program);
+    finding.summary += &text::own_report(program, tested);
+    finding
+}
+
+fn judge_exit(run: &Run, program: &TestProgram) -> Finding {
     let code = match program.outcome {
         TestOutcome::Exited(0) => {
-            return Finding::pass(text::passed(program, faults_met(run, program)));
+            return Finding::pass(text::passed(program, faults_met(run, program).len()));
         }
         TestOutcome::Exited(_) | TestOutcome::TimedOut => Code::TestFailed,
         TestOutcome::NotStarted(_) => Code::TestNotStarted,
@@ -53,6 +83,10 @@ fn judge(run: &Run, program: &TestProgram) -> Finding {
     } else {
         Finding::new(code, describe(program))
     };
+    // A failed case has a better message than the end of the output.
+    if program.cases.iter().any(|case| case.result == SuiteResult::Failed) {
+        return finding;
+    }
     finding.with_evidence(text::output(program))
 }
 
@@ -73,33 +107,64 @@ fn fault_that_ended<'a>(run: &'a Run, program: &TestProgram) -> Option<&'a Fault
     Window::all(&run.record).find(is_cause).map(|window| window.fault)
 }
 
-/// The number of proven faults that were in effect while a program ran.
-fn faults_met(run: &Run, program: &TestProgram) -> usize {
+/// The proven faults that were in effect between these times.
+fn faults_during(run: &Run, [from, to]: [Time; 2]) -> Vec<Window<'_>> {
     let is_met = |window: &Window| {
-        window.injected.unproven.is_none()
-            && window.injected.effective < program.to
-            && program.from < window.end()
+        window.injected.unproven.is_none() && window.injected.effective < to && from < window.end()
     };
-    Window::all(&run.record).filter(is_met).count()
+    Window::all(&run.record).filter(is_met).collect()
 }
 
-/// The programs that should have met a fault, and have not.
-fn without_fault(run: &Run) -> Vec<&TestProgram> {
-    run.tests.iter().filter(|one| one.expects_faults && faults_met(run, one) == 0).collect()
+fn faults_met<'a>(run: &'a Run, program: &TestProgram) -> Vec<Window<'a>> {
+    faults_during(run, [program.from, program.to])
 }
 
-/// The doubt about a drill whose programs have all succeeded without meeting a fault.
+/// Whether a program has used the system during any fault. `None`: it has met none.
+fn usage_of(run: &Run, program: &TestProgram) -> Option<Usage> {
+    faults_met(run, program).iter().map(|fault| usage::during(run, program, fault)).max()
+}
+
+/// The programs that should have met a fault, and have this usage.
+fn with_usage(run: &Run, usage: Option<Usage>) -> Vec<&TestProgram> {
+    run.tests.iter().filter(|one| one.expects_faults && usage_of(run, one) == usage).collect()
+}
+
+/// The doubt about a drill whose programs have all succeeded, and have not used the system during a fault.
 pub(crate) fn missing_fault(run: &Run) -> Option<Finding> {
     let last_end = run.tests.iter().map(|program| program.to).max()?;
     let has_succeeded = run.tests.iter().all(|one| one.outcome == TestOutcome::Exited(0));
-    let is_untested = has_succeeded && without_fault(run).len() == run.tests.len();
-    is_untested.then(|| Finding::new(Code::NoFaultDuringTests, text::no_fault(last_end)))
+    let without_fault = with_usage(run, None).len();
+    let without_use = with_usage(run, Some(Usage::Unused)).len();
+    if !has_succeeded || without_fault + without_use < run.tests.len() {
+        return None;
+    }
+    let summary = if without_use > 0 {
+        text::NO_USE.into()
+    } else if run.tests.iter().all(|one| one.fault_requests == Some(0)) {
+        text::NO_REQUEST.into()
+    } else {
+        text::no_fault(last_end)
+    };
+    Some(Finding::new(Code::NoFaultDuringTests, summary))
 }
 
-/// Names the programs of a passed drill that have met no fault.
+/// Names the programs of a passed drill that may have been spared by all faults.
 pub(crate) fn not_tested(run: &Run) -> Option<String> {
-    let programs = without_fault(run);
-    (!programs.is_empty()).then(|| text::without_fault(&programs))
+    let sentences = [
+        (None, text::without_fault as fn(&[&TestProgram]) -> String),
+        (Some(Usage::Unused), text::without_use),
+        (Some(Usage::Unknown), text::unknown_use),
+    ];
+    let mut found = vec![];
+    for (usage, sentence) in sentences {
+        let mut programs = with_usage(run, usage);
+        // A program that asks for faults says by itself that it is using the system.
+        programs.retain(|one| usage != Some(Usage::Unknown) || one.fault_requests.is_none());
+        if !programs.is_empty() {
+            found.push(sentence(&programs));
+        }
+    }
+    (!found.is_empty()).then(|| found.join("; "))
 }
 
 #[cfg(test)]

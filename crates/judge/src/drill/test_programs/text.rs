@@ -1,8 +1,15 @@
 //! The sentences about the programs of `tests`.
 
 use crate::describe::{self, count, millis};
-use firedrill_record::history::test_programs::{TestOutcome, TestProgram};
+use crate::times::window::Window;
+use firedrill_record::history::test_programs::{SuiteCase, SuiteResult, TestOutcome, TestProgram};
 use firedrill_record::history::{FaultSpan, Record, Time};
+
+pub(super) const NO_USE: &str = "the nodes got no traffic from the tests during any fault, or soon \
+                                 after it; use `every`, or `faults: on-request` in the test";
+pub(super) const NO_REQUEST: &str = "the tests have `faults: on-request`, and never asked for \
+                                     faults; for pytest, add `-p firedrill`";
+pub(super) const CASE_SKIPPED: &str = "the suite has skipped it";
 
 /// The state of a program: `exit code 1 after 12.0 s`.
 pub fn describe(program: &TestProgram) -> String {
@@ -47,7 +54,61 @@ pub(super) fn no_fault(last_end: Time) -> String {
     format!("the tests had ended at {last_end:#}, before any fault was in effect")
 }
 
+/// What a program's JUnit files say, as further clauses. `tested`: the number of its cases that have met a fault.
+pub(super) fn own_report(program: &TestProgram, tested: usize) -> String {
+    let mut text = String::new();
+    let cases = || program.cases.iter().filter(|case| case.result != SuiteResult::Skipped);
+    let all = count(cases().count(), "case");
+    let failed = cases().filter(|case| case.result == SuiteResult::Failed).count();
+    if failed > 0 {
+        text += &format!("; {failed} of its {all} failed");
+    }
+    match cases().filter(|case| case.time.is_none()).count() {
+        _ if program.cases.is_empty() => {}
+        0 => text += &format!("; {tested} of its {all} met a fault"),
+        unknown if unknown == cases().count() => {
+            text += &format!("; its report does not show when its {all} ran");
+        }
+        unknown => {
+            text += &format!("; {tested} of its {all} met a fault, and {unknown} have no times");
+        }
+    }
+    program.junit_problems.iter().fold(text, |text, problem| format!("{text}; {problem}"))
+}
+
+/// `faults`: those of the case's time, if that is known.
+pub(super) fn case_passed(faults: Option<&[Window]>) -> String {
+    format!("passed{}", under(faults))
+}
+
+pub(super) fn case_failed(case: &SuiteCase, faults: Option<&[Window]>) -> String {
+    let message = if case.message.is_empty() { "failed" } else { &case.message };
+    format!("{message}{}", under(faults))
+}
+
+fn under(faults: Option<&[Window]>) -> String {
+    match faults {
+        None => String::new(),
+        Some([]) => ", without a fault".into(),
+        Some([only]) => format!(", under {}", describe::fault(only.fault)),
+        Some(all @ [.., last]) => {
+            format!(", under {} faults, last {}", all.len(), describe::fault(last.fault))
+        }
+    }
+}
+
+fn labels(programs: &[&TestProgram]) -> String {
+    Vec::from_iter(programs.iter().map(|program| program.label())).join(", ")
+}
+
 pub(super) fn without_fault(programs: &[&TestProgram]) -> String {
-    let names = Vec::from_iter(programs.iter().map(|program| program.label()));
-    format!("no fault was in effect during {}", names.join(", "))
+    format!("no fault was in effect during {}", labels(programs))
+}
+
+pub(super) fn without_use(programs: &[&TestProgram]) -> String {
+    format!("the nodes got no traffic during the faults of {}", labels(programs))
+}
+
+pub(super) fn unknown_use(programs: &[&TestProgram]) -> String {
+    format!("the traffic does not show whether {} used the system in a fault", labels(programs))
 }

@@ -83,7 +83,7 @@ pub enum NotTestedCode {
     SilentLoss,
     /// A fault with a failover has neither hit nor moved a leader.
     UnmovedLeader,
-    /// A program of `tests` has met no fault.
+    /// A program of `tests` has met no fault, or may not have used the system during one.
     TestWithoutFault,
     /// The agent's image is of 0.1.2 or earlier, whose cuts end connections sooner than real ones.
     OldAgent,

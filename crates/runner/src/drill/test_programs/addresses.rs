@@ -1,8 +1,8 @@
 //! The addresses that the programs of `tests` get. A program reads them once, so they must outlast all faults.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ffi::OsString;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio_util::task::AbortOnDropHandle;
 
@@ -18,13 +18,15 @@ use firedrill_scenario::{NodeReference, Part, ReferencedNode};
 use firedrill_target::provider::Prepared;
 
 /// The nodes that may get another address while a program on this machine runs: all pods, and the containers that may
-/// start again.
-pub(super) fn moving_nodes(Prepared { scenario, plan, .. }: &Prepared) -> BTreeSet<NodeId> {
-    if scenario.tests.iter().all(|test| test.nodes.is_some()) {
+/// start again. `is_served`: the program is that of `serve`, which may inject any fault.
+pub(super) fn moving_nodes(prepared: &Prepared, is_served: bool) -> BTreeSet<NodeId> {
+    let Prepared { scenario, plan, .. } = prepared;
+    if !is_served && scenario.tests.iter().all(|test| test.nodes.is_some()) {
         return BTreeSet::new();
     }
     let upcoming = plan.upcoming();
-    let may_restart_any = scenario.has_runbook()
+    let may_restart_any = is_served
+        || scenario.has_runbook()
         || !scenario.on_demand.is_empty()
         || scenario.has_check("node-deaths")
         || upcoming.values().any(|condition| !condition.commands.is_empty());
@@ -41,7 +43,7 @@ pub(super) fn moving_nodes(Prepared { scenario, plan, .. }: &Prepared) -> BTreeS
 
 /// Tells the reader of a plan which addresses are forwarded.
 pub(crate) fn note(prepared: &Prepared) -> Option<String> {
-    let nodes = moving_nodes(prepared);
+    let nodes = moving_nodes(prepared, false);
     nodes.first()?;
     Some(format!(
         "the address of {} may change, so for each of its ports, the tests get a forwarded one of \
@@ -55,6 +57,8 @@ pub(crate) fn note(prepared: &Prepared) -> Option<String> {
 pub(super) struct Addresses {
     nodes: BTreeMap<NodeId, Endpoints>,
     _forwards: Vec<AbortOnDropHandle<()>>,
+    /// For the forwarded port of each node that clients use, whether it refuses connections.
+    closed: Vec<Arc<AtomicBool>>,
 }
 
 impl Addresses {
@@ -66,6 +70,7 @@ impl Addresses {
     ) -> std::io::Result<Addresses> {
         let (_, mut nodes) = book.read();
         let mut forwards = vec![];
+        let mut closed = vec![];
         for (node, endpoints) in nodes.iter_mut().filter(|(node, _)| moving.contains(*node)) {
             for (port, address) in endpoints {
                 let upstream = Upstream {
@@ -73,13 +78,23 @@ impl Addresses {
                     states: states.clone(),
                     node: node.clone(),
                     port: port.clone(),
+                    is_closed: Arc::default(),
                 };
+                // A node need not listen on its other ports.
+                if port == "client" || port.contains('/') {
+                    closed.push(upstream.is_closed.clone());
+                }
                 let (local, task) = upstream.forward()?;
                 *address = local.to_string();
                 forwards.push(task);
             }
         }
-        Ok(Addresses { nodes, _forwards: forwards })
+        Ok(Addresses { nodes, _forwards: forwards, closed })
+    }
+
+    /// Whether the forwarded ports for clients accept connections. They open a moment after their nodes.
+    pub fn are_open(&self) -> bool {
+        self.closed.iter().all(|is_closed| !is_closed.load(Ordering::Relaxed))
     }
 
     pub fn find(&self, node: &NodeId, port: &str) -> Option<String> {
@@ -87,7 +102,7 @@ impl Addresses {
     }
 
     /// `FIREDRILL_NODE_PORT` for each placeholder `{nodes.NODE.PORT}`, and the same with `_HOST` and `_PORT`.
-    pub fn variables(&self, systems: &Systems) -> Vec<(String, OsString)> {
+    pub fn variables(&self, systems: &Systems) -> Vec<(String, String)> {
         let mut variables = vec![];
         for (node, endpoints) in &self.nodes {
             for port in endpoints.keys() {
@@ -102,7 +117,7 @@ impl Addresses {
                     };
                     let find = |node: &NodeId, port: &str| self.find(node, port);
                     let value = systems.placeholders.value(reference, &Leaders::new(), find);
-                    variables.extend(value.map(|value| (format!("{name}{suffix}"), value.into())));
+                    variables.extend(value.map(|value| (format!("{name}{suffix}"), value)));
                 }
             }
         }

@@ -3,6 +3,7 @@
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
@@ -28,6 +29,8 @@ pub(super) struct Upstream {
     pub states: Arc<NodeStates>,
     pub node: NodeId,
     pub port: String,
+    /// Whether the port refuses connections now.
+    pub is_closed: Arc<AtomicBool>,
 }
 
 impl Upstream {
@@ -42,7 +45,9 @@ impl Upstream {
             let mut connections = JoinSet::new();
             loop {
                 self.serve_until_down(listener, &mut connections).await;
+                self.is_closed.store(true, Ordering::Relaxed);
                 listener = self.listen_when_back(address).await;
+                self.is_closed.store(false, Ordering::Relaxed);
                 // These failures are from before its return.
                 while connections.try_join_next().is_some() {}
             }

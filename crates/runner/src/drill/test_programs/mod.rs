@@ -1,14 +1,16 @@
 //! Runs the programs of `tests` side by side, from the start of the load.
-//!
-//! Invariant: all processes of a program have its *mark* in their environment, by which they are found and ended: on
-//! this machine by the runner or the journal, and in a container by an [`ExitTrap`].
 
 pub(crate) mod addresses;
 mod forward;
+mod junit;
 mod output;
+mod processes;
+mod requests;
 
+use std::ffi::OsString;
+use std::pin::pin;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use futures::future::join_all;
 use parking_lot::Mutex;
@@ -17,35 +19,38 @@ use tokio_util::sync::CancellationToken;
 use super::commands::CommandRunner;
 use super::context::Context;
 use super::execution::{Execution, Location, exit_of, is_not_executed};
-use super::exit_trap::ExitTrap;
 use super::nodes::NodeStates;
 use crate::error::{Abort, GroupError};
-use crate::journal::Undo;
 use addresses::Addresses;
-use firedrill_agent::process;
 use firedrill_core::event::EventKind;
+use firedrill_core::secret::files;
 use firedrill_core::transcript::mask;
 use firedrill_judge::test_programs::describe;
-use firedrill_record::history::test_programs::{TestOutcome, TestProgram};
+use firedrill_record::history::Time;
+use firedrill_record::history::test_programs::{LOG_FOLDER, TestOutcome, TestProgram};
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::Scenario;
 use firedrill_scenario::fault::{At, CommandStep, Leaders, StepCommand};
 use firedrill_target::provider::Prepared;
 use output::OutputLog;
+use processes::{CLEANUP_LIMIT, Processes};
+use requests::{Api, FaultRequests};
 
 /// How long a program waits for the leader that it names.
 const LEADER_LIMIT: Duration = Duration::from_secs(60);
 /// The least time between two starts of a program with `repeat`.
 const REPEAT_INTERVAL: Duration = Duration::from_millis(100);
-/// How long the processes of a program may take to die.
-const KILL_LIMIT: Duration = Duration::from_secs(5);
-/// The variable that has the mark in a container.
-const MARK: &str = "FIREDRILL_TEST_ID";
+/// The limit of a program's process. The runner ends it before, so that it can clean up.
+const NO_LIMIT: Duration = Duration::from_secs(365 * 86_400);
+/// The module of `pytest -p firedrill`.
+const PYTEST_PLUGIN: &str =
+    include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../scenarios/exec/firedrill.py"));
 
 /// The programs of a drill.
 pub(super) struct TestPrograms<'a> {
     commands: &'a CommandRunner<'a>,
     addresses: Addresses,
+    pub requests: Arc<FaultRequests>,
     /// Cancelled when the plan's time is over.
     pub plan_ended: CancellationToken,
     /// Cancelled when no program runs any more.
@@ -75,21 +80,31 @@ fn planned(scenario: &Scenario, step: &At<CommandStep>) -> TestProgram {
     program.name = step.name();
     program.line = step.place.file_line();
     program.expects_faults = !scenario.faults.is_empty();
+    program.fault_requests = step.faults.map(|_| 0);
     program
 }
 
 impl<'a> TestPrograms<'a> {
-    /// Opens the addresses for the programs.
+    /// Opens the addresses for the programs. `is_served`: the caller runs one, too, and gets them as an event.
     pub fn new(
         commands: &'a CommandRunner<'a>,
         prepared: Option<&Prepared>,
         states: &Arc<NodeStates>,
+        is_served: bool,
     ) -> Result<TestPrograms<'a>, Abort> {
-        let moving = prepared.map(addresses::moving_nodes).unwrap_or_default();
-        let addresses = Addresses::open(&commands.systems.placeholders.book, states, &moving);
+        let moving = prepared.map(|prepared| addresses::moving_nodes(prepared, is_served));
+        let book = &commands.systems.placeholders.book;
+        let addresses =
+            Addresses::open(book, states, &moving.unwrap_or_default()).map_err(Abort::failed)?;
+        if is_served {
+            commands.context.emit(EventKind::Addresses(addresses.variables(commands.systems)));
+        }
+        let tests = (1..).zip(commands.scenario.iter().flat_map(|scenario| &scenario.tests));
+        let on_request = tests.filter_map(|(number, step)| step.faults.map(|_| number));
         Ok(TestPrograms {
             commands,
-            addresses: addresses.map_err(Abort::failed)?,
+            addresses,
+            requests: Arc::new(FaultRequests::new(on_request.collect())),
             plan_ended: CancellationToken::new(),
             all_ended: CancellationToken::new(),
             failure: Mutex::default(),
@@ -99,6 +114,11 @@ impl<'a> TestPrograms<'a> {
     pub fn is_running(&self) -> bool {
         let has_tests = self.commands.scenario.is_some_and(|scenario| !scenario.tests.is_empty());
         has_tests && !self.all_ended.is_cancelled()
+    }
+
+    /// Whether the programs can connect to the nodes that run.
+    pub fn are_addresses_open(&self) -> bool {
+        self.addresses.are_open()
     }
 
     /// Fails if a program has not succeeded. That ends a tryout.
@@ -131,6 +151,7 @@ impl<'a> TestPrograms<'a> {
             }
             None => {}
         }
+        self.requests.allow_faults(test.number);
     }
 
     /// The leaders that a program names, and the nodes in which it runs. `None` is this machine.
@@ -154,76 +175,121 @@ impl<'a> TestPrograms<'a> {
         let mut program = planned(test.scenario, test.step);
         program.node = node.cloned();
         program.log = log_name(test.number, &program);
-        let log = Arc::new(OutputLog::create(&context.folder, &program.log));
-        let mark = format!("{}/{:016x}", context.run, rand::random::<u64>());
-        let trap = self.prepare_cleanup(&program, &mark).await;
+        let (_api, request_variables) = match self.open_api(test).await {
+            Ok(opened) => opened,
+            Err(error) => {
+                program.outcome = TestOutcome::NotStarted(error.to_string());
+                return self.finish(program);
+            }
+        };
+        let log = Arc::new(OutputLog::create(context, &program));
+        let target = self.commands.systems.placeholders.target.clone();
+        let processes = Processes::prepare(context, target, &program).await;
 
         program.from = context.now();
         program.last_start = program.from;
         program.outcome = TestOutcome::Running;
         context.emit(EventKind::Test(program.clone().into()));
-        let runs = async {
-            let mut leaders = leaders.clone();
-            loop {
-                let mut execution = self.execution(test, node, &leaders, &mark)?;
-                execution.env.sink = Some(log.clone());
-                execution.env.variables.extend(trap.iter().map(|_| (MARK.into(), (&mark).into())));
-                program.runs += 1;
-                program.last_start = context.now();
-                execution.run(test.command.timeout.0).await?;
-                log.take_tail();
-                if !test.step.repeat || self.plan_ended.is_cancelled() {
-                    return Ok(());
+        let mut leaders = leaders.clone();
+        loop {
+            let requests_before = self.requests.starts(test.number);
+            let started_at = SystemTime::now();
+            program.last_start = context.now();
+            (program.outcome, program.to) = match self.execution(test, node, &leaders, &processes) {
+                Ok(mut execution) => {
+                    execution.env.sink = Some(log.clone());
+                    // The program's own `env` comes last, and so overrides these.
+                    execution.env.variables.splice(0..0, request_variables.clone());
+                    program.runs += 1;
+                    self.run_once(test, &execution, &processes).await
                 }
-                context.clock.sleep_until(program.last_start + REPEAT_INTERVAL).await;
-                // While a group has no leader, the program gets the last one, as a real client would.
-                leaders = self
-                    .commands
-                    .find_leaders(&test.command, Duration::ZERO)
-                    .await
-                    .unwrap_or(leaders);
-            }
-        };
-        let has_deadline = test.scenario.duration.is_some() && !test.step.repeat;
-        let result = tokio::select! {
-            biased;
-            result = runs => Ok(result),
-            () = self.commands.ending.cancelled() => Err("the drill was stopped"),
-            () = self.plan_ended.cancelled(), if has_deadline => Err("the `duration` was over"),
-        };
-        program.to = context.now();
-        let is_overdue = program.to >= program.last_start + test.command.timeout.0;
-        program.outcome = match result {
-            Ok(Ok(())) => TestOutcome::Exited(0),
-            Ok(Err(error)) => outcome_of(&error, is_overdue),
-            Err(why) => TestOutcome::Ended(why.into()),
-        };
-        program.output = log.take_tail();
-        self.finish(program);
+                Err(error) => (outcome_of(&error), context.now()),
+            };
+            program.output = log.take_tail();
+            program.fault_requests = test.step.faults.map(|_| self.requests.starts(test.number));
 
-        if let Some(trap) = trap {
-            trap.trigger().await;
-        } else if node.is_none() {
-            let _ = tokio::task::spawn_blocking(move || process::reap(&mark, KILL_LIMIT)).await;
+            // Without a request for faults, the plan would never end.
+            let holds_plan = program.fault_requests == Some(requests_before);
+            let has_succeeded = program.outcome == TestOutcome::Exited(0);
+            if !has_succeeded || !test.step.repeat || self.plan_ended.is_cancelled() || holds_plan {
+                if has_succeeded {
+                    program.output.clear();
+                }
+                add_own_report(&mut program, test, started_at).await;
+                break;
+            }
+            if test.step.faults.is_some() {
+                self.requests.stop_faults(test.number).await;
+            }
+            context.clock.sleep_until(program.last_start + REPEAT_INTERVAL).await;
+            // While a group has no leader, the program gets the last one, as a real client would.
+            let found = self.commands.find_leaders(&test.command, Duration::ZERO).await;
+            leaders = found.unwrap_or(leaders);
         }
+        self.finish(program);
+        processes.kill().await;
         log.close();
     }
 
-    /// Makes sure that the processes with this mark end even if the runner dies. Notes it if that is not possible.
-    async fn prepare_cleanup(&self, program: &TestProgram, mark: &str) -> Option<ExitTrap> {
+    /// Returns how a run has ended, and when. If the drill ends it, the program may first clean up.
+    async fn run_once(
+        &self,
+        test: &Test<'_>,
+        execution: &Execution<'_>,
+        processes: &Processes,
+    ) -> (TestOutcome, Time) {
         let context = self.commands.context;
-        let why = if let Some(node) = program.node.clone() {
-            let target = self.commands.systems.placeholders.target.clone();
-            match ExitTrap::set(target, node, &kill_script(mark)).await {
-                Ok(trap) => return Some(trap),
-                Err(error) => error.to_string(),
+        let has_deadline = test.scenario.duration.is_some() && !test.step.repeat;
+        let stopped = |why: &str| TestOutcome::Ended(why.into());
+        let mut running = pin!(execution.run(NO_LIMIT));
+        let outcome = tokio::select! {
+            biased;
+            () = self.commands.ending.cancelled() => stopped("the drill was stopped"),
+            result = &mut running => {
+                let outcome = result.map_or_else(|e| outcome_of(&e), |_| TestOutcome::Exited(0));
+                return (outcome, context.now());
             }
-        } else {
-            let undo = Undo::ReapProcesses { run: mark.into() };
-            context.journal.as_ref()?.before(undo).err()?.to_string()
+            () = tokio::time::sleep(test.command.timeout.0) => TestOutcome::TimedOut,
+            () = self.plan_ended.cancelled(), if has_deadline => stopped("the `duration` was over"),
         };
-        context.emit(EventKind::Note(format!("{} may outlast the drill: {why}", program.label())));
-        None
+        let ended_at = context.now();
+
+        // A fault would break the cleanup, too.
+        tokio::select! {
+            biased;
+            () = self.requests.stop_faults(test.number) => {}
+            _ = &mut running => return (outcome, ended_at),
+        }
+        processes.interrupt().await;
+        let cleanup = async {
+            let _ = running.await; // it was interrupted
+            processes.await_end().await;
+        };
+        let _ = tokio::time::timeout(CLEANUP_LIMIT, cleanup).await; // the rest is killed
+        (outcome, ended_at)
+    }
+
+    /// With `faults: on-request`, opens the program's API. Returns the variables by which the program finds it.
+    async fn open_api(
+        &self,
+        test: &Test<'_>,
+    ) -> std::io::Result<(Option<Api>, Vec<(String, OsString)>)> {
+        if test.step.faults.is_none() {
+            return Ok((None, vec![]));
+        }
+        let api = Api::open(self.requests.clone(), test.number).await?;
+        // So the plugin needs no installation.
+        let folder = std::path::absolute(self.commands.context.folder.join(LOG_FOLDER))?;
+        files::create_folder(&folder)?;
+        std::fs::write(folder.join("firedrill.py"), PYTEST_PLUGIN)?;
+        let own = std::env::var_os("PYTHONPATH").filter(|path| !path.is_empty());
+        let path = std::env::join_paths(own.iter().flat_map(std::env::split_paths).chain([folder]));
+        let mut variables = vec![
+            ("FIREDRILL_URL".into(), (&api.url).into()),
+            ("FIREDRILL_TOKEN".into(), (&api.token).into()),
+        ];
+        variables.extend(path.ok().map(|path| ("PYTHONPATH".into(), path)));
+        Ok((Some(api), variables))
     }
 
     fn execution<'b>(
@@ -231,10 +297,11 @@ impl<'a> TestPrograms<'a> {
         test: &Test,
         node: Option<&'b NodeId>,
         leaders: &Leaders,
-        mark: &str,
+        processes: &Processes,
     ) -> Result<Execution<'b>, GroupError> {
         let CommandRunner { context, target, systems, scenario, .. } = *self.commands;
-        let mut env = context.command_env(mark);
+        let mut env = context.command_env(&processes.mark);
+        env.variables.extend(processes.variable());
         let texts = test.command.texts();
         if let Some(node) = node {
             let texts = systems.placeholders.fill(&texts, leaders)?;
@@ -244,7 +311,8 @@ impl<'a> TestPrograms<'a> {
                 ..Execution::new(&test.command, texts, env, scenario)
             });
         }
-        env.variables = self.addresses.variables(systems);
+        let addresses = self.addresses.variables(systems).into_iter();
+        env.variables.extend(addresses.map(|(name, value)| (name, value.into())));
         // Python holds its output to a pipe back, which would give all lines the same time.
         env.variables.push(("PYTHONUNBUFFERED".into(), "1".into()));
         let find = |node: &NodeId, port: &str| self.addresses.find(node, port);
@@ -260,12 +328,22 @@ impl<'a> TestPrograms<'a> {
     }
 }
 
-fn outcome_of(error: &GroupError, is_overdue: bool) -> TestOutcome {
+/// Reads the JUnit files of a run that has ended by itself.
+async fn add_own_report(program: &mut TestProgram, test: &Test<'_>, started_at: SystemTime) {
+    let (TestOutcome::Exited(code), Some(pattern)) = (&program.outcome, test.step.junit.clone())
+    else {
+        return;
+    };
+    let run = junit::LastRun { start: program.last_start, started_at, has_succeeded: *code == 0 };
+    let report = tokio::task::spawn_blocking(move || junit::read(&pattern, run)).await;
+    (program.cases, program.junit_problems) = report.unwrap_or_default();
+}
+
+fn outcome_of(error: &GroupError) -> TestOutcome {
     let why = mask(error.to_string().lines().next().unwrap_or_default());
     match (exit_of(error), error) {
         _ if is_not_executed(error) => TestOutcome::NotStarted(why),
         (Some((code, _)), _) => TestOutcome::Exited(code),
-        _ if is_overdue => TestOutcome::TimedOut,
         (None, GroupError::Target(_)) => TestOutcome::Ended(why),
         _ => TestOutcome::NotStarted(why),
     }
@@ -276,13 +354,4 @@ fn log_name(number: usize, program: &TestProgram) -> String {
     let name = String::from_iter(program.name.chars().take(60));
     let node = program.node.as_ref().map(|node| format!("-{node}")).unwrap_or_default();
     format!("{number}-{name}{node}").replace(|c: char| !c.is_ascii_alphanumeric(), "-")
-}
-
-/// A script for any `sh` that kills the processes with a mark. A process may fork during the first round.
-fn kill_script(mark: &str) -> String {
-    format!(
-        r#"for round in 1 2; do for process in /proc/[0-9]*; do
-            case "$(cat $process/environ)" in *{MARK}={mark}*) kill -9 ${{process#/proc/}};; esac
-        done; done"#
-    )
 }

@@ -212,6 +212,15 @@ impl Timeline {
         self.end_of_plan.is_some() || self.ending == Ending::Finishing
     }
 
+    /// If no fault is left, takes the time that early heals have saved off the load.
+    pub fn end_after_last_heal(&mut self) {
+        if self.queued().chain(self.active()).next().is_none()
+            && let Some(healed) = self.last_heal()
+        {
+            self.end = self.end.min(healed + self.rest);
+        }
+    }
+
     /// Extends the load after a late heal. If the delay would cost more than 10 % of the planned recovery time, the
     /// system gets the full recovery time again. Shortens it if the last fault was a deploy that failed.
     fn extend_recovery(&mut self, id: u32, healed: Time) {

@@ -1,0 +1,310 @@
+//! Reads the cases in the JUnit files of a program.
+//!
+//! The format has no start for a case. firedrill's plugin for pytest adds one as a property. Otherwise, cases that ran
+//! one after another are counted back from the time at which their file was written.
+//!
+//! Invariant: a case has no known secret, and its texts have a fixed limit.
+
+use std::collections::HashMap;
+use std::fs;
+use std::path::Path;
+use std::time::{Duration, SystemTime};
+
+use quick_xml::escape::resolve_predefined_entity;
+use quick_xml::events::{BytesStart, Event};
+use quick_xml::{Reader, XmlVersion};
+
+use firedrill_core::secret::scrub;
+use firedrill_core::transcript::mask;
+use firedrill_record::history::Time;
+use firedrill_record::history::test_programs::{SuiteCase, SuiteResult};
+use firedrill_record::shorten;
+use firedrill_report::plain;
+
+/// The largest file that is read.
+const FILE_MAX: u64 = 200_000_000;
+/// How many cases and how many problems the record keeps.
+const CASES_MAX: usize = 20_000;
+const PROBLEMS_MAX: usize = 3;
+/// The lines of a failure, and the characters of each text.
+const DETAIL_LINES: usize = 12;
+const WIDTH: usize = 300;
+/// How much the times of files may lag.
+const CLOCK_TICK: Duration = Duration::from_millis(20);
+/// How much longer than their suite its cases may take in all, because each time is rounded.
+const ROUNDING: Duration = Duration::from_millis(100);
+
+/// The last run of a program.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct LastRun {
+    pub start: Time,
+    /// Its start by the wall clock.
+    pub started_at: SystemTime,
+    pub has_succeeded: bool,
+}
+
+impl LastRun {
+    fn time_of(&self, at: SystemTime) -> Time {
+        self.start + at.duration_since(self.started_at).unwrap_or_default()
+    }
+}
+
+/// Returns the cases of the files that match, and why some were not read. Blocks.
+pub(super) fn read(pattern: &str, run: LastRun) -> (Vec<SuiteCase>, Vec<String>) {
+    let files = Vec::from_iter(glob::glob(pattern).into_iter().flatten().flatten());
+    if files.is_empty() {
+        return (vec![], vec![format!("it has written no file {}", clean(pattern))]);
+    }
+    let mut cases = vec![];
+    let mut problems = vec![];
+    for file in files {
+        match read_file(&file, run) {
+            Ok(found) => cases.extend(found),
+            Err(why) => problems.push(clean(&format!("{} {why}", file.display()))),
+        }
+    }
+    if problems.len() > PROBLEMS_MAX {
+        let more = problems.split_off(PROBLEMS_MAX).len();
+        problems.push(format!("{more} more files were not read"));
+    }
+    let mut cases = merge_attempts(cases, run.has_succeeded);
+    if cases.len() > CASES_MAX {
+        problems.push(format!("the report has only {CASES_MAX} of its {} cases", cases.len()));
+        cases.sort_by_key(|case| case.result != SuiteResult::Failed);
+        cases.truncate(CASES_MAX);
+    }
+    (cases, problems)
+}
+
+/// The error continues a sentence about the file.
+fn read_file(file: &Path, run: LastRun) -> Result<Vec<SuiteCase>, String> {
+    let unreadable = |error: std::io::Error| format!("cannot be read: {error}");
+    let metadata = fs::metadata(file).map_err(unreadable)?;
+    let written_at = metadata.modified().map_err(unreadable)?;
+    if !metadata.is_file() || metadata.len() > FILE_MAX {
+        return Err(format!("is not a file of at most {} MB", FILE_MAX / 1_000_000));
+    }
+    if written_at + CLOCK_TICK < run.started_at {
+        return Err("is older than this run, and was not read".into());
+    }
+    let text = fs::read(file).map_err(unreadable)?;
+    let report = Report::parse(&String::from_utf8_lossy(&text), run);
+    let report = report.map_err(|error| format!("is not valid XML: {error}"))?;
+    if report.cases.is_empty() && report.suites == 0 {
+        return Err("has no JUnit cases".into());
+    }
+    Ok(report.with_times(run.time_of(written_at), run.start))
+}
+
+/// Gives each name one case. A runner lists each attempt of a test that it repeats, and the exit code shows which one
+/// counts. pytest lists a test twice if its teardown fails, too.
+fn merge_attempts(all: Vec<SuiteCase>, has_succeeded: bool) -> Vec<SuiteCase> {
+    let deciding = if has_succeeded { SuiteResult::Passed } else { SuiteResult::Failed };
+    let mut merged: Vec<SuiteCase> = vec![];
+    let mut positions = HashMap::new();
+    for case in all {
+        let position = *positions.entry(case.name.clone()).or_insert(merged.len());
+        match merged.get_mut(position) {
+            None => merged.push(case),
+            Some(known) if known.result != deciding && case.result == deciding => *known = case,
+            Some(_) => {}
+        }
+    }
+    merged
+}
+
+/// The content of one file.
+#[derive(Debug, Default)]
+struct Report {
+    cases: Vec<SuiteCase>,
+    suites: usize,
+    /// The time of its first suite.
+    duration: Option<Duration>,
+    /// Whether the cases are not in the order in which they ran. gotestsum sorts them.
+    is_sorted: bool,
+}
+
+impl Report {
+    fn parse(xml: &str, run: LastRun) -> Result<Report, quick_xml::Error> {
+        let mut reader = Reader::from_str(xml.trim_start_matches('\u{feff}'));
+        reader.config_mut().expand_empty_elements = true;
+        let mut report = Report::default();
+        let mut case = None;
+        // The text of the failure that is being read.
+        let mut failure: Option<String> = None;
+        loop {
+            match (reader.read_event()?, &mut failure) {
+                (Event::Eof, _) => return Ok(report),
+                (Event::Start(element), None) => {
+                    let is_failure = report.start(&element, &mut case, run);
+                    failure = is_failure.then(String::new);
+                }
+                (Event::Text(text), Some(failure)) => failure.push_str(&text.decode()?),
+                (Event::CData(text), Some(failure)) => failure.push_str(&text.decode()?),
+                (Event::GeneralRef(name), Some(failure)) => {
+                    failure.extend(name.resolve_char_ref().ok().flatten());
+                    failure.extend(resolve_predefined_entity(&name.decode()?));
+                }
+                (Event::End(_), Some(text)) => {
+                    case.iter_mut().for_each(|case| add_failure(case, text));
+                    failure = None;
+                }
+                (Event::End(element), None) if element.local_name().as_ref() == b"testcase" => {
+                    report.cases.extend(case.take());
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// Handles the start of an element. Returns whether its text is the first failure of `case`.
+    fn start(&mut self, element: &BytesStart, case: &mut Option<SuiteCase>, run: LastRun) -> bool {
+        let get = |name| attribute(element, name);
+        match (element.local_name().as_ref(), case) {
+            (b"testsuite", _) => {
+                self.suites += 1;
+                self.duration = self.duration.or(seconds(&get("time")));
+            }
+            (b"testcase", case) => {
+                let new = case.insert(SuiteCase::default());
+                new.name = clean(&full_name(&get("classname"), &get("name")));
+                new.duration = seconds(&get("time")).unwrap_or_default();
+            }
+            (b"property", None) => self.is_sorted |= get("name") == "go.version",
+            (b"property", Some(case)) if get("name") == "firedrill.time" => {
+                let time = |text| Some(run.time_of(SystemTime::UNIX_EPOCH + seconds(text)?));
+                let value = get("value");
+                let ends = value.split_once(' ');
+                case.time = ends.and_then(|(from, to)| Some([time(from)?, time(to)?]));
+            }
+            (b"skipped", Some(case)) => case.result = SuiteResult::Skipped,
+            (b"failure" | b"error", Some(case)) if case.result != SuiteResult::Failed => {
+                case.result = SuiteResult::Failed;
+                case.message = clean(get("message").lines().next().unwrap_or_default());
+                return true;
+            }
+            _ => {}
+        }
+        false
+    }
+
+    /// Returns the cases, with their times if they ran one after another until `end`.
+    fn with_times(mut self, end: Time, program_start: Time) -> Vec<SuiteCase> {
+        let total: Duration = self.cases.iter().map(|case| case.duration).sum();
+        let available = self.duration.unwrap_or(end.since(program_start));
+        let has_own_times = self.cases.iter().any(|case| case.time.is_some());
+        if !has_own_times && self.suites <= 1 && !self.is_sorted && total <= available + ROUNDING {
+            let mut to = end;
+            for case in self.cases.iter_mut().rev() {
+                let from = to - case.duration;
+                case.time = Some([from, to]);
+                to = from;
+            }
+        }
+        for case in &mut self.cases {
+            case.time.take_if(|_| case.result == SuiteResult::Skipped);
+        }
+        self.cases
+    }
+}
+
+fn add_failure(case: &mut SuiteCase, text: &str) {
+    // A secret may have several lines.
+    let text = scrub(text);
+    // Go marks the start and the end of a test's output.
+    let is_marker = |line: &str| line.starts_with("=== ") || line.starts_with("--- FAIL");
+    let lines = text.lines().filter(|line| !line.trim().is_empty() && !is_marker(line.trim()));
+    let mut lines = Vec::from_iter(lines);
+    // Jest has no message, and gotestsum always the same.
+    if matches!(case.message.as_str(), "" | "Failed") && !lines.is_empty() {
+        case.message = clean(lines.remove(0).trim());
+    }
+    // pytest has the cause at the end, after the source code. A stack trace has it at the start.
+    if lines.iter().any(|line| line.starts_with("E  ")) {
+        lines.drain(..lines.len().saturating_sub(DETAIL_LINES));
+    }
+    case.details = lines.into_iter().take(DETAIL_LINES).map(clean).collect();
+}
+
+/// Jest repeats the name as the class, and `node:test` calls each class `test`.
+fn full_name(class: &str, name: &str) -> String {
+    let (class, name) = (class.trim(), name.trim());
+    if class.is_empty() || class == "test" || name.starts_with(class) {
+        return name.into();
+    }
+    format!("{class}.{name}")
+}
+
+fn attribute(element: &BytesStart, name: &str) -> String {
+    let found = element.try_get_attribute(name).ok().flatten();
+    let value = found.and_then(|found| found.normalized_value(XmlVersion::Implicit1_0).ok());
+    scrub(&value.unwrap_or_default()).into()
+}
+
+/// Older versions of Surefire separate thousands with commas.
+fn seconds(text: &str) -> Option<Duration> {
+    /// Later than any date of this century, and small enough for sums.
+    const SECONDS_MAX: f64 = 1e10;
+    let number =
+        text.replace(',', "").parse::<f64>().ok().filter(|number| *number < SECONDS_MAX)?;
+    Duration::try_from_secs_f64(number).ok()
+}
+
+fn clean(text: &str) -> String {
+    shorten::text(&mask(&plain(&scrub(text))), WIDTH)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Describes the cases in a file of `tests/fixtures/junit`.
+    fn cases(name: &str, has_succeeded: bool) -> String {
+        let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/fixtures/junit");
+        let run = LastRun { start: Time::ZERO, started_at: SystemTime::UNIX_EPOCH, has_succeeded };
+        let (cases, problems) = read(&format!("{folder}/{name}"), run);
+        let describe = |case: &SuiteCase| {
+            let time = if case.time.is_some() { "timed" } else { "untimed" };
+            format!("{} {:?} {time} {}", case.name, case.result, case.message).trim().to_string()
+        };
+        Vec::from_iter(cases.iter().map(describe).chain(problems)).join("\n").replace(folder, "")
+    }
+
+    #[test]
+    fn files_of_the_usual_runners_are_read() {
+        for runner in ["pytest", "surefire", "gotestsum", "jest", "node"] {
+            let expected = format!(
+                concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/fixtures/junit/{}.txt"),
+                runner
+            );
+            let expected = fs::read_to_string(expected).unwrap();
+            assert_eq!(cases(&format!("{runner}.xml"), false), expected.trim_end(), "{runner}");
+        }
+    }
+
+    #[test]
+    fn exit_code_decides_between_the_attempts_of_a_test() {
+        let attempt = |result| {
+            let mut case = SuiteCase::default();
+            case.result = result;
+            case
+        };
+        let attempts = || vec![attempt(SuiteResult::Failed), attempt(SuiteResult::Passed)];
+        assert_eq!(merge_attempts(attempts(), true), [attempt(SuiteResult::Passed)]);
+        assert_eq!(merge_attempts(attempts(), false), [attempt(SuiteResult::Failed)]);
+    }
+
+    #[test]
+    fn missing_old_and_broken_files_are_named() {
+        assert_eq!(cases("none.xml", true), "it has written no file /none.xml");
+        assert_eq!(cases("pytest.txt", true), "/pytest.txt has no JUnit cases");
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&file, "<testsuite><testcase></testsuite>").unwrap();
+        let error = |started_at| {
+            let run = LastRun { start: Time::ZERO, started_at, has_succeeded: true };
+            read_file(file.path(), run).unwrap_err()
+        };
+        assert!(error(SystemTime::UNIX_EPOCH).starts_with("is not valid XML"));
+        assert!(error(SystemTime::now() + Duration::from_secs(60)).starts_with("is older"));
+    }
+}
