@@ -152,6 +152,16 @@ fn blocked_sync_below_a_path_returns_after_sigkill() {
 }
 
 #[test]
+fn traced_first_process_ends_at_its_crash() {
+    let Some(service) = Service::start("", "") else { return };
+    let mut drill = service.inject("thread/tmp", "disk-stall: {nodes: all, error: true}");
+    service.get("abort").unwrap_err();
+    drill.wait_for("ended as intended: exit code 139");
+    drill.interrupt();
+    assert_eq!(SingleNode::inspect(&service.name, ".State.Running"), "true");
+}
+
+#[test]
 fn node_that_never_syncs_gives_no_verdict() {
     let Some(service) = Service::start("", "") else { return };
     service.write_scenario("calls/0", "2s", "disk-stall: {nodes: all}");

@@ -127,7 +127,7 @@ impl Missing {
     }
 }
 
-/// What has happened while an agent followed a running node's system calls.
+/// The counts of the time in which an agent followed a running node's system calls.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TracedCalls {
     /// Number of syncs that a stall has affected.

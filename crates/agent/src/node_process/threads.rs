@@ -43,6 +43,14 @@ pub(super) fn parent(process: i32) -> i32 {
     status(process).map_or(0, |(_, parent)| parent)
 }
 
+/// Whether the process of a thread has a handler for this signal.
+pub(super) fn has_handler(thread: i32, signal: i32) -> bool {
+    let status = fs::read(format!("/proc/{thread}/status")).unwrap_or_default();
+    let status = String::from_utf8_lossy(&status);
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigCgt:")).unwrap_or_default();
+    u64::from_str_radix(mask.trim(), 16).is_ok_and(|mask| mask & (1 << (signal - 1)) != 0)
+}
+
 /// Returns the state of a thread (proc(5)); `None` if it has ended.
 pub(super) fn state(thread: i32) -> Option<char> {
     status(thread).map(|(state, _)| state).filter(|state| !matches!(state, 'Z' | 'X'))

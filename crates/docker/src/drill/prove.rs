@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use futures::future::{BoxFuture, FutureExt};
@@ -179,7 +180,9 @@ impl RunningTarget {
                     confirmed(format!("{address}: not ready, because it has other faults"))
                 }
                 PortState::Closed(_)
-                    if !state.agents.has_command && started_at.elapsed() < ACCEPT_TIMEOUT =>
+                    if !state.agents.has_command
+                        && !member.exit_reported.load(Ordering::Acquire)
+                        && started_at.elapsed() < ACCEPT_TIMEOUT =>
                 {
                     sleep(POLL_INTERVAL * 10).await;
                     continue;

@@ -25,6 +25,7 @@ use super::call::{self, Call};
 use super::faults::Faults;
 use super::syncs::{self, Synced};
 use super::waits::{self, CorrectedWait};
+use crate::node_process::threads;
 
 /// The shortest and the longest pause between two looks at the threads while a sync waits. `waitid` has no timeout.
 const PAUSE_MIN: Duration = Duration::from_micros(20);
@@ -103,6 +104,10 @@ impl Follower {
     fn handle(&mut self, status: WaitStatus) {
         match status {
             WaitStatus::PtraceSyscall(thread) => self.handle_call(thread),
+            // While it is traced, the first process of a container survives its own crash, and repeats it for ever.
+            WaitStatus::PtraceEvent(thread, signal, 0) if is_crash(thread, signal) => {
+                let _ = ptrace::detach(thread, signal); // it may have been killed
+            }
             WaitStatus::PtraceEvent(thread, signal, 0) => resume(thread, Some(signal)),
             WaitStatus::PtraceEvent(thread, Signal::SIGTRAP, libc::PTRACE_EVENT_STOP) => {
                 // The tracer may have found the thread in a wait with a false deadline.
@@ -199,6 +204,13 @@ impl Follower {
             false
         });
     }
+}
+
+/// Whether an instruction of the thread has failed, and its program has no handler for that.
+fn is_crash(thread: Pid, signal: Signal) -> bool {
+    use Signal::{SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP};
+    matches!(signal, SIGSEGV | SIGBUS | SIGILL | SIGFPE | SIGTRAP | SIGSYS)
+        && !threads::has_handler(thread.as_raw(), signal as i32)
 }
 
 /// Lets a thread run to its next system call. This fails only if it was killed, which the next wait reports.

@@ -51,7 +51,7 @@ fn allocate(thread: Pid, size: u64) -> Result<(), Errno> {
     ptrace::interrupt(thread)?;
     let original = await_call(thread)?;
 
-    // From here on, the program cannot continue without the tracer.
+    // Once its call is replaced, the program cannot continue without the tracer.
     ptrace::setoptions(thread, Options::PTRACE_O_TRACESYSGOOD | Options::PTRACE_O_EXITKILL)?;
     let protection = (libc::PROT_READ | libc::PROT_WRITE) as u64;
     let flags = libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_NORESERVE | libc::MAP_POPULATE;

@@ -43,7 +43,7 @@ struct Settings {
 /// The tracer's answer.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 struct Report {
-    /// What has happened since the last report.
+    /// The counts since the last report.
     calls: TracedCalls,
     /// The number of threads that it follows.
     threads: usize,

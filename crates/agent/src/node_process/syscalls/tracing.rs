@@ -112,7 +112,7 @@ impl Tracing {
         Vec::from_iter(std::mem::take(&mut self.lapses))
     }
 
-    /// Returns what has happened since the last call.
+    /// Returns the counts since the last call.
     pub fn take_calls(&mut self) -> TracedCalls {
         std::mem::take(&mut self.calls)
     }

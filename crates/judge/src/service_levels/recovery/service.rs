@@ -140,7 +140,9 @@ impl<'a> Service<'a> {
             if answer.at == NEVER {
                 time.ending = Ending::NoSuccess(answer.kind);
             }
-            time.doubts.confirmation = answer.at.since(back.latest);
+            // It is no sign of an outage, so the time of the injection does not count for it.
+            let most = time.most().unwrap_or_default();
+            time.doubts.confirmation = answer.at.since(origin).saturating_sub(most);
         }
         if time.most().is_some() {
             let until = if back.end.at < next { next } else { self.load.ended_at };

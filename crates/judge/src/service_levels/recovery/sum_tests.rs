@@ -1,5 +1,7 @@
 //! Tests sums of outages, outages that meet later faults, waits, and new users.
 
+use std::time::Duration;
+
 use super::tests::{drill, failing, judge, pattern};
 use crate::fixtures::{kill, ms};
 use crate::key_figures::{KeyFigures, Metric};
@@ -146,4 +148,21 @@ fn older_baseline_is_compared_with_the_longest_outage() {
     check.contents = Some(Baseline::new((0..5).map(|run| (run.to_string(), older.clone()))));
     let codes = [3000, 8000].map(|first| check.check(&figures(first)).code);
     assert_eq!(codes, [Code::Ok, Code::Regression]);
+}
+
+#[test]
+fn slow_injection_does_not_delay_the_first_answer_to_a_rare_request() {
+    let mut record = failing(|_| false);
+    let injected = record.faults[0].injected.as_mut().unwrap();
+    let effective = injected.effective;
+    injected.issued = effective - Duration::from_secs(2);
+    // Every 4 s there is one read, and the first one comes 2 s after the injection.
+    let mut next_read = effective - Duration::from_secs(2);
+    for operation in &mut record.operations {
+        if operation.intended >= next_read {
+            operation.call = Call::Elements { key: 0 };
+            next_read = next_read + Duration::from_secs(4);
+        }
+    }
+    assert_eq!(judge(&record, 3).code, Code::Ok);
 }
