@@ -46,7 +46,7 @@ impl Protocol for ProcessProtocol {
 pub type ProcessAgent = AgentConnection<ProcessProtocol>;
 
 impl ProcessAgent {
-    /// Sends an order that kills the node's first process. The agent dies with that process, possibly before it answers.
+    /// Sends an order that kills the node's first process. The agent dies with it, possibly before it answers.
     pub async fn end_node(&self, order: Order) -> Result<(), ControlError> {
         let Err(error) = self.request(order).await else { return Ok(()) };
         tokio::time::timeout(DISCONNECT_TIMEOUT, self.gone.cancelled()).await.map_err(|_| error)

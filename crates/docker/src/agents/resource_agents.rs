@@ -13,13 +13,24 @@
 
 use bollard::models::{HostConfig, HostConfigCgroupnsModeEnum};
 
+use crate::Options;
 use crate::agents::agent_container::AgentSpec;
 use firedrill_agent::control::ProcessFaults;
 use firedrill_agent::node_process::{CGROUPS, Limits};
+use firedrill_core::condition::Condition;
 use firedrill_target::agents::ProcessSlot;
 
 /// The path of the control groups on the engine's host.
 const HOST_CGROUPS: &str = "/sys/fs/cgroup";
+
+/// The faults of a condition that the resource agents hold. The disk agent stalls the drives that it has prepared.
+pub(crate) fn process_faults(options: &Options, condition: &Condition) -> ProcessFaults {
+    let mut faults = ProcessFaults::from(condition);
+    if !options.drives.is_empty() {
+        faults.stalls = condition.folder_stalls.clone();
+    }
+    faults
+}
 
 /// The resource agents of one node.
 #[derive(Debug, Default, Clone)]

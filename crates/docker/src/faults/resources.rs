@@ -7,22 +7,13 @@ use crate::agents::agent_container::{self, AgentSpec};
 use crate::error::NodeError;
 use crate::nodes::member::{Context, Member, NodeState};
 
-use crate::agents::resource_agents::{Access, ResourceAgents};
+use crate::agents::resource_agents::{Access, ResourceAgents, process_faults};
 use firedrill_agent::control::judge::Measurement;
 use firedrill_agent::control::{ProcessAgent as Agent, ProcessFaults};
 use firedrill_agent::node_process::Limits;
 use firedrill_agent::node_process::protocol::{Done, Order};
 use firedrill_core::condition::{Condition, Disk, Resources};
 use firedrill_target::TargetError;
-
-/// The faults of a condition that the resource agents hold. The disk agent stalls the drives that it has prepared.
-pub(crate) fn process_faults(context: &Context, condition: &Condition) -> ProcessFaults {
-    let mut faults = ProcessFaults::from(condition);
-    if !context.options.drives.is_empty() {
-        faults.stalls = condition.folder_stalls.clone();
-    }
-    faults
-}
 
 impl Member {
     /// Sends an order to a resource agent. `extract` returns `None` for an unexpected answer.
@@ -132,7 +123,7 @@ impl Member {
         if condition.is_out_of_memory && state.observed.running {
             self.memory_limit(state)?;
         }
-        let faults = process_faults(context, condition);
+        let faults = process_faults(&context.options, condition);
         let needs_memory = condition.is_out_of_memory
             || !ProcessFaults { load: Resources::default(), ..faults }.is_healthy();
         let planned =

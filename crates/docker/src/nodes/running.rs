@@ -17,11 +17,11 @@ use std::time::Duration;
 use futures::future::{join_all, try_join_all};
 use tokio::time::timeout;
 
+use crate::agents::resource_agents::process_faults;
 use crate::api::host::DESKTOP_NAME;
 use crate::cleanup::restore::What;
 use crate::clients::ports::{self, Ports};
 use crate::error::NodeError;
-use crate::faults::resources::process_faults;
 use crate::nodes::bypass::{Bypasses, Exposure};
 use crate::nodes::member::{Context, Member, NodeState};
 use firedrill_agent::control::Wiring;
@@ -237,7 +237,7 @@ impl RunningTarget {
             }
         }
         state.agents.request(condition);
-        state.agents.requested = process_faults(&self.context, condition);
+        state.agents.requested = process_faults(&self.context.options, condition);
         if state.agents.network.agent_exited() {
             // The agent may have ended together with the node. A stopped node cannot have an agent.
             member.refresh(&self.context, &mut state).await?;

@@ -129,8 +129,8 @@ impl<'a> Blame<'a> {
         }
     }
 
-    /// Names the faults during a program's last run, or one of its cases. It may have stopped at its first error, so the
-    /// latest is first.
+    /// Names the faults during a program's last run, or one of its cases. It may have stopped at its first error, so
+    /// the latest is first.
     fn add_test(&mut self, run: &'a Run, finding: &Finding) {
         for program in &run.tests {
             let is_named = |label: String| Some(label) == finding.object;

@@ -47,8 +47,8 @@ pub enum ChangeError {
     )]
     RolloutTimeout { name: String, timeout: Duration, updated: i32, replicas: i32, ready: i32 },
     #[error(
-        "the container of pod {0} has no CPU limit, and Kubernetes cannot remove one again; give it \
-         `resources.limits.cpu`, or use `cpu-stress`"
+        "the container of pod {0} has no CPU limit, and Kubernetes cannot remove one again; give \
+         it `resources.limits.cpu`, or use `cpu-stress`"
     )]
     NoCpuLimit(String),
     #[error(

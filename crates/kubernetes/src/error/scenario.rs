@@ -8,8 +8,8 @@ use firedrill_core::condition::Power;
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum UnsupportedFault {
     #[error(
-        "of a pod's limits, firedrill changes only that of its CPUs; use `memory-stress` with `oom: \
-         true`, `disk-stall`, or target docker"
+        "of a pod's limits, firedrill changes only that of its CPUs; use `memory-stress` with \
+         `oom: true`, `disk-stall`, or target docker"
     )]
     Limits,
     #[error(

@@ -105,7 +105,7 @@ impl Schedule<'_> {
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut ticks = 0u32;
         let load_start = self.timeline.origin();
-        let mut next_request = self.tests.requests.changes();
+        let mut fault_requests = self.tests.requests.subscribe();
         loop {
             self.stalls.notice();
             self.follow_pause();
@@ -155,7 +155,7 @@ impl Schedule<'_> {
                         let _ = reply.send(prepared.and_then(admit));
                     }
                 }
-                () = next_request() => {}
+                _ = fault_requests.changed() => {}
                 _ = tick.tick() => {
                     ticks += 1;
                     self.on_tick(ticks, load_start, commands)?;

@@ -10,7 +10,7 @@ use crate::times::window::Window;
 use crate::{Case, CaseKind, Code, Finding};
 use firedrill_record::history::run::{NodeState, Run};
 use firedrill_record::history::test_programs::{SuiteCase, SuiteResult, TestOutcome, TestProgram};
-use firedrill_record::history::{FaultSpan, Time};
+use firedrill_record::history::{Change, FaultSpan};
 
 pub use text::describe;
 
@@ -50,7 +50,7 @@ pub(crate) fn cases(run: &Run) -> Vec<Case> {
 }
 
 fn judge_case(run: &Run, case: &SuiteCase) -> Finding {
-    let faults = case.time.map(|time| faults_during(run, time));
+    let faults = faults_of_case(run, case);
     match case.result {
         SuiteResult::Passed => Finding::pass(text::case_passed(faults.as_deref())),
         SuiteResult::Skipped => Finding::new(Code::NotApplicable, text::CASE_SKIPPED),
@@ -60,8 +60,8 @@ fn judge_case(run: &Run, case: &SuiteCase) -> Finding {
 }
 
 fn judge(run: &Run, program: &TestProgram) -> Finding {
-    let has_met_fault = |time: &[Time; 2]| !faults_during(run, *time).is_empty();
-    let tested = program.cases.iter().filter_map(|case| case.time).filter(has_met_fault).count();
+    let faults = program.cases.iter().filter_map(|case| faults_of_case(run, case));
+    let tested = faults.filter(|faults| !faults.is_empty()).count();
     let mut finding = judge_exit(run, program);
     finding.summary += &text::own_report(program, tested);
     finding
@@ -107,16 +107,25 @@ fn fault_that_ended<'a>(run: &'a Run, program: &TestProgram) -> Option<&'a Fault
     Window::all(&run.record).find(is_cause).map(|window| window.fault)
 }
 
-/// The proven faults that were in effect between these times.
-fn faults_during(run: &Run, [from, to]: [Time; 2]) -> Vec<Window<'_>> {
+/// The proven faults that were in effect while a program ran.
+fn faults_met<'a>(run: &'a Run, program: &TestProgram) -> Vec<Window<'a>> {
     let is_met = |window: &Window| {
-        window.injected.unproven.is_none() && window.injected.effective < to && from < window.end()
+        window.injected.unproven.is_none()
+            && window.injected.effective < program.to
+            && program.from < window.end()
     };
     Window::all(&run.record).filter(is_met).collect()
 }
 
-fn faults_met<'a>(run: &'a Run, program: &TestProgram) -> Vec<Window<'a>> {
-    faults_during(run, [program.from, program.to])
+/// The faults of a case's time, if that is known. A case may fail at the very start of an injection.
+fn faults_of_case<'a>(run: &'a Run, case: &SuiteCase) -> Option<Vec<Window<'a>>> {
+    let [from, to] = case.time?;
+    let is_met = |window: &Window| {
+        let Change { issued, effective, .. } = *window.injected;
+        let start = if case.result == SuiteResult::Failed { issued } else { effective };
+        start < to && from < window.end()
+    };
+    Some(Window::all(&run.record).filter(is_met).collect())
 }
 
 /// Whether a program has used the system during any fault. `None`: it has met none.

@@ -23,7 +23,7 @@ use firedrill_core::runtime;
 pub(in crate::drill) struct FaultRequests(watch::Sender<State>);
 
 #[derive(Debug, Default)]
-struct State {
+pub(in crate::drill) struct State {
     /// The programs that want no faults now.
     pausing: BTreeSet<usize>,
     /// How often each program has asked for faults.
@@ -44,10 +44,9 @@ impl FaultRequests {
         !self.0.borrow().pausing.is_empty()
     }
 
-    /// Returns a function that waits for the next change after this call.
-    pub fn changes(&self) -> impl AsyncFnMut() + use<> {
-        let mut receiver = self.0.subscribe();
-        async move || drop(receiver.changed().await)
+    /// Changes with each request.
+    pub fn subscribe(&self) -> watch::Receiver<State> {
+        self.0.subscribe()
     }
 
     /// Call this if no fault is active, and the system is ready.
