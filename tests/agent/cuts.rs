@@ -245,16 +245,6 @@ fn port_cut_leaves_other_ports() {
 }
 
 #[test]
-fn ports_support_only_cuts() {
-    let Some(lab) = Lab::new() else { return };
-    let mut agent = lab.agent();
-    let late = Link { loss: Ratio::new(0.5), ..Link::default() };
-    let held = LinkFault { ports: [80].into(), ..link(&FAR, Direction::Out, late) };
-    let refused = agent.order(Order::Hold(vec![held])).unwrap_err();
-    assert!(refused.contains("support only cuts"), "{refused}");
-}
-
-#[test]
 fn confined_node_reaches_only_the_allowed_addresses() {
     let Some(lab) = Lab::new() else { return };
     let mut agent = lab.agent();

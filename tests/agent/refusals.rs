@@ -3,7 +3,7 @@
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 
-use firedrill::agent::network::protocol::Direction;
+use firedrill::agent::network::protocol::{Direction, LinkFault};
 use firedrill::condition::Delivery;
 
 use crate::namespaces::*;
@@ -43,6 +43,23 @@ fn reset_closes_open_connections_and_refuses_new_ones() {
             }
         }
     }
+}
+
+#[test]
+fn reset_of_a_port_spares_the_others() {
+    let Some(lab) = Lab::new() else { return };
+    let mut agent = lab.agent();
+    let (listener, bystander) = (lab.listener(FAR[0]), lab.listener(FAR[0]));
+    let port = listener.local_addr().unwrap().port();
+    let (mut near, _far) = lab.connect(&listener).unwrap();
+    let (mut spared, mut spared_far) = std::iter::repeat_with(|| lab.connect(&bystander).unwrap())
+        .find(|(near, _)| near.local_addr().unwrap().port() != port)
+        .unwrap();
+    let reset = |way| LinkFault { ports: [port].into(), ..delivered(way, Delivery::Reset) };
+    agent.hold(&[Direction::In, Direction::Out].map(reset));
+    assert_reset(&mut near);
+    assert_eq!(lab.connect(&listener).unwrap_err().kind(), ErrorKind::ConnectionRefused);
+    assert_transfers(&mut spared, &mut spared_far, b"unharmed");
 }
 
 #[test]

@@ -1,11 +1,12 @@
 //! Tests for the effects of latency, bandwidth limits and damaged packets on traffic, also while links change.
 
+use std::collections::BTreeSet;
 use std::io::{Read, Write};
 use std::net::UdpSocket;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use firedrill::agent::network::protocol::{Direction, Shaping};
+use firedrill::agent::network::protocol::{Direction, LinkFault, Shaping};
 use firedrill::condition::Link;
 use firedrill::quantity::{Bandwidth, Ratio, Span};
 
@@ -38,6 +39,34 @@ fn delayed_packets_are_never_early() {
         agent.hold(&[]);
         round_trip(&near, &far);
     }
+}
+
+#[test]
+fn each_port_has_its_own_fault_and_others_have_that_of_the_link() {
+    let Some((lab, mut agent)) = shaping() else { return };
+    let port = |socket: &UdpSocket| socket.local_addr().unwrap().port();
+    // One fault names a local port, and one a port of the peer.
+    let (delayed, lost, other) = std::iter::repeat_with(|| [0, 0, 0].map(|_| lab.udp_pair(0)))
+        .find(|all| BTreeSet::from_iter(all.iter().flat_map(|(a, b)| [a, b].map(port))).len() == 6)
+        .unwrap()
+        .into();
+    let of_port = |socket, link| {
+        let [fault] = shaped(link);
+        LinkFault { ports: [port(socket)].into(), ..fault }
+    };
+    let (long, short) = (Span::millis(200), Span::millis(20));
+    let [of_link] = shaped(Link { latency: short, ..Link::default() });
+    agent.hold(&[
+        of_port(&delayed.0, Link { latency: long, ..Link::default() }),
+        of_port(&lost.1, Link { loss: Ratio::ALL, ..Link::default() }),
+        of_link,
+    ]);
+    assert!(round_trip(&other.0, &other.1) >= short.0);
+    assert_eq!(agent.count()[..2], [0, 0]);
+    assert!(round_trip(&delayed.0, &delayed.1) >= long.0);
+    assert!(!passes(&lost.0, &lost.1));
+    agent.hold(&[]);
+    wait_until_passes(&lost.0, &lost.1);
 }
 
 #[test]

@@ -99,6 +99,22 @@ fn port_cut_leaves_other_ports_open() {
 }
 
 #[test]
+fn other_faults_of_a_port_leave_the_other_ports_healthy() {
+    if !engine() {
+        return;
+    }
+    let nodes = Nodes::running("");
+    let before = nodes.snapshot("n3");
+    nodes.scenario(&one_after_the_other(&[
+        "latency: {nodes: n3, ports: [7001], latency: 100ms}",
+        "reset: {nodes: n3, ports: [client], clients: only}",
+    ]));
+    let expected = ["(only port 7001)", "n1 -> n3:7001: answered after", "n3:7000: refused"];
+    nodes.home.run("run s.yaml -v").expect(0, &expected);
+    assert_eq!(before, nodes.snapshot("n3"));
+}
+
+#[test]
 fn unknown_port_name_is_refused_by_the_plan() {
     if !engine() {
         return;

@@ -123,6 +123,8 @@ fn faults_affect_the_callers_that_they_name() {
     assert_faults(&[
         ("latency: {between: [caller/all, server/all], latency: 1s}", [Delay, Nothing]),
         ("reject: {nodes: server/all}", [Failure, Failure]),
+        ("latency: {nodes: server/all, ports: [8080], latency: 1s}", [Delay, Delay]),
+        ("reject: {nodes: server/all, ports: [9090]}", [Nothing, Nothing]),
         ("dependency: {to: 'server:8080', path: /hostname, status: 503}", [Failure, Nothing]),
         ("dependency: {to: 'server:8080', latency: 2s}", [Delay, Nothing]),
     ]);
@@ -139,6 +141,8 @@ mod long {
             ("latency: {nodes: server/all, latency: 1s, direction: from}", [Delay, Delay]),
             ("latency: {nodes: caller/all, latency: 1s}", [Delay, Nothing]),
             ("latency: {nodes: caller/all, latency: 1s, direction: from}", [Delay, Nothing]),
+            ("latency: {nodes: caller/all, ports: [8080], latency: 1s}", [Delay, Nothing]),
+            ("latency: {nodes: server/all, ports: [9090], latency: 1s}", [Nothing, Nothing]),
         ]);
     }
 
@@ -149,6 +153,8 @@ mod long {
             ("loss: {nodes: server/all, loss: 100%}", [Failure, Failure]),
             ("reset: {nodes: server/all}", [Failure, Failure]),
             ("reject: {nodes: caller/all}", [Failure, Nothing]),
+            ("reject: {nodes: server/all, ports: [client]}", [Failure, Failure]),
+            ("reject: {nodes: server/all, clients: only}", [Nothing, Nothing]),
             ("partition: {isolate: server/all}", [Failure, Nothing]),
         ]);
     }

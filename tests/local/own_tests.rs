@@ -175,6 +175,26 @@ fn only_server_is_cut_off_from_its_clients() {
 }
 
 #[test]
+fn fault_of_a_port_spares_the_other_ports() {
+    let drill = |port: &str| {
+        let home = Home::new();
+        let scenario = format!(
+            "name: ports
+target: {{local: {{zones: {{dc1: 1}}}}}}
+workload: {{model: register, rate: 50/s}}
+faults: [{{at: 1s, for: 1s, inject: {{reset: {{nodes: n1, ports: [{port}]}}}}}}]
+checks: [{{availability: {{at_least: 99%}}}}]"
+        );
+        home.write("s.yaml", &scenario);
+        home.run("run s.yaml -v")
+    };
+    drill("client").expect(1, &["port client: connection reset"]);
+    drill("peer").expect(3, &["port peer: connection reset"]);
+    drill("admin").expect(2, &["port `admin` is not defined", "client, peer"]);
+    drill("7000").expect(2, &["use the names in the target's `ports`"]);
+}
+
+#[test]
 fn each_list_of_steps_has_env_and_until() {
     let step = |list: &str| {
         format!(

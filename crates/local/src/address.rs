@@ -11,6 +11,7 @@ use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpListener};
 use super::{Group, Options};
 use crate::error::Error;
 use firedrill_agent::proxy::{Front, Fronts, Listener};
+use firedrill_core::condition;
 use firedrill_record::history::traffic::Party;
 use firedrill_record::inventory::NodeId;
 
@@ -95,12 +96,17 @@ fn draw(options: &Options) -> Addresses {
 fn bind_all(addresses: &Addresses, fronts: &Fronts) -> Result<Vec<Listener>, Error> {
     let mut listening = Vec::new();
     for (node, ports) in addresses {
-        for port in ports.values() {
+        for (name, port) in ports {
             TcpListener::bind(port.listen)
                 .map_err(|source| Error::Occupied { address: port.listen, source })?;
             for (address, for_clients) in [(port.peer, false), (port.client, true)] {
-                let front =
-                    Front { address, node: node.clone(), backend: port.listen, for_clients };
+                let front = Front {
+                    address,
+                    node: node.clone(),
+                    port: condition::Port::Name(name.clone()),
+                    backend: port.listen,
+                    for_clients,
+                };
                 listening.push(fronts.listen(&front).map_err(Error::Proxy)?);
             }
         }

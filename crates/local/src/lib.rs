@@ -338,10 +338,13 @@ impl RunningTarget {
         }
         let this = Peer::Node(node.clone());
         let silent = self.silent.lock();
-        self.peers().filter(|peer| !silent.contains(peer)).all(|peer| {
-            !self.switchboard.requested(&this, &peer).has_faults()
-                && !self.switchboard.requested(&peer, &this).has_faults()
-        })
+        let ports = self.switchboard.faulted_ports();
+        let has_faults = |from: &Peer, to: &Peer| {
+            let mut ports = ports.iter().map(Some).chain([None]);
+            ports.any(|port| self.switchboard.requested(from, to, port).has_faults())
+        };
+        let mut peers = self.peers().filter(|peer| !silent.contains(peer));
+        peers.all(|peer| !has_faults(&this, &peer) && !has_faults(&peer, &this))
     }
 }
 

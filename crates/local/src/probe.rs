@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout};
 
 use firedrill_agent::proxy::Fronts;
 use firedrill_core::condition::measurement::Measurement;
-use firedrill_core::condition::{Delivery, Link, Peer};
+use firedrill_core::condition::{Delivery, Link, Peer, Port};
 use firedrill_record::quantity::Bandwidth;
 
 /// A link counts as cut if no data arrives within this time.
@@ -25,12 +25,15 @@ const BURST: Duration = Duration::from_millis(150);
 pub(super) struct LinkRequest {
     pub from: Peer,
     pub to: Peer,
+    /// `None`: the traffic of the ports that have no faults of their own.
+    pub port: Option<Port>,
     pub link: Link,
 }
 
 impl LinkRequest {
     fn finding(&self, is_confirmed: bool, what: impl std::fmt::Display) -> Measurement {
-        Measurement { text: format!("{} -> {}: {what}", self.from, self.to), is_confirmed }
+        let port = self.port.as_ref().map(|port| format!(", port {port}")).unwrap_or_default();
+        Measurement { text: format!("{} -> {}{port}: {what}", self.from, self.to), is_confirmed }
     }
 }
 
@@ -41,7 +44,7 @@ pub(super) async fn measure(
     reverse: &LinkRequest,
 ) -> Vec<Measurement> {
     let started_at = Instant::now();
-    let [near, far] = match fronts.probe(&forward.from, &forward.to) {
+    let [near, far] = match fronts.probe(&forward.from, &forward.to, forward.port.as_ref()) {
         Ok(ends) => ends,
         Err(e) => return vec![forward.finding(false, format!("cannot be measured: {e}"))],
     };

@@ -18,7 +18,7 @@ use super::node::{LocalNode, State};
 use super::probe::{self, LinkRequest, ms};
 use firedrill_agent::process::{Member, stopped_threads};
 use firedrill_core::condition::measurement::{Measurement, confirmed, refuted};
-use firedrill_core::condition::{Life, Link, Links, Peer, Replaced};
+use firedrill_core::condition::{Life, Link, Links, Peer, Port, Replaced};
 use firedrill_record::inventory::NodeId;
 use firedrill_target::{Proof, TargetError};
 
@@ -56,19 +56,28 @@ impl RunningTarget {
     /// `control`: also measure one healthy link.
     async fn prove_links(&self, id: &NodeId, control: bool) -> Vec<Measurement> {
         let this = Peer::Node(id.clone());
-        let request = |from: &Peer, to: &Peer| LinkRequest {
+        let request = |from: &Peer, to: &Peer, port: Option<&Port>| LinkRequest {
             from: from.clone(),
             to: to.clone(),
-            link: self.switchboard.requested(from, to),
+            port: port.cloned(),
+            link: self.switchboard.requested(from, to, port),
         };
+        let both_ways =
+            |peer: &Peer, port| (request(peer, &this, port), request(&this, peer, port));
         let replaced = self.replaced().get(id).cloned().unwrap_or_default();
         let is_unchanged = |(forward, reverse): &(LinkRequest, LinkRequest)| {
             let healed = replaced.iter().any(|old| old.involves(&forward.from));
             forward.link == Link::default() && reverse.link == Link::default() && !healed
         };
-        let pairs =
-            self.peers().filter(|p| *p != this).map(|p| (request(&p, &this), request(&this, &p)));
-        let (mut idle, mut due): (Vec<_>, Vec<_>) = pairs.partition(is_unchanged);
+        let mut ports = self.switchboard.faulted_ports();
+        ports.extend(replaced.iter().flat_map(Links::ports).cloned());
+        let (mut idle, mut due) = (vec![], vec![]);
+        for peer in self.peers().filter(|peer| *peer != this) {
+            let whole = both_ways(&peer, None);
+            if is_unchanged(&whole) { &mut idle } else { &mut due }.push(whole);
+            let of_ports = ports.iter().map(|port| both_ways(&peer, Some(port)));
+            due.extend(of_ports.filter(|pair| !is_unchanged(pair)));
+        }
         due.extend(idle.pop().filter(|_| control));
         let measured =
             due.iter().map(|(forward, reverse)| probe::measure(&self.fronts, forward, reverse));

@@ -1,5 +1,6 @@
 //! Creates the target of local processes from a scenario.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -9,7 +10,9 @@ use crate::{Group, Local, Options};
 use firedrill_core::condition::Condition;
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::{self as scenario, EnvValue, TargetKind, Template};
-use firedrill_target::provider::{Inspection, Platform, Prepared, Provider, Request, RunPaths};
+use firedrill_target::provider::{
+    Inspection, Platform, Prepared, Provider, Request, RunPaths, undefined_port,
+};
 use firedrill_target::{Refused, Target, TargetError};
 
 /// The arguments of a node of the embedded store.
@@ -40,9 +43,17 @@ struct Machine(scenario::Local);
 
 impl Platform for Machine {
     fn cannot(&self, _node: &NodeId, condition: &Condition) -> Option<String> {
-        crate::cannot(condition).or_else(|| {
-            condition.calls.dependencies().into_iter().find_map(|to| cannot_intercept(&self.0, to))
-        })
+        let parts = self.0.parts();
+        let ports = BTreeSet::from_iter(parts.iter().flat_map(|(_, part)| part.ports.iter()));
+        crate::cannot(condition).or_else(|| undefined_port(ports.into_iter(), condition)).or_else(
+            || {
+                condition
+                    .calls
+                    .dependencies()
+                    .into_iter()
+                    .find_map(|to| cannot_intercept(&self.0, to))
+            },
+        )
     }
 
     fn describe(&self) -> String {

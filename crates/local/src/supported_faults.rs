@@ -36,14 +36,19 @@ pub fn cannot(condition: &Condition) -> Option<String> {
     if let Some(reason) = target::disks::conflict(condition).or_else(|| missing(&condition.drive)) {
         return Some(reason);
     }
-    let mut peers = links.from.keys().chain(links.to.keys());
-    let outside = peers.any(|peer| matches!(peer, Peer::Outside(_)));
-    if outside || !links.ports_from.is_empty() || !links.ports_to.is_empty() {
+    if links.peers().iter().any(|peer| matches!(peer, Peer::Outside(_))) {
         return docker(
-            "its proxies can only cut entire links; for ports and outside hosts, use a target \
-             with network namespaces",
+            "its proxies see no traffic with outside hosts; use a target with network namespaces",
         );
     }
+    if links.ports().iter().any(|port| matches!(port, Port::Number(_))) {
+        return Some(
+            "its ports get their numbers when the drill starts; use the names in the target's \
+             `ports`"
+                .into(),
+        );
+    }
+    let links = links.on_any_port();
     let mut all = links.from.values().chain(links.to.values());
     let sees_packets = |link: &Link| link.has_random_faults() || link.delivery == Delivery::Reject;
     match all.any(sees_packets) {

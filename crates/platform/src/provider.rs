@@ -263,9 +263,7 @@ pub fn undefined_port<'a>(
     condition: &Condition,
 ) -> Option<String> {
     let known: Vec<&str> = known.map(String::as_str).collect();
-    let links = &condition.links;
-    let mut ports = links.ports_from.values().chain(links.ports_to.values()).flatten();
-    let unknown = ports.find_map(|port| match port {
+    let unknown = condition.links.ports().into_iter().find_map(|port| match port {
         Port::Name(name) if !known.contains(&name.as_str()) => Some(name),
         Port::Name(_) | Port::Number(_) => None,
     })?;

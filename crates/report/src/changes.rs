@@ -29,10 +29,8 @@ pub fn of_fault(fault: &FaultSpan, conditions: &BTreeMap<NodeId, Condition>) -> 
 
 fn state(condition: &Condition, is_victim: bool) -> Option<NodeState> {
     let Condition { life, links, machine, .. } = condition;
-    let has_cuts = links.from.values().chain(links.to.values()).any(is_cut)
-        || !links.ports_from.is_empty()
-        || !links.ports_to.is_empty()
-        || links.confined;
+    let Links { from, to, confined, .. } = links.on_any_port();
+    let has_cuts = confined || from.values().chain(to.values()).any(is_cut);
     let (links, commands, calls) = (Links::default(), BTreeSet::new(), Default::default());
     let is_indirect = Condition { links, commands, calls, ..condition.clone() }.is_healthy();
     match life {
@@ -86,6 +84,7 @@ fn describe(condition: &Condition) -> String {
     let others = [
         ("ports cut from", !links.ports_from.is_empty(), fields(&links.ports_from)),
         ("ports cut to", !links.ports_to.is_empty(), fields(&links.ports_to)),
+        ("faults of ports", !links.by_port.is_empty(), fields(&links.by_port)),
         ("cut off from other hosts", links.confined, String::new()),
         ("resources", !load.is_healthy(), fields(load)),
         ("disk", !disk.is_healthy(), fields(disk)),

@@ -68,19 +68,25 @@ pub fn tally(runs: &[RunReport], colour: Colour) -> String {
     out + &repetitions::text(runs)
 }
 
+/// Of the cases of test suites, keeps only the first failures. The case of their program counts the others.
+fn shown_cases(run: &RunReport) -> Vec<&CaseReport> {
+    let mut cases = vec![];
+    let mut suite_failures = 0;
+    for case in &run.cases {
+        if !case.is_of_suite() {
+            cases.push(case);
+        } else if case.status == Status::Fail && suite_failures < SUITE_FAILURES_MAX {
+            suite_failures += 1;
+            cases.push(case);
+        }
+    }
+    cases
+}
+
 /// Renders one run with this title.
 fn summary(run: &RunReport, name: &str, detail: Detail, colour: Colour) -> String {
     let is_full = detail == Detail::Figures;
-    let mut all = Vec::from_iter(&run.cases);
-    // The case of their program counts those that are left out.
-    let mut suite_failures = 0;
-    all.retain(|case| {
-        if is_full || !case.is_of_suite() {
-            return true;
-        }
-        suite_failures += usize::from(case.status == Status::Fail);
-        case.status == Status::Fail && suite_failures <= SUITE_FAILURES_MAX
-    });
+    let all = if is_full { Vec::from_iter(&run.cases) } else { shown_cases(run) };
     let (mut problems, passed): (Vec<_>, Vec<_>) =
         all.into_iter().partition(|case| case.status != Status::Pass);
     problems.sort_by_key(|case| std::cmp::Reverse(case.status));
@@ -148,7 +154,8 @@ fn problems(run: &RunReport, name: &str, colour: Colour) -> String {
     }
     let is_problem =
         |case: &&CaseReport| matches!(case.status, Status::Fail | Status::Inconclusive);
-    let cases = run.cases.iter().filter(is_problem).filter(|c| !run.follows_from_early_end(c));
+    let cases = shown_cases(run).into_iter().filter(is_problem);
+    let cases = cases.filter(|case| !run.follows_from_early_end(case));
     let room = SCREEN.saturating_sub(end.len());
     [cases::render(run, cases.collect(), Some(room), colour), end].concat().join("\n") + "\n"
 }

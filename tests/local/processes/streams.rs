@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use firedrill::agent::process::Roster;
 use firedrill::agent::proxy::{Front, Fronts, Switchboard};
-use firedrill::condition::{Link, Links, Peer};
+use firedrill::condition::{Link, Links, Peer, Port};
 use firedrill::inventory::NodeId;
 use firedrill::quantity::{Bandwidth, Span};
 use firedrill_testkit::ports;
@@ -25,7 +25,13 @@ pub async fn front() -> (Arc<Switchboard>, Fronts, SocketAddr, TcpListener) {
     let backend = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let backend_address = backend.local_addr().unwrap();
     let free = ports::address();
-    let front = Front { address: free, node, backend: backend_address, for_clients: true };
+    let front = Front {
+        address: free,
+        node,
+        port: Port::Name("client".into()),
+        backend: backend_address,
+        for_clients: true,
+    };
     fronts.serve(fronts.listen(&front).unwrap());
     (board, fronts, free, backend)
 }

@@ -10,14 +10,14 @@ use firedrill_core::condition::{Condition, Link, Links, Peer};
 /// Returns true if a condition requires more than a packet filter, and therefore depends on how the agent shapes
 /// traffic.
 pub fn is_shaped(condition: &Condition) -> bool {
-    let links = &condition.links;
+    let links = &condition.links.on_any_port();
     links.from.iter().any(|(peer, link)| received(peer, *link).is_shaped())
         || sent(links).values().chain(links.gateways.values().flatten()).any(Link::is_shaped)
 }
 
 /// Returns true if an agent uses netem for a condition, where the kernel has it.
 pub fn uses_netem(condition: &Condition) -> bool {
-    let links = &condition.links;
+    let links = &condition.links.on_any_port();
     sent(links).values().chain(links.gateways.values().flatten()).any(Link::prefers_shaper)
 }
 
@@ -37,13 +37,14 @@ pub fn cannot_shape(condition: &Condition, shaping: &Shaping) -> Option<String> 
     if !is_shaped(condition) {
         return None;
     }
+    let links = condition.links.on_any_port();
     match shaping {
         Shaping::Nothing(reason) | Shaping::Unfiltered(reason) => {
             Some(format!("traffic shaping is not available: {reason}"))
         }
         // The agent's own shaper supports delays of any length, and only delays add up.
         Shaping::Tap(_) => None,
-        Shaping::Netem => sent(&condition.links).into_iter().find_map(|(peer, link)| {
+        Shaping::Netem => sent(&links).into_iter().find_map(|(peer, link)| {
             Some(format!("{}, towards {peer}", check_netem_link(&link).err()?))
         }),
     }
@@ -51,7 +52,8 @@ pub fn cannot_shape(condition: &Condition, shaping: &Shaping) -> Option<String> 
 
 /// Returns the part of the packet filter that a condition needs and an agent lacks, with the remedy.
 pub fn missing_feature(condition: &Condition, features: Features) -> Option<String> {
-    let links = || condition.links.to.values().chain(condition.links.from.values());
+    let Links { to, from, .. } = condition.links.on_any_port();
+    let links = || to.values().chain(from.values());
     let error = if !features.rewriting && !condition.dns.is_healthy() {
         NetworkError::NoRewriting
     } else if !features.rejecting && links().any(|link| link.delivery.is_refusal()) {

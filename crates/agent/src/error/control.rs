@@ -51,6 +51,9 @@ pub enum ControlError {
     /// The agent's hello lacks the gateways, without which a node cannot be confined.
     #[error("its agent does not report the gateways that must stay reachable; {UPGRADE}")]
     NoGateways,
+    /// The agent is of a version that can only cut single ports.
+    #[error("its agent supports `ports` only for partitions; {UPGRADE}")]
+    NoPortFaults,
     /// The order to confine the node failed.
     #[error("cannot change its links to other hosts: {0}")]
     Confine(Box<ControlError>),

@@ -1,6 +1,5 @@
 //! Errors inside the network agent. The runner receives their messages.
 
-use std::collections::BTreeSet;
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -47,8 +46,6 @@ pub(crate) enum NetworkError {
     ReadRules(io::Error),
     #[error("cannot count packets: {0}")]
     CountPackets(io::Error),
-    #[error("ports {0:?} support only cuts")]
-    PortsOnlyCut(BTreeSet<u16>),
     #[error("incoming traffic supports only a bandwidth limit")]
     IncomingOnlyLimited,
     /// Contains the reason from the agent's hello.

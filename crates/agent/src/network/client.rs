@@ -27,6 +27,7 @@ pub async fn serve_client(options: SessionOptions) -> Result<ExitReason, AgentEr
         knows_gateways: false,
         knows_silence: false,
         keeps_ready: false,
+        shapes_ports: false,
         features: Default::default(),
     };
     run_session(options, &hello, &mut Client { prober }).await

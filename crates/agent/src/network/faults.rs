@@ -265,6 +265,7 @@ impl NetworkFaults {
         let counted = |(fault, packets): (&LinkFault, u64)| Counted {
             peers: fault.peers.clone(),
             way: fault.way,
+            ports: fault.ports.clone(),
             packets,
         };
         Ok(self.links.iter().zip(packets).map(counted).collect())
@@ -281,10 +282,6 @@ impl NetworkFaults {
     }
 
     fn validate(&self, links: &[LinkFault]) -> Result<(), NetworkError> {
-        let cut = |fault: &&LinkFault| fault.link == Link::CUT;
-        if let Some(fault) = links.iter().find(|fault| !fault.ports.is_empty() && !cut(fault)) {
-            return Err(NetworkError::PortsOnlyCut(fault.ports.clone()));
-        }
         let mut shaped = BTreeSet::new();
         for fault in links.iter().filter(|fault| fault.link.is_shaped()) {
             let Link { delivery, bandwidth, .. } = fault.link;
@@ -305,7 +302,7 @@ impl NetworkFaults {
                 .iter()
                 .filter(|_| matches!(fault.scope, Scope::Peer | Scope::Shared(_)));
             if let Some(duplicate) =
-                peers.find(|peer| !shaped.insert((fault.way, peer.to_canonical())))
+                peers.find(|peer| !shaped.insert((fault.way, peer.to_canonical(), &fault.ports)))
             {
                 return Err(NetworkError::ShapedTwice(*duplicate));
             }
@@ -368,7 +365,7 @@ impl NetworkFaults {
         self.netem.prepare(netem_links, max_mtu(attachments))?;
         if let Some(shaper) = &self.shaper {
             let replaces = |new: &LinkFault, old: &LinkFault| {
-                (new.way, new.gateway()) == (old.way, old.gateway())
+                (new.way, new.gateway(), &new.ports) == (old.way, old.gateway(), &old.ports)
                     && !new.peers.is_disjoint(&old.peers)
             };
             let kept =

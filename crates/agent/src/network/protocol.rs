@@ -54,6 +54,9 @@ pub struct Hello {
     /// Whether it knows [`Order::KeepReady`] and [`Order::DropConnections`].
     #[serde(default)]
     pub keeps_ready: bool,
+    /// Whether it applies every fault to single ports, and not only cuts.
+    #[serde(default)]
+    pub shapes_ports: bool,
     /// What its packet filter can do.
     #[serde(default)]
     pub features: Features,
@@ -263,7 +266,7 @@ pub struct LinkFault {
     /// Direction of the traffic.
     pub way: Direction,
     /// Restricts the fault to TCP and UDP traffic on these ports, whichever end listens there. Empty means all
-    /// traffic. Traffic of single ports can only be cut.
+    /// traffic. If several faults shape a packet, the first one in the list applies.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub ports: BTreeSet<u16>,
     /// The fault.
@@ -334,9 +337,15 @@ impl LinkFault {
             && self.link.delivery == Delivery::Pass
     }
 
-    /// Returns true if both select the same packets by their addresses.
+    /// Returns true if both select the same packets by their addresses and ports.
     pub(super) fn has_same_peers(&self, other: &LinkFault) -> bool {
         (&self.peers, self.way, self.gateway()) == (&other.peers, other.way, other.gateway())
+            && self.ports == other.ports
+    }
+
+    /// Returns true if its `ports` include the traffic between these two ports.
+    pub(super) fn covers_ports(&self, ends: [u16; 2]) -> bool {
+        self.ports.is_empty() || ends.iter().any(|port| self.ports.contains(port))
     }
 
     /// Its gateway, if it has one.
@@ -346,6 +355,9 @@ impl LinkFault {
 
     /// Returns true if the fault applies to traffic between this address and this port of the node.
     pub fn covers(&self, remote: SocketAddr, local_port: u16) -> bool {
+        if !self.covers_ports([remote.port(), local_port]) {
+            return false;
+        }
         if let Some(gateway) = self.gateway() {
             return gateway.contains(remote) && (!self.spares_servers() || local_port >= EPHEMERAL);
         }
@@ -485,6 +497,9 @@ pub struct Counted {
     pub peers: BTreeSet<IpAddr>,
     /// Direction of the traffic.
     pub way: Direction,
+    /// The ports of the fault, if it does not affect all.
+    #[serde(default)]
+    pub ports: BTreeSet<u16>,
     /// Number of packets that the rules matched.
     pub packets: u64,
 }

@@ -86,6 +86,7 @@ impl NetworkAgent {
             knows_gateways: true,
             knows_silence: true,
             keeps_ready: true,
+            shapes_ports: true,
             features: self.faults.as_ref().map(NetworkFaults::features).unwrap_or_default(),
         })
     }

@@ -25,7 +25,7 @@ use super::switchboard::Switchboard;
 use crate::AgentError;
 use crate::open_files::{has_room, is_exhausted, with_reserve};
 use crate::process::Roster;
-use firedrill_core::condition::Peer;
+use firedrill_core::condition::{Peer, Port};
 use firedrill_record::history::calls::ProxyError;
 use firedrill_record::history::traffic::{Party, Route};
 use firedrill_record::inventory::NodeId;
@@ -113,10 +113,15 @@ impl Fronts {
 
     /// Returns both ends of a connection over the link from `caller` to `node`, for a measurement. It is open at once,
     /// also over a cut, and its traffic is not counted.
-    pub fn probe(&self, caller: &Peer, node: &Peer) -> io::Result<[TcpStream; 2]> {
+    pub fn probe(
+        &self,
+        caller: &Peer,
+        node: &Peer,
+        port: Option<&Port>,
+    ) -> io::Result<[TcpStream; 2]> {
         let ((near, from), (to, far)) =
             (with_reserve(connected_pair)?, with_reserve(connected_pair)?);
-        self.0.spawn(relay(from, to, self.0.path(caller, node, Counter::default())).boxed());
+        self.0.spawn(relay(from, to, self.0.path(caller, node, port, Counter::default())).boxed());
         Ok([near, far])
     }
 
@@ -134,8 +139,8 @@ impl Shared {
         self.tasks.spawn(self.closing.clone().run_until_cancelled_owned(task));
     }
 
-    fn path(&self, caller: &Peer, node: &Peer, counter: Counter) -> Path {
-        let link = |from, to| self.board.live_link(from, to);
+    fn path(&self, caller: &Peer, node: &Peer, port: Option<&Port>, counter: Counter) -> Path {
+        let link = |from, to| self.board.live_link(from, to, port);
         Path { counter, forward: link(caller, node), backward: link(node, caller) }
     }
 
@@ -180,14 +185,15 @@ impl Shared {
         stream: TcpStream,
         from: SocketAddr,
     ) {
-        let Front { address, ref node, backend, for_clients } = listener.front;
+        let Front { address, ref node, ref port, backend, for_clients } = listener.front;
         let peer =
             if for_clients { Peer::Clients } else { self.dialers.identify(from, address).await };
         tracing::debug!(%peer, %node, front = %address, "connection");
         let (counter, proxy) =
             (self.counter(&peer, node, backend.port()), self.board.callers.of(&peer));
         let may_be_call = counter.is_some() && !for_clients;
-        let mut path = self.path(&peer, &Peer::Node(node.clone()), counter.unwrap_or_default());
+        let mut path =
+            self.path(&peer, &Peer::Node(node.clone()), Some(port), counter.unwrap_or_default());
         let is_direct = path.is_healthy();
         let forward = |stream| {
             serve(stream, backend, path, &self.board.meter, |error| {

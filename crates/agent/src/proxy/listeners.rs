@@ -19,7 +19,7 @@ use tokio::sync::watch;
 
 use super::socket::Lookup;
 use super::switchboard::Switchboard;
-use firedrill_core::condition::{Delivery, Peer};
+use firedrill_core::condition::{Delivery, Peer, Port};
 use firedrill_record::history::calls::ProxyError;
 use firedrill_record::inventory::NodeId;
 
@@ -39,6 +39,8 @@ pub struct Front {
     pub address: SocketAddr,
     /// The node behind it.
     pub node: NodeId,
+    /// The name of the node's port.
+    pub port: Port,
     /// Address of the node.
     pub backend: SocketAddr,
     /// True for a client front, which does not identify clients.
@@ -187,7 +189,7 @@ impl Listeners {
                     let callers =
                         if listener.front.for_clients { &[Peer::Clients] } else { &peers[..] };
                     let address = listener.front.address;
-                    match listener.set_open(listens || self.is_cut(id, callers)) {
+                    match listener.set_open(listens || self.is_cut(&listener.front, callers)) {
                         Ok(_) if node.phase == Phase::Killing => {}
                         Ok(resets) => (0..resets).for_each(|_| {
                             let proxy = self.board.callers.of(&Peer::Clients);
@@ -207,9 +209,10 @@ impl Listeners {
         nodes.values().filter_map(|node| node.next_poll).fold(now + OTHERWISE, Instant::min)
     }
 
-    fn is_cut(&self, node: &NodeId, callers: &[Peer]) -> bool {
-        let node = Peer::Node(node.clone());
-        let drops = |from, to| self.board.requested(from, to).delivery == Delivery::Drop;
+    fn is_cut(&self, front: &Front, callers: &[Peer]) -> bool {
+        let node = Peer::Node(front.node.clone());
+        let link = |from, to| self.board.requested(from, to, Some(&front.port));
+        let drops = |from, to| link(from, to).delivery == Delivery::Drop;
         callers.iter().any(|caller| drops(caller, &node) || drops(&node, caller))
     }
 }

@@ -3,7 +3,8 @@
 //! Invariant: the link from `a` to `b` combines `a`'s condition for traffic to `b` with `b`'s condition for traffic
 //! from `a`. A node's link to itself is always healthy.
 
-use std::collections::{BTreeMap, HashMap};
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -13,7 +14,7 @@ use super::callers::Callers;
 use super::delay::Bucket;
 use super::meter::Meter;
 use crate::plaintext::Tap;
-use firedrill_core::condition::{Link, Links, Peer};
+use firedrill_core::condition::{Link, Links, Peer, Port};
 use firedrill_record::inventory::NodeId;
 
 /// All directed links between the nodes of a run, and between each node and the clients.
@@ -31,9 +32,18 @@ pub struct Switchboard {
 
 #[derive(Debug, Default)]
 struct LinkState {
-    link: watch::Sender<Link>,
+    /// The state for each port that was used. `None`: for traffic without a port of a node.
+    by_port: Mutex<HashMap<Option<Port>, watch::Sender<Link>>>,
     power_loss: watch::Sender<()>,
     bucket: Arc<Mutex<Bucket>>,
+}
+
+impl LinkState {
+    /// `link`: the state of the port, if it was not used before.
+    fn subscribe(&self, port: Option<&Port>, link: Link) -> watch::Receiver<Link> {
+        let mut by_port = self.by_port.lock();
+        by_port.entry(port.cloned()).or_insert_with(|| watch::Sender::new(link)).subscribe()
+    }
 }
 
 /// A directed link, as its connections see it.
@@ -76,8 +86,10 @@ impl Switchboard {
         let changed = Peer::Node(node.clone());
         for ((from, to), live) in &self.live {
             if from != to && (*from == changed || *to == changed) {
-                let link = effective(&requested, from, to);
-                live.link.send_if_modified(|old| std::mem::replace(old, link) != link);
+                for (port, state) in &*live.by_port.lock() {
+                    let link = effective(&requested, from, to, port.as_ref());
+                    state.send_if_modified(|old| std::mem::replace(old, link) != link);
+                }
             }
         }
         previous.unwrap_or_default()
@@ -93,21 +105,32 @@ impl Switchboard {
     pub fn heal(&self) {
         self.requested.lock().clear();
         for live in self.live.values() {
-            live.link.send_if_modified(|old| std::mem::take(old) != Link::default());
+            for state in live.by_port.lock().values() {
+                state.send_if_modified(|old| std::mem::take(old) != Link::default());
+            }
         }
     }
 
-    /// Returns the state of a link that the conditions require.
-    pub fn requested(&self, from: &Peer, to: &Peer) -> Link {
-        effective(&self.requested.lock(), from, to)
+    /// Returns the state of a link that the conditions require, for the traffic of one port or for all traffic.
+    pub fn requested(&self, from: &Peer, to: &Peer, port: Option<&Port>) -> Link {
+        effective(&self.requested.lock(), from, to, port)
+    }
+
+    /// The ports that have faults of their own at any node.
+    pub fn faulted_ports(&self) -> BTreeSet<Port> {
+        self.requested.lock().values().flat_map(Links::ports).cloned().collect()
     }
 
     /// Returns a live link. Peers outside this run have a link that is always healthy.
-    pub(super) fn live_link(&self, from: &Peer, to: &Peer) -> LiveLink {
+    pub(super) fn live_link(&self, from: &Peer, to: &Peer, port: Option<&Port>) -> LiveLink {
         let healthy = || self.live.get(&(Peer::Clients, Peer::Clients));
-        let live = self.live.get(&(from.clone(), to.clone())).or_else(healthy);
+        let live = self.live.get(&(from.clone(), to.clone()));
+        // While this lock is held, `set` cannot miss the state of a new port.
+        let requested = self.requested.lock();
+        let link = live.map_or_else(Link::default, |_| effective(&requested, from, to, port));
+        let live = live.or_else(healthy);
         let live_link = |live: &LinkState| LiveLink {
-            link: live.link.subscribe(),
+            link: live.subscribe(port, link),
             power_loss: live.power_loss.subscribe(),
             bucket: live.bucket.clone(),
             tap: matches!((from, to), (Peer::Node(a), Peer::Node(b)) if a != b)
@@ -119,17 +142,27 @@ impl Switchboard {
     /// Sets a link's live state to something other than the conditions require, to simulate a broken proxy.
     #[doc(hidden)]
     pub fn sabotage(&self, from: &Peer, to: &Peer, link: Link) {
-        self.live[&(from.clone(), to.clone())].link.send_replace(link);
+        let mut by_port = self.live[&(from.clone(), to.clone())].by_port.lock();
+        by_port.entry(None).or_default().send_replace(link);
     }
 }
 
-fn effective(requested: &BTreeMap<NodeId, Links>, from: &Peer, to: &Peer) -> Link {
-    let links_of = |peer: &Peer| match peer {
-        Peer::Node(id) => requested.get(id),
-        Peer::Clients | Peer::Outside(_) => None,
+fn effective(
+    requested: &BTreeMap<NodeId, Links>,
+    from: &Peer,
+    to: &Peer,
+    port: Option<&Port>,
+) -> Link {
+    let links_of = |peer: &Peer| {
+        let Peer::Node(id) = peer else { return None };
+        let links = requested.get(id)?;
+        match port {
+            Some(port) if links.ports().contains(port) => Some(Cow::Owned(links.on_port(port))),
+            _ => Some(Cow::Borrowed(links)),
+        }
     };
-    let sent = links_of(from).and_then(|links| links.to.get(to)).copied().unwrap_or_default();
-    let arrives = links_of(to).and_then(|links| links.from.get(from)).copied().unwrap_or_default();
+    let sent = links_of(from).and_then(|links| links.to.get(to).copied()).unwrap_or_default();
+    let arrives = links_of(to).and_then(|links| links.from.get(from).copied()).unwrap_or_default();
     match from == to {
         true => Link::default(),
         false => sent.join(arrives),
@@ -154,12 +187,12 @@ mod tests {
         board.set(&"a".into(), &to_b);
         board.set(&"b".into(), &from_a);
         let both = delayed.join(Link::CUT);
-        assert_eq!(*board.live_link(&node("a"), &node("b")).link.borrow(), both);
-        assert_eq!(*board.live_link(&node("b"), &node("a")).link.borrow(), Link::default());
+        assert_eq!(*board.live_link(&node("a"), &node("b"), None).link.borrow(), both);
+        assert_eq!(*board.live_link(&node("b"), &node("a"), None).link.borrow(), Link::default());
         board.set(&"b".into(), &Links::default());
-        assert_eq!(*board.live_link(&node("a"), &node("b")).link.borrow(), delayed);
+        assert_eq!(*board.live_link(&node("a"), &node("b"), None).link.borrow(), delayed);
         board.heal();
-        assert_eq!(*board.live_link(&node("a"), &node("b")).link.borrow(), Link::default());
+        assert_eq!(*board.live_link(&node("a"), &node("b"), None).link.borrow(), Link::default());
     }
 
     #[test]
@@ -167,8 +200,25 @@ mod tests {
         let board = Switchboard::new(&["a".into()]);
         let cut = Links { from: [(Peer::Clients, Link::CUT)].into(), ..Links::default() };
         board.set(&"a".into(), &cut);
-        assert_eq!(*board.live_link(&Peer::Clients, &node("a")).link.borrow(), Link::CUT);
-        assert_eq!(*board.live_link(&node("a"), &Peer::Clients).link.borrow(), Link::default());
+        assert_eq!(*board.live_link(&Peer::Clients, &node("a"), None).link.borrow(), Link::CUT);
+        assert_eq!(
+            *board.live_link(&node("a"), &Peer::Clients, None).link.borrow(),
+            Link::default()
+        );
+    }
+
+    #[test]
+    fn fault_of_a_port_spares_the_other_ports() {
+        let board = Switchboard::new(&["a".into()]);
+        let [client, admin] = ["client", "admin"].map(|name| Port::Name(name.into()));
+        let live = |port| board.live_link(&Peer::Clients, &node("a"), Some(port)).link;
+        let open_before = live(&client);
+        let cut = Links::cut([Peer::Clients].into_iter());
+        board.set(&"a".into(), &cut.only_on(&[client.clone()].into()));
+        assert_eq!(*open_before.borrow(), Link::CUT);
+        assert_eq!(*live(&admin).borrow(), Link::default());
+        board.heal();
+        assert_eq!(*open_before.borrow(), Link::default());
     }
 
     #[test]
@@ -176,6 +226,6 @@ mod tests {
         let board = Switchboard::new(&["a".into()]);
         let cut = Links { from: [(node("a"), Link::CUT)].into(), ..Links::default() };
         board.set(&"a".into(), &cut);
-        assert_eq!(*board.live_link(&node("a"), &node("a")).link.borrow(), Link::default());
+        assert_eq!(*board.live_link(&node("a"), &node("a"), None).link.borrow(), Link::default());
     }
 }

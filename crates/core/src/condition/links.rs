@@ -1,6 +1,6 @@
 //! Network faults of a node, by the peer of each link.
 //!
-//! Cuts of single ports are stored separately from links, because they say nothing about the other traffic.
+//! Faults of single ports are stored separately from links, because they say nothing about the other traffic.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU16;
@@ -86,6 +86,9 @@ pub struct Links {
     /// Ports whose traffic to each peer is cut.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub ports_to: BTreeMap<Peer, BTreeSet<Port>>,
+    /// The other faults that affect only one port. These have no faults of ports themselves.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub by_port: BTreeMap<Port, Links>,
     /// Whether the node is also cut off from all hosts that are neither nodes nor clients, except its Kubernetes node.
     /// Only the Kubernetes target applies this.
     #[serde(default, skip_serializing_if = "super::is_false")]
@@ -129,6 +132,7 @@ impl Links {
         let others = [&self.from_others, &self.to_others];
         let mut all = self.from.values().chain(self.to.values()).chain(others);
         all.any(|link| link.delivery != Delivery::Pass || !is_none(&link.loss))
+            || self.by_port.values().any(Links::stops_packets)
     }
 
     /// Adds the distances to other zones. Unlike in [`Links::join`], the delays add up.
@@ -141,13 +145,64 @@ impl Links {
                 }
             }
         }
+        for links in self.by_port.values_mut() {
+            links.add_distances(distances);
+        }
+    }
+
+    /// The peers to which the node's links have a fault, on all ports or on some.
+    pub fn peers(&self) -> BTreeSet<&Peer> {
+        let whole = self.from.keys().chain(self.to.keys());
+        let cut = self.ports_from.keys().chain(self.ports_to.keys());
+        whole.chain(cut).chain(self.by_port.values().flat_map(Links::peers)).collect()
     }
 
     /// Returns true if there is a fault between the node and this peer.
     pub fn involves(&self, peer: &Peer) -> bool {
-        let ports = self.ports_from.contains_key(peer) || self.ports_to.contains_key(peer);
-        ports || self.from.contains_key(peer) || self.to.contains_key(peer)
+        self.peers().contains(peer)
     }
+
+    /// The ports that have faults of their own.
+    pub fn ports(&self) -> BTreeSet<&Port> {
+        let cut = self.ports_from.values().chain(self.ports_to.values()).flatten();
+        cut.chain(self.by_port.keys()).collect()
+    }
+
+    /// Limits faults of all traffic to these ports. No ports stand for all.
+    #[must_use]
+    pub fn only_on(self, ports: &BTreeSet<Port>) -> Links {
+        if ports.is_empty() || self.is_healthy() {
+            return self;
+        }
+        let by_port = ports.iter().map(|port| (port.clone(), self.clone())).collect();
+        Links { by_port, ..Links::default() }
+    }
+
+    /// Returns the faults that affect all ports.
+    #[must_use]
+    pub fn on_all_ports(&self) -> Links {
+        Links { ports_from: [].into(), ports_to: [].into(), by_port: [].into(), ..self.clone() }
+    }
+
+    /// Returns all faults that the traffic of this port meets, as faults of whole links.
+    #[must_use]
+    pub fn on_port(&self, port: &Port) -> Links {
+        let cuts = |by_peer: &Ports| {
+            let cut = by_peer.iter().filter(|(_, ports)| ports.contains(port));
+            cut.map(|(peer, _)| (peer.clone(), Link::CUT)).collect()
+        };
+        let cut =
+            Links { from: cuts(&self.ports_from), to: cuts(&self.ports_to), ..Links::default() };
+        self.on_all_ports().join(cut).join(self.by_port.get(port).cloned().unwrap_or_default())
+    }
+
+    /// Returns the faults that the traffic of any port meets, as faults of whole links.
+    #[must_use]
+    pub fn on_any_port(&self) -> Links {
+        let ports = self.ports().into_iter();
+        ports.fold(self.on_all_ports(), |all, port| all.join(self.on_port(port)))
+    }
+
     /// Adds a fault to the traffic to this peer.
     pub fn send(&mut self, to: Peer, link: Link) {
         add_link(&mut self.to, to, link);
@@ -164,6 +219,7 @@ impl Links {
             to: join_links(self.to, other.to),
             ports_from: join_ports(self.ports_from, other.ports_from),
             ports_to: join_ports(self.ports_to, other.ports_to),
+            by_port: join_by_port(self.by_port, other.by_port),
             confined: self.confined || other.confined,
             from_others: self.from_others.join(other.from_others),
             to_others: self.to_others.join(other.to_others),
@@ -180,6 +236,19 @@ fn join_ports(mut a: Ports, b: Ports) -> Ports {
     }
     a.retain(|_, ports| !ports.is_empty());
     a
+}
+
+/// Combines the faults of each port.
+pub fn join_by_port<P: Ord>(
+    mut all: BTreeMap<P, Links>,
+    others: impl IntoIterator<Item = (P, Links)>,
+) -> BTreeMap<P, Links> {
+    for (port, links) in others {
+        let earlier = all.remove(&port).unwrap_or_default();
+        all.insert(port, earlier.join(links));
+    }
+    all.retain(|_, links| !links.is_healthy());
+    all
 }
 
 /// A port, given as a number or as the name that the target defines for it.

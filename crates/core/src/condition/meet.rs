@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::links::{GatewayLinks, Link, Links, Peer, Port};
+use super::links::{GatewayLinks, Link, Links, Peer, Port, join_by_port};
 use firedrill_record::inventory::NodeId;
 
 impl Link {
@@ -39,10 +39,11 @@ impl Links {
     pub fn in_common<'a>(all: impl IntoIterator<Item = &'a Links>) -> Links {
         let all = all.into_iter().cloned();
         all.reduce(|a, b| Links {
-            from: meet_by_peer(&a.from, &b.from),
-            to: meet_by_peer(&a.to, &b.to),
-            ports_from: meet_by_peer(&a.ports_from, &b.ports_from),
-            ports_to: meet_by_peer(&a.ports_to, &b.ports_to),
+            from: meet_by_key(&a.from, &b.from),
+            to: meet_by_key(&a.to, &b.to),
+            ports_from: meet_by_key(&a.ports_from, &b.ports_from),
+            ports_to: meet_by_key(&a.ports_to, &b.ports_to),
+            by_port: meet_by_key(&a.by_port, &b.by_port),
             confined: a.confined && b.confined,
             from_others: a.from_others.meet(b.from_others),
             to_others: a.to_others.meet(b.to_others),
@@ -54,7 +55,10 @@ impl Links {
     /// Returns the faults that the links to all of these nodes have in common, as faults of the link to `peer`.
     #[must_use]
     pub fn common_toward(&self, nodes: &[&NodeId], peer: &Peer) -> Links {
+        let by_port = self.by_port.iter();
+        let by_port = by_port.map(|(port, links)| (port.clone(), links.common_toward(nodes, peer)));
         Links {
+            by_port: join_by_port(BTreeMap::new(), by_port),
             from: toward(&self.from, nodes, peer),
             to: toward(&self.to, nodes, peer),
             ports_from: toward(&self.ports_from, nodes, peer),
@@ -88,9 +92,18 @@ impl Meet for BTreeSet<Port> {
     }
 }
 
-fn meet_by_peer<T: Meet>(a: &BTreeMap<Peer, T>, b: &BTreeMap<Peer, T>) -> BTreeMap<Peer, T> {
+impl Meet for Links {
+    fn common(&self, other: &Links) -> Links {
+        Links::in_common([self, other])
+    }
+    fn is_empty_fault(&self) -> bool {
+        self.is_healthy()
+    }
+}
+
+fn meet_by_key<K: Ord + Clone, T: Meet>(a: &BTreeMap<K, T>, b: &BTreeMap<K, T>) -> BTreeMap<K, T> {
     let common =
-        a.iter().filter_map(|(peer, faults)| Some((peer.clone(), faults.common(b.get(peer)?))));
+        a.iter().filter_map(|(key, faults)| Some((key.clone(), faults.common(b.get(key)?))));
     common.filter(|(_, common)| !common.is_empty_fault()).collect()
 }
 

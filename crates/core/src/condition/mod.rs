@@ -40,7 +40,7 @@ pub use clock::ClockSkew;
 pub use dns::{Dns, InvalidPattern, NamePattern, Resolution};
 pub use drive::{Drive, Stall};
 pub use gateway::Gateway;
-pub use links::{Delivery, GatewayLinks, Link, Links, Peer, Port};
+pub use links::{Delivery, GatewayLinks, Link, Links, Peer, Port, join_by_port};
 pub use machine::{Closed, Controller, Machine, Power, Taint, TaintEffect};
 pub use replaced::Replaced;
 pub use replaced::Revision;

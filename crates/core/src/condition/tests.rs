@@ -123,9 +123,13 @@ fn condition() -> impl Strategy<Value = Condition> {
             confined,
             from_others,
             to_others,
-            gateways: Default::default(),
+            ..Links::default()
         },
     );
+    let links = (links, self::links(), ports()).prop_map(|(links, to, ports)| {
+        let ports = ports.into_values().flatten().collect();
+        links.join(Links { to, ..Links::default() }.only_on(&ports))
+    });
     let clock = prop::sample::select(&["0s", "5s", "-5s", "-7s"][..])
         .prop_map(|skew| skew.parse::<ClockSkew>().unwrap());
     let resolution = prop_oneof![
@@ -229,6 +233,7 @@ fn is_at_most(a: &Condition, b: &Condition) -> bool {
         && a.dns.names.iter().all(|(name, held)| b.dns.names.get(name) >= Some(held))
         && ports(&a.links.ports_from, &b.links.ports_from)
         && ports(&a.links.ports_to, &b.links.ports_to)
+        && a.links.ports().iter().all(|p| links(&a.links.on_port(p).to, &b.links.on_port(p).to))
         && links(&a.links.from, &b.links.from)
         && links(&a.links.to, &b.links.to)
         && a.calls.faults.is_subset(&b.calls.faults)

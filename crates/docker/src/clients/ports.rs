@@ -5,7 +5,7 @@ use std::num::NonZeroU16;
 
 use crate::discovery::discover::DiscoveredNode;
 use crate::error::Error;
-use firedrill_core::condition::{Links, Peer, Port};
+use firedrill_core::condition::{Links, Peer, Port, join_by_port};
 use firedrill_record::inventory::NodeId;
 
 /// The number of a named port.
@@ -82,27 +82,33 @@ pub(crate) fn check(named: &BTreeMap<String, PortNumber>, nodes: &[&NodeId]) -> 
 
 /// Replaces each port name with the numbers that it has at the two ends of a link.
 pub(crate) fn replace_names(links: &mut Links, node: &NodeId, ports: &BTreeMap<NodeId, Ports>) {
+    let numbers = |port: &Port, peer: &Peer| -> BTreeSet<Port> {
+        let Port::Name(name) = port else { return [port.clone()].into() };
+        let ends: Vec<&Ports> = match peer {
+            Peer::Node(peer) => [node, peer].into_iter().filter_map(|n| ports.get(n)).collect(),
+            Peer::Clients => ports.get(node).into_iter().collect(),
+            Peer::Outside(_) => ports.values().collect(),
+        };
+        let named = ends.iter().filter_map(|ports| ports.get(name));
+        named.filter_map(|n| NonZeroU16::new(*n)).map(Port::Number).collect()
+    };
     for by_peer in [&mut links.ports_from, &mut links.ports_to] {
         for (peer, cut) in by_peer.iter_mut() {
-            let ends: Vec<&Ports> = match peer {
-                Peer::Node(peer) => [node, peer].into_iter().filter_map(|n| ports.get(n)).collect(),
-                Peer::Clients => ports.get(node).into_iter().collect(),
-                Peer::Outside(_) => ports.values().collect(),
-            };
-            let numbers = |port: &Port| -> BTreeSet<Port> {
-                match port {
-                    Port::Number(_) => [port.clone()].into(),
-                    Port::Name(name) => {
-                        let named = ends.iter().filter_map(|ports| ports.get(name));
-                        named.filter_map(|n| NonZeroU16::new(*n)).map(Port::Number).collect()
-                    }
-                }
-            };
-            *cut = cut.iter().flat_map(numbers).collect();
+            *cut = cut.iter().flat_map(|port| numbers(port, peer)).collect();
         }
         // An empty set would mean all ports.
         by_peer.retain(|_, cut| !cut.is_empty());
     }
+    let mut by_number = vec![];
+    for (port, faults) in &links.by_port {
+        for peer in faults.peers() {
+            let mut link = Links::default();
+            link.receive(peer.clone(), faults.from.get(peer).copied().unwrap_or_default());
+            link.send(peer.clone(), faults.to.get(peer).copied().unwrap_or_default());
+            by_number.extend(numbers(port, peer).into_iter().map(|port| (port, link.clone())));
+        }
+    }
+    links.by_port = join_by_port(BTreeMap::new(), by_number);
 }
 
 #[cfg(test)]

@@ -21,7 +21,7 @@ pub(crate) enum NodeError {
     NoOwnVolume,
     #[error(
         "container {container} has no memory limit, so `oom: true` would fill the memory of its \
-         machine; give it one with `mem_limit` or `--memory`"
+         machine; give it one in its Compose file, or with `--memory`"
     )]
     NoMemoryLimit { container: String },
     #[error(

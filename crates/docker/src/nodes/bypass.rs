@@ -8,6 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::num::NonZeroU16;
 
 use parking_lot::Mutex;
 
@@ -118,16 +119,11 @@ impl Bypasses {
 /// Whether a node's link to a port of a peer has a fault that traffic through the host avoids. `crossed`: the links of
 /// the peer and, if they apply, those of the node, whose faults of clients affect that traffic.
 fn is_bypassed(links: &Links, peer: &NodeId, port: u16, crossed: &[&Links]) -> bool {
+    let Some(port) = NonZeroU16::new(port).map(Port::Number) else { return false };
     let fault = |links: &Links, peer: &Peer, is_outgoing: bool| {
-        let (by_peer, ports) = match is_outgoing {
-            true => (&links.to, &links.ports_to),
-            false => (&links.from, &links.ports_from),
-        };
-        let is_port = |cut: &Port| matches!(cut, Port::Number(number) if number.get() == port);
-        match ports.get(peer).is_some_and(|cut| cut.iter().any(is_port)) {
-            true => Link::CUT,
-            false => by_peer.get(peer).copied().unwrap_or_default(),
-        }
+        let Links { to, from, .. } = links.on_port(&port);
+        let by_peer = if is_outgoing { to } else { from };
+        by_peer.get(peer).copied().unwrap_or_default()
     };
     [true, false].into_iter().any(|is_outgoing| {
         // What the node sends, the peer receives.

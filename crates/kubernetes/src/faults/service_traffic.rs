@@ -197,7 +197,7 @@ impl Services<'_> {
         id: &NodeId,
         state: &NodeState,
     ) -> Option<Measurement> {
-        let links = &state.agents.network.links;
+        let links = state.agents.network.links.on_any_port();
         let has_pod_faults = !links.from_others.is_healthy()
             || !links.to_others.is_healthy()
             || self.context.members.keys().any(|other| links.involves(&Peer::Node(other.clone())));

@@ -10,7 +10,7 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::context::Context;
-use firedrill_core::condition::{Condition, Life, Peer, Port};
+use firedrill_core::condition::{Condition, Life, Links, Peer, Port};
 use firedrill_core::event::EventKind;
 use firedrill_judge::traffic::{Share, unreached_warnings};
 use firedrill_record::history::run::Run;
@@ -254,31 +254,42 @@ impl<'a> TrafficRecorder<'a> {
     pub fn record_scope(&self, fault: u32, conditions: &BTreeMap<NodeId, Condition>) {
         let mut scope = FaultScope::default();
         (scope.fault, scope.is_from_search) = (fault, self.options.is_trial);
-        let locations = self.book.locations();
         for (node, Condition { links, dns, .. }) in conditions {
-            let whole = links.from.keys().chain(links.to.keys());
-            let link =
-                |peer: &Peer, ports| FaultedLink::new(node.clone(), Some(party(peer)), ports);
-            scope.links.extend(whole.map(|peer| link(peer, BTreeSet::new())));
-            for (peer, ports) in links.ports_from.iter().chain(&links.ports_to) {
-                // A name may be that of a port of either end.
-                let ends = [Some(node), party(peer).node()].map(|end| locations.get(end?));
-                let numbers = ports.iter().flat_map(|port| match port {
-                    Port::Number(number) => [Some(number.get()), None],
-                    Port::Name(name) => ends.map(|end| end?.ports.get(name).copied()),
-                });
-                scope.links.insert(link(peer, numbers.flatten().collect()));
-            }
-            let others = || FaultedLink::new(node.clone(), None, BTreeSet::new());
-            let has_others = !links.from_others.is_healthy() || !links.to_others.is_healthy();
-            // Only an orchestrator adds peers that are no nodes.
-            let is_applied = self.target.orchestrator().is_some();
-            scope.links.extend((links.confined || has_others && is_applied).then(others));
+            scope.links.extend(self.faulted_links(node, links));
             scope.dns.extend((!dns.is_healthy()).then(|| node.clone()));
         }
         if !scope.links.is_empty() || !scope.dns.is_empty() {
             self.context.emit(EventKind::Traffic(TrafficObservation::Fault(scope)));
         }
+    }
+
+    /// The links of a node on which its faults act, with their ports.
+    fn faulted_links(&self, node: &NodeId, links: &Links) -> Vec<FaultedLink> {
+        // `None` stands for the peers that are no nodes. Only an orchestrator adds them.
+        let peers = |links: &Links| {
+            let has_others = !links.from_others.is_healthy() || !links.to_others.is_healthy();
+            let is_applied = links.confined || has_others && self.target.orchestrator().is_some();
+            let named = links.peers().into_iter().map(|peer| Some(party(peer)));
+            Vec::from_iter(named.chain(is_applied.then_some(None)))
+        };
+        let locations = self.book.locations();
+        let mut ports_by_peer = BTreeMap::<Option<Party>, BTreeSet<u16>>::new();
+        for port in links.ports() {
+            for peer in peers(&links.on_port(port)) {
+                // A name may be that of a port of either end.
+                let ends = [Some(node), peer.as_ref().and_then(Party::node)];
+                let numbers = ends.map(|end| match port {
+                    Port::Number(number) => Some(number.get()),
+                    Port::Name(name) => locations.get(end?)?.ports.get(name).copied(),
+                });
+                ports_by_peer.entry(peer).or_default().extend(numbers.into_iter().flatten());
+            }
+        }
+        // No ports stand for all.
+        let whole = peers(&links.on_all_ports()).into_iter().map(|peer| (peer, BTreeSet::new()));
+        ports_by_peer.extend(whole);
+        let link = |(peer, ports)| FaultedLink::new(node.clone(), peer, ports);
+        ports_by_peer.into_iter().map(link).collect()
     }
 }
 
@@ -294,7 +305,6 @@ fn party(peer: &Peer) -> Party {
 mod tests {
     use super::*;
     use crate::drill::fixture::Fixture;
-    use firedrill_core::condition::Links;
 
     fn observations(fixture: &Fixture) -> Vec<TrafficObservation> {
         let traffic = |event| if let EventKind::Traffic(it) = event { Some(it) } else { None };

@@ -1,5 +1,7 @@
 //! Faults of network links: latency, bandwidth limits, connection resets.
 
+use std::collections::BTreeSet;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -9,7 +11,7 @@ use super::selection::Selector;
 use super::{Effect, names};
 use crate::error::{FaultError, ValueError};
 use crate::values::host::validate_host;
-use firedrill_core::condition::{Delivery, Link, Peer};
+use firedrill_core::condition::{Delivery, Link, Peer, Port};
 use firedrill_record::inventory::NodeId;
 use firedrill_record::quantity::{Bandwidth, Span};
 
@@ -20,6 +22,8 @@ use firedrill_record::quantity::{Bandwidth, Span};
 pub struct Latency {
     /// The affected links.
     pub links: LinkEnds,
+    /// The affected ports. If empty, all traffic is affected.
+    pub ports: BTreeSet<Port>,
     /// Additional one-way latency.
     pub latency: Span,
     /// Maximum deviation of the additional latency in either direction.
@@ -66,6 +70,9 @@ struct RawLatency {
     /// `only`: affect only the links between `nodes` and the clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     clients: Option<OnlyClients>,
+    /// Affect only the traffic of these ports, by number or by name in the target, whichever end listens on them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    ports: BTreeSet<Port>,
     /// Additional one-way latency.
     latency: Span,
     /// Maximum deviation of the additional latency in either direction, uniformly distributed. Default: 0s.
@@ -88,8 +95,8 @@ impl TryFrom<RawLatency> for Latency {
         if raw.latency.0.is_zero() && raw.jitter.0.is_zero() {
             return Err(ValueError::ZeroLatency);
         }
-        let (latency, jitter, direction) = (raw.latency, raw.jitter, raw.direction);
-        Ok(Latency { links, latency, jitter, direction })
+        let RawLatency { ports, latency, jitter, direction, .. } = raw;
+        Ok(Latency { links, ports, latency, jitter, direction })
     }
 }
 
@@ -98,8 +105,8 @@ impl From<Latency> for RawLatency {
         let outside = spec.links.hosts();
         let clients = spec.links.clients();
         let (nodes, between) = spec.links.into();
-        let Latency { latency, jitter, direction, .. } = spec;
-        RawLatency { nodes, between, outside, clients, latency, jitter, direction }
+        let Latency { ports, latency, jitter, direction, .. } = spec;
+        RawLatency { nodes, between, outside, clients, ports, latency, jitter, direction }
     }
 }
 
@@ -237,6 +244,9 @@ pub struct BandwidthLimit {
     /// `only`: affect only the links between `nodes` and the clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clients: Option<OnlyClients>,
+    /// Affect only the traffic of these ports, by number or by name in the target, whichever end listens on them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub ports: BTreeSet<Port>,
     /// Maximum bandwidth of each link, in each direction.
     pub rate: Bandwidth,
     /// The affected direction. Default: both.
@@ -277,6 +287,9 @@ pub struct Refusal {
     /// `only`: affect only the links between `nodes` and the clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clients: Option<OnlyClients>,
+    /// Affect only the traffic of these ports, by number or by name in the target, whichever end listens on them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub ports: BTreeSet<Port>,
 }
 
 impl Refusal {

@@ -35,6 +35,16 @@ impl Direction {
     }
 }
 
+/// Suffix for the description of a fault. Empty if it affects all ports.
+pub(super) fn describe_ports(ports: &BTreeSet<Port>) -> String {
+    let ports: Vec<String> = ports.iter().map(Port::to_string).collect();
+    match &ports[..] {
+        [] => String::new(),
+        [port] => format!(" (only port {port})"),
+        _ => format!(" (only ports {})", ports.join(", ")),
+    }
+}
+
 /// The fault of a link in one direction.
 #[derive(Debug, Clone)]
 pub enum LinkFault {

@@ -73,10 +73,11 @@ pub use runbook::{Runbook, RunbookSteps, Switchover};
 pub use selection::{Leader, Leaders, Selector};
 pub use surge::Surge;
 
-use firedrill_core::condition::{Condition, Delivery, Drive, Life};
+use firedrill_core::condition::{Condition, Delivery, Drive, Life, Port};
 use firedrill_record::catalogue::{Entry, entries};
 use firedrill_record::inventory::Groups;
 use firedrill_record::inventory::{Inventory, NodeId};
+use link_faults::describe_ports;
 use machine::MachineAction;
 use resources::PerNodeFault;
 
@@ -233,12 +234,28 @@ impl<'a> Parts<'a> {
     fn packets(name: &'static str, packets: &'a Packets) -> Parts<'a> {
         let effect = |selector: &mut Selector| packets.effect(selector);
         Parts::new(name, packets.links.selections(), packets.describe(), effect)
+            .only_on(&packets.ports)
     }
 
     fn refusal(name: &'static str, refusal: &'a Refusal, delivery: Delivery) -> Parts<'a> {
         let description = refusal.describe(delivery, &refusal.nodes.to_string());
         let effect = move |selector: &mut Selector| refusal.effect(selector, delivery);
-        Parts::new(name, from_ref(&refusal.nodes), description, effect)
+        Parts::new(name, from_ref(&refusal.nodes), description, effect).only_on(&refusal.ports)
+    }
+
+    /// Limits a network fault to these ports, if there are any.
+    fn only_on(self, ports: &'a BTreeSet<Port>) -> Parts<'a> {
+        let on_all_ports = self.effect;
+        let effect = move |selector: &mut Selector| {
+            let mut effect = on_all_ports(selector)?;
+            effect.what.push_str(&describe_ports(ports));
+            for condition in effect.conditions.values_mut() {
+                condition.links = std::mem::take(&mut condition.links).only_on(ports);
+            }
+            Ok(effect)
+        };
+        let description = self.description + &describe_ports(ports);
+        Parts { description, effect: Box::new(effect), ..self }
     }
 
     /// Changes what the effect expects of the orchestrator.
@@ -273,10 +290,12 @@ impl Spec {
             }
             Spec::Latency(l) => {
                 Parts::new("latency", l.links.selections(), l.describe(), |s| l.effect(s))
+                    .only_on(&l.ports)
             }
             Spec::Bandwidth(b) => {
                 let description = b.describe(&b.nodes.to_string());
                 Parts::new("bandwidth", from_ref(&b.nodes), description, |s| b.effect(s))
+                    .only_on(&b.ports)
             }
             Spec::Loss(packets::Loss(p)) => Parts::packets("loss", p),
             Spec::Duplicate(packets::Duplicate(p)) => Parts::packets("duplicate", p),

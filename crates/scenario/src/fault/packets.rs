@@ -2,6 +2,8 @@
 //!
 //! The names and parameters are those of Chaos Mesh's `NetworkChaos`.
 
+use std::collections::BTreeSet;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -11,7 +13,7 @@ use super::link_faults::Direction;
 use super::nodes::Nodes;
 use super::selection::Selector;
 use crate::error::{FaultError, ValueError};
-use firedrill_core::condition::Link;
+use firedrill_core::condition::{Link, Port};
 use firedrill_record::quantity::{Ratio, Span};
 
 /// A fault that affects random packets on some links.
@@ -19,6 +21,8 @@ use firedrill_record::quantity::{Ratio, Span};
 pub struct Packets {
     /// The affected links.
     pub links: LinkEnds,
+    /// The affected ports. If empty, all traffic is affected.
+    pub ports: BTreeSet<Port>,
     /// The effect on each link.
     pub link: Link,
     /// The affected direction.
@@ -46,13 +50,15 @@ impl Packets {
     fn new(
         ends: Ends,
         clients: Option<OnlyClients>,
+        ports: BTreeSet<Port>,
         link: Link,
         direction: Direction,
     ) -> Result<Packets, ValueError> {
         if !link.has_random_faults() {
             return Err(ValueError::ZeroProbability);
         }
-        Ok(Packets { links: LinkEnds::try_from(ends)?.with_clients(clients)?, link, direction })
+        let links = LinkEnds::try_from(ends)?.with_clients(clients)?;
+        Ok(Packets { links, ports, link, direction })
     }
 }
 
@@ -78,6 +84,9 @@ struct RawLoss {
     /// `only`: affect only the links between `nodes` and the clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     clients: Option<OnlyClients>,
+    /// Affect only the traffic of these ports, by number or by name in the target, whichever end listens on them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    ports: BTreeSet<Port>,
     /// Only the traffic of `nodes` with these external hosts: addresses, or host names that the nodes resolve.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     outside: Vec<String>,
@@ -96,13 +105,14 @@ impl TryFrom<RawLoss> for Loss {
     type Error = ValueError;
     fn try_from(raw: RawLoss) -> Result<Self, ValueError> {
         let link = Link { loss: raw.loss, correlation: raw.correlation, ..Link::default() };
-        let packets = Packets::new((raw.nodes, raw.between), raw.clients, link, raw.direction)?;
+        let packets =
+            Packets::new((raw.nodes, raw.between), raw.clients, raw.ports, link, raw.direction)?;
         Ok(Loss(Packets { links: packets.links.with_hosts(raw.outside)?, ..packets }))
     }
 }
 
 impl From<Loss> for RawLoss {
-    fn from(Loss(Packets { links, link, direction }): Loss) -> Self {
+    fn from(Loss(Packets { links, ports, link, direction }): Loss) -> Self {
         let outside = links.hosts();
         let clients = links.clients();
         let (nodes, between) = links.into();
@@ -110,6 +120,7 @@ impl From<Loss> for RawLoss {
             nodes,
             between,
             clients,
+            ports,
             outside,
             loss: link.loss,
             correlation: link.correlation,
@@ -138,6 +149,9 @@ struct RawDuplicate {
     /// `only`: affect only the links between `nodes` and the clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     clients: Option<OnlyClients>,
+    /// Affect only the traffic of these ports, by number or by name in the target, whichever end listens on them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    ports: BTreeSet<Port>,
     /// Percentage of packets to duplicate, such as 10%.
     duplicate: Ratio,
     /// How strongly the outcome for a packet depends on the previous one. Higher values cause bursts with the same
@@ -154,18 +168,20 @@ impl TryFrom<RawDuplicate> for Duplicate {
     fn try_from(raw: RawDuplicate) -> Result<Self, ValueError> {
         let link =
             Link { duplicate: raw.duplicate, correlation: raw.correlation, ..Link::default() };
-        Packets::new((raw.nodes, raw.between), raw.clients, link, raw.direction).map(Duplicate)
+        Packets::new((raw.nodes, raw.between), raw.clients, raw.ports, link, raw.direction)
+            .map(Duplicate)
     }
 }
 
 impl From<Duplicate> for RawDuplicate {
-    fn from(Duplicate(Packets { links, link, direction }): Duplicate) -> Self {
+    fn from(Duplicate(Packets { links, ports, link, direction }): Duplicate) -> Self {
         let clients = links.clients();
         let (nodes, between) = links.into();
         RawDuplicate {
             nodes,
             between,
             clients,
+            ports,
             duplicate: link.duplicate,
             correlation: link.correlation,
             direction,
@@ -193,6 +209,9 @@ struct RawCorrupt {
     /// `only`: affect only the links between `nodes` and the clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     clients: Option<OnlyClients>,
+    /// Affect only the traffic of these ports, by number or by name in the target, whichever end listens on them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    ports: BTreeSet<Port>,
     /// Percentage of packets to corrupt by flipping one bit, such as 10%.
     corrupt: Ratio,
     /// How strongly the outcome for a packet depends on the previous one. Higher values cause bursts with the same
@@ -208,18 +227,20 @@ impl TryFrom<RawCorrupt> for Corrupt {
     type Error = ValueError;
     fn try_from(raw: RawCorrupt) -> Result<Self, ValueError> {
         let link = Link { corrupt: raw.corrupt, correlation: raw.correlation, ..Link::default() };
-        Packets::new((raw.nodes, raw.between), raw.clients, link, raw.direction).map(Corrupt)
+        Packets::new((raw.nodes, raw.between), raw.clients, raw.ports, link, raw.direction)
+            .map(Corrupt)
     }
 }
 
 impl From<Corrupt> for RawCorrupt {
-    fn from(Corrupt(Packets { links, link, direction }): Corrupt) -> Self {
+    fn from(Corrupt(Packets { links, ports, link, direction }): Corrupt) -> Self {
         let clients = links.clients();
         let (nodes, between) = links.into();
         RawCorrupt {
             nodes,
             between,
             clients,
+            ports,
             corrupt: link.corrupt,
             correlation: link.correlation,
             direction,
@@ -247,6 +268,9 @@ struct RawReorder {
     /// `only`: affect only the links between `nodes` and the clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     clients: Option<OnlyClients>,
+    /// Affect only the traffic of these ports, by number or by name in the target, whichever end listens on them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    ports: BTreeSet<Port>,
     /// Percentage of packets that overtake others, such as 10%.
     reorder: Ratio,
     /// Additional one-way latency of the packets that are overtaken. Must be above 0s.
@@ -276,18 +300,20 @@ impl TryFrom<RawReorder> for Reorder {
             jitter: raw.jitter,
             ..Link::default()
         };
-        Packets::new((raw.nodes, raw.between), raw.clients, link, raw.direction).map(Reorder)
+        Packets::new((raw.nodes, raw.between), raw.clients, raw.ports, link, raw.direction)
+            .map(Reorder)
     }
 }
 
 impl From<Reorder> for RawReorder {
-    fn from(Reorder(Packets { links, link, direction }): Reorder) -> Self {
+    fn from(Reorder(Packets { links, ports, link, direction }): Reorder) -> Self {
         let clients = links.clients();
         let (nodes, between) = links.into();
         RawReorder {
             nodes,
             between,
             clients,
+            ports,
             reorder: link.reorder,
             correlation: link.correlation,
             latency: link.latency,

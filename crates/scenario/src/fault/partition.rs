@@ -9,7 +9,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::link::{OnlyClients, client_links};
-use super::link_faults::{Direction, LinkFault, LinkFaults};
+use super::link_faults::{Direction, LinkFault, LinkFaults, describe_ports};
 use super::nodes::{Nodes, Zone};
 use super::selection::Selector;
 use super::{Effect, names};
@@ -208,12 +208,7 @@ impl Partition {
 
     /// Describes the direction, the ports, and whether clients are affected.
     fn describe_options(&self) -> String {
-        let ports: Vec<String> = self.ports.iter().map(Port::to_string).collect();
-        let ports = match &ports[..] {
-            [] => String::new(),
-            [port] => format!(" (only port {port})"),
-            _ => format!(" (only ports {})", ports.join(", ")),
-        };
+        let ports = describe_ports(&self.ports);
         let clients = if self.clients { ", also from the clients" } else { "" };
         format!("{}{ports}{clients}", self.direction.describe())
     }

@@ -61,8 +61,7 @@ pub fn effect_time(fault: &PlannedFault, plan: &Plan, groups: &Groups) -> Durati
 fn links(effect: &Effect) -> impl Iterator<Item = (&NodeId, Option<&NodeId>)> {
     effect.conditions.iter().flat_map(|(node, condition)| {
         let links = &condition.links;
-        let whole = links.from.keys().chain(links.to.keys());
-        let peers = whole.chain(links.ports_from.keys()).chain(links.ports_to.keys());
+        let peers = links.peers().into_iter();
         let peers = peers.map(|peer| if let Peer::Node(peer) = peer { Some(peer) } else { None });
         peers.chain(links.confined.then_some(None)).map(move |peer| (node, peer))
     })

@@ -168,7 +168,7 @@ fn errors_are_reported_together_in_order() {
     13 |     inject: {latency: {nodes: one, latency: 10ms, jiter: 5ms}}
        |                                                   ^^^^^
        |
-       = did you mean `jitter`? known: nodes, between, outside, latency, jitter, direction
+       = did you mean `jitter`? known: nodes, between, outside, clients, ports, latency, jitter, direction
 
     drill.yaml:15:5: unknown name `linearisable`
        |

@@ -12,7 +12,8 @@ pub(super) enum Unsupported {
     )]
     PartOfSite { node: NodeId, site: String, zone: String },
     #[error(
-        "single ports cannot be cut between sites; cut whole sites, or select the nodes of one"
+        "a fault with `ports` cannot act between sites; remove `ports`, or select the links of one \
+         site"
     )]
     Ports,
     #[error(

@@ -129,22 +129,20 @@ impl Layout {
         }
 
         let remote = self.remote_links(site, node, links)?;
-        // A cut of single ports works only within a site.
-        let ports = |all: &BTreeMap<Peer, BTreeSet<Port>>| {
-            let kept = within(&own.name, all);
-            if kept.len() == all.len() { Ok(kept) } else { Err(Unsupported::Ports) }
-        };
+        // A fault of single ports works only within a site.
+        let of_ports = Links { from: [].into(), to: [].into(), ..links.clone() };
+        let is_remote =
+            |peer: &&Peer| matches!(peer, Peer::Node(id) if id.within(&own.name).is_none());
+        if of_ports.peers().iter().any(is_remote) {
+            return Err(Unsupported::Ports);
+        }
         // Other hosts include those of other sites, whose callers apply a delay or a loss, too.
         let has_faults = remote.values().flatten().any(Link::has_faults);
         let others = |link: Link| if has_faults { link.delivery_only() } else { link };
         let links = Links {
-            from: within(&own.name, &links.from),
-            to: within(&own.name, &links.to),
-            ports_from: ports(&links.ports_from)?,
-            ports_to: ports(&links.ports_to)?,
             from_others: others(links.from_others),
             to_others: others(links.to_others),
-            ..links.clone()
+            ..links_within(&own.name, links)
         };
         let calls = self.calls(site, node, &condition.calls)?;
         Ok(Split { local: Condition { links, calls, ..condition.clone() }, remote })
@@ -242,6 +240,19 @@ fn within<T: Clone>(site: &str, all: &BTreeMap<Peer, T>) -> BTreeMap<Peer, T> {
         other => Some(other.clone()),
     };
     all.iter().filter_map(|(peer, value)| Some((local(peer)?, value.clone()))).collect()
+}
+
+/// Keeps the links to the nodes of a site, under their names there.
+fn links_within(site: &str, links: &Links) -> Links {
+    let by_port = links.by_port.iter();
+    Links {
+        from: within(site, &links.from),
+        to: within(site, &links.to),
+        ports_from: within(site, &links.ports_from),
+        ports_to: within(site, &links.ports_to),
+        by_port: by_port.map(|(port, links)| (port.clone(), links_within(site, links))).collect(),
+        ..links.clone()
+    }
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ mod cluster_paths;
 mod collector;
 mod dns;
 mod partial_cuts;
+mod port_faults;
 mod prove;
 mod receivers;
 mod wiring;

@@ -69,9 +69,7 @@ impl NodeNetwork {
     }
 
     fn hosts(&self) -> BTreeSet<String> {
-        let Links { from, to, ports_from, ports_to, .. } = &self.links;
-        let peers = from.keys().chain(to.keys()).chain(ports_from.keys()).chain(ports_to.keys());
-        let outside = peers.filter_map(|peer| match peer {
+        let outside = self.links.peers().into_iter().filter_map(|peer| match peer {
             Peer::Outside(host) => Some(host.clone()),
             Peer::Node(_) | Peer::Clients => None,
         });

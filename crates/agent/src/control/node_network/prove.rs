@@ -69,7 +69,7 @@ pub trait Topology: Sync {
 }
 
 /// Returns the clients' end of the links; `None` if it cannot be measured.
-fn client_side(topology: &dyn Topology) -> Option<ClientSide<'_>> {
+pub(super) fn client_side(topology: &dyn Topology) -> Option<ClientSide<'_>> {
     let agent = topology.client_agent().map(ClientSide::Agent);
     agent.or_else(|| topology.prober().map(ClientSide::Runner))
 }
@@ -88,6 +88,7 @@ impl NodeNetwork {
         let (cut_findings, cuts) = self.prove_cuts(topology, id, &node).await;
         let (dns_findings, names) = self.prove_dns(&node).await;
         findings.extend(cut_findings.into_iter().chain(dns_findings));
+        findings.extend(self.prove_ports(topology, id, &node).await);
         findings.extend(self.prove_calls().filter(|_| place.running));
         (findings, ProvenRevisions { links: self.replaced_links.revision(), cuts, names })
     }
@@ -113,11 +114,12 @@ impl NodeNetwork {
         for peer in peers.chain(clients) {
             let [from, to] = measured_here(links, &peer);
             let earlier = || self.replaced_links.iter().flat_map(|old| measured_here(old, &peer));
-            // If ports of a link are cut, its other traffic must still pass.
-            let has_no_port_cuts =
-                !links.ports_from.contains_key(&peer) && !links.ports_to.contains_key(&peer);
+            // If ports of a link have faults, its other traffic must still pass.
+            let has_port_faults = links.ports_from.contains_key(&peer)
+                || links.ports_to.contains_key(&peer)
+                || links.by_port.values().any(|links| links.involves(&peer));
             let settled =
-                has_no_port_cuts && earlier().chain([from, to]).all(|link| link.is_healthy());
+                !has_port_faults && earlier().chain([from, to]).all(|link| link.is_healthy());
             let was_refusing = earlier().any(|link| link.delivery.is_refusal());
             if settled { &mut idle } else { &mut due }.push((peer, from, to, was_refusing));
         }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use parking_lot::{Mutex, MutexGuard};
 
 use super::collector::CallCollector;
+use super::port_faults::by_number;
 use super::{ClusterPaths, NetworkLocation, NodeNetwork};
 use crate::control::network::Agent;
 use crate::control::shaping::{received, sent};
@@ -243,17 +244,40 @@ impl NodeNetwork {
         if self.held == links && !self.stale {
             return Ok(());
         }
+        let shapes_ports = |fault: &LinkFault| !fault.ports.is_empty() && fault.link != Link::CUT;
+        if !agent.hello.shapes_ports && links.iter().any(shapes_ports) {
+            return Err(ControlError::NoPortFaults);
+        }
         let held = agent.request(Order::Hold(links.clone())).await;
         held.map_err(|cause| ControlError::LinkFaults(cause.into()))?;
         (self.held, self.stale) = (links, false);
         Ok(())
     }
 
-    /// Converts link faults to the form that the node's agent applies. Cuts are applied at both ends of a link; delays
-    /// and bandwidth limits once, where traffic is sent. Clients have no agent, so their delay is added to the answers,
-    /// and their bandwidth is limited at the node.
+    /// Converts link faults to the form that the node's agent applies. Those of single ports come first, and include
+    /// the faults of their whole link, because a packet passes only one shaper.
     fn link_faults(&self, wiring: &Wiring<'_>) -> Vec<LinkFault> {
-        let Wiring { links, place, addresses, ports, cluster, .. } = wiring;
+        let others = self.convert(&wiring.links, wiring);
+        let mut faults = vec![];
+        for (port, links) in by_number(&wiring.links, wiring.ports) {
+            let links = wiring.links.on_all_ports().join(links);
+            for mut fault in self.convert(&links, wiring) {
+                if !others.contains(&fault) {
+                    fault.segment.multicast = false;
+                    fault.ports.insert(port);
+                    faults.push(fault);
+                }
+            }
+        }
+        faults.extend(others);
+        faults
+    }
+
+    /// Converts the faults of whole links, and the cuts of ports. Cuts are applied at both ends of a link; delays and
+    /// bandwidth limits once, where traffic is sent. Clients have no agent, so their delay is added to the answers, and
+    /// their bandwidth is limited at the node.
+    fn convert(&self, links: &Links, wiring: &Wiring<'_>) -> Vec<LinkFault> {
+        let Wiring { place, addresses, ports, cluster, .. } = wiring;
         let (none, addresses) = (BTreeSet::new(), addresses.all().clone());
         let addresses_of = |peer: &Peer| match peer {
             Peer::Node(id) => addresses.get(id).unwrap_or(&none),

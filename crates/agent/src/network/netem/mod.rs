@@ -17,9 +17,7 @@
 mod probability;
 mod qdisc;
 
-use std::collections::BTreeSet;
 use std::io;
-use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 use rustix::io::Errno;
@@ -31,7 +29,7 @@ use super::netfilter::Lane as LaneDevices;
 use super::protocol::{Direction, LinkFault};
 use super::shaper::{Jitter, TestTap};
 use crate::error::NetemError;
-use firedrill_core::condition::{Gateway, Link};
+use firedrill_core::condition::Link;
 use firedrill_record::quantity::Span;
 
 /// Maximum time to wait for the frames in an unused lane.
@@ -93,7 +91,8 @@ pub(super) struct Netem {
 #[derive(Debug)]
 struct Lane {
     number: usize,
-    peers: (BTreeSet<IpAddr>, Option<Gateway>),
+    /// The fault for which it was created, which selects its packets.
+    first_fault: LinkFault,
     /// Index of the device where frames enter.
     entry: u32,
     settings: Settings,
@@ -175,16 +174,14 @@ impl Lane {
         create_veth_pair(&entry, &exit)?;
         // Dropping the lane removes the devices, so create it before the remaining steps.
         let index = index_of(&entry)?;
-        let (peers, link, jitter_state) =
-            ((fault.peers.clone(), fault.gateway()), fault.link, Jitter::default());
         let mut lane = Lane {
             number,
-            peers,
+            first_fault: fault.clone(),
             entry: index,
             settings,
-            jitter_state,
+            jitter_state: Jitter::default(),
             next_jitter_step: None,
-            link,
+            link: fault.link,
             remove_at: None,
         };
         bring_up(index, settings.mtu, QUEUE)?;
@@ -195,7 +192,7 @@ impl Lane {
     }
 
     fn serves(&self, fault: &LinkFault) -> bool {
-        self.remove_at.is_none() && self.peers.0 == fault.peers && self.peers.1 == fault.gateway()
+        self.remove_at.is_none() && self.first_fault.has_same_peers(fault)
     }
 
     /// Sends all settings to netem, with the current delay.

@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use super::batch::{Batch, Hook, Table};
-use super::expression::{End, Expressions, Transport, Version};
+use super::expression::{End, Expressions, Version};
 use super::refusals;
 use super::selector::{Selector, comment, selectors};
 use crate::network::interfaces::Interface;
@@ -148,29 +148,15 @@ fn cuts(batch: &mut Batch, links: &[LinkFault], direction: Direction, features: 
         if share == 0.0 {
             continue;
         }
-        let mut rule = |only: Option<(Transport, End, u16)>| {
-            batch.rule(table, name, &comment(number), |e| {
-                selector.write(e, direction, in_frame);
-                if let Some((protocol, end, port)) = only {
-                    e.port(protocol, end, port);
-                }
-                e.share(share);
-                e.count();
-                match selector.address().filter(|_| !in_frame && is_outgoing) {
-                    Some(peer) => drop_unnoticed(e, peer, features),
-                    None => drop_frame(e, direction),
-                }
-            });
-        };
-        if fault.ports.is_empty() {
-            rule(None);
-        }
-        for port in &fault.ports {
-            for protocol in [Transport::Tcp, Transport::Udp] {
-                rule(Some((protocol, End::Source, *port)));
-                rule(Some((protocol, End::Destination, *port)));
+        batch.rule(table, name, &comment(number), |e| {
+            selector.write(e, direction, in_frame);
+            e.share(share);
+            e.count();
+            match selector.address().filter(|_| !in_frame && is_outgoing) {
+                Some(peer) => drop_unnoticed(e, peer, features),
+                None => drop_frame(e, direction),
             }
-        }
+        });
     }
 }
 

@@ -4,7 +4,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use super::expression::{End, Expressions, Version};
+use super::expression::{End, Expressions, Transport, Version};
 use crate::network::protocol::{Direction, EPHEMERAL, LinkFault, Mac, Scope};
 use firedrill_core::condition::Gateway;
 
@@ -40,6 +40,8 @@ pub(super) struct Selector<'a> {
     pub number: usize,
     pub fault: &'a LinkFault,
     by: By,
+    /// The port and where the packet has it, if the fault is one of single ports.
+    port: Option<(Transport, End, u16)>,
 }
 
 /// The comment of a link's rule, before the index of the link.
@@ -68,12 +70,25 @@ pub(super) fn selectors(
         let hardware = fault.segment.hardware.iter();
         let hardware = hardware.flat_map(|mac| KINDS.map(|kind| By::Hardware(*mac, kind)));
         let multicast = KINDS.into_iter().filter(|_| fault.segment.multicast).map(By::Multicast);
-        addresses.into_iter().chain(hardware).chain(multicast).map(move |by| Selector {
-            number,
-            fault,
-            by,
+        addresses.into_iter().chain(hardware).chain(multicast).flat_map(move |by| {
+            port_matches(fault).into_iter().map(move |port| Selector { number, fault, by, port })
         })
     })
+}
+
+/// Each way in which a packet can have a port of the fault. `None` matches all packets.
+fn port_matches(fault: &LinkFault) -> Vec<Option<(Transport, End, u16)>> {
+    if fault.ports.is_empty() {
+        return vec![None];
+    }
+    let mut matches = vec![];
+    for port in &fault.ports {
+        for transport in [Transport::Tcp, Transport::Udp] {
+            matches
+                .extend([End::Source, End::Destination].map(|end| Some((transport, end, *port))));
+        }
+    }
+    matches
 }
 
 impl Selector<'_> {
@@ -88,6 +103,17 @@ impl Selector<'_> {
 
     /// Matches the packets that travel in this direction. `in_frame`: the rule is in the table of devices.
     pub fn write(&self, e: &mut Expressions, direction: Direction, in_frame: bool) {
+        self.write_peer(e, direction, in_frame);
+        if let Some((transport, end, port)) = self.port {
+            e.port(transport, end, port);
+            // Both ends may have the port, as in gossip protocols.
+            if matches!(end, End::Source) {
+                e.destination_port(port, false);
+            }
+        }
+    }
+
+    fn write_peer(&self, e: &mut Expressions, direction: Direction, in_frame: bool) {
         let (end, local) = match direction {
             Direction::In => (End::Source, End::Destination),
             Direction::Out => (End::Destination, End::Source),

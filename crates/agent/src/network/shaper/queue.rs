@@ -121,6 +121,7 @@ impl Queue {
         let links = self.links.iter().enumerate();
         self.by_address = links
             .filter(|(_, shaped)| matches!(shaped.fault.scope, Scope::Peer | Scope::Shared(_)))
+            .filter(|(_, shaped)| shaped.fault.ports.is_empty())
             .flat_map(|(at, ShapedLink { fault, .. })| {
                 fault.peers.iter().map(move |peer| ((fault.way, peer.to_canonical()), at))
             })
@@ -146,13 +147,14 @@ impl Queue {
         });
         let by_address =
             link.and_then(|(way, peer, _)| self.by_address.get(&(way, peer.ip())).copied());
-        let of_others = || {
+        let first_covering = |has_ports: bool| {
             let (way, peer, port) = link?;
-            self.links.iter().position(|s| s.fault.way == way && s.fault.covers(peer, port))
+            self.links.iter().position(|ShapedLink { fault, .. }| {
+                fault.way == way && fault.ports.is_empty() != has_ports && fault.covers(peer, port)
+            })
         };
-        let Some(at) =
-            by_address.or_else(of_others).or_else(|| self.by_hardware(interface_id, frame))
-        else {
+        let found = first_covering(true).or(by_address).or_else(|| first_covering(false));
+        let Some(at) = found.or_else(|| self.by_hardware(interface_id, frame)) else {
             // Its link has healed meanwhile. Drop frames that the TAP device itself sent.
             if arrives || sender(frame) == Some(interface_id.hardware) {
                 self.push(now, 0, interface_id, frame.to_vec());
@@ -190,9 +192,11 @@ impl Queue {
     fn by_hardware(&self, interface_id: InterfaceId, frame: &[u8]) -> Option<usize> {
         let receiver = receiver(frame)?;
         let is_multicast = receiver[0] & 1 == 1 && sender(frame) == Some(interface_id.hardware);
+        let ports = addresses(frame).map_or([0; 2], |ends| ends.map(|end| end.port()));
         self.links.iter().position(|ShapedLink { fault, .. }| {
             let segment = &fault.segment;
             fault.way == Direction::Out
+                && fault.covers_ports(ports)
                 && (segment.hardware.contains(&receiver) || is_multicast && segment.multicast)
         })
     }

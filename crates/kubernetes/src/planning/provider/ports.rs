@@ -97,8 +97,7 @@ pub(super) fn check_workload(
 
 /// Returns an error if a condition names a port whose number differs between pods.
 pub(super) fn ambiguous(ports: &Ports, condition: &Condition) -> Option<UnsupportedFault> {
-    let links = &condition.links;
-    links.ports_from.values().chain(links.ports_to.values()).flatten().find_map(|port| match port {
+    condition.links.ports().into_iter().find_map(|port| match port {
         Port::Name(name) if !ports.unambiguous.contains_key(name) => {
             Some(UnsupportedFault::AmbiguousPort(name.clone()))
         }

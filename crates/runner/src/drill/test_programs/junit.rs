@@ -297,7 +297,7 @@ mod tests {
     #[test]
     fn missing_old_and_broken_files_are_named() {
         assert_eq!(cases("none.xml", true), "it has written no file /none.xml");
-        assert_eq!(cases("pytest.txt", true), "/pytest.txt has no JUnit cases");
+        assert_eq!(cases("node.txt", true), "/node.txt has no JUnit cases");
         let file = tempfile::NamedTempFile::new().unwrap();
         fs::write(&file, "<testsuite><testcase></testsuite>").unwrap();
         let error = |started_at| {
