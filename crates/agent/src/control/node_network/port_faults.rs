@@ -3,7 +3,6 @@
 //! The agents' datagrams use other ports, so they cannot show such a fault. A TCP connect to the port shows a delay or
 //! a refusal, and the kernel's rules show the rest.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -11,23 +10,14 @@ use futures::future::{FutureExt, join_all};
 
 use super::NodeNetwork;
 use super::prove::{NetworkNode, SILENCE, Topology, client_side, not_measured, with_retries};
-use super::wiring::numbers;
+use super::wiring::{by_number, numbers};
 use crate::control::client_side::ClientSide;
 use crate::control::judge::{Measurement, check_connect, confirmed, ms, refuted};
 use crate::control::network::Agent;
 use crate::error::ControlError;
 use crate::network::protocol::{Connect, Done, Order};
-use firedrill_core::condition::{Delivery, Link, Links, Peer, join_by_port};
+use firedrill_core::condition::{Delivery, Link, Peer, join_by_port};
 use firedrill_record::inventory::NodeId;
-
-/// Returns the faults of single ports, by their numbers.
-pub(super) fn by_number(links: &Links, names: &BTreeMap<String, u16>) -> BTreeMap<u16, Links> {
-    let all = links.by_port.iter().filter_map(|(port, links)| {
-        let number = numbers(&[port.clone()].into(), names).pop_first()?;
-        Some((number, links.clone()))
-    });
-    join_by_port(BTreeMap::new(), all)
-}
 
 impl NodeNetwork {
     /// Measures the requested faults of single ports, and those whose heal is not proven yet.
@@ -49,7 +39,11 @@ impl NodeNetwork {
         let mut findings = vec![];
         let mut connects = vec![];
         for (port, affected) in &due {
-            findings.push(self.prove_rules(agent, *port).await);
+            // The other end of a link may apply its whole fault.
+            let has_rules = self.held.iter().any(|fault| fault.ports.contains(port));
+            if has_rules || !requested.contains_key(port) {
+                findings.push(self.prove_rules(agent, *port).await);
+            }
             let of_port = requested.get(port).cloned().unwrap_or_default();
             let links = self.links.on_all_ports().join(of_port);
             for peer in affected.peers() {

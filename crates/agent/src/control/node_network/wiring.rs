@@ -7,14 +7,13 @@ use std::sync::Arc;
 use parking_lot::{Mutex, MutexGuard};
 
 use super::collector::CallCollector;
-use super::port_faults::by_number;
 use super::{ClusterPaths, NetworkLocation, NodeNetwork};
 use crate::control::network::Agent;
 use crate::control::shaping::{received, sent};
 use crate::error::ControlError;
 use crate::network::protocol::KubeletProbes;
 use crate::network::protocol::{Direction, LinkFault, Mac, Order, Scope, Segment};
-use firedrill_core::condition::{Delivery, Link, Links, Peer, Port};
+use firedrill_core::condition::{Delivery, Link, Links, Peer, Port, join_by_port};
 use firedrill_record::inventory::NodeId;
 
 /// The last known addresses of each node. Link faults apply to traffic from and to them.
@@ -347,6 +346,15 @@ fn merge_shared_addresses(faults: impl Iterator<Item = LinkFault>) -> Vec<LinkFa
         }
     }
     all
+}
+
+/// Returns the faults of single ports, by their numbers.
+pub(super) fn by_number(links: &Links, names: &BTreeMap<String, u16>) -> BTreeMap<u16, Links> {
+    let all = links.by_port.iter().filter_map(|(port, links)| {
+        let number = numbers(&[port.clone()].into(), names).pop_first()?;
+        Some((number, links.clone()))
+    });
+    join_by_port(BTreeMap::new(), all)
 }
 
 /// Returns the numbers of these ports. Unknown names were already rejected during planning.

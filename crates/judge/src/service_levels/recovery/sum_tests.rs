@@ -156,13 +156,14 @@ fn slow_injection_does_not_delay_the_first_answer_to_a_rare_request() {
     let injected = record.faults[0].injected.as_mut().unwrap();
     let effective = injected.effective;
     injected.issued = effective - Duration::from_secs(2);
-    // Every 2 s there is one write, so only the time after the injection fits into the limit.
+    // Every 4 s there is one write. The limit allows for that, but not also for the injection.
     let mut next_write = effective - Duration::from_secs(4);
     for operation in &mut record.operations {
         if operation.intended >= next_write {
             operation.call = Call::Write { key: 0, value: 1 };
-            next_write = next_write + Duration::from_secs(2);
+            next_write = next_write + Duration::from_secs(4);
         }
     }
-    assert_eq!(judge(&record, 3).code, Code::Ok);
+    let finding = judge(&record, 5);
+    assert_eq!(finding.code, Code::Ok, "{finding:?}");
 }
