@@ -5,8 +5,8 @@ use crate::times::window::Window;
 use firedrill_record::history::test_programs::{SuiteCase, SuiteResult, TestOutcome, TestProgram};
 use firedrill_record::history::{FaultSpan, Record, Time};
 
-pub(super) const NO_USE: &str = "the nodes got no traffic from the tests during any fault, or soon \
-                                 after it; use `every`, or `faults: on-request` in the test";
+pub(super) const NO_USE: &str = "the nodes got no traffic from the tests during any fault; check \
+                                 the address that they use, and give the fault `every`";
 pub(super) const NO_REQUEST: &str = "the tests have `faults: on-request`, and never asked for \
                                      faults; for pytest, add `-p firedrill`";
 pub(super) const CASE_SKIPPED: &str = "the suite has skipped it";

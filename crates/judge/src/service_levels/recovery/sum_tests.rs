@@ -151,19 +151,17 @@ fn older_baseline_is_compared_with_the_longest_outage() {
 }
 
 #[test]
-fn slow_injection_does_not_delay_the_first_answer_to_a_rare_request() {
+fn slow_injection_does_not_delay_the_first_answer_to_a_kind_of_request() {
     let mut record = failing(|_| false);
     let injected = record.faults[0].injected.as_mut().unwrap();
     let effective = injected.effective;
     injected.issued = effective - Duration::from_secs(2);
-    // Every 4 s there is one write. The limit allows for that, but not also for the injection.
-    let mut next_write = effective - Duration::from_secs(4);
-    for operation in &mut record.operations {
-        if operation.intended >= next_write {
+    // Each eighth operation is a write, but by chance none in the 2 s after the injection.
+    for operation in record.operations.iter_mut().step_by(8) {
+        if !(effective..effective + Duration::from_secs(2)).contains(&operation.intended) {
             operation.call = Call::Write { key: 0, value: 1 };
-            next_write = next_write + Duration::from_secs(4);
         }
     }
-    let finding = judge(&record, 5);
+    let finding = judge(&record, 3);
     assert_eq!(finding.code, Code::Ok, "{finding:?}");
 }

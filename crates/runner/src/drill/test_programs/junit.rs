@@ -1,7 +1,8 @@
 //! Reads the cases in the JUnit files of a program.
 //!
-//! The format has no start for a case. firedrill's plugin for pytest adds one as a property. Otherwise, cases that ran
-//! one after another are counted back from the time at which their file was written.
+//! The format has no start for a case. firedrill's plugin for pytest adds one as a property. Otherwise, if each case
+//! has requested faults, it has the time of its request. Or else cases that ran one after another are counted back from
+//! the time at which their file was written, which may be late.
 //!
 //! Invariant: a case has no known secret, and its texts have a fixed limit.
 
@@ -49,8 +50,13 @@ impl LastRun {
     }
 }
 
-/// Returns the cases of the files that match, and why some were not read. Blocks.
-pub(super) fn read(pattern: &str, run: LastRun) -> (Vec<SuiteCase>, Vec<String>) {
+/// Returns the cases of the files that match, and why some were not read. `periods`: the times for which the program
+/// has requested faults. Blocks.
+pub(super) fn read(
+    pattern: &str,
+    run: LastRun,
+    periods: &[[SystemTime; 2]],
+) -> (Vec<SuiteCase>, Vec<String>) {
     let files = Vec::from_iter(glob::glob(pattern).into_iter().flatten().flatten());
     if files.is_empty() {
         return (vec![], vec![format!("it has written no file {}", clean(pattern))]);
@@ -58,7 +64,7 @@ pub(super) fn read(pattern: &str, run: LastRun) -> (Vec<SuiteCase>, Vec<String>)
     let mut cases = vec![];
     let mut problems = vec![];
     for file in files {
-        match read_file(&file, run) {
+        match read_file(&file, run, periods) {
             Ok(found) => cases.extend(found),
             Err(why) => problems.push(clean(&format!("{} {why}", file.display()))),
         }
@@ -77,7 +83,11 @@ pub(super) fn read(pattern: &str, run: LastRun) -> (Vec<SuiteCase>, Vec<String>)
 }
 
 /// The error continues a sentence about the file.
-fn read_file(file: &Path, run: LastRun) -> Result<Vec<SuiteCase>, String> {
+fn read_file(
+    file: &Path,
+    run: LastRun,
+    periods: &[[SystemTime; 2]],
+) -> Result<Vec<SuiteCase>, String> {
     let unreadable = |error: std::io::Error| format!("cannot be read: {error}");
     let metadata = fs::metadata(file).map_err(unreadable)?;
     let written_at = metadata.modified().map_err(unreadable)?;
@@ -93,7 +103,8 @@ fn read_file(file: &Path, run: LastRun) -> Result<Vec<SuiteCase>, String> {
     if report.cases.is_empty() && report.suites == 0 {
         return Err("has no JUnit cases".into());
     }
-    Ok(report.with_times(run.time_of(written_at), run.start))
+    let periods = Vec::from_iter(periods.iter().map(|period| period.map(|at| run.time_of(at))));
+    Ok(report.with_times(run.time_of(written_at), run.start, &periods))
 }
 
 /// Gives each name one case. A runner lists each attempt of a test that it repeats, and the exit code shows which one
@@ -189,11 +200,20 @@ impl Report {
     }
 
     /// Returns the cases, with their times if they ran one after another until `end`.
-    fn with_times(mut self, end: Time, program_start: Time) -> Vec<SuiteCase> {
+    fn with_times(
+        mut self,
+        end: Time,
+        program_start: Time,
+        periods: &[[Time; 2]],
+    ) -> Vec<SuiteCase> {
         let total: Duration = self.cases.iter().map(|case| case.duration).sum();
         let available = self.duration.unwrap_or(end.since(program_start));
-        let has_own_times = self.cases.iter().any(|case| case.time.is_some());
-        if !has_own_times && self.suites <= 1 && !self.is_sorted && total <= available + ROUNDING {
+        let lacks_times = !self.is_sorted && self.cases.iter().all(|case| case.time.is_none());
+        let has_run = |case: &SuiteCase| case.result != SuiteResult::Skipped;
+        if lacks_times && self.cases.iter().filter(|case| has_run(case)).count() == periods.len() {
+            let cases = self.cases.iter_mut().filter(|case| has_run(case));
+            cases.zip(periods).for_each(|(case, period)| case.time = Some(*period));
+        } else if lacks_times && self.suites <= 1 && total <= available + ROUNDING {
             let mut to = end;
             for case in self.cases.iter_mut().rev() {
                 let from = to - case.duration;
@@ -262,7 +282,7 @@ mod tests {
     fn cases(name: &str, has_succeeded: bool) -> String {
         let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/fixtures/junit");
         let run = LastRun { start: Time::ZERO, started_at: SystemTime::UNIX_EPOCH, has_succeeded };
-        let (cases, problems) = read(&format!("{folder}/{name}"), run);
+        let (cases, problems) = read(&format!("{folder}/{name}"), run, &[]);
         let describe = |case: &SuiteCase| {
             let time = if case.time.is_some() { "timed" } else { "untimed" };
             format!("{} {:?} {time} {}", case.name, case.result, case.message).trim().to_string()
@@ -280,6 +300,15 @@ mod tests {
             let expected = fs::read_to_string(expected).unwrap();
             assert_eq!(cases(&format!("{runner}.xml"), false), expected.trim_end(), "{runner}");
         }
+    }
+
+    #[test]
+    fn each_case_has_the_time_of_its_request_although_the_file_is_late() {
+        let at = |seconds| Time::after_start(Duration::from_secs(seconds));
+        let report = Report { cases: vec![SuiteCase::default(); 2], ..Report::default() };
+        let periods = [[at(1), at(2)], [at(3), at(4)]];
+        let cases = report.with_times(at(9), at(0), &periods);
+        assert_eq!([cases[0].time, cases[1].time], periods.map(Some));
     }
 
     #[test]
@@ -302,7 +331,7 @@ mod tests {
         fs::write(&file, "<testsuite><testcase></testsuite>").unwrap();
         let error = |started_at| {
             let run = LastRun { start: Time::ZERO, started_at, has_succeeded: true };
-            read_file(file.path(), run).unwrap_err()
+            read_file(file.path(), run, &[]).unwrap_err()
         };
         assert!(error(SystemTime::UNIX_EPOCH).starts_with("is not valid XML"));
         assert!(error(SystemTime::now() + Duration::from_secs(60)).starts_with("is older"));

@@ -215,7 +215,8 @@ impl<'a> TestPrograms<'a> {
                 if has_succeeded {
                     program.output.clear();
                 }
-                add_own_report(&mut program, test, started_at).await;
+                let periods = self.requests.periods(test.number, started_at);
+                add_own_report(&mut program, test, started_at, periods).await;
                 break;
             }
             if test.step.faults.is_some() {
@@ -328,14 +329,19 @@ impl<'a> TestPrograms<'a> {
     }
 }
 
-/// Reads the JUnit files of a run that has ended by itself.
-async fn add_own_report(program: &mut TestProgram, test: &Test<'_>, started_at: SystemTime) {
+/// Reads the JUnit files of a run that has ended by itself. `periods`: the times for which it has requested faults.
+async fn add_own_report(
+    program: &mut TestProgram,
+    test: &Test<'_>,
+    started_at: SystemTime,
+    periods: Vec<[SystemTime; 2]>,
+) {
     let (TestOutcome::Exited(code), Some(pattern)) = (&program.outcome, test.step.junit.clone())
     else {
         return;
     };
     let run = junit::LastRun { start: program.last_start, started_at, has_succeeded: *code == 0 };
-    let report = tokio::task::spawn_blocking(move || junit::read(&pattern, run)).await;
+    let report = tokio::task::spawn_blocking(move || junit::read(&pattern, run, &periods)).await;
     (program.cases, program.junit_problems) = report.unwrap_or_default();
 }
 

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use axum::Router;
 use axum::extract::State as Shared;
@@ -26,8 +27,8 @@ pub(in crate::drill) struct FaultRequests(watch::Sender<State>);
 pub(in crate::drill) struct State {
     /// The programs that want no faults now.
     pausing: BTreeSet<usize>,
-    /// How often each program has asked for faults.
-    starts: BTreeMap<usize, u64>,
+    /// When each program has asked for faults, and when they had ended again.
+    periods: BTreeMap<usize, Vec<[SystemTime; 2]>>,
     is_quiet: bool,
     /// Whether no schedule runs, so that there is nothing to wait for.
     is_closed: bool,
@@ -81,7 +82,14 @@ impl FaultRequests {
     }
 
     pub(super) fn starts(&self, program: usize) -> u64 {
-        self.0.borrow().starts.get(&program).copied().unwrap_or_default()
+        self.0.borrow().periods.get(&program).map_or(0, |periods| periods.len() as u64)
+    }
+
+    /// The times from each of its requests for faults, since a time, to the answer to its next `stop`.
+    pub(super) fn periods(&self, program: usize, since: SystemTime) -> Vec<[SystemTime; 2]> {
+        let mut periods = self.0.borrow().periods.get(&program).cloned().unwrap_or_default();
+        periods.retain(|[start, _]| *start >= since);
+        periods
     }
 }
 
@@ -134,13 +142,24 @@ async fn start(Shared(caller): Shared<Arc<Caller>>, headers: HeaderMap) -> Answe
         let why = "another test has started faults and not stopped them; run one test at a time\n";
         return Err((StatusCode::CONFLICT, why));
     }
-    caller.requests.0.send_modify(|state| *state.starts.entry(caller.program).or_default() += 1);
+    let period = [SystemTime::now(); 2];
+    caller
+        .requests
+        .0
+        .send_modify(|state| state.periods.entry(caller.program).or_default().push(period));
     Ok(accepted)
 }
 
 async fn stop(Shared(caller): Shared<Arc<Caller>>, headers: HeaderMap) -> Answer {
     let accepted = caller.authorize(&headers)?;
     caller.requests.stop_faults(caller.program).await;
+    caller.requests.0.send_modify(|state| {
+        if let Some([_, end]) =
+            state.periods.get_mut(&caller.program).and_then(|all| all.last_mut())
+        {
+            *end = SystemTime::now();
+        }
+    });
     Ok(accepted)
 }
 
