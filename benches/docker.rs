@@ -75,6 +75,7 @@ async fn target(run: &str, names: &[String], folder: &Path) -> Outcome<(Docker, 
     let (selector, zones) = (Selector::Names(names.to_vec()), Zones::default());
     let (found, _) = nodes(None, None, &selector, &zones).await?;
     let docker = Docker::new(Options {
+        decryption: None,
         data: std::env::temp_dir(),
         drives: Default::default(),
         relayed: Default::default(),

@@ -167,6 +167,13 @@ chat-api/dependencies:
     no-idempotency-key: {env: {DEFECT: no-idempotency-key}, fails: [duplicate-call]}
     no-retry: {env: {DEFECT: no-retry}, fails: [lost-call]}
     no-timeout: {env: {DEFECT: no-timeout}, fails: [latency-too-high]}
+https/push-provider:
+  place: docker
+  images: [patroni]
+  drills:                   # the provider's log has each push that it has delivered
+    healthy: {}
+    no-idempotency-key: {env: {DEFECT: no-idempotency-key}, fails: [duplicate-call]}
+    no-wait: {env: {DEFECT: no-wait}, fails: [retried-too-early]}
 chat-api/new-format:
   place: docker
   images: [etcd, patroni]

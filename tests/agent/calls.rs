@@ -68,7 +68,7 @@ impl Bench {
         };
         let routes =
             vec![route(None, &self.addresses[..self.addresses.len().min(2)]), route(host, &[])];
-        self.proxy.set(Rules { calls: calls.unwrap(), routes });
+        self.proxy.set(Rules::new(calls.unwrap(), routes));
     }
 
     /// The output of a command. `$ONE`, `$TWO` and `$TLS` are the proxy's addresses.

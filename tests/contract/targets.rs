@@ -58,6 +58,7 @@ pub fn process() -> TestTarget {
                  --data {data}";
     let command = [Template::literal(binary().to_string_lossy())].into_iter();
     let options = local::Options {
+        decryption: None,
         run: run.clone(),
         folder: home.path("run"),
         data: home.path("data"),
@@ -122,6 +123,7 @@ pub fn container() -> Option<TestTarget> {
     let (run, nodes) = (run(), ["n1", "n2", "n3"].map(NodeId::new));
     let project = containers.0.network().trim_end_matches("_members").to_string();
     let options = docker::Options {
+        decryption: None,
         needed_ports: vec![],
         data: std::env::temp_dir(),
         drives: Default::default(),

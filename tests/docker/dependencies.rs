@@ -38,6 +38,46 @@ fn request(container: &str, url: &str) -> (String, f64) {
 }
 
 #[test]
+fn calls_inside_https_get_faults_and_are_judged() {
+    let Some(home) = home() else { return };
+    let mut command = command(&home, "scenarios/https/push-provider.yaml", &[]);
+    command.args(["--set", "steady_state={success: 50%, rate: 30%}"]).env("DEFECT", "no-wait");
+    home.run_command(command).expect(1, &["retried-too-early"]);
+    crate::recovery::assert_no_volume(&home);
+}
+
+#[test]
+fn connections_that_a_link_fault_refuses_are_counted() {
+    let Some(home) = home() else { return };
+    let ping =
+        "while sleep $PAUSE; do redis-cli -h db -r 1000 -i 0.05 ping; done".replace('$', "$$");
+    home.write(
+        "compose.yaml",
+        &format!(
+            "services:
+  db: {{image: firedrill/redis, entrypoint: [redis-server, --protected-mode, 'no', --save, '']}}
+  worker: {{image: firedrill/redis, init: true, entrypoint: [sh, -c, '{ping}'], environment: [PAUSE]}}"
+        ),
+    );
+    home.write(
+        "s.yaml",
+        "name: pool
+target: {docker: {compose: compose.yaml, ports: {client: {db: 6379}}}}
+dependencies: {db: {group: db, port: 6379}}
+workload: {client: redis, group: db, model: register, rate: 20/s}
+steady_state: {success: 50%, rate: 30%}
+faults: [{at: 3s, for: 5s, inject: {reset: {nodes: db}}}]
+recover: 1s
+checks: [{calls: {to: db, at_most: 2/s}}]",
+    );
+    for (pause, code, text) in [("1", 0, "connections in the 5s"), ("0.01", 1, "too-many-calls")] {
+        let mut command = command(&home, "s.yaml", &[]);
+        command.env("PAUSE", pause);
+        home.run_command(command).expect(code, &[text]);
+    }
+}
+
+#[test]
 fn calls_of_an_outbox_are_seen_from_the_start_of_its_container() {
     for (role, code, text) in [("sender", 0, "ok    calls"), ("forgetful", 1, "lost-call")] {
         let Some(home) = home() else { return };

@@ -109,7 +109,8 @@ fn other_faults_of_a_port_leave_the_other_ports_healthy() {
         "latency: {nodes: n3, ports: [7001], latency: 100ms}",
         "reset: {nodes: n3, ports: [client], clients: only}",
     ]));
-    let expected = ["(only port 7001)", "n1 -> n3:7001: answered after", "n3:7000: connection refused"];
+    let expected =
+        ["(only port 7001)", "n1 -> n3:7001: answered after", "n3:7000: connection refused"];
     nodes.home.run("run s.yaml -v").expect(0, &expected);
     assert_eq!(before, nodes.snapshot("n3"));
 }

@@ -82,7 +82,7 @@ fn faults_have_the_traffic_that_they_matched_and_a_silent_group_is_inconclusive(
         "compose: compose.yaml, ports: {client: {api: 8080}}",
         "http",
         "{at: 2s, for: 3s, inject: {partition: {halves: [api, db]}}}, \
-         {at: 7s, for: 2s, inject: {dns: {nodes: api, names: [db], answer: error}}}, \
+         {at: 7s, for: 2s, inject: {dns: {nodes: api, names: [db], answer: not-found}}}, \
          {at: 7s, for: 2s, inject: {dns: {nodes: db, names: [api], answer: error}}}, \
          {at: 11s, for: 1s, inject: {partition: {halves: [api, spare]}}}",
     );

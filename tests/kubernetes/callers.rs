@@ -132,6 +132,7 @@ fn faults_affect_the_callers_that_they_name() {
 
 mod long {
     use super::*;
+    use firedrill_testkit::repository;
 
     #[test]
     fn delays_apply_once_on_each_path() {
@@ -172,6 +173,49 @@ mod long {
         drill.wait_for("Service server masquerades its callers");
         members.inside("n2", &format!("nft delete table {table}"));
         drill.interrupt().expect(3, &[]);
+    }
+
+    #[test]
+    fn calls_of_pods_are_decrypted_with_a_test_authority() {
+        let Some(cluster) = cluster().filter(|cluster| cluster.is_lab()) else { return };
+        cluster.load_from_docker("firedrill/patroni");
+        let files = cluster.kubectl(
+            "create configmap programs --from-file scenarios/https --from-file scenarios/chat-api/provider.py --dry-run=client --output yaml",
+        );
+        let deployment = |name: &str, port: u16, arguments: &str| {
+            format!(
+                "{{apiVersion: apps/v1, kind: Deployment, metadata: {{name: {name}}}, spec: {{selector: {{matchLabels: {{app: {name}}}}}, \
+                 template: {{metadata: {{labels: {{app: {name}}}}}, spec: {{terminationGracePeriodSeconds: 0, volumes: [{{name: files, configMap: {{name: programs}}}}], \
+                 hostAliases: [{{ip: PROVIDER, hostnames: [push.example.com]}}], containers: [{{name: app, image: firedrill/patroni, imagePullPolicy: Never, \
+                 command: [python3, /files/{name}.py, '0.0.0.0:{port}', {arguments}], env: [{{name: SSL_CERT_FILE, value: /files/provider.pem}}], \
+                 volumeMounts: [{{name: files, mountPath: /files}}], readinessProbe: {{tcpSocket: {{port: {port}}}, periodSeconds: 1}}}}]}}}}}}}}"
+            )
+        };
+        let provider =
+            deployment("provider", 8443, "/files/provider.pem").replace("PROVIDER", "127.0.0.1");
+        let members = cluster.system(&format!("{files}\n---\n{provider}"), "deployments/provider");
+        let address = text_at(&pod(&members, "provider"), "/status/podIP");
+        let api = deployment("api", 8080, "'https://push.example.com:8443/v1/send'");
+        members.apply(&api.replace("PROVIDER", &address));
+        members.await_ready("deployments/api");
+
+        // The provider's certificate is its own authority.
+        let folder = repository().join("scenarios/https");
+        let (namespace, image, authority) =
+            (&members.namespace, &cluster.image, folder.join("provider.pem"));
+        let scenario = std::fs::read_to_string(folder.join("push-provider.yaml")).unwrap();
+        let scenario = scenario
+            .replace(
+                "docker: {compose: compose.yaml, ports: {client: {api: 8080}}}",
+                &format!("kubernetes: {{namespace: {namespace}, deployment: api, ports: {{client: 8080}}, agent_image: '{image}'}}"),
+            )
+            .replace(
+                "443, decrypt: true, ca: provider.pem",
+                &format!("8443, decrypt: {{cert: {0}, key: {0}}}", authority.display()),
+            );
+        members.home.write("s.yaml", &scenario);
+        members.run("run s.yaml").expect(0, &["had one accepted call", "all after the wait"]);
+        assert!(!pod(&members, "api").to_string().contains("PRIVATE KEY"));
     }
 
     #[test]

@@ -85,6 +85,47 @@ fn missing_key_repeats_calls() {
     assert_provider_agrees(&home);
 }
 
+/// Keeps one connection to a server, and opens it again after `PAUSE` seconds.
+const DRIVER: &str = r"
+import os, socket, time
+while True:
+    try:
+        with socket.create_connection(os.environ['DB'].split(':')) as server:
+            while server.sendall(b'PING\r\n') or server.recv(99):
+                time.sleep(0.05)
+    except OSError:
+        pass
+    time.sleep(float(os.environ['PAUSE']))
+";
+
+#[test]
+fn driver_without_a_backoff_opens_too_many_connections() {
+    let Some(home) = home("redis-server") else { return };
+    home.write("driver.py", DRIVER);
+    home.write(
+        "s.yaml",
+        r#"name: pool
+target:
+  local:
+    groups:
+      db: {command: [redis-server, --dir, "{data}", --bind, "{listen.client.host}", --port, "{listen.client.port}"]}
+      worker: {ports: [], command: [python3, driver.py], env: {DB: "{peers.db}", PAUSE: "0.5"}}
+dependencies: {db: {group: db}}
+workload: {client: redis, group: db, model: register, rate: 20/s}
+faults: [{at: 2s, for: 3s, inject: {kill: {nodes: db/all}}}]
+recover: 1s
+checks: [{calls: {to: db, at_most: 5/s}}]
+"#,
+    );
+    run(&home, "s.yaml", &[]).expect(0, &["connections in the 5s"]);
+    run(&home, "s.yaml", &["target.local.groups.worker.env.PAUSE='0.001'"]).expect(1, &[]);
+    assert_case(&home, "calls to db", "too-many-calls", "limit 5/s");
+
+    let share = "faults.0.inject={dependency: {to: db, reset: true, share: 99.99%}}";
+    run(&home, "s.yaml", &[share]).expect(0, &[]);
+    assert_case(&home, "fault 1 dependency: calls", "ok", "it affected");
+}
+
 #[test]
 fn mistakes_name_their_remedy() {
     let Some(home) = chat(&["to: users, hang: true"], PUSH) else { return };
@@ -98,7 +139,7 @@ fn mistakes_name_their_remedy() {
         ),
         (
             "faults.0.inject.dependency={to: 'a.test:443', status: 503}",
-            "does not decrypt the calls to `a.test:443`",
+            "the calls to `a.test:443` are encrypted",
         ),
         ("faults.0.inject.dependency.from=users/all", "cannot choose"),
         ("dependencies.push.tls=true", "so `calls` cannot work"),

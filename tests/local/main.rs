@@ -4,6 +4,7 @@
 mod apis;
 mod cancelled;
 mod client_programs;
+mod decryption;
 mod dependencies;
 mod deploys;
 mod disks;

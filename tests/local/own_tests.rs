@@ -170,7 +170,7 @@ fn only_server_is_cut_off_from_its_clients() {
     ] {
         let mut command = home.command("inject --scenario s.yaml --for 200ms");
         command.arg(fault);
-        home.run_command(command).expect(0, &["n1 (dc1) | the clients"]);
+        home.run_command(command).expect(0, &["n1 | the clients"]);
     }
 }
 
@@ -181,9 +181,11 @@ fn fault_of_a_port_spares_the_other_ports() {
         let scenario = format!(
             "name: ports
 target: {{local: {{zones: {{dc1: 1}}}}}}
-workload: {{model: register, rate: 50/s}}
-faults: [{{at: 1s, for: 1s, inject: {{reset: {{nodes: n1, ports: [{port}]}}}}}}]
-checks: [{{availability: {{at_least: 99%}}}}]"
+workload: {{client: store, model: register, rate: 50/s}}
+steady_state: {{success: 50%, rate: 30%}}
+faults: [{{at: 1s, for: 3s, inject: {{reset: {{nodes: n1, ports: [{port}]}}}}}}]
+recover: 1s
+checks: [{{availability: {{at_least: 90%}}}}]"
         );
         home.write("s.yaml", &scenario);
         home.run("run s.yaml -v")
@@ -192,6 +194,23 @@ checks: [{{availability: {{at_least: 99%}}}}]"
     drill("peer").expect(3, &["port peer: connection reset"]);
     drill("admin").expect(2, &["port `admin` is not defined", "client, peer"]);
     drill("7000").expect(2, &["use the names in the target's `ports`"]);
+}
+
+#[test]
+fn event_needs_no_heal_and_probes_name_nodes() {
+    let home = home_with(
+        r#"workload: {client: store, model: register, rate: 50/s}
+steady_state: {success: 50%, rate: 30%}
+probes: [{name: port, tcp: {address: "{nodes.n1.client}"}}]
+faults: [{at: 1s, inject: {command: {inject: [sh, -c, "echo poison >>sent"], once: true}}}]
+recover: 2s
+checks: [linearizable, {probe: {name: port}}]"#,
+    );
+    home.run("run s.yaml").expect(0, &["probe port"]);
+    assert_eq!(home.read("sent"), "poison\n");
+    home.run("run s.yaml --set faults.0.inject.command.inject=['false']").expect(3, &[]);
+    home.run("plan s.yaml --set faults.0.for=1s").expect(2, &["remove `for`"]);
+    home.run("plan s.yaml --set probes.0.tcp.address='{nodes.n9.client}'").expect(2, &["nodes.n9"]);
 }
 
 #[test]

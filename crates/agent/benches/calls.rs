@@ -100,7 +100,7 @@ async fn main() -> Result<()> {
         host: None,
         addresses: [own].into(),
     }];
-    proxy.set(Rules { calls: serde_json::from_value(calls)?, routes });
+    proxy.set(Rules::new(serde_json::from_value(calls)?, routes));
     let (_toxiproxy, other) = start_toxiproxy(server).await?;
     let mut all = [("no proxy", server), ("firedrill", own), ("Toxiproxy", other)]
         .map(|one| (one, [vec![], vec![]]));

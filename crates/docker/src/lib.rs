@@ -74,6 +74,8 @@ pub struct Options {
     pub folder: PathBuf,
     /// The run's temporary folder, for backups and restored data.
     pub data: PathBuf,
+    /// The certificates of the proxies, if the containers must get the authority of this run.
+    pub decryption: Option<std::sync::Arc<firedrill_core::condition::decryption::Decryption>>,
     /// Whether the drill has a backup folder.
     pub has_backups: bool,
     /// Whether the nodes' traffic is searched for clear text.

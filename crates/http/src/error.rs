@@ -59,6 +59,12 @@ pub enum Error {
     KeyMismatch { key: PathBuf, cert: PathBuf, source: Box<rustls::Error> },
     #[error("{path}: not an authority: {source}")]
     InvalidAuthority { path: PathBuf, source: Box<rustls::Error> },
+    #[error("cannot make a certificate: {0}")]
+    Certificate(#[from] rcgen::Error),
+    #[error(
+        "a certificate that it signs would not be valid ({0}); check that `key` belongs to `cert`"
+    )]
+    CannotSign(Box<rustls::Error>),
     #[error("no usable authority: {0}")]
     NoUsableAuthority(#[source] VerifierBuilderError),
     #[error(

@@ -2,8 +2,10 @@
 //!
 //! - [`client`]: creates the client ([`client::Access::client_with`]), and reads bodies up to a limit.
 //! - [`proxy`]: chooses the proxy for a server. The Kubernetes target uses it too.
+//! - [`authority`]: makes the certificates with which a proxy decrypts calls.
 //! - [`tls`]: reads certificates and keys, and explains failed handshakes. The workload's clients use it too.
 
+pub mod authority;
 pub mod client;
 mod error;
 pub mod proxy;

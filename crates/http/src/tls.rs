@@ -116,6 +116,17 @@ pub enum Trust {
     Anything,
 }
 
+/// The usual verification of servers, with the authorities in this PEM text.
+pub fn verifier(authorities: &str) -> Result<Arc<dyn ServerCertVerifier>, Error> {
+    let pinned = Vec::from_iter(CertificateDer::pem_slice_iter(authorities.as_bytes()).flatten());
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(pinned.iter().cloned());
+    let provider = Arc::new(ring::default_provider());
+    let inner = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider);
+    let inner = inner.build().map_err(Error::NoUsableAuthority)?;
+    Ok(Arc::new(Verifier { inner, name: None, any_name: false, pinned }))
+}
+
 /// For connections without TLS: it trusts no authority, and reads no file.
 pub fn plain() -> Result<ClientConfig, Error> {
     let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
@@ -123,7 +134,8 @@ pub fn plain() -> Result<ClientConfig, Error> {
     Ok(builder.with_root_certificates(RootCertStore::empty()).with_no_client_auth())
 }
 
-fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, Error> {
+/// Reads a PEM file with at least one certificate.
+pub(crate) fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, Error> {
     let (text, path) = (read(file)?, file.to_path_buf());
     match CertificateDer::pem_slice_iter(&text).collect::<Result<Vec<_>, _>>() {
         Err(source) => Err(Error::InvalidCertificate { path, source }),
@@ -134,11 +146,15 @@ fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, Error> {
 }
 
 fn private_key(file: &Path) -> Result<PrivateKeyDer<'static>, Error> {
-    let (text, path) = (read(file)?, file.to_path_buf());
-    if memchr::memmem::find(&text, b"ENCRYPTED").is_some() {
+    parse_key(&read(file)?, file.into())
+}
+
+/// `path` names the source of the text in errors.
+pub(crate) fn parse_key(text: &[u8], path: PathBuf) -> Result<PrivateKeyDer<'static>, Error> {
+    if memchr::memmem::find(text, b"ENCRYPTED").is_some() {
         return Err(Error::EncryptedKey { path });
     }
-    PrivateKeyDer::from_pem_slice(&text).map_err(|source| match is_der(&text) {
+    PrivateKeyDer::from_pem_slice(text).map_err(|source| match is_der(text) {
         true => Error::DerKey { path },
         false => Error::NoKey { path, source },
     })

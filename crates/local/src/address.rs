@@ -129,6 +129,7 @@ mod tests {
             standbys: Default::default(),
             hosts: Default::default(),
             calls: Default::default(),
+            decryption: None,
             run: "none".into(),
             folder: "/nowhere".into(),
             data: "/nowhere".into(),

@@ -17,7 +17,7 @@ impl RunningTarget {
             addresses: self.fronts_of(to, options),
         };
         let routes = calls.dependencies().into_iter().map(route).collect();
-        self.switchboard.callers.set(node, Rules { calls: calls.clone(), routes });
+        self.switchboard.callers.set(node, Rules::new(calls.clone(), routes));
     }
 
     /// The ports of local nodes have no fixed numbers, so a number stands for the first port.

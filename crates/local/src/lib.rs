@@ -19,6 +19,7 @@ mod prove;
 mod provider;
 mod storage;
 mod supported_faults;
+mod trust;
 mod versions;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -36,6 +37,7 @@ use address::{Addresses, NODES_MAX, PORTS_MAX};
 use error::{Error, NodeError};
 use firedrill_agent::process::{self, Launch, Roster, Spawner};
 use firedrill_agent::proxy::{Fronts, Survey, Switchboard};
+use firedrill_core::condition::decryption::Decryption;
 use firedrill_core::condition::{Calls, Condition, Drive, Life, Links, Peer, Replaced};
 use firedrill_core::secret::files;
 use firedrill_record::history::traffic::Reading;
@@ -72,6 +74,8 @@ pub struct Options {
     pub hosts: BTreeMap<String, (String, u16)>,
     /// The dependencies whose calls pass a proxy from the start, so that no connection must be reset later.
     pub calls: BTreeMap<NodeId, Calls>,
+    /// The certificates of the proxies, if the nodes must get the authority of this run.
+    pub decryption: Option<Arc<Decryption>>,
 }
 
 /// Nodes that run the same program.
@@ -243,6 +247,12 @@ impl Local {
             |template| values.fill(template, id, group).map_err(|e| TargetError::of_node(id, e));
         let argv = group.command.iter().map(fill).collect::<Result<Vec<_>, _>>()?;
         let env = group.env.iter().map(|(name, value)| Ok((name.clone(), fill(value)?)));
+        let mut env = env.collect::<Result<_, TargetError>>()?;
+        if let Some(decryption) = &options.decryption {
+            let folder = make(options.data.join(".authorities").join(id.as_str()))?;
+            trust::add_authority(decryption, &folder, &mut env)
+                .map_err(|source| failed(NodeError::Folder { path: folder, source }))?;
+        }
         let ready = addresses.get(id).and_then(|ports| ports.get(&group.ready_port));
         Ok(LocalNode {
             launch: Launch {
@@ -250,7 +260,7 @@ impl Local {
                 run: options.run.clone(),
                 node: id.clone(),
                 argv,
-                env: env.collect::<Result<_, TargetError>>()?,
+                env,
                 log: logs.join(format!("{id}.log")),
             },
             ready: ready.map(|port| (group.ready_port.clone(), port.listen)),

@@ -224,6 +224,7 @@ mod tests {
             standbys: Default::default(),
             hosts: BTreeMap::new(),
             calls: BTreeMap::new(),
+            decryption: None,
         };
         Local::new(options).unwrap().allocate().unwrap()
     }

@@ -86,6 +86,7 @@ impl Platform for Machine {
                 .iter()
                 .map(|(node, c)| (node.clone(), c.calls.without_rules()))
                 .collect(),
+            decryption: prepared.plan.run_decryption(),
             standbys: prepared.scenario.standbys(&prepared.plan.inventory),
             drives: prepared.scenario.drives(&prepared.plan),
         })?))

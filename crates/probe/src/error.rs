@@ -58,6 +58,9 @@ pub enum Error {
          Ruler"
     )]
     NoRules,
+    /// Its placeholders cannot be filled in, for this reason.
+    #[error("{0}")]
+    Placeholder(String),
     /// The user's program cannot run.
     #[error(transparent)]
     Command(CommandError),

@@ -227,7 +227,7 @@ fn fault_rows(fault: &FaultReport, all_proofs: bool) -> Vec<(f64, String, Vec<St
     let name = format!("fault {}: {}", u64::from(fault.id) + 1, one_line(&fault.what));
     let mut rows = vec![];
     for (change, verb) in [(&fault.injected, "injected"), (&fault.healed, "healed")] {
-        let has_change = verb != "healed" || FaultKind::of(&fault.fault) != FaultKind::Switchover;
+        let has_change = verb != "healed" || FaultKind::of(&fault.fault).has_heal();
         let Some(change) = change.as_ref().filter(|_| has_change) else { continue };
         let took = layout::millis(change.seconds() * 1e3);
         let proofs = change.proof.iter().filter(|_| all_proofs);

@@ -161,6 +161,8 @@ pub(crate) enum Abort {
     WatchdogLost,
     #[error("the agent of the nodes' disks has ended")]
     DiskAgentLost,
+    #[error("{0}")]
+    NotDecrypted(String),
     #[error("{0} has failed")]
     StepFailed(String),
     #[error("{step}: cannot find the program `{program}` {place}; install it, or give its path")]

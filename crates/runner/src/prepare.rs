@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use crate::consent::Programs;
 use crate::error::InvalidScenario;
 use crate::programs::is_installed;
-use crate::{Runner, assemble, baseline, config, secrets};
+use crate::{Runner, assemble, baseline, config, decryption, secrets};
 use firedrill_agent::command::quote;
 use firedrill_core::condition::Condition;
 use firedrill_core::secret::scrub;
@@ -142,6 +142,8 @@ fn accept(
     is_preview: bool,
 ) -> Result<Prepared, InvalidScenario> {
     secrets::resolve(&mut prepared.scenario, file)?;
+    decryption::prepare(&mut prepared, file)
+        .map_err(|errors| InvalidScenario::from_diagnostics(file, &errors))?;
     if missing_program(&prepared).is_none() {
         check_programs(&mut prepared.scenario, is_preview)
             .map_err(|all| InvalidScenario::from_diagnostics(file, &all))?;
@@ -328,6 +330,7 @@ fn find_certificates(scenario: &mut Scenario, file: &Path) {
     scenario.tls_options().flat_map(|tls| tls.paths()).for_each(find);
     let probes = scenario.probes.iter_mut().filter_map(|probe| probe.value.tls.as_mut());
     probes.flat_map(|probe| probe.value.paths()).for_each(find);
+    scenario.dependencies.values_mut().flat_map(|one| one.value.paths()).for_each(find);
 }
 
 /// Does the same for the programs of tests, backups, restores, runbooks and invariants.

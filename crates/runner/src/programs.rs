@@ -40,7 +40,10 @@ pub fn first(scenario: &Scenario) -> Option<(Place, String)> {
     let probes = scenario.probes.iter().filter_map(|probe| probe.command.as_ref());
     let probes = probes.map(|probe| (probe.place, "this probe is a program".to_string()));
     let rates = scenario.workload.iter().filter_map(|workload| workload.rate.file.as_ref());
+    let authorities = scenario.dependencies.values().filter(|one| one.is_decrypted());
+    let authorities = authorities.map(|one| (one.place, "it reads an authority".to_string()));
     let all = required
+        .chain(authorities)
         .chain(rates.map(|rates| (rates.file.place, format!("it reads `{}`", rates.file.value))))
         .chain(node_commands)
         .chain(probes)

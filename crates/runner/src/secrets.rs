@@ -63,7 +63,8 @@ pub(crate) fn resolve_receiver(
     Ok(())
 }
 
-fn read(reference: &Reference, folder: &Path) -> Result<String, SecretError> {
+/// Reads a secret. A relative path starts at `folder`.
+pub(crate) fn read(reference: &Reference, folder: &Path) -> Result<String, SecretError> {
     match reference {
         Reference::Env(name) => std::env::var(name).map_err(|e| match e {
             std::env::VarError::NotPresent => SecretError::NotSet(name.to_string()),

@@ -70,7 +70,7 @@ pub use source::redact::ClearTextSecret;
 pub use source::rewrite::{Rewrite, flow_yaml};
 pub use starter::{ClientStarter, Language, Starter, System, starter, template};
 pub use starter::{api, draft};
-pub use system::dependency::{Dependencies, Dependency};
+pub use system::dependency::{Decrypt, Dependencies, Dependency, KeySource, TestAuthority};
 pub use system::node_commands::NodeCommands;
 pub use system::targets::{
     ComposeFiles, ContainerGroup, ContainerPort, Docker, EnvValue, External, Kubernetes,

@@ -11,7 +11,7 @@ use firedrill_record::history::run::{ShortWait, Stage};
 use firedrill_record::history::runbook::{RunbookFact, StepState};
 use firedrill_record::history::test_programs::TestOutcome;
 use firedrill_record::history::{
-    Change, FaultKind, FaultSpan, MemberStatus, NodeEvent, NodeEventKind, SampleValue,
+    Change, FaultSpan, MemberStatus, NodeEvent, NodeEventKind, SampleValue,
 };
 use firedrill_record::quantity::Level;
 use firedrill_report::{plain, plural};
@@ -115,7 +115,7 @@ pub fn describe(event: &EventKind, real_traffic: bool) -> Option<(Severity, Stri
         EventKind::Injected { fault, .. } => {
             describe_change("injected", fault, fault.injected.as_ref()?)
         }
-        EventKind::Healed(fault) if fault.kind() != FaultKind::Switchover => {
+        EventKind::Healed(fault) if fault.kind().has_heal() => {
             describe_change("healed", fault, fault.healed.as_ref()?)
         }
         EventKind::HealMeasured(fault) => {

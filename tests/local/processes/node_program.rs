@@ -134,6 +134,7 @@ pub fn options(count: usize) -> (Options, tempfile::TempDir) {
         ("PEERS", "{peers}"),
     ];
     let options = Options {
+        decryption: None,
         run: format!("test-{:x}", rand::random::<u64>()),
         folder: folder.path().join("run"),
         data: folder.path().join("data"),

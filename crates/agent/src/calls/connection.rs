@@ -4,8 +4,9 @@ use std::io;
 use std::net::SocketAddr;
 
 use tokio::net::{TcpStream, lookup_host};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
+use super::decrypt::Decryptor;
 use super::ends::{BUFFER_MAX, Connect, Context, REST_TIMEOUT, Reader, Side, Upstream};
 use super::stream::Stream;
 use super::{Interceptor, http1, http2, tls};
@@ -70,35 +71,105 @@ async fn identify(caller: &mut Reader, upstream: &mut Upstream) -> io::Result<Ki
     }
 }
 
+/// Serves a connection in its protocol. `host`: the name that it has used outside that protocol.
+async fn serve_as(
+    context: Context<'_>,
+    kind: io::Result<Kind>,
+    host: Option<String>,
+    caller: &mut Side,
+    upstream: &mut Upstream,
+) -> io::Result<()> {
+    let (protocol, host) = match kind {
+        Ok(Kind::Http1) => return http1::serve(context, caller, upstream).await,
+        Ok(Kind::Http2) => return http2::serve(context, caller, upstream).await,
+        Ok(Kind::Tls(name)) => (Protocol::Tls, name),
+        Ok(Kind::Other) => (Protocol::Other, host),
+        Err(error) => {
+            context.note_connection(host.as_deref(), false);
+            return Err(error);
+        }
+    };
+    let host = match host {
+        None => context.interceptor.host_at(context.address).await,
+        name => name,
+    };
+    Stream::new(context, protocol, host, None).serve(caller, upstream).await
+}
+
 impl Interceptor {
     /// Serves a connection of the node to this address, until it ends.
     pub async fn serve(&self, caller: TcpStream, address: SocketAddr, connect: Connect) {
-        let (mut caller, context) = (Side::new(caller), Context { interceptor: self, address });
+        let context = Context { interceptor: self, address, opened_at: self.log.now() };
+        let mut caller = Side::new(caller);
         let mut upstream = Upstream { connect: Some(connect), side: None, error: None };
-        let serve = async {
-            let (protocol, host) = match identify(&mut caller.reader, &mut upstream).await? {
-                Kind::Http1 => return http1::serve(context, &mut caller, &mut upstream).await,
-                Kind::Http2 => return http2::serve(context, &mut caller, &mut upstream).await,
-                Kind::Tls(name) => (Protocol::Tls, name),
-                Kind::Other => (Protocol::Other, None),
-            };
-            let host = match host {
-                None => self.host_at(address).await,
-                name => name,
-            };
-            Stream::new(context, protocol, host, None).serve(&mut caller, &mut upstream).await
-        };
-        if let Err(error) = serve.await {
-            let error = upstream.error.unwrap_or(error);
-            match error.kind() {
-                io::ErrorKind::InvalidData => self.note_error(ProxyError::Unreadable),
-                io::ErrorKind::ConnectionRefused if self.has_other_server(address) => {
-                    self.note_error(ProxyError::LateRefusal);
-                }
-                _ => self.note_if_exhausted(&error),
-            }
-            upstream.side.into_iter().chain([caller]).for_each(Side::reset);
+        let kind = identify(&mut caller.reader, &mut upstream).await;
+        if let Ok(Kind::Tls(name)) = &kind
+            && let Some(decryptor) = self.decryptor(address, name.as_deref())
+        {
+            return Box::pin(self.serve_decrypted(context, &decryptor, caller, upstream)).await;
         }
+        let result = serve_as(context, kind, None, &mut caller, &mut upstream).await;
+        self.end(address, result, caller, upstream).await;
+    }
+
+    fn decryptor(&self, address: SocketAddr, host: Option<&str>) -> Option<Decryptor> {
+        let table = self.table.borrow();
+        let names = table.dependencies(address, host);
+        table.decryptors.iter().find(|one| names.contains(&one.name.as_str())).cloned()
+    }
+
+    async fn serve_decrypted(
+        &self,
+        context: Context<'_>,
+        decryptor: &Decryptor,
+        caller: Side,
+        upstream: Upstream,
+    ) {
+        let Some((mut caller, host)) = decryptor.open(self, caller, upstream).await else {
+            context.note_connection(Some(&decryptor.host()), false);
+            return;
+        };
+        let mut upstream = Upstream { connect: None, side: Some(host), error: None };
+        let opened_at = Instant::now();
+        // A host of HTTP/2 speaks first, so only the caller's own data shows that it has accepted the certificate.
+        let kind = identify(&mut caller.reader, &mut upstream).await;
+        if !caller.reader.buffer.is_empty() {
+            decryptor.note_request(self);
+        } else if opened_at.elapsed() < REST_TIMEOUT && caller.reader.is_closed() {
+            decryptor.note_silent_close(self);
+        }
+        let host = Some(decryptor.host());
+        let result = serve_as(context, kind, host, &mut caller, &mut upstream).await;
+        if let Err(error) = &result {
+            decryptor.note_end(self, error);
+        }
+        self.end(context.address, result, caller, upstream).await;
+    }
+
+    /// Closes both ends, or after an error, resets them.
+    async fn end(
+        &self,
+        address: SocketAddr,
+        result: io::Result<()>,
+        caller: Side,
+        upstream: Upstream,
+    ) {
+        let sides = upstream.side.into_iter().chain([caller]);
+        let Err(error) = result else {
+            for side in sides {
+                side.close().await;
+            }
+            return;
+        };
+        let error = upstream.error.unwrap_or(error);
+        match error.kind() {
+            io::ErrorKind::InvalidData => self.note_error(ProxyError::Unreadable),
+            io::ErrorKind::ConnectionRefused if self.has_other_server(address) => {
+                self.note_error(ProxyError::LateRefusal);
+            }
+            _ => self.note_if_exhausted(&error),
+        }
+        sides.for_each(Side::reset);
     }
 
     /// Whether a caller could have gone elsewhere after a refusal at this address.

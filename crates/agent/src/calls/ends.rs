@@ -6,13 +6,18 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use futures::FutureExt;
 use futures::future::BoxFuture;
-use tokio::io::AsyncReadExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
+use tokio_util::either::Either;
 
 use super::Interceptor;
+use super::tls_stream::TlsStream;
+use firedrill_record::history::Time;
+use firedrill_record::history::calls::CallFact;
 
 /// How long the rest of a first message may take, and how long a caller may take to send one after the dependency has
 /// refused the connection.
@@ -30,11 +35,33 @@ pub type Connect = BoxFuture<'static, io::Result<TcpStream>>;
 pub(super) struct Context<'a> {
     pub interceptor: &'a Interceptor,
     pub address: SocketAddr,
+    pub opened_at: Time,
 }
+
+impl Context<'_> {
+    /// Records the connection for each watched dependency that it leads to. Returns whether there is one. `host`: the
+    /// name that it has used. `has_data`: it is known to carry no HTTP.
+    pub fn note_connection(&self, host: Option<&str>, has_data: bool) -> bool {
+        let Context { interceptor, address, opened_at: at } = *self;
+        let table = interceptor.table.borrow().clone();
+        let mut names = table.dependencies(address, host);
+        names.retain(|name| table.is_watched(name));
+        for name in &names {
+            interceptor.log.note(CallFact::Connection { to: name.to_string(), at, has_data });
+            if has_data {
+                interceptor.counted.lock().insert(address);
+            }
+        }
+        !names.is_empty()
+    }
+}
+
+/// The writing end of a connection.
+pub(super) type Writer = Either<OwnedWriteHalf, WriteHalf<TlsStream>>;
 
 /// The reading end of a connection, with the bytes that were not forwarded yet.
 pub(super) struct Reader {
-    pub half: OwnedReadHalf,
+    pub half: Either<OwnedReadHalf, ReadHalf<TlsStream>>,
     pub buffer: BytesMut,
 }
 
@@ -45,6 +72,11 @@ impl Reader {
             self.buffer.reserve(READ_SIZE.max(self.buffer.len()));
         }
         Ok(self.half.read_buf(&mut self.buffer).await? > 0)
+    }
+
+    /// Whether the peer has already closed the connection. Keeps its data.
+    pub fn is_closed(&mut self) -> bool {
+        self.await_close().now_or_never().is_some()
     }
 
     /// Returns when the peer has closed the connection. Keeps its data. Cancel-safe.
@@ -61,20 +93,48 @@ impl Reader {
 /// One end of a proxied connection.
 pub(super) struct Side {
     pub reader: Reader,
-    pub writer: OwnedWriteHalf,
+    pub writer: Writer,
 }
 
 impl Side {
     pub fn new(stream: TcpStream) -> Side {
         let _ = stream.set_nodelay(true); // without it, the connection is only slower
         let (half, writer) = stream.into_split();
-        Side { reader: Reader { half, buffer: BytesMut::new() }, writer }
+        let reader = Reader { half: Either::Left(half), buffer: BytesMut::new() };
+        Side { reader, writer: Either::Left(writer) }
+    }
+
+    pub fn decrypted(stream: TlsStream) -> Side {
+        let (half, writer) = tokio::io::split(stream);
+        let reader = Reader { half: Either::Right(half), buffer: BytesMut::new() };
+        Side { reader, writer: Either::Right(writer) }
+    }
+
+    /// The socket of an end that is not decrypted.
+    pub fn into_socket(self) -> Option<TcpStream> {
+        match (self.reader.half, self.writer) {
+            (Either::Left(half), Either::Left(writer)) => half.reunite(writer).ok(),
+            _ => None,
+        }
+    }
+
+    /// Ends the connection in order. In TLS, that takes a message.
+    pub async fn close(self) {
+        if let Either::Right(mut writer) = self.writer {
+            let _ = timeout(REST_TIMEOUT, writer.shutdown()).await;
+        }
     }
 
     pub fn reset(self) {
-        let _ = self.writer.as_ref().set_zero_linger();
-        // Otherwise the peer would first get an orderly end.
-        self.writer.forget();
+        match (self.reader.half, self.writer) {
+            (_, Either::Left(writer)) => {
+                let _ = writer.as_ref().set_zero_linger();
+                // Otherwise the peer would first get an orderly end.
+                writer.forget();
+            }
+            (Either::Right(half), Either::Right(writer)) => half.unsplit(writer).reset(),
+            (Either::Left(_), Either::Right(_)) => {}
+        }
     }
 }
 

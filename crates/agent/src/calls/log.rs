@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::call::Notes;
 use firedrill_record::history::Time;
-use firedrill_record::history::calls::{CallFact, DependencyCall, ProxyError};
+use firedrill_record::history::calls::{CallFact, DependencyCall};
 use firedrill_record::inventory::NodeId;
 
 /// How many facts may wait for the runner. Further ones become a gap.
@@ -74,11 +74,13 @@ impl Log {
         self.state.lock().facts.extend((count > 0).then_some(fact));
     }
 
-    pub fn note_error(&self, error: ProxyError) {
-        let facts = &mut self.state.lock().facts;
-        facts.extend(
-            (facts.len() < FACTS_MAX).then(|| CallFact::ProxyError { at: self.now(), error }),
-        );
+    pub fn note(&self, fact: CallFact) {
+        let mut state = self.state.lock();
+        if state.facts.len() < FACTS_MAX {
+            state.facts.push(fact);
+        } else if let CallFact::Connection { at, .. } = fact {
+            state.dropped_since.get_or_insert(at);
+        }
     }
 
     pub fn note_gap(&self) {

@@ -6,12 +6,13 @@
 //! | `rules` | which dependency and which faults a request has |
 //! | `log`, `call`, `content` | the facts for the record, one call, and what is kept of its content |
 //! | `connection`, `tls`, `ends` | find out the protocol of a connection, and hold its ends |
+//! | `decrypt`, `tls_stream` | end TLS towards both sides, for the dependencies that ask for it |
 //! | `http1`, `body` | HTTP/1. It forwards the bytes as they are |
 //! | `http2` | HTTP/2 and gRPC. It forwards each frame |
 //! | `stream`, `lost_answers` | all other protocols, and which of their answers a fault drops |
 //!
-//! Invariant: it decrypts nothing, and no content leaves it. No fault outlasts its rule, except that a connection whose
-//! answer was dropped is reset.
+//! Invariant: it decrypts only the hosts for which it has a certificate, and no content leaves it. No fault outlasts
+//! its rule, except that a connection whose answer was dropped is reset.
 //!
 //! It is in place before the load: the kernel redirects connections to it (`network::interception`), or it is behind
 //! the fronts of local nodes. It forwards HTTP/2 frame by frame, and records the errors that it causes itself, which
@@ -21,6 +22,7 @@ mod body;
 mod call;
 mod connection;
 mod content;
+mod decrypt;
 mod ends;
 mod http1;
 mod http2;
@@ -29,14 +31,17 @@ mod lost_answers;
 mod rules;
 mod stream;
 mod tls;
+mod tls_stream;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 pub use ends::Connect;
-use firedrill_record::history::calls::ProxyError;
+use firedrill_record::history::calls::{CallFact, ProxyError};
 use log::Log;
 pub use log::{Batch, Report};
 use rules::Table;
@@ -47,6 +52,10 @@ pub use rules::{Route, Rules};
 pub struct Interceptor {
     table: watch::Sender<Arc<Table>>,
     log: Log,
+    /// What the node has shown of its trust in the certificate for each dependency.
+    trust: Mutex<BTreeMap<String, decrypt::Trust>>,
+    /// The addresses of the watched dependencies that have another protocol than HTTP.
+    counted: Mutex<BTreeSet<SocketAddr>>,
 }
 
 impl Interceptor {
@@ -78,6 +87,11 @@ impl Interceptor {
         }
     }
 
+    /// Whether a check counts the connections to this address, because it has no requests to count.
+    pub fn counts_connections_to(&self, address: SocketAddr) -> bool {
+        self.counted.lock().contains(&address) && self.dependency_at(address).is_some()
+    }
+
     /// Records that calls before this time may be missing.
     pub fn note_gap(&self) {
         self.log.note_gap();
@@ -85,7 +99,7 @@ impl Interceptor {
 
     /// Records an error that the proxy has caused.
     pub fn note_error(&self, error: ProxyError) {
-        self.log.note_error(error);
+        self.log.note(CallFact::ProxyError { at: self.log.now(), error });
     }
 
     /// Records this error if it is a lack of files.
@@ -93,6 +107,16 @@ impl Interceptor {
         if crate::open_files::is_exhausted(error) {
             crate::open_files::note_shortage();
             self.note_error(ProxyError::NoFiles);
+        }
+    }
+
+    /// Records connections to a dependency that were refused just now, before they reached the proxy.
+    pub fn note_refused(&self, to: &str, count: u64) {
+        if self.table.borrow().is_watched(to) {
+            let at = self.log.now();
+            for _ in 0..count {
+                self.log.note(CallFact::Connection { to: to.into(), at, has_data: false });
+            }
         }
     }
 

@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::decrypt::Decryptor;
 use crate::plaintext::Marks;
+use firedrill_core::condition::decryption::Decryption;
 use firedrill_core::condition::{CallAction, CallFault, Calls, Watch};
 
 /// The rules for the calls of a node.
@@ -17,6 +19,19 @@ pub struct Rules {
     pub calls: Calls,
     /// How to recognize their dependencies.
     pub routes: Vec<Route>,
+    /// The certificates for those of them whose calls are decrypted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub decryption: Option<Decryption>,
+}
+
+impl Rules {
+    /// Takes only the certificates that these routes need.
+    pub fn new(calls: Calls, routes: Vec<Route>) -> Rules {
+        let mut decryption = calls.decryption.as_deref().cloned().unwrap_or_default();
+        decryption.hosts.retain(|name, _| routes.iter().any(|route| route.name == *name));
+        let decryption = if decryption.hosts.is_empty() { None } else { Some(decryption) };
+        Rules { calls, routes, decryption }
+    }
 }
 
 /// How to recognize the calls to a dependency.
@@ -108,6 +123,7 @@ pub(super) struct Table {
     /// The faults with their IDs.
     pub faults: Vec<(u32, CallFault)>,
     pub watches: Vec<(Watch, Marks)>,
+    pub decryptors: Vec<Decryptor>,
     /// How many connections have chosen an answer to lose.
     pub turn: AtomicU32,
 }
@@ -117,7 +133,8 @@ impl Table {
         let faults = rules.calls.faults.iter().map(|fault| (fault.id(), fault.clone())).collect();
         let watches =
             rules.calls.watches.iter().map(|w| (w.clone(), Marks::new(w.mark.clone()))).collect();
-        Table { rules, faults, watches, turn: AtomicU32::new(0) }
+        let decryptors = rules.decryption.iter().flat_map(Decryptor::all).collect();
+        Table { rules, faults, watches, decryptors, turn: AtomicU32::new(0) }
     }
 
     /// The names of the dependencies at an address, for a request that names this host.
@@ -132,6 +149,10 @@ impl Table {
         names: &'a [&str],
     ) -> impl Iterator<Item = &'a (u32, CallFault)> {
         self.faults.iter().filter(|(_, fault)| names.contains(&fault.to.name.as_str()))
+    }
+
+    pub fn is_watched(&self, name: &str) -> bool {
+        self.watches.iter().any(|(watch, _)| watch.to.name == name)
     }
 
     pub fn has_rule(&self, rule: u32) -> bool {

@@ -10,11 +10,11 @@ use std::time::Duration;
 use bytes::{Buf, BytesMut};
 use parking_lot::Mutex;
 use tokio::io::AsyncWriteExt;
-use tokio::net::tcp::OwnedWriteHalf;
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 
-use super::ends::{BUFFER_MAX, Context, Reader, Side, Upstream};
+use super::ends::{BUFFER_MAX, Context, Reader, Side, Upstream, Writer};
+use super::http2;
 use super::lost_answers::LostAnswers;
 use super::rules::{Effect, Request, Table};
 use super::tls::{self, Records};
@@ -32,6 +32,8 @@ pub(super) struct Stream<'a> {
     /// The request that has changed the protocol, as to a WebSocket.
     upgraded: Option<Request>,
     state: Mutex<State>,
+    /// A random number below 1. A fault with a `share` above it selects the connection.
+    draw: f64,
     /// Cancelled when the caller has closed its side.
     is_closed: CancellationToken,
 }
@@ -51,6 +53,8 @@ struct State {
     lost_answers: Option<LostAnswers>,
     /// The rules under which the connection was recorded as unreadable.
     unreadable_in: Option<Arc<Table>>,
+    /// Whether a check of connections should count it, and has not done so yet.
+    is_uncounted: bool,
 }
 
 impl<'a> Stream<'a> {
@@ -61,10 +65,27 @@ impl<'a> Stream<'a> {
         upgraded: Option<Request>,
     ) -> Stream<'a> {
         let state = State { has_request: upgraded.is_some(), ..State::default() }.into();
-        Stream { context, protocol, host, upgraded, state, is_closed: Default::default() }
+        Stream {
+            context,
+            protocol,
+            host,
+            upgraded,
+            state,
+            draw: rand::random(),
+            is_closed: Default::default(),
+        }
     }
 
     pub async fn serve(self, caller: &mut Side, upstream: &mut Upstream) -> io::Result<()> {
+        if self.upgraded.is_none() && !self.is_https(&caller.reader.buffer) {
+            let greeting = upstream.side.as_ref().map_or(&[][..], |side| &side.reader.buffer);
+            let has_greeting = !greeting.is_empty() && !http2::is_settings(greeting);
+            let has_data = has_greeting || !caller.reader.buffer.is_empty();
+            let is_counted = self.context.note_connection(self.host.as_deref(), has_data);
+            let mut state = self.state.lock();
+            state.lost_answers = Some(LostAnswers::default());
+            state.is_uncounted = !is_counted;
+        }
         let server = match upstream.get_for(&mut caller.reader).await {
             Ok(server) => server,
             Err(error) => {
@@ -74,9 +95,6 @@ impl<'a> Stream<'a> {
                 return Err(error);
             }
         };
-        if self.upgraded.is_none() && !self.is_https(&caller.reader.buffer) {
-            self.state.lock().lost_answers = Some(LostAnswers::default());
-        }
         tokio::select! {
             biased;
             result = self.send(&mut caller.reader, &mut server.writer) => result,
@@ -114,7 +132,9 @@ impl<'a> Stream<'a> {
             Some(request) => {
                 !matches!(fault.action, CallAction::Answer(_)) && request.is_selected_by(fault)
             }
-            None => !fault.needs_http(),
+            None => {
+                !fault.needs_http() && fault.share.is_none_or(|share| self.draw < share.fraction())
+            }
         }
     }
 
@@ -161,13 +181,19 @@ impl<'a> Stream<'a> {
         {
             return;
         }
+        // The connections of a pool are older than the watch.
+        if self.state.lock().is_uncounted
+            && self.context.note_connection(self.host.as_deref(), true)
+        {
+            self.state.lock().is_uncounted = false;
+        }
         for name in table.dependencies(self.context.address, self.host.as_deref()) {
             let names = [name];
             let skipped = table
                 .faults_of(&names)
                 .filter(|(_, fault)| fault.needs_http() && self.upgraded.is_none());
             let skipped = Vec::from_iter(skipped.map(|(id, _)| *id));
-            if !skipped.is_empty() || table.watches.iter().any(|(watch, _)| watch.to.name == name) {
+            if !skipped.is_empty() || table.is_watched(name) {
                 self.record(name, vec![], skipped);
             }
         }
@@ -180,7 +206,7 @@ impl<'a> Stream<'a> {
     }
 
     /// Forwards the caller's data. Returns only with an error.
-    async fn send(&self, caller: &mut Reader, server: &mut OwnedWriteHalf) -> io::Result<()> {
+    async fn send(&self, caller: &mut Reader, server: &mut Writer) -> io::Result<()> {
         let mut handshake = (self.protocol == Protocol::Tls).then(Records::default);
         while !caller.buffer.is_empty() || caller.fill().await? {
             self.note_unreadable();
@@ -219,7 +245,7 @@ impl<'a> Stream<'a> {
     }
 
     /// Forwards the data of the dependency, and returns when both sides have closed.
-    async fn receive(&self, server: &mut Reader, caller: &mut OwnedWriteHalf) -> io::Result<()> {
+    async fn receive(&self, server: &mut Reader, caller: &mut Writer) -> io::Result<()> {
         let (mut waiting, mut size, mut is_open) =
             (VecDeque::<(Instant, BytesMut)>::new(), 0, true);
         let mut changes = self.context.interceptor.table.subscribe();

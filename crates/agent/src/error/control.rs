@@ -54,6 +54,9 @@ pub enum ControlError {
     /// The agent is of a version that can only cut single ports.
     #[error("its agent supports `ports` only for partitions; {UPGRADE}")]
     NoPortFaults,
+    /// The agent is of a version that decrypts nothing.
+    #[error("its agent does not support `decrypt`; {UPGRADE}")]
+    NoDecryption,
     /// The order to confine the node failed.
     #[error("cannot change its links to other hosts: {0}")]
     Confine(Box<ControlError>),

@@ -28,6 +28,7 @@ pub async fn serve_client(options: SessionOptions) -> Result<ExitReason, AgentEr
         knows_silence: false,
         keeps_ready: false,
         shapes_ports: false,
+        decrypts: false,
         features: Default::default(),
     };
     run_session(options, &hello, &mut Client { prober }).await

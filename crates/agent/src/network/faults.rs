@@ -207,6 +207,11 @@ impl NetworkFaults {
         self.probes.probes = probes;
     }
 
+    /// Whether a link refuses connections.
+    pub(super) fn has_refusals(&self) -> bool {
+        self.links.iter().any(|fault| fault.link.delivery.is_refusal())
+    }
+
     pub(super) fn is_silent(&self) -> bool {
         self.is_silent
     }

@@ -42,6 +42,10 @@ pub(super) struct Interception {
     lacks_destroy: bool,
     /// The connections that the packet filter then resets.
     filtered: BTreeSet<(u16, SocketAddr)>,
+    /// The dependency of each route, with the refused connections to it that are recorded.
+    refused: Vec<(String, u64)>,
+    /// Whether a link fault may have refused further ones.
+    may_have_refused: bool,
 }
 
 impl Interception {
@@ -67,8 +71,10 @@ impl Interception {
             opened = before.zip(Some(refuse_mesh(&routes)?)).map(|(before, own)| before + own);
             self.listeners = listen(&self.interceptor, Ipv4Addr::LOCALHOST, Ipv6Addr::LOCALHOST)?;
         }
+        self.record_refused(filter, self.may_have_refused);
         self.interceptor.set(rules);
         filter.intercept(&routes, &self.listeners).map_err(NetworkError::Intercept)?;
+        self.refused = routes.iter().map(|route| (route.name.clone(), 0)).collect();
         // A call may also have passed since the first look.
         is_late |= opened.is_some() && opened != opened_connections() && has_called();
         self.reset_others(&unseen, filter).map_err(NetworkError::ResetConnections)?;
@@ -76,6 +82,21 @@ impl Interception {
             self.interceptor.note_gap();
         }
         Ok(())
+    }
+
+    /// Records the connections that link faults have kept from the proxy. `is_refusing`: they still do.
+    pub(super) fn record_refused(&mut self, filter: &mut Netfilter, is_refusing: bool) {
+        let was_refusing = std::mem::replace(&mut self.may_have_refused, is_refusing);
+        if self.refused.is_empty() || !was_refusing && !is_refusing {
+            return;
+        }
+        let Ok(counts) = filter.refused_calls(self.refused.len()) else {
+            return self.interceptor.note_gap();
+        };
+        for ((name, recorded), count) in self.refused.iter_mut().zip(counts) {
+            self.interceptor.note_refused(name, count.saturating_sub(*recorded));
+            *recorded = count;
+        }
     }
 
     /// See [`Interceptor::take`].

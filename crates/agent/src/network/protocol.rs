@@ -57,6 +57,9 @@ pub struct Hello {
     /// Whether it applies every fault to single ports, and not only cuts.
     #[serde(default)]
     pub shapes_ports: bool,
+    /// Whether it decrypts calls.
+    #[serde(default)]
+    pub decrypts: bool,
     /// What its packet filter can do.
     #[serde(default)]
     pub features: Features,

@@ -87,6 +87,7 @@ impl NetworkAgent {
             knows_silence: true,
             keeps_ready: true,
             shapes_ports: true,
+            decrypts: true,
             features: self.faults.as_ref().map(NetworkFaults::features).unwrap_or_default(),
         })
     }
@@ -141,7 +142,13 @@ impl OrderHandler for NetworkAgent {
             Order::Receive { rules, callers, is_last } => faults
                 .and_then(|k| self.reception.set(rules, callers, k.filter()))
                 .map(|()| Done::Calls(self.reception.take(is_last))),
-            Order::TakeCalls { is_last } => Ok(Done::Calls(self.interception.take(is_last))),
+            Order::TakeCalls { is_last } => {
+                if let Ok(faults) = faults {
+                    let is_refusing = faults.has_refusals();
+                    self.interception.record_refused(faults.filter(), is_refusing);
+                }
+                Ok(Done::Calls(self.interception.take(is_last)))
+            }
             Order::Search(marks, peers) => {
                 let mut scan = Scan::default();
                 match self.capture.get_or_insert_with(|| Capture::start(marks)) {

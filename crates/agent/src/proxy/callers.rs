@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::net::{self, Ipv4Addr};
+use std::net::{self, Ipv4Addr, SocketAddr};
 
 use parking_lot::Mutex;
 use tokio::net::TcpStream;
@@ -34,9 +34,9 @@ impl Callers {
         let _change = self.change.lock();
         self.nodes.get(node).into_iter().for_each(|proxy| proxy.set(rules.clone()));
         let mut all = Rules::default();
-        for Rules { calls, mut routes } in self.nodes.values().map(Interceptor::rules) {
+        for Rules { calls, mut routes, .. } in self.nodes.values().map(Interceptor::rules) {
             routes.retain(|route| !all.routes.contains(route));
-            all = Rules { calls: all.calls.join(calls), routes: [all.routes, routes].concat() };
+            all = Rules::new(all.calls.join(calls), [all.routes, routes].concat());
         }
         self.unknown.set(all);
     }
@@ -46,6 +46,11 @@ impl Callers {
         let all = self.nodes.iter().map(|(node, proxy)| (node.clone(), proxy));
         let all = all.chain([(NodeId::new(UNKNOWN), &self.unknown)]);
         all.map(|(node, proxy)| Report::new(node, proxy.take(is_last))).collect()
+    }
+
+    /// Whether a check counts the connections to this address.
+    pub(super) fn count_connections_to(&self, address: SocketAddr) -> bool {
+        self.nodes.values().any(|proxy| proxy.counts_connections_to(address))
     }
 
     pub(super) fn of(&self, caller: &Peer) -> &Interceptor {

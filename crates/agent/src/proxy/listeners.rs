@@ -189,7 +189,10 @@ impl Listeners {
                     let callers =
                         if listener.front.for_clients { &[Peer::Clients] } else { &peers[..] };
                     let address = listener.front.address;
-                    match listener.set_open(listens || self.is_cut(&listener.front, callers)) {
+                    // The kernel would refuse the attempts unseen.
+                    let is_counted = self.board.callers.count_connections_to(address);
+                    let is_open = listens || is_counted || self.is_cut(&listener.front, callers);
+                    match listener.set_open(is_open) {
                         Ok(_) if node.phase == Phase::Killing => {}
                         Ok(resets) => (0..resets).for_each(|_| {
                             let proxy = self.board.callers.of(&Peer::Clients);

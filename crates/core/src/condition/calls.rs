@@ -1,10 +1,12 @@
 //! What happens to the calls that a node makes to its dependencies.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
 use super::Port;
+use super::decryption::Decryption;
 use firedrill_record::history::calls::IdempotencyKey;
 use firedrill_record::inventory::NodeId;
 use firedrill_record::quantity::{Ratio, Span};
@@ -23,6 +25,9 @@ pub struct Calls {
     /// Agents get them as routes.
     #[serde(skip)]
     pub proxied: BTreeSet<Dependency>,
+    /// The certificates of the drill. Without another rule, they change nothing. No file may get them.
+    #[serde(skip)]
+    pub decryption: Option<Arc<Decryption>>,
 }
 
 /// A service that nodes call.
@@ -55,7 +60,7 @@ pub struct CallFault {
     pub method: Option<String>,
     /// Only those with this path, or one below it.
     pub path: Option<String>,
-    /// Only this share of them, at random.
+    /// Only this share of them, at random. Outside HTTP, a share of the connections.
     pub share: Option<Ratio>,
     /// The delay of each answer.
     pub latency: Option<Span>,
@@ -122,7 +127,8 @@ impl Calls {
     /// The same dependencies in the proxy, which neither changes nor records their calls.
     #[must_use]
     pub fn without_rules(&self) -> Calls {
-        Calls { proxied: self.dependencies().into_iter().cloned().collect(), ..Calls::default() }
+        let proxied = self.dependencies().into_iter().cloned().collect();
+        Calls { proxied, decryption: self.decryption.clone(), ..Calls::default() }
     }
 
     /// Why a target whose ports have fixed numbers cannot apply them.
@@ -137,6 +143,7 @@ impl Calls {
         self.faults.append(&mut other.faults);
         self.watches.append(&mut other.watches);
         self.proxied.append(&mut other.proxied);
+        self.decryption = self.decryption.or(other.decryption);
         self
     }
 }
@@ -167,6 +174,6 @@ impl CallFault {
 
     /// Whether it works only on requests that firedrill can read.
     pub fn needs_http(&self) -> bool {
-        self.is_selective() || matches!(self.action, CallAction::Answer(_))
+        self.method.is_some() || self.path.is_some() || matches!(self.action, CallAction::Answer(_))
     }
 }

@@ -28,6 +28,8 @@ pub struct Dns {
 pub enum Resolution {
     /// The name resolves to this address only. Of two addresses, the higher one counts as stronger.
     Wrong(IpAddr),
+    /// The resolver says that the name does not exist (NXDOMAIN).
+    NotFound,
     /// The resolver returns an error (SERVFAIL).
     Error,
     /// The resolver does not answer.

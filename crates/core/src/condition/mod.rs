@@ -20,6 +20,7 @@
 
 mod calls;
 mod clock;
+pub mod decryption;
 mod dns;
 mod drive;
 mod gateway;
@@ -152,9 +153,9 @@ impl Life {
 pub struct UserCommand {
     /// Injects the fault. Written to the journal before it runs.
     pub inject: Vec<String>,
-    /// Exits with 0 while the fault is in effect, and with another code otherwise.
+    /// Exits with 0 while the fault is in effect, and with another code otherwise. Empty for an event.
     pub prove: Vec<String>,
-    /// Heals the fault. Must also work if `inject` never ran, or ran only partly.
+    /// Heals the fault. Must also work if `inject` never ran, or ran only partly. Empty for an event.
     pub heal: Vec<String>,
     /// The time limit of `inject` and of `heal`, if the user has set one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -162,6 +163,13 @@ pub struct UserCommand {
     /// The node in whose container the commands run. `None`: they run on the runner's machine.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub inside: Option<firedrill_record::inventory::NodeId>,
+}
+
+impl UserCommand {
+    /// Whether the success of `inject` is the whole fault, so that there is nothing to prove or to heal.
+    pub fn is_event(&self) -> bool {
+        self.heal.is_empty()
+    }
 }
 
 impl Condition {

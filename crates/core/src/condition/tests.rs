@@ -185,7 +185,7 @@ fn calls() -> impl Strategy<Value = Calls> {
     });
     let proxied = prop::collection::btree_set("[ab]".prop_map(move |name| to(&name)), 0..2);
     (prop::collection::btree_set(fault, 0..2), prop::collection::btree_set(watch, 0..2), proxied)
-        .prop_map(|(faults, watches, proxied)| Calls { faults, watches, proxied })
+        .prop_map(|(faults, watches, proxied)| Calls { faults, watches, proxied, decryption: None })
 }
 
 fn machine() -> impl Strategy<Value = Machine> {

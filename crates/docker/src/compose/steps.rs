@@ -38,7 +38,7 @@ pub(crate) fn items(list: &Value) -> impl Iterator<Item = &Value> {
 }
 
 /// A value of the model, which has each `$` twice.
-fn text(value: &Value) -> Option<String> {
+pub(crate) fn text(value: &Value) -> Option<String> {
     (!value.is_null()).then(|| as_text(value).replace("$$", "$"))
 }
 

@@ -6,3 +6,4 @@ pub(crate) mod client_agent;
 pub(crate) mod prove;
 pub(crate) mod spared;
 pub(crate) mod target;
+mod trust;

@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures::future::{BoxFuture, FutureExt, join_all};
 use tokio::sync::mpsc;
 
+use super::trust::Trust;
 use crate::agents::agent_image;
 use crate::api::engine;
 use crate::api::engine::Pin;
@@ -79,6 +80,8 @@ impl Docker {
             let mut isolated = compose.isolated().await?;
             options.mount_backups(&mut isolated.model).map_err(TargetError::platform)?;
             disks::label(options, &mut isolated.model);
+            let decryption = options.decryption.as_deref();
+            let trust = decryption.map(|one| Trust::add_to(&mut isolated.model, one));
             let up = |mode: &[&str]| {
                 let mode = Vec::from_iter(mode.iter().map(ToString::to_string));
                 let (compose, project) = (compose.clone(), project.clone());
@@ -94,10 +97,13 @@ impl Docker {
             let (cold, warm): (Vec<_>, Vec<_>) = services
                 .map(String::as_str)
                 .partition(|name| options.is_standby(&NodeId::new(*name)));
-            let started = if options.drives.is_empty() && cold.is_empty() {
+            let started = if options.drives.is_empty() && cold.is_empty() && trust.is_none() {
                 up(&["--detach"]).await
             } else {
                 up(&["--no-start"]).await?;
+                if let Some(trust) = trust {
+                    trust.write_files(&api, &options.run, &image, project).await?;
+                }
                 if !options.drives.is_empty() {
                     self.drives.attach((&api, &image), options, (compose, project)).await?;
                 }

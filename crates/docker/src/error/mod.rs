@@ -159,6 +159,9 @@ pub enum Error {
     EncodeLimits(serde_json::Error),
     #[error("cannot copy the settings of its container: {0}")]
     ContainerCopy(serde_json::Error),
+    /// The authority of the run cannot be given to the containers.
+    #[error("cannot write the authorities for `decrypt`: {0}")]
+    Authorities(std::io::Error),
     /// A config or a secret without a file.
     #[error("cannot copy {} to the new container: {source}", path.display())]
     InlineFile {

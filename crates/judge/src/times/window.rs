@@ -106,10 +106,8 @@ impl<'a> Window<'a> {
     /// Whether an operation was sent while the fault was certainly in effect.
     pub fn has_witness(&self, load: &Load) -> bool {
         let (from, to) = match &self.fault.healed {
-            // What it has moved stays there.
-            _ if self.fault.kind() == FaultKind::Switchover => {
-                (self.injected.issued, load.ended_at)
-            }
+            // What it has changed stays so.
+            _ if !self.fault.kind().has_heal() => (self.injected.issued, load.ended_at),
             Some(heal) if !self.ends_by_itself() => (self.injected.effective, heal.issued),
             _ => (self.injected.issued, self.end()),
         };

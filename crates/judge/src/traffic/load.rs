@@ -7,9 +7,9 @@ use crate::times::analysis::Analysis;
 use crate::times::load::{Load, Point};
 use crate::times::outages::Rule;
 use crate::times::window::{Window, first_injection};
+use firedrill_record::history::Time;
 use firedrill_record::history::run::Run;
 use firedrill_record::history::traffic::{Party, Period, Route, Volume};
-use firedrill_record::history::{FaultKind, Time};
 
 /// The messages for each operation that routes must have which were unused before. A cache may answer nine in ten.
 const MESSAGES_MIN: f64 = 0.1;
@@ -104,7 +104,7 @@ pub(crate) fn reach(run: &Run, analysis: &Analysis) -> Reach {
     let (steady, record) = (steady(run), &run.record);
     // A command may act on any system.
     let is_command =
-        |id| record.faults.iter().any(|fault| fault.id == id && fault.kind() == FaultKind::Command);
+        |id| record.faults.iter().any(|fault| fault.id == id && fault.kind().is_command());
     let has_node_fault = run.changes.iter().any(|change| !is_command(change.fault));
     let (Some(idle), Some(load), Some(first), Some(last), true) = (
         &run.traffic.idle,

@@ -151,6 +151,26 @@ pub enum CallFact {
     Gap { from: Time, until: Time },
     /// A proxy of firedrill has broken or delayed a connection, although no fault asked for that.
     ProxyError { at: Time, error: ProxyError },
+    /// The caller has opened a connection `to` a dependency. With `has_data`, it is known to carry neither HTTP nor
+    /// HTTPS.
+    Connection { to: String, at: Time, has_data: bool },
+    /// A connection `to` a dependency has failed, because firedrill could not decrypt it.
+    NotDecrypted { to: String, at: Time, cause: DecryptionError },
+}
+
+/// Why a proxy could not decrypt a connection.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum DecryptionError {
+    /// The caller does not accept the proxy's certificate.
+    CertificateRefused,
+    /// The host needs a certificate of the caller, whose key the proxy does not have.
+    ClientCertificate,
+    /// The proxy does not accept the host's certificate, for this reason.
+    HostNotVerified(String),
+    /// The proxy has no version or cipher of TLS in common with one end, as this message says.
+    Incompatible(String),
 }
 
 /// An error that a proxy has caused.
@@ -164,6 +184,8 @@ pub enum ProxyError {
     LateRefusal,
     /// It could not read a message, and reset its connection.
     Unreadable,
+    /// It could not decrypt a connection.
+    NotDecrypted,
 }
 
 impl CallFact {
@@ -171,7 +193,10 @@ impl CallFact {
     pub fn shift(&mut self, now: Time, age: Duration) {
         let times = match self {
             CallFact::Call(call) => vec![&mut call.at, &mut call.ended],
-            CallFact::Reset { at, .. } | CallFact::ProxyError { at, .. } => vec![at],
+            CallFact::Reset { at, .. }
+            | CallFact::ProxyError { at, .. }
+            | CallFact::Connection { at, .. }
+            | CallFact::NotDecrypted { at, .. } => vec![at],
             CallFact::Gap { from, until } => vec![from, until],
         };
         times.into_iter().for_each(|time| *time = now + time.since(Time::ZERO) - age);
@@ -232,6 +257,23 @@ impl Calls {
         all
     }
 
+    /// When connections to a dependency were opened, in order. `None`: none is known to carry another protocol than
+    /// HTTP.
+    pub fn connections(&self, name: &str) -> Option<Vec<Time>> {
+        let mut times = vec![];
+        let mut is_other_protocol = false;
+        for (_, fact) in &self.facts {
+            if let CallFact::Connection { to, at, has_data } = fact
+                && to == name
+            {
+                times.push(*at);
+                is_other_protocol |= has_data;
+            }
+        }
+        times.sort();
+        is_other_protocol.then_some(times)
+    }
+
     /// How many connections to a dependency firedrill has reset between two times.
     pub fn resets(&self, name: &str, from: Time, until: Time) -> usize {
         let counts = self.facts.iter().map(|(_, fact)| match fact {
@@ -247,6 +289,7 @@ impl Calls {
     pub fn proxy_errors(&self) -> Vec<(Time, ProxyError)> {
         let mut all = Vec::from_iter(self.facts.iter().filter_map(|(_, fact)| match fact {
             CallFact::ProxyError { at, error } => Some((*at, *error)),
+            CallFact::NotDecrypted { at, .. } => Some((*at, ProxyError::NotDecrypted)),
             _ => None,
         }));
         all.sort_by_key(|(at, _)| *at);

@@ -53,6 +53,8 @@ pub enum FaultKind {
     Surge,
     Switchover,
     Command,
+    /// A `command` with `once`.
+    Event,
     /// A name that this version does not know.
     Other,
 }
@@ -82,6 +84,16 @@ impl FaultKind {
     pub fn includes_its_end(self) -> bool {
         let is_restart =
             matches!(self, Self::Restart | Self::RollingRestart | Self::RolloutRestart);
-        is_restart || self.is_restore() || matches!(self, Self::Damage | Self::Switchover)
+        is_restart || self.is_restore() || self == Self::Damage || !self.has_heal()
+    }
+
+    /// Whether firedrill ends it. Otherwise it has no length, and what it has changed stays.
+    pub fn has_heal(self) -> bool {
+        !matches!(self, Self::Switchover | Self::Event)
+    }
+
+    /// Whether it runs the user's own command, which may do anything.
+    pub fn is_command(self) -> bool {
+        matches!(self, Self::Command | Self::Event)
     }
 }

@@ -88,7 +88,7 @@ fn fault(page: Page, fault: &FaultReport) -> Value {
         },
         "changes": changes.map(|change| [change.node.as_str(), &change.what]).collect::<Vec<_>>(),
         "injected": fault.injected.as_ref().map(applied),
-        "has_heal": FaultKind::of(&fault.fault) != FaultKind::Switchover,
+        "has_heal": FaultKind::of(&fault.fault).has_heal(),
     "healed": fault.healed.as_ref().map(applied),
         "noticed": fault.noticed,
     })

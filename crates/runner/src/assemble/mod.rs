@@ -9,6 +9,7 @@ mod http;
 mod messages;
 #[cfg(feature = "mysql")]
 mod mysql;
+mod node_probe;
 pub(crate) mod preflight;
 mod probes;
 mod tls_probe;
@@ -281,7 +282,8 @@ pub(crate) fn options_with(
         Some(Guard { availability, window: spec.abort_when.length.0 })
     };
     let shared = Arc::new(prepared.clone());
-    let probes = probes::create(scenario, plan, paths, &book)?;
+    let all_groups = groups::options(prepared, &paths.run);
+    let probes = probes::create(scenario, plan, paths, &book, &all_groups)?;
     // The final reads must begin after the time limit of the last removal or revocation.
     let deadlines = scenario.protection_checks().filter_map(|check| check.value.within());
     let settle = deadlines.map(|within| within.0 + SETTLE / 10).fold(SETTLE, Duration::max);
@@ -310,7 +312,7 @@ pub(crate) fn options_with(
             teardown: scenario.teardown.clone(),
         },
         groups: drill::groups::Options {
-            all: groups::options(prepared, &paths.run),
+            all: all_groups,
             of_workload: workload.and_then(|workload| Some(workload.group.clone()?.value)),
             redundancy: groups::redundancy(scenario, None),
             regions: geography::regions(scenario, &plan.inventory),

@@ -1,10 +1,12 @@
 //! Creates the probes of a scenario, and the guards and conditions that refer to them.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::access::access;
+use super::node_probe::NodeProbe;
+use crate::drill::groups::{Group, fill_addresses};
 use crate::drill::observation::Awaited;
 use crate::drill::probe_guard::ProbeGuard;
 use crate::drill::probing::Probing;
@@ -17,7 +19,7 @@ use firedrill_probe::{page, prometheus};
 use firedrill_record::inventory::AddressBook;
 use firedrill_scenario::fault::At;
 use firedrill_scenario::plan::Plan;
-use firedrill_scenario::{OnNoData, ProbeSpec, Scenario};
+use firedrill_scenario::{NodeReference, OnNoData, ProbeSpec, Scenario};
 use firedrill_target::provider::RunPaths;
 
 /// The default time between two samples.
@@ -31,12 +33,31 @@ pub(super) fn create(
     plan: &Plan,
     paths: &RunPaths,
     book: &AddressBook,
+    groups: &[Arc<Group>],
 ) -> Result<Vec<Probing>, Error> {
+    let with_placeholders = |spec: &At<ProbeSpec>| -> Result<Arc<dyn Probe>, Cause> {
+        let inventory = plan.inventory.clone();
+        let book = book.direct();
+        let groups = groups.to_vec();
+        let fill = move |texts: &[String]| fill_addresses(texts, &inventory, &book, &groups);
+        let folder = config_folder(scenario, spec);
+        let paths = paths.clone();
+        let written = spec.value.clone();
+        let create = move |texts| {
+            let spec = written.clone().with_texts(texts);
+            let probe = probe(&spec, folder.clone(), &paths.binary, Some(&paths.run))?;
+            probe.ok_or_else(|| "it has no source".into())
+        };
+        Ok(Arc::new(NodeProbe::new(spec.texts(), Box::new(fill), Box::new(create))?))
+    };
     let create = |spec: &At<ProbeSpec>| {
         let name = spec.name.value.clone();
+        let texts = spec.texts();
+        let references = NodeReference::find_all(&texts, &plan.inventory).unwrap_or_default();
         let probe = match &spec.tls {
             Some(tls) => super::tls_probe::create(scenario, plan, tls, book).map(Some),
-            None => probe(scenario, spec, &paths.binary, Some(&paths.run)),
+            None if !references.is_empty() => with_placeholders(spec).map(Some),
+            None => probe(spec, config_folder(scenario, spec), &paths.binary, Some(&paths.run)),
         };
         let probe = probe.map_err(|source| Error::Probe { name: name.clone(), source })?;
         let probe = probe.ok_or_else(|| Error::ProbeWithoutSource(name.clone()))?;
@@ -74,19 +95,27 @@ pub(crate) fn single(
     binary: &Path,
 ) -> Result<Arc<dyn Probe>, Cause> {
     let spec = scenario.probes.iter().find(|spec| *spec.name == name).ok_or("it does not exist")?;
-    Ok(probe(scenario, spec, binary, None)?.ok_or("it needs the nodes of a running drill")?)
+    let probe = probe(spec, config_folder(scenario, spec), binary, None)?;
+    let names_nodes = spec.texts().iter().any(|text| text.contains("{nodes."));
+    match probe {
+        Some(probe) if !names_nodes => Ok(probe),
+        _ => Err("it needs the nodes of a running drill".into()),
+    }
+}
+
+/// A program of the configuration file runs in that file's folder.
+fn config_folder(scenario: &Scenario, spec: &At<ProbeSpec>) -> Option<PathBuf> {
+    let folder = scenario.sources.config_folder(spec.place);
+    folder.filter(|folder| !folder.as_os_str().is_empty()).map(Path::to_path_buf)
 }
 
 fn probe(
-    scenario: &Scenario,
-    spec: &At<ProbeSpec>,
+    spec: &ProbeSpec,
+    folder: Option<PathBuf>,
     binary: &Path,
     run: Option<&str>,
 ) -> Result<Option<Arc<dyn Probe>>, Cause> {
     if let Some(source) = &spec.command {
-        // A program of the configuration file runs in that file's folder.
-        let folder = scenario.sources.config_folder(spec.place);
-        let folder = folder.filter(|folder| !folder.as_os_str().is_empty()).map(Path::to_path_buf);
         let env = CommandEnv {
             sink: None,
             folder,

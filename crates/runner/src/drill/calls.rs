@@ -118,6 +118,7 @@ impl<'a> Calls<'a> {
             let now = self.context.now();
             for fact in &mut facts {
                 fact.shift(now, age);
+                super::decryption::note(self.context, &node, fact);
                 if let CallFact::Call(call) = fact {
                     self.note_call(call);
                 }

@@ -3,6 +3,8 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use tokio::sync::watch;
+
 use crate::control::Stop;
 use crate::error::Abort;
 use crate::events::Bus;
@@ -28,6 +30,8 @@ pub(super) struct Context {
     pub journal: Option<Arc<Journal>>,
     /// The firedrill binary, which starts the user's commands and kills them when the runner dies.
     pub guard: Option<PathBuf>,
+    /// Why a proxy could not decrypt a call, once that has happened.
+    pub decryption_failure: watch::Sender<Option<String>>,
 }
 
 impl Context {

@@ -51,7 +51,16 @@ impl Fixture {
         let (monitor, clock) = (Arc::new(Monitor::new(bus.clone(), None)), bus.clock);
         let (stop, journal, guard, target, traffic) = Default::default();
         let (run, path) = ("r".into(), folder.path().into());
-        let context = Context { run, folder: path, clock, bus, stop, journal, guard };
+        let context = Context {
+            run,
+            folder: path,
+            clock,
+            bus,
+            stop,
+            journal,
+            guard,
+            decryption_failure: Default::default(),
+        };
         let book = ["a", "b", "c"].map(|id| (id.into(), format!("{id}:1"))).into_iter().collect();
         Fixture { context, target, monitor, book, traffic, events, _folder: folder }
     }

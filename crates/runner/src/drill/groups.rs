@@ -34,6 +34,7 @@ use firedrill_target::Target;
 use firedrill_workload::client::Driver;
 pub use leader::LeaderQuery;
 use placeholders::Placeholders;
+pub(crate) use placeholders::fill_addresses;
 
 /// How long a group may take to answer after its nodes have started, unless `ready.timeout` is longer.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);

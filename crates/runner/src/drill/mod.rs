@@ -24,6 +24,7 @@ mod catch_up;
 mod cleanup;
 mod commands;
 mod context;
+mod decryption;
 mod deploys;
 mod disks;
 pub mod entries;

@@ -495,6 +495,11 @@ impl Reconciler {
                 .extend(reason.filter(|reason| !measured.iter().any(|text| reason.contains(text))));
         }
         for (custom, is_new) in active {
+            if custom.is_event() {
+                // If it had failed, the change would have no proof.
+                measured.insert(0, format!("`{}` has ended", command::quote(&custom.inject)));
+                continue;
+            }
             match self.await_proof(&custom, true, if is_new { until } else { Instant::now() }).await
             {
                 Ok(()) => {

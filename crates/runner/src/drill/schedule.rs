@@ -123,6 +123,7 @@ impl Schedule<'_> {
             tokio::select! {
                 biased;
                 () = context.stop.soft.cancelled() => return Err(Abort::Interrupted),
+                abort = super::decryption::await_failure(context) => return Err(abort),
                 violation = alarm.raised() => return Err(Abort::Requested(violation)),
                 () = context.clock.sleep_until(wake) => {
                     if self.start_due_changes()? == Needs::Preflight {

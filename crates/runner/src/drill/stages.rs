@@ -23,6 +23,7 @@ use super::catch_up::CatchUp;
 use super::cleanup::Cleanup;
 use super::commands::CommandRunner;
 use super::context::Context;
+use super::decryption;
 use super::deploys::Deploys;
 use super::disks::{DiskFaults, Writes};
 use super::entries::Entries;
@@ -120,7 +121,11 @@ impl Drill {
         let mut result = self.announce_abort(hooks.set_up().await);
         let mut left_behind = vec![];
         if result.is_ok() {
-            result = self.announce_abort(work.await);
+            result = work.await;
+            if self.options.plan.decryption().is_some() {
+                result = decryption::explain(&self.context, self.target.as_ref(), result).await;
+            }
+            result = self.announce_abort(result);
             left_behind = self.restore().await;
             self.search.search_output().await;
         }
@@ -503,6 +508,7 @@ impl Drill {
             stop,
             journal: safety.journal.clone(),
             guard: safety.guard.clone(),
+            decryption_failure: Default::default(),
         };
         let search = Search::new(context.clone(), target.clone(), options.protection.clone());
         Ok(Drill {

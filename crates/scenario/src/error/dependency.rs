@@ -33,10 +33,19 @@ pub enum DependencyError {
     #[error("an answer cannot have the header `{0}` with this value")]
     InvalidHeader(String),
     #[error(
-        "firedrill does not decrypt the calls to `{name}`, so {what} cannot work; with TLS, use \
-         `latency`, `hang`, `reset` or `lose` for all calls, and without it, set `tls: false`"
+        "the calls to `{name}` are encrypted, so {what} cannot work; give the dependency \
+         `decrypt`, or if it has no TLS, `tls: false`"
     )]
     Encrypted { name: String, what: &'static str },
+    #[error("a certificate needs a name, so `decrypt` needs `host` in place of `group`")]
+    DecryptedGroup,
+    #[error("`decrypt` does not go with `tls: false`; remove one of them")]
+    DecryptedWithoutTls,
+    #[error(
+        "nodes that the drill does not start cannot get its authority; use a test authority that \
+         they already trust: `decrypt: {{cert: FILE, key: FILE}}`"
+    )]
+    DecryptedWhileRunning,
     #[error("no node is left to call `{0}`: its own nodes are never affected")]
     NoCaller(String),
     #[error("expected `at_most`, `retry_after` or `guarantee`")]

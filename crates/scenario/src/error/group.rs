@@ -35,6 +35,8 @@ pub enum GroupError {
     InvalidPlaceholder(String),
     #[error("the command that finds a leader cannot refer to a leader")]
     LeaderInLeaderQuery,
+    #[error("a probe cannot refer to a leader")]
+    LeaderInProbe,
 }
 
 fn subject(group: &Option<String>) -> String {
@@ -85,7 +87,7 @@ impl GroupError {
                  `firedrill plan` lists the nodes"
                     .into()
             }
-            Self::LeaderInLeaderQuery => "use {nodes.NODE.PORT}".into(),
+            Self::LeaderInLeaderQuery | Self::LeaderInProbe => "use {nodes.NODE.PORT}".into(),
         })
     }
 }

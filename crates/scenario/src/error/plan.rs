@@ -55,6 +55,14 @@ pub enum FaultError {
     /// A fault names two kinds of links.
     #[error("`clients: only` does not go with `outside`; remove one of them")]
     OnlyClientsWithOutside,
+    /// A `command` cannot be proven or healed.
+    #[error(
+        "expected `prove` and `heal`, or `once: true` if the success of `inject` is the whole event"
+    )]
+    CommandWithoutHeal,
+    /// A `command` is an event and a lasting fault.
+    #[error("with `once`, the success of `inject` is the whole event; remove `prove` and `heal`")]
+    EventWithHeal,
     #[error("a majorities ring needs at least 4 nodes, found {0}")]
     RingTooSmall(usize),
     #[error(

@@ -79,6 +79,8 @@ pub enum ValueError {
     MissingLength,
     #[error("a switchover has no heal; remove `for`")]
     SwitchoverWithLength,
+    #[error("a `command` with `once` has no heal, so remove `for`")]
+    EventWithLength,
     #[error("missing field `inject` (or `choose`)")]
     MissingFault,
     #[error("expected either `inject` or `choose`, found both")]

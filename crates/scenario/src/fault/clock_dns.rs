@@ -83,6 +83,8 @@ struct RawDnsFault {
 enum Answer {
     /// The lookup fails (SERVFAIL).
     Error,
+    /// The name does not exist (NXDOMAIN). Resolvers may cache that for 30s.
+    NotFound,
     /// The lookup gets no response.
     Silence,
     /// The lookup returns a wrong address.
@@ -104,6 +106,7 @@ impl TryFrom<RawDnsFault> for DnsFault {
         }
         let resolution = match (answer, address) {
             (Answer::Error, None) => Resolution::Error,
+            (Answer::NotFound, None) => Resolution::NotFound,
             (Answer::Silence, None) => Resolution::Silence,
             (Answer::Wrong, address) => Resolution::Wrong(address.unwrap_or(DOCUMENTATION_ADDRESS)),
             (_, Some(_)) => return Err(ValueError::UnusedDnsAddress),
@@ -116,6 +119,7 @@ impl From<DnsFault> for RawDnsFault {
     fn from(spec: DnsFault) -> Self {
         let (answer, address) = match spec.resolution {
             Resolution::Error => (Answer::Error, None),
+            Resolution::NotFound => (Answer::NotFound, None),
             Resolution::Silence => (Answer::Silence, None),
             Resolution::Wrong(address) => (Answer::Wrong, Some(address)),
         };
@@ -142,6 +146,7 @@ impl PerNodeFault for DnsFault {
     fn describe(&self, nodes: &str) -> String {
         let outcome = match self.resolution {
             Resolution::Error => "fail".to_string(),
+            Resolution::NotFound => "find nothing".to_string(),
             Resolution::Silence => "time out".to_string(),
             Resolution::Wrong(address) => format!("resolve to {address}"),
         };

@@ -24,10 +24,15 @@ use firedrill_record::quantity::Span;
 pub struct Command {
     /// Injects the fault.
     pub inject: Argv,
-    /// Exits with 0 while the fault is active, and with another code otherwise.
-    pub prove: Argv,
-    /// Heals the fault. Must also succeed if `inject` never ran or failed halfway.
-    pub heal: Argv,
+    /// Exits with 0 while the fault is active, and with another code otherwise. Required without `once`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub prove: Option<Argv>,
+    /// Heals the fault. Must also succeed if `inject` never ran or failed halfway. Required without `once`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub heal: Option<Argv>,
+    /// The success of `inject` is the whole event, so there is no `prove`, `heal` or `for`. Default: false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub once: bool,
     /// Run the commands once for each of these nodes. Default: run them once in total.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nodes: Option<Nodes>,
@@ -56,6 +61,11 @@ impl Command {
     }
 
     pub(super) fn effect(&self, selector: &mut Selector) -> Result<Effect, FaultError> {
+        match (self.once, &self.prove, &self.heal) {
+            (true, None, None) | (false, Some(_), Some(_)) => {}
+            (true, ..) => return Err(FaultError::EventWithHeal),
+            (false, ..) => return Err(FaultError::CommandWithoutHeal),
+        }
         let Some(nodes) = self.selection() else {
             // The condition is stored with the first node, but no node counts as affected.
             let first = selector.inventory.nodes().first();
@@ -78,8 +88,8 @@ impl Command {
         let fill = |argv: &[String]| replace_placeholders(argv, &values);
         let command = UserCommand {
             inject: fill(&self.inject),
-            prove: fill(&self.prove),
-            heal: fill(&self.heal),
+            prove: self.prove.as_deref().map(fill).unwrap_or_default(),
+            heal: self.heal.as_deref().map(fill).unwrap_or_default(),
             inside: self.inside.is_some().then(|| name.into()),
             timeout: self.timeout.map(|timeout| timeout.0),
         };

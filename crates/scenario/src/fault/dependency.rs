@@ -56,7 +56,7 @@ pub struct DependencyFault {
     /// Only the requests for this path and those below it. With `*` at its end, all paths that begin so.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub path: Option<String>,
-    /// Only this share of the requests, at random. Default: 100%.
+    /// Only this share of the requests, at random. Outside HTTP, a share of the connections. Default: 100%.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub share: Option<Ratio>,
 }
@@ -181,8 +181,8 @@ impl DependencyFault {
         let share = self.share.filter(|share| share.fraction() < 1.0);
         let fault = CallFault { to, method, path, share, latency: self.latency, action };
         if has_tls && fault.needs_http() {
-            let what =
-                if fault.is_selective() { "`method`, `path` and `share`" } else { "a status" };
+            let is_answer = matches!(fault.action, CallAction::Answer(_));
+            let what = if is_answer { "a status" } else { "`method` and `path`" };
             return Err(FaultError::Dependency(Invalid::Encrypted {
                 name: self.to.value.clone(),
                 what,

@@ -146,10 +146,20 @@ impl Spec {
         }
     }
 
+    /// Whether it is a `command` whose success is the whole event.
+    pub fn is_event(&self) -> bool {
+        matches!(self, Spec::Command(command) if command.once)
+    }
+
+    /// Whether it can have a duration.
+    pub fn has_heal(&self) -> bool {
+        !self.is_event() && !matches!(self, Spec::Switchover(_))
+    }
+
     /// Whether it needs a duration.
     pub fn needs_length(&self) -> bool {
         !self.is_restore()
-            && !matches!(self, Spec::Switchover(_))
+            && self.has_heal()
             && !matches!(self, Spec::Deploy(deploy) if !deploy.rollback)
     }
 

@@ -253,5 +253,6 @@ fn no_time_for_window(
 /// Whether the work of a fault takes an unknown time in addition to its `for`.
 fn outlasts_plan(kind: FaultKind) -> bool {
     kind.is_restore()
-        || matches!(kind, FaultKind::Switchover | FaultKind::Deploy | FaultKind::RolloutRestart)
+        || !kind.has_heal()
+        || matches!(kind, FaultKind::Deploy | FaultKind::RolloutRestart)
 }

@@ -86,7 +86,7 @@ pub fn build(
         open_end,
         watched,
     };
-    super::watches::add_proxies(&mut plan);
+    super::watches::add_proxies(scenario, &mut plan);
     Ok(plan)
 }
 
@@ -275,8 +275,7 @@ impl<'a> Builder<'a> {
             let Some(spec) = choice.one_of(&step.faults) else { continue };
             let line = spec.place.file_line().or(step.place.file_line()).unwrap_or(1);
             let order = (index, turn);
-            let length =
-                if matches!(spec.value, Spec::Switchover(_)) { Duration::ZERO } else { length };
+            let length = if spec.has_heal() { length } else { Duration::ZERO };
             let first = self.planned.len();
             self.occurrence(Occurrence { order, at, length, spec, line, is_random });
             step.runbook.assign(self.planned[first..].iter_mut().map(|planned| &mut planned.fault));
@@ -404,7 +403,8 @@ impl<'a> Builder<'a> {
         effect: Binding,
     ) {
         let spec = occurrence.spec;
-        let (fault, line) = (spec.name().to_string(), occurrence.line);
+        let fault = if spec.is_event() { "event" } else { spec.name() }.to_string();
+        let line = occurrence.line;
         let is_rolling_restart = matches!(spec.value, Spec::RollingRestart(_));
         // The blast radius of later faults needs to know that this one has two sides.
         let limits_sides = spec.has_two_sides() && !self.scenario.blast_radius.groups.is_empty();

@@ -69,10 +69,13 @@ pub(super) fn check(scenario: &Scenario, inventory: &Inventory) -> Vec<(Place, P
         _ => None,
     });
     let circular: Vec<_> = queries.flat_map(|(argv, place)| leaders_in(argv, place)).collect();
+    let in_probes: Vec<_> =
+        scenario.probes.iter().flat_map(|probe| leaders_in(&probe.texts(), probe.place)).collect();
     let commands = scenario.all_commands();
     let mut leaders: Vec<_> =
         commands.iter().flat_map(|c| leaders_in(&c.texts(), c.run.place)).collect();
     errors.extend(circular.into_iter().map(|(_, place)| (place, GroupError::LeaderInLeaderQuery)));
+    errors.extend(in_probes.into_iter().map(|(_, place)| (place, GroupError::LeaderInProbe)));
     named.extend(leaders.iter().filter_map(|(group, place)| Some((group.clone()?, *place))));
     let fences =
         || scenario.runbook_steps().flat_map(|(.., step)| step.stop.iter().chain(&step.start));

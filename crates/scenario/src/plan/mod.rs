@@ -30,6 +30,7 @@ mod site;
 mod watches;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -37,6 +38,7 @@ use serde::{Deserialize, Serialize};
 use crate::ZoneLink;
 use crate::fault::{At, CommandStep, Effect, Leaders, Runbook, SeededRng, Selector, Spec, runbook};
 use firedrill_core::condition::Condition;
+use firedrill_core::condition::decryption::Decryption;
 use firedrill_record::history::FaultKind;
 use firedrill_record::history::runbook::Phase;
 use firedrill_record::inventory::{Groups, Inventory, NodeId};
@@ -312,6 +314,16 @@ impl Plan {
                 Binding::Late { .. } => None,
             })
             .fold(Condition::default(), Condition::join)
+    }
+
+    /// The certificates of its proxies, if they decrypt calls.
+    pub fn decryption(&self) -> Option<Arc<Decryption>> {
+        self.watched.values().find_map(|node| node.calls.decryption.clone())
+    }
+
+    /// The same, if the nodes must get the run's authority.
+    pub fn run_decryption(&self) -> Option<Arc<Decryption>> {
+        self.decryption().filter(|decryption| decryption.run_authority.is_some())
     }
 
     /// The combined condition of each node over the whole drill and all possible leaders. Targets use it to prepare.

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use super::{Plan, UnsupportedReason};
-use crate::Scenario;
 use crate::error::{FaultError, PlanError};
 use crate::fault::{At, Leaders, Place, SeededRng};
-use firedrill_core::condition::{Calls, Condition, Watch};
+use crate::{Scenario, Target};
+use firedrill_core::condition::{Calls, Condition, Dependency, Server, Watch};
 use firedrill_judge::calls::CallsCheck;
 use firedrill_record::inventory::{Inventory, NodeId};
 
@@ -58,7 +58,19 @@ pub(super) fn all(
 }
 
 /// Adds the dependencies of the plan's faults. Otherwise an injection would have to reset the open connections.
-pub(super) fn add_proxies(plan: &mut Plan) {
+pub(super) fn add_proxies(scenario: &Scenario, plan: &mut Plan) {
+    // Local nodes call a host at an address for which only the proxy has a certificate.
+    for (name, dependency) in &scenario.dependencies {
+        if let (Target::Local(_), Some(host)) = (&scenario.target.value, &dependency.host)
+            && dependency.is_decrypted()
+        {
+            let server = Server::Host(host.clone());
+            let to = Dependency { name: name.clone(), server, port: dependency.port.clone() };
+            for node in plan.inventory.ids() {
+                plan.watched.entry(node.clone()).or_default().calls.proxied.insert(to.clone());
+            }
+        }
+    }
     for (node, Condition { calls, .. }) in plan.upcoming() {
         for fault in calls.faults {
             plan.watched.entry(node.clone()).or_default().calls.proxied.insert(fault.to);

@@ -15,7 +15,7 @@ impl Scenario {
         all.filter_map(|(name, dependency)| Some((name.clone(), dependency.address()?))).collect()
     }
 
-    /// Names each outside host whose calls a fault changes.
+    /// Names each outside host whose calls a fault changes, or whose calls are decrypted.
     pub fn describe_outside_calls(&self) -> Vec<String> {
         let mut hosts = BTreeMap::<_, bool>::new();
         for (_, fault) in self.all_faults() {
@@ -36,7 +36,11 @@ impl Scenario {
             };
             format!("faults change the calls to the outside host {host}:{port}{risk}")
         };
-        hosts.into_iter().map(describe).collect()
+        let decrypted = self.dependencies.values().filter(|dependency| dependency.is_decrypted());
+        let decrypted = decrypted.filter_map(|dependency| dependency.address());
+        let decrypted =
+            decrypted.map(|(host, port)| format!("firedrill decrypts the calls to {host}:{port}"));
+        hosts.into_iter().map(describe).chain(decrypted).collect()
     }
 
     /// The checks `calls`, each with its position.

@@ -131,8 +131,8 @@ pub struct CommandProbe {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TcpProbe {
-    /// The address, as HOST:PORT.
-    #[serde(deserialize_with = "bounds::address")]
+    /// The address, as HOST:PORT or `{nodes.NODE.PORT}`.
+    #[serde(deserialize_with = "bounds::address_or_placeholder")]
     pub address: String,
     /// How long to wait for the connection. Default: 5s.
     #[serde(default = "timeout_default", deserialize_with = "bounds::positive_duration")]
@@ -161,6 +161,32 @@ impl ProbeSpec {
             ("tcp", self.tcp.as_ref().map(|at| at.place)),
             ("tls", self.tls.as_ref().map(|at| at.place)),
         ]
+    }
+
+    /// The texts that may have placeholders for nodes: the URL, the address, or the command.
+    pub fn texts(&self) -> Vec<String> {
+        let http = self.http.as_ref().map(|probe| &probe.url);
+        let url = http.or(self.prometheus.as_ref().map(|probe| &probe.url));
+        let url = url.and_then(|url| url.reveal()).map(String::from);
+        let address = self.tcp.as_ref().map(|probe| probe.address.clone());
+        let command = self.command.iter().flat_map(|probe| probe.run.to_vec());
+        url.into_iter().chain(address).chain(command).collect()
+    }
+
+    /// Returns the probe with these in place of its [`ProbeSpec::texts`].
+    #[must_use]
+    pub fn with_texts(mut self, texts: Vec<String>) -> ProbeSpec {
+        let first = texts.first().cloned().unwrap_or_default();
+        if let Some(probe) = &mut self.http {
+            probe.value.url.value = Secret::literal(first);
+        } else if let Some(probe) = &mut self.prometheus {
+            probe.value.url.value = Secret::literal(first);
+        } else if let Some(probe) = &mut self.tcp {
+            probe.value.address = first;
+        } else if let (Some(probe), Ok(argv)) = (&mut self.command, texts.try_into()) {
+            probe.value.run.value = argv;
+        }
+        self
     }
 
     /// The TLS options.

@@ -155,6 +155,9 @@ impl TryFrom<RawStep> for Step {
         {
             return Err(ValueError::SwitchoverWithLength);
         }
+        if length.is_some() && faults.iter().all(|fault| fault.is_event()) {
+            return Err(ValueError::EventWithLength);
+        }
         let is_optional = faults.iter().all(|fault| !fault.needs_length());
         let none = SpanRange { low: Span::secs(0), high: Span::secs(0) };
         let length = length.or(is_optional.then_some(none)).ok_or(ValueError::MissingLength)?;

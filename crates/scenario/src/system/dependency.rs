@@ -1,6 +1,7 @@
 //! The section `dependencies`: the services that nodes call.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -9,6 +10,7 @@ use crate::error::DependencyError as Invalid;
 use crate::error::place::At;
 use crate::values::host::validate_host;
 use firedrill_core::condition::Port;
+use firedrill_core::secret::Reference;
 
 /// The dependencies by their names.
 pub type Dependencies = BTreeMap<String, At<Dependency>>;
@@ -31,6 +33,43 @@ pub struct Dependency {
     /// Whether it uses TLS. Default: true for port 443.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<bool>,
+    /// Decrypt the calls to `host`. `true`: with an authority for this run, which the nodes that the drill starts get.
+    /// `{cert: FILE, key: FILE}`: with a test authority that the nodes already trust. Default: false.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub decrypt: Option<Decrypt>,
+    /// With `decrypt`: a PEM file with a further authority by which to verify the real host.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ca: Option<PathBuf>,
+}
+
+/// With which authority to decrypt calls.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(untagged, expecting = "expected `true`, or `{cert: FILE, key: FILE}`")]
+pub enum Decrypt {
+    /// Whether to decrypt with an authority for this run.
+    ForRun(bool),
+    /// With an authority that the nodes already trust.
+    With(TestAuthority),
+}
+
+/// An authority that the nodes already trust.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct TestAuthority {
+    /// A PEM file with its certificate.
+    pub cert: PathBuf,
+    /// A PEM file with its key, or `{env: NAME}`.
+    pub key: KeySource,
+}
+
+/// Where to read a key.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(untagged)]
+pub enum KeySource {
+    /// The path of a file.
+    Path(String),
+    /// As for other secrets.
+    Reference(Reference),
 }
 
 impl Dependency {
@@ -44,7 +83,8 @@ impl Dependency {
         } else {
             (Some(name), None)
         };
-        Some(Dependency { host, group, port, tls: None }).filter(|found| found.error().is_none())
+        Some(Dependency { host, group, port, tls: None, decrypt: None, ca: None })
+            .filter(|found| found.error().is_none())
     }
 
     fn port_number(&self) -> Option<u16> {
@@ -54,9 +94,28 @@ impl Dependency {
         }
     }
 
-    /// Whether its calls are encrypted.
+    /// Whether firedrill decrypts its calls.
+    pub fn is_decrypted(&self) -> bool {
+        !matches!(self.decrypt, None | Some(Decrypt::ForRun(false)))
+    }
+
+    /// Whether its calls are encrypted, and stay so.
     pub fn has_tls(&self) -> bool {
-        self.tls.unwrap_or(self.port_number() == Some(443))
+        self.tls.unwrap_or(self.port_number() == Some(443)) && !self.is_decrypted()
+    }
+
+    /// Whether its calls are HTTPS that stays encrypted, so that its connections say little about them.
+    pub(crate) fn hides_requests(&self) -> bool {
+        self.has_tls() && matches!(self.port_number(), Some(443 | 8443))
+    }
+
+    /// The paths of its certificates, to change them.
+    pub fn paths(&mut self) -> impl Iterator<Item = &mut PathBuf> {
+        let cert = match &mut self.decrypt {
+            Some(Decrypt::With(authority)) => Some(&mut authority.cert),
+            _ => None,
+        };
+        self.ca.iter_mut().chain(cert)
     }
 
     /// Its host and its port, unless it is a group.
@@ -65,6 +124,15 @@ impl Dependency {
     }
 
     pub(crate) fn error(&self) -> Option<Invalid> {
+        if self.is_decrypted() && self.group.is_some() {
+            return Some(Invalid::DecryptedGroup);
+        }
+        if self.is_decrypted() && self.tls == Some(false) {
+            return Some(Invalid::DecryptedWithoutTls);
+        }
+        if self.ca.is_some() && self.decrypt.is_none() {
+            return Some(Invalid::Needs("ca", "decrypt"));
+        }
         match (&self.host, &self.group) {
             (Some(host), None) if validate_host(host).is_err() => {
                 Some(Invalid::InvalidHost(host.clone()))

@@ -1,9 +1,9 @@
 //! Rules for `dependencies` and the check `calls`. The plan checks the fault, because it can also come on demand.
 
 use super::Rules;
-use crate::Variable;
 use crate::error::{DependencyError as Invalid, RuleError};
 use crate::fault::Place;
+use crate::{Decrypt, Variable};
 use firedrill_core::model::Model;
 use firedrill_judge::calls::CallsCheck;
 
@@ -13,6 +13,9 @@ impl Rules<'_> {
         for (name, dependency) in &scenario.dependencies {
             self.names(dependency.place, "dependency", [name].into_iter());
             self.refuse_dependency(dependency.place, dependency.error());
+            if dependency.decrypt == Some(Decrypt::ForRun(true)) && !scenario.target.is_created() {
+                self.refuse_dependency(dependency.place, Some(Invalid::DecryptedWhileRunning));
+            }
         }
         for (place, check) in scenario.call_checks() {
             self.refuse_dependency(place, self.call_check(check));
@@ -38,8 +41,10 @@ impl Rules<'_> {
         if let Some(error) = Invalid::of_path(check.path.as_ref()) {
             return Some(error);
         }
+        if dependency.hides_requests() || dependency.has_tls() && check.needs_requests() {
+            return Some(Invalid::Encrypted { name, what: "`calls`" });
+        }
         match check.guarantee {
-            _ if dependency.has_tls() => Some(Invalid::Encrypted { name, what: "`calls`" }),
             Some(_) if !has_values => Some(Invalid::NoUniqueValues(workload.model.name())),
             None if check.within.is_some() => Some(Invalid::Needs("within", "guarantee")),
             None if check.at_most.is_none() && !check.retry_after => Some(Invalid::NothingToCheck),

@@ -147,6 +147,15 @@ pub fn address<'de, D: Deserializer<'de>>(d: D) -> Result<String, D::Error> {
     }
 }
 
+/// The same, or a text with a placeholder, which the plan checks.
+pub fn address_or_placeholder<'de, D: Deserializer<'de>>(d: D) -> Result<String, D::Error> {
+    let address = String::deserialize(d)?;
+    if !is_address(&address) && !address.contains("{nodes.") {
+        return Err(Error::custom(ValueError::InvalidAddress(address)));
+    }
+    Ok(address)
+}
+
 /// Checks that the text is an HTTP URL.
 pub fn validate_url(url: &str) -> Result<(), ValueError> {
     if is_http(url) {

@@ -188,7 +188,7 @@ impl Layout {
     /// The rules for the calls of a node, with the servers that its site knows.
     pub fn calls(&self, site: usize, node: &NodeId, calls: &Calls) -> Result<Calls, Unsupported> {
         let known = |to: &Dependency| self.dependency_at(site, node, to);
-        let mut local = Calls::default();
+        let mut local = Calls { decryption: calls.decryption.clone(), ..Calls::default() };
         for mut fault in calls.faults.iter().cloned() {
             fault.to = known(&fault.to)?;
             local.faults.insert(fault);

@@ -6,7 +6,6 @@ use std::path::Path;
 use crate::cli::args::Verbosity;
 use crate::cli::args::steering::PermitArgs;
 use crate::cli::{CliError, UsageError, terminal};
-use firedrill_record::history::FaultKind;
 use firedrill_record::quantity::Span;
 use firedrill_report::RunReport;
 use firedrill_report::ask_text::{self, Impact};
@@ -114,7 +113,7 @@ fn summary(prepared: &Prepared, until: Option<&str>) -> Impact {
     let planned = |fault: &PlannedFault| {
         let start =
             fault.gate.as_ref().map_or(format!("at {}", Span(fault.at)), ToString::to_string);
-        if fault.kind() == FaultKind::Switchover {
+        if !fault.kind().has_heal() {
             return format!("{}: {start}", fault.what());
         }
         format!(

@@ -19,15 +19,18 @@ impl NodeNetwork {
         agent: &Arc<Agent>,
         wiring: &Wiring<'_>,
     ) -> Result<(), ControlError> {
-        let mut rules = Rules { calls: self.calls.clone(), routes: vec![] };
+        let mut routes = vec![];
         for dependency in self.calls.dependencies() {
-            rules.routes.extend(self.route(dependency, agent, wiring).await);
+            routes.extend(self.route(dependency, agent, wiring).await);
         }
+        let rules = Rules::new(self.calls.clone(), routes);
         wiring.collector.receivers.add(wiring.node, &wiring.place.addresses, &self.calls);
         if rules == self.intercepted {
             return Ok(());
         } else if !agent.hello.intercepts {
             return Err(ControlError::NoInterception);
+        } else if rules.decryption.is_some() && !agent.hello.decrypts {
+            return Err(ControlError::NoDecryption);
         }
         wiring.collector.follow(wiring.node, agent);
         let held = agent.request(Order::Intercept(rules.clone())).await;

@@ -18,6 +18,8 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 const PROBE_LABEL: &str = "firedrill-probe";
 /// DNS response code for a server failure (RFC 1035, section 4.1.1).
 const SERVFAIL: u8 = 2;
+/// The same for a name that does not exist.
+const NXDOMAIN: u8 = 3;
 
 /// DNS faults of a node.
 #[derive(Debug, Default, Clone)]
@@ -86,6 +88,7 @@ fn describe(name: &str, how: &LookUp) -> String {
             format!("`{name}` resolved to {}", all.join(", "))
         }
         LookUp::Refused(SERVFAIL) => format!("lookup of `{name}` failed (SERVFAIL)"),
+        LookUp::Refused(NXDOMAIN) => format!("`{name}` was not found (NXDOMAIN)"),
         LookUp::Refused(code) => format!("lookup of `{name}` failed with code {code}"),
         LookUp::Silent => format!("lookup of `{name}` timed out"),
         LookUp::Unreachable(cause) => format!("cannot reach a resolver for `{name}` ({cause})"),
@@ -110,6 +113,7 @@ fn shows_fault(resolution: Resolution, how: &LookUp) -> bool {
     match resolution {
         Resolution::Wrong(address) => *how == LookUp::Found(BTreeSet::from([address])),
         Resolution::Error => *how == LookUp::Refused(SERVFAIL),
+        Resolution::NotFound => *how == LookUp::Refused(NXDOMAIN),
         Resolution::Silence => *how == LookUp::Silent,
     }
 }

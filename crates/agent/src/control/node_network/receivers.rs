@@ -109,7 +109,7 @@ impl Receiver {
             Some(Route { name: to.name.clone(), host: None, addresses, is_received: false })
         };
         let calls = Calls { watches: self.watches.clone(), ..Calls::default() };
-        let rules = Rules { calls, routes: self.watches.iter().filter_map(route).collect() };
+        let rules = Rules::new(calls, self.watches.iter().filter_map(route).collect());
         (!self.has_refused).then(|| (rules, self.callers.values().flatten().copied().collect()))
     }
 }

@@ -7,13 +7,15 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use domain::base::iana::{Opcode, Rcode, Rtype};
 use domain::base::message_builder::{AnswerBuilder, MessageBuilder, PushError};
-use domain::base::{Message, Question, ToName, Ttl};
-use domain::rdata::{A, Aaaa};
+use domain::base::{Message, Name, Question, Serial, ToName, Ttl};
+use domain::rdata::{A, Aaaa, Soa};
 
 use firedrill_core::condition::{Dns, Resolution};
 
 /// TTL of a forged address: it must expire soon after the heal.
 const FORGED_TTL: Ttl = Ttl::from_secs(1);
+/// How long a resolver may cache that a name does not exist. That is the time of CoreDNS in Kubernetes.
+const NOT_FOUND_TTL: Ttl = Ttl::from_secs(30);
 /// Largest UDP payload that avoids fragmentation on common networks, as recommended by DNS flag day 2020.
 const UDP_PAYLOAD_SIZE: u16 = 1232;
 /// The ID of the queries with which the agent proves a fault. Each has a socket of its own.
@@ -60,6 +62,7 @@ fn faulty_action(bytes: &[u8], dns: &Dns) -> Option<Action> {
     let answered = match resolution {
         Resolution::Silence => return Some(Action::Silence),
         Resolution::Error => answer(message, Rcode::SERVFAIL, |_| Ok(())),
+        Resolution::NotFound => answer(message, Rcode::NXDOMAIN, |_| Ok(())),
         Resolution::Wrong(address) => answer(message, Rcode::NOERROR, |m| match address {
             IpAddr::V4(v4) if question.qtype() == Rtype::A => {
                 m.push((question.qname(), question.qclass(), FORGED_TTL, A::new(v4)))
@@ -82,7 +85,13 @@ fn answer(
     let mut answer = MessageBuilder::new_vec().start_answer(to, code)?;
     answer.header_mut().set_ra(true);
     fill(&mut answer)?;
-    let mut rest = answer.additional();
+    let mut authority = answer.authority();
+    if code == Rcode::NXDOMAIN {
+        // Resolvers cache only a negative answer that has this record (RFC 2308, section 5).
+        let (root, ttl) = (Name::root_ref, NOT_FOUND_TTL);
+        authority.push((root(), ttl, Soa::new(root(), root(), Serial(1), ttl, ttl, ttl, ttl)))?;
+    }
+    let mut rest = authority.additional();
     if to.opt().is_some() {
         rest.opt(|opt| {
             opt.set_udp_payload_size(UDP_PAYLOAD_SIZE);
@@ -106,7 +115,6 @@ pub(super) fn build_query(id: u16, name: &impl ToName, kind: Rtype) -> Option<Ve
 mod tests {
     use std::net::{Ipv4Addr, Ipv6Addr};
 
-    use domain::base::Name;
     use domain::rdata::AllRecordData;
     use proptest::prelude::*;
 
@@ -130,6 +138,14 @@ mod tests {
     fn addresses(message: &Message<Vec<u8>>) -> Vec<String> {
         let records = message.answer().unwrap().limit_to::<AllRecordData<_, _>>();
         records.map(|record| record.unwrap().data().to_string()).collect()
+    }
+
+    #[test]
+    fn missing_name_can_be_cached() {
+        let answer = answered(&query_for("db.example.com", Rtype::A), Resolution::NotFound);
+        assert_eq!(answer.header().rcode(), Rcode::NXDOMAIN);
+        let record = answer.authority().unwrap().next().unwrap().unwrap();
+        assert_eq!((record.rtype(), record.ttl()), (Rtype::SOA, NOT_FOUND_TTL));
     }
 
     #[test]

@@ -14,6 +14,10 @@ use crate::calls::Route;
 const CHAIN: &str = "intercepting";
 const RESET_CHAIN: &str = "resetting";
 const RECEPTION_CHAIN: &str = "receiving";
+/// Counts the connections to dependencies that a link fault refuses before they could reach the proxy.
+pub(super) const REFUSED_CHAIN: &str = "refused calls";
+/// The comment of such a counter, before the index of its route.
+pub(super) const REFUSED_PREFIX: &str = "firedrill refused ";
 
 /// Marks the packets of a proxy for other hosts, which see no mark of a socket. Linux starts others with 64.
 pub const PROXY_HOP_LIMIT: u32 = 255;
@@ -21,6 +25,18 @@ pub const PROXY_HOP_LIMIT: u32 = 255;
 /// `listeners`: the proxy's address for each IP version.
 pub(super) fn write(batch: &mut Batch, routes: &[Route], listeners: &[SocketAddr]) {
     let table = Table::Internet;
+    batch.empty_chain(table, REFUSED_CHAIN, None);
+    for (index, route) in routes.iter().enumerate() {
+        for address in &route.addresses {
+            batch.rule(table, REFUSED_CHAIN, &format!("{REFUSED_PREFIX}{index}"), |e| {
+                e.address(End::Destination, address.ip(), false);
+                e.port(Transport::Tcp, End::Destination, address.port());
+                e.tcp_flags(SYN | ACK, SYN);
+                e.count();
+            });
+        }
+    }
+
     batch.empty_chain(table, CHAIN, Some(Hook::Translate));
     for mark in OWN_MARKS {
         batch.rule(table, CHAIN, "", |e| {

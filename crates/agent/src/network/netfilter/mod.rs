@@ -70,6 +70,7 @@ impl Netfilter {
         let mut socket = Netlink::open(Family::Netfilter).map_err(nf_tables_error)?;
         let mut batch = Batch::begin(socket.messages());
         batch.table(Table::Internet);
+        batch.empty_chain(Table::Internet, intercept::REFUSED_CHAIN, None);
         socket.execute(batch.end()).map_err(|cause| match is_claimed(&cause) {
             true => KernelOperation::ClaimPacketFilter.error(cause),
             false => nf_tables_error(cause),
@@ -163,6 +164,11 @@ impl Netfilter {
     /// Returns the number of packets that the rules of each link matched so far.
     pub(super) fn count(&mut self, links: usize) -> io::Result<Vec<u64>> {
         self.counters(selector::COMMENT_PREFIX, links)
+    }
+
+    /// Returns how many connections to each route a link fault has refused since [`Netfilter::intercept`].
+    pub(super) fn refused_calls(&mut self, routes: usize) -> io::Result<Vec<u64>> {
+        self.counters(intercept::REFUSED_PREFIX, routes)
     }
 
     /// Starts to count these packets. Returns the counts for the previous call.

@@ -2,6 +2,7 @@
 
 use super::batch::{Batch, Hook, Table};
 use super::expression::{Expressions, RST, Refusal, Version};
+use super::intercept::REFUSED_CHAIN;
 use super::selector::{Selector, comment, selectors};
 use super::traffic::{ACK, SYN};
 use crate::network::protocol::{Direction, Features, LinkFault, Scope};
@@ -106,6 +107,12 @@ fn refuse(batch: &mut Batch, links: &[LinkFault], direction: Direction, with_dat
         });
     }
     for selector in refused {
+        if direction == Direction::Out {
+            batch.rule(table, chain, "", |e| {
+                selector.write(e, direction, false);
+                e.jump(REFUSED_CHAIN);
+            });
+        }
         let mut refuse = |tcp, refusal| {
             batch.rule(table, chain, &comment(selector.number), |e| {
                 selector.write(e, direction, false);

@@ -236,6 +236,7 @@ fn target(
         binary: paths.binary.clone(),
         drives: prepared.scenario.drives(&prepared.plan),
         relayed: relayed(prepared),
+        decryption: prepared.plan.run_decryption(),
     })))
 }
 

@@ -8,7 +8,6 @@ use crate::compose::address_changes::AddressChanges;
 use crate::error::{AddressError, ScenarioConflict};
 use firedrill_core::secret::Secret;
 use firedrill_judge::{RunCheck, ScopedCheck, Spec};
-use firedrill_record::history::FaultKind;
 use firedrill_scenario::fault::{Argv, Place, StepKind};
 use firedrill_scenario::{ClientSpec, Diagnostic, LeaderQuery, Scenario, Target, clients_mut};
 use firedrill_target::provider::Prepared;
@@ -44,7 +43,7 @@ fn runs_programs(prepared: &Prepared) -> bool {
         || scenario.tests.iter().any(|test| test.nodes.is_none())
         || scenario.probes.iter().any(|probe| probe.command.is_some())
         || scenario.record_checks().any(|check| matches!(check.value, Spec::Exec(_)))
-        || prepared.plan.faults.iter().any(|fault| fault.kind() == FaultKind::Command)
+        || prepared.plan.faults.iter().any(|fault| fault.kind().is_command())
 }
 
 /// Rewrites the addresses, and pins their ports. Fails if an address cannot follow its port.
@@ -187,7 +186,7 @@ fn rewrite_command(argv: &mut Argv, changes: &mut AddressChanges) -> Result<(), 
 
 /// Fails if the commands of a fault name a moved port. They are part of the plan, which must not depend on the ports.
 fn check_faults(prepared: &Prepared, changes: &mut AddressChanges) -> Result<(), Located> {
-    for fault in prepared.plan.faults.iter().filter(|fault| fault.kind() == FaultKind::Command) {
+    for fault in prepared.plan.faults.iter().filter(|fault| fault.kind().is_command()) {
         let effect = serde_json::to_value(&fault.effect).unwrap_or_default();
         for line in command_lines(&effect) {
             let place = Place { line: fault.line, column: 1, width: 1, ..Place::default() };

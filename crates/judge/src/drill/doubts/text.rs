@@ -84,6 +84,7 @@ pub fn proxy_failed(errors: &[(Time, ProxyError)]) -> String {
             "ran out of open files: raise the hard limit (`ulimit -Hn`), or lower `rate` or \
              `timeout`"
         }
+        ProxyError::NotDecrypted => "could not decrypt a connection",
         ProxyError::LateRefusal => {
             "reset a connection that its server refused: repeat the drill, or use containers \
              without `dependencies`"

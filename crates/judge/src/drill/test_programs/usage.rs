@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use crate::times::intervals::length;
 use crate::times::window::Window;
-use firedrill_record::history::run::Run;
+use firedrill_record::history::run::{NodeState, Run};
 use firedrill_record::history::test_programs::TestProgram;
 use firedrill_record::history::traffic::{Party, TrafficSample};
-use firedrill_record::history::{FaultKind, NodeEventKind};
+use firedrill_record::history::{NodeEventKind, Time};
 
 /// A request that was sent this long before a fault may still wait during it.
 const LEAD: Duration = Duration::from_secs(1);
@@ -26,7 +26,7 @@ pub(super) enum Usage {
 
 pub(super) fn during(run: &Run, program: &TestProgram, fault: &Window) -> Usage {
     // A command may act on anything, such as the program's own files.
-    if program.node.is_some() || fault.fault.kind() == FaultKind::Command || !shows_programs(run) {
+    if program.node.is_some() || fault.fault.kind().is_command() || !shows_programs(run) {
         return Usage::Unknown;
     }
     let time = fault.time();
@@ -39,11 +39,28 @@ pub(super) fn during(run: &Run, program: &TestProgram, fault: &Window) -> Usage 
     }
 
     let Some(heal) = &fault.fault.healed else { return Usage::Unknown };
-    let returned_by = heal.effective + length(&time).clamp(RETURN_TIME[0], RETURN_TIME[1]);
     // A program may also reach the nodes through another host, such as a proxy.
-    let mut earlier = samples.iter().filter(|sample| sample.from < returned_by);
-    let is_silent = !earlier.any(|sample| has_caller(sample, |caller| caller.node().is_none()));
-    if is_silent && program.to > returned_by { Usage::Unused } else { Usage::Unknown }
+    let is_silent = |from: Time, until: Time| {
+        let mut within = samples.iter().filter(|sample| sample.to > from && sample.from < until);
+        !within.any(|sample| has_caller(sample, |caller| caller.node().is_none()))
+    };
+    let returned_by = heal.effective + length(&time).clamp(RETURN_TIME[0], RETURN_TIME[1]);
+    let is_unused = if sees_attempts(run, fault) {
+        is_silent(time.start - LEAD, time.end)
+    } else if program.to > returned_by {
+        is_silent(program.from, returned_by)
+    } else {
+        // It has succeeded after the heal, and no attempt has ever reached a node.
+        program.to >= heal.effective && is_silent(program.from, program.to)
+    };
+    if is_unused { Usage::Unused } else { Usage::Unknown }
+}
+
+/// Whether the nodes of a fault still get each connection.
+fn sees_attempts(run: &Run, fault: &Window) -> bool {
+    let changes = run.changes.iter().filter(|change| change.fault == fault.fault.id);
+    let mut states = changes.filter_map(|change| change.state).peekable();
+    states.peek().is_some() && states.all(|state| state == NodeState::Degraded)
 }
 
 /// Whether the traffic was measured, and firedrill had no clients of its own, which look the same.
@@ -70,13 +87,20 @@ fn has_caller(sample: &TrafficSample, is_selected: impl Fn(&Party) -> bool) -> b
 mod tests {
     use super::*;
     use crate::fixtures::{kill, ms, record};
+    use firedrill_record::history::run::NodeChange;
     use firedrill_record::history::traffic::{Reading, Route, Volume};
 
     /// A program runs for 20 s, and has traffic in these seconds. The fault lasts from 3.5 s to 5.5 s.
     fn usage(seconds: &[u32], is_measured: bool) -> Usage {
+        usage_with(seconds, is_measured, NodeState::Down, 20e3)
+    }
+
+    /// The same for another fault, and a program that ends at this time.
+    fn usage_with(seconds: &[u32], is_measured: bool, state: NodeState, end: f64) -> Usage {
         let mut run = Run::from(record("requests"));
         run.record.header.workload.client = "none".into();
         run.record.faults.push(kill(0, ms(3500.0), ms(5500.0)));
+        run.changes.push(NodeChange::new(0, "n1".into(), Some(state), String::new()));
         for second in 0..20 {
             let mut reading = Reading::default();
             let route = Route::new(Party::Clients, Party::Node("n1".into()), 80);
@@ -86,7 +110,7 @@ mod tests {
             run.traffic.samples.push(TrafficSample::new(ms(from), ms(from + 1e3), reading));
         }
         let mut program = TestProgram::default();
-        program.to = ms(20e3);
+        program.to = ms(end);
         during(&run, &program, &Window::all(&run.record).next().unwrap())
     }
 
@@ -100,5 +124,16 @@ mod tests {
         assert_eq!([usage(&[9, 10], true), usage(&[], true)], [Usage::Unused; 2]);
         let unknown = [usage(&[6], true), usage(&[0, 12], true), usage(&[9], false)];
         assert_eq!(unknown, [Usage::Unknown; 3]);
+    }
+
+    #[test]
+    fn program_that_ends_without_any_traffic_has_not_used_it() {
+        let after_heal = |seconds| usage_with(seconds, true, NodeState::Down, 6.9e3);
+        assert_eq!([after_heal(&[]), after_heal(&[6])], [Usage::Unused, Usage::Unknown]);
+    }
+
+    #[test]
+    fn slow_node_would_have_seen_an_attempt() {
+        assert_eq!(usage_with(&[0, 6], true, NodeState::Degraded, 20e3), Usage::Unused);
     }
 }

@@ -44,7 +44,7 @@ fn periods<'a>(facts: &Facts, baseline: &Baseline, window: Window<'a>) -> Vec<Pe
 
 pub(super) fn judge(facts: &Facts, limit: f64) -> Measurement {
     let Some(baseline) = Baseline::of(facts) else {
-        return Measurement::new(Code::NoCalls, text::no_baseline(&facts.check.to));
+        return Measurement::new(Code::NoCalls, text::no_baseline(facts.unit, &facts.check.to));
     };
     let mut all = Vec::from_iter(
         Window::all(facts.load.record).flat_map(|window| periods(facts, &baseline, window)),
@@ -63,7 +63,7 @@ pub(super) fn judge(facts: &Facts, limit: f64) -> Measurement {
     };
     let summary = reason
         .filter(|_| Some(evaluation.code()) == doubt)
-        .unwrap_or_else(|| text::amplification(period, limit, evaluation.code()));
+        .unwrap_or_else(|| text::amplification(facts.unit, period, limit, evaluation.code()));
     let measured =
         Measurement::new(evaluation, summary).during(deciding.map(|period| period.fault));
     measured.with_figure("factor", period.factor(period.expected.middle))

@@ -4,13 +4,15 @@
 //! |---|---|
 //! | `faults` | the case of each fault |
 //! | `baseline` | how many calls the operations cause in the steady state |
-//! | `amplification`, `waits`, `guarantee` | `at_most`, `retry_after` and `guarantee` |
+//! | `amplification`, `rate` | `at_most`, with a factor or a rate |
+//! | `waits`, `guarantee` | `retry_after` and `guarantee` |
 
 mod amplification;
 mod baseline;
 mod faults;
 mod guarantee;
 mod measures;
+mod rate;
 #[cfg(test)]
 pub(crate) mod tests;
 mod text;
@@ -32,7 +34,7 @@ pub(crate) use faults::cases;
 use firedrill_record::history::Time;
 use firedrill_record::history::calls::{DependencyCall, IdempotencyKey, Protocol};
 use firedrill_record::history::run::Run;
-use firedrill_record::quantity::Span;
+use firedrill_record::quantity::{Rate, Span};
 
 /// The longest pause before a repetition that a drill waits for, unless `within` is longer. Many libraries cap their
 /// backoff there.
@@ -52,8 +54,9 @@ pub struct CallsCheck {
     /// Only the calls for this path and those below it. With `*` at its end, all paths that begin so. `guarantee` needs
     /// one call for each write.
     pub path: Option<String>,
-    /// The most calls for each operation during and after a fault, relative to the steady state, such as 3x.
-    pub at_most: Option<Factor>,
+    /// The most calls for each operation during and after a fault, relative to the steady state, such as 3x. Or the
+    /// most calls in any 5s, as a rate such as 20/s. Outside HTTP, it counts new connections.
+    pub at_most: Option<CallLimit>,
     /// A call must be repeated no earlier than its `Retry-After` or `grpc-retry-pushback-ms` says. Default: false.
     #[serde(default)]
     pub retry_after: bool,
@@ -67,22 +70,29 @@ pub struct CallsCheck {
     pub within: Option<Span>,
 }
 
-/// A factor of at least 1, such as 3x.
+/// A factor of at least 1, such as 3x, or a rate, such as 20/s.
 #[derive(Debug, Clone, Copy, PartialEq, Deserialize, JsonSchema)]
 #[serde(try_from = "String")]
-pub struct Factor(#[schemars(with = "String")] f64);
+#[schemars(with = "String")]
+pub enum CallLimit {
+    /// Relative to the steady state.
+    Factor(f64),
+    /// In any few seconds.
+    Rate(Rate),
+}
 
-impl TryFrom<String> for Factor {
+impl TryFrom<String> for CallLimit {
     type Error = String;
-    fn try_from(written: String) -> Result<Factor, String> {
-        let number = written
-            .trim()
-            .strip_suffix(['x', 'X', '×'])
-            .and_then(|number| number.trim().parse().ok());
-        number
-            .filter(|factor| (1.0..1e6).contains(factor))
-            .map(Factor)
-            .ok_or_else(|| text::invalid_factor(&written))
+    fn try_from(written: String) -> Result<CallLimit, String> {
+        let limit = match written.trim().strip_suffix(['x', 'X', '×']) {
+            Some(number) => {
+                let factor = number.trim().parse().ok();
+                factor.filter(|factor| (1.0..1e6).contains(factor)).map(CallLimit::Factor)
+            }
+            None if written.contains('/') => written.parse().ok().map(CallLimit::Rate),
+            None => None,
+        };
+        limit.ok_or_else(|| text::invalid_limit(&written))
     }
 }
 
@@ -106,6 +116,11 @@ impl CallsCheck {
         self.guarantee.is_some_and(|guarantee| guarantee != DeliveryGuarantee::AtLeastOnce)
     }
 
+    /// Whether it cannot work with connections in place of requests.
+    pub fn needs_requests(&self) -> bool {
+        self.path.is_some() || self.retry_after || self.guarantee.is_some()
+    }
+
     /// Whether it judges this call.
     pub fn selects(&self, call: &DependencyCall) -> bool {
         call.to == self.to && self.path.as_ref().is_none_or(|path| call.paths.contains(path))
@@ -117,8 +132,10 @@ struct Facts<'a> {
     check: &'a CallsCheck,
     run: &'a Run,
     load: &'a Load<'a>,
-    /// The HTTP requests, in the order of their starts.
+    /// The HTTP requests, or else the connections, in the order of their starts.
     calls: Vec<&'a DependencyCall>,
+    /// What `calls` has: "call" or "connection".
+    unit: &'static str,
     /// The end of the observation.
     ended: Time,
     /// Why calls may be missing at any time.
@@ -138,13 +155,6 @@ impl<'a> Facts<'a> {
         let unreadable = others
             .first()
             .map(|(node, call)| (Code::CallsUnreadable, text::unreadable(node, call)));
-        let first_size = |group: &String| {
-            run.sizes.iter().find(|first| first.group == *group).map(|first| first.size.created)
-        };
-        let grown =
-            run.sizes.iter().find(|sample| Some(sample.size.created) > first_size(&sample.group));
-        let blind =
-            unreadable.or(grown.map(|sample| (Code::CallsMissed, text::grown(&sample.group))));
         Some(Facts {
             check,
             run,
@@ -154,9 +164,23 @@ impl<'a> Facts<'a> {
                 .map(|(_, call)| call)
                 .filter(|call| check.selects(call))
                 .collect(),
+            unit: "call",
             ended,
-            blind,
+            blind: unreadable.or(added_members(run)),
         })
+    }
+
+    /// The same with these connections in place of the requests.
+    fn of_connections(self, connections: &'a [DependencyCall]) -> Facts<'a> {
+        let calls = connections.iter().collect();
+        Facts { calls, unit: "connection", blind: added_members(self.run), ..self }
+    }
+
+    fn judge_limit(&self, limit: CallLimit) -> Measurement {
+        match limit {
+            CallLimit::Factor(factor) => amplification::judge(self, factor),
+            CallLimit::Rate(rate) => rate::judge(self, rate),
+        }
     }
 
     /// The calls that started in this time.
@@ -192,6 +216,26 @@ impl<'a> Facts<'a> {
         let unmet = unmet.map(|fault| (Code::NoWitness, crate::describe::no_witness(fault)));
         self.doubt(self.load.started_at, self.ended).or(unmet)
     }
+}
+
+/// The calls of members that an autoscaler has added are not seen.
+fn added_members(run: &Run) -> Option<Doubt> {
+    let first_size = |group: &String| {
+        run.sizes.iter().find(|first| first.group == *group).map(|first| first.size.created)
+    };
+    let grown =
+        run.sizes.iter().find(|sample| Some(sample.size.created) > first_size(&sample.group))?;
+    Some((Code::CallsMissed, text::grown(&grown.group)))
+}
+
+/// The connections to a dependency that has no HTTP, each as a call.
+fn connections(run: &Run, to: &str) -> Option<Vec<DependencyCall>> {
+    let call = |at| {
+        let mut call = DependencyCall::default();
+        call.at = at;
+        call
+    };
+    Some(run.calls.connections(to)?.into_iter().map(call).collect())
 }
 
 /// The result of a count of violations. A doubt replaces the summary of a pass.
@@ -230,6 +274,12 @@ impl Requirement for CallsCheck {
         let Some(facts) = Facts::new(self, drill) else {
             return Measurement::new(Code::CallsMissed, text::not_recorded(&self.to));
         };
+        if let (Some(limit), [], false) = (self.at_most, &facts.calls[..], self.needs_requests())
+            && let Some(connections) = connections(drill.run, &self.to)
+        {
+            let measured = facts.of_connections(&connections).judge_limit(limit);
+            return measured.with_figure("connections", connections.len() as f64);
+        }
         if facts.calls.is_empty() {
             let (code, summary) = facts.blind.unwrap_or_else(|| {
                 (Code::NoCalls, text::no_calls(self, drill.run.calls.to(&self.to).len()))
@@ -242,19 +292,17 @@ impl Requirement for CallsCheck {
             own
         });
         let amplification = |limit| {
-            let mut own = of_writes.iter().map(|own| amplification::judge(own, limit));
+            let mut own = of_writes.iter().map(|own| own.judge_limit(limit));
             let storm = own.find(|measured| measured.evaluation == Code::TooManyCalls);
             let is_part = |_: &Measurement| facts.calls.iter().any(|call| call.values.is_empty());
             let storm = storm
                 .filter(is_part)
                 .map(|storm| Measurement { summary: text::of_writes(&storm.summary), ..storm });
-            storm.unwrap_or_else(|| amplification::judge(&facts, limit))
+            storm.unwrap_or_else(|| facts.judge_limit(limit))
         };
         let parts = [
             self.guarantee.map(|guarantee| guarantee::judge(&facts, guarantee)),
-            self.at_most
-                .filter(|_| !drill.run.record.faults.is_empty())
-                .map(|Factor(limit)| amplification(limit)),
+            self.at_most.filter(|_| !drill.run.record.faults.is_empty()).map(amplification),
             self.retry_after.then(|| waits::judge(&facts)),
         ];
         let parts = Vec::from_iter(parts.into_iter().flatten());

@@ -131,3 +131,30 @@ fn stall_before_a_fault_prevents_a_pass_unless_it_is_tolerated() {
         assert!(format!("{finding:?}").contains("stood still for 0.6 s"), "{finding:?}");
     }
 }
+
+#[test]
+fn connections_count_where_there_is_no_http() {
+    // A pool that opens `count` connections, one after each `pause` since the fault.
+    let pool = |count: u32, pause: f64, has_data: bool| {
+        let mut run = run(&[], |_, _| ());
+        let times = (0..count).map(|n| 5e3 + f64::from(n) * pause).chain([0.0]);
+        let connection = |at| CallFact::Connection { to: "push".into(), at: ms(at), has_data };
+        run.calls.facts = times.map(|at| ("n1".into(), connection(at))).collect();
+        run
+    };
+    let limit = r#""at_most": "20/s""#;
+    let storm = judge(limit, &pool(500, 10.0, true));
+    assert_eq!((storm.code, storm.figures["per_second"]), (Code::TooManyCalls, 100.0));
+    assert_eq!(judge(limit, &pool(50, 0.0, true)).code, Code::Ok);
+    assert_eq!(judge(limit, &pool(50, 0.0, false)).code, Code::NoCalls);
+
+    let factor = r#""at_most": "3x""#;
+    let mut run = pool(500, 1.0, true);
+    assert!(judge(factor, &run).summary.contains("or give a rate"));
+    // Without a pool, each operation opens a connection.
+    for operation in &run.record.operations {
+        let (to, at) = ("push".into(), operation.invoked);
+        run.calls.facts.push(("n1".into(), CallFact::Connection { to, at, has_data: true }));
+    }
+    assert_eq!(judge(factor, &run).code, Code::TooManyCalls);
+}

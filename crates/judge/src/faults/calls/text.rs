@@ -1,14 +1,16 @@
 //! The sentences of `calls`, and of the cases of the fault `dependency`.
 
+use std::time::Duration;
+
 use super::measures::{Period, Retry, Write};
 use super::{CallsCheck, Facts};
 use crate::Code;
 use crate::delivery::DeliveryGuarantee;
 use crate::describe::{self, count, millis};
-use firedrill_record::history::Record;
 use firedrill_record::history::calls::{Acceptance, DependencyCall, Protocol, value_of};
+use firedrill_record::history::{Record, Time};
 use firedrill_record::inventory::NodeId;
-use firedrill_record::quantity::Span;
+use firedrill_record::quantity::{Rate, Span};
 
 /// How many writes the evidence shows.
 pub const EXAMPLES_MAX: usize = 10;
@@ -45,8 +47,19 @@ pub fn of_writes(summary: &str) -> String {
     format!("of the calls that have the value of a write: {summary}")
 }
 
-pub fn invalid_factor(written: &str) -> String {
-    format!("expected a factor of at least 1x, such as 3x, found `{written}`")
+pub fn invalid_limit(written: &str) -> String {
+    format!(
+        "expected a factor of at least 1x, such as 3x, or a rate such as 20/s, found `{written}`"
+    )
+}
+
+pub fn rate(unit: &str, calls: usize, from: Time, window: Duration, limit: Rate) -> String {
+    if calls == 0 {
+        return format!("no new {unit} during the load, limit {limit}");
+    }
+    let rate = calls as f64 / window.as_secs_f64();
+    let calls = count(calls, unit);
+    format!("{rate:.1}/s: {calls} in the {} from {from}, limit {limit}", Span(window))
 }
 
 pub fn not_recorded(to: &str) -> String {
@@ -63,23 +76,21 @@ pub fn no_calls(CallsCheck { to, path, .. }: &CallsCheck, all: usize) -> String 
     }
 }
 
-pub fn no_baseline(to: &str) -> String {
+pub fn no_baseline(unit: &str, to: &str) -> String {
     format!(
-        "there was no call to {to} before the first fault, so there is nothing to compare with; \
-         start the fault later"
+        "there was no {unit} to {to} before the first fault, so there is nothing to compare with; \
+         start the fault later, or give a rate, such as `at_most: 20/s`"
     )
 }
 
 pub fn unreadable(node: &NodeId, call: &DependencyCall) -> String {
-    let how = if call.protocol == Protocol::Tls {
-        "with TLS, which firedrill does not decrypt"
-    } else {
-        "with another protocol than HTTP"
-    };
+    let to = &call.to;
+    if call.protocol == Protocol::Tls {
+        return format!("{node} calls {to} with TLS; to see its requests, give it `decrypt`");
+    }
     format!(
-        "{node} calls {} {how}; only `latency`, `hang`, `reset` and `lose` for all calls work \
-         there",
-        call.to
+        "{node} calls {to} with another protocol than HTTP; only `latency`, `hang`, `reset`, \
+         `lose`, `share` and `at_most` work there"
     )
 }
 
@@ -115,7 +126,7 @@ pub fn matched(to: &str, calls: usize, resets: usize) -> String {
     format!("it affected {} to {to}{}", count(calls, "call"), resets.unwrap_or_default())
 }
 
-pub fn amplification(period: &Period, limit: f64, code: Code) -> String {
+pub fn amplification(unit: &str, period: &Period, limit: f64, code: Code) -> String {
     let Period { calls, expected, fault, is_after } = period;
     let [factor, low, high] =
         [expected.middle, expected.high, expected.low].map(|expected| period.factor(expected));
@@ -126,11 +137,11 @@ pub fn amplification(period: &Period, limit: f64, code: Code) -> String {
     );
     match code {
         Code::TooUncertain => format!(
-            "between {low:.1}x and {high:.1}x the calls of the steady state {when}, limit \
+            "between {low:.1}x and {high:.1}x the {unit}s of the steady state {when}, limit \
              {limit}x; a higher rate, or a longer time before the fault, narrows that"
         ),
         _ => format!(
-            "{factor:.2}x the calls of the steady state {when}: {calls} in place of {:.0}, limit \
+            "{factor:.2}x the {unit}s of the steady state {when}: {calls} in place of {:.0}, limit \
              {limit}x",
             expected.middle
         ),

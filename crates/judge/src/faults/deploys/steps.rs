@@ -6,7 +6,7 @@ use crate::times::analysis::Analysis;
 use crate::times::outages::{NOTICEABLE, Rule, Symptom};
 use firedrill_record::history::deploys::DeployStep;
 use firedrill_record::history::run::Run;
-use firedrill_record::history::{Change, FaultKind, FaultSpan, Record, Time};
+use firedrill_record::history::{Change, FaultSpan, Record, Time};
 
 /// Returns a record in which each further replacement is a fault with the number of its deploy, so that a recovery time
 /// includes no pause. The start of the rollback is the heal of those of the rollout. `record` is that of the run, or a
@@ -46,7 +46,7 @@ pub fn in_steps(run: &Run, record: &Record, since: Since) -> Option<Record> {
 
 /// Moves the slow injection of each fault `command` to the start of the first outage meanwhile, or else to its end.
 fn start_commands_at_their_effect(faults: &mut [FaultSpan], record: &Record) {
-    let commands = faults.iter_mut().filter(|fault| fault.kind() == FaultKind::Command);
+    let commands = faults.iter_mut().filter(|fault| fault.kind().is_command());
     let mut slow = Vec::from_iter(commands.filter_map(|fault| fault.injected.as_mut()));
     slow.retain(|change| change.effective.since(change.issued) > NOTICEABLE);
     if slow.is_empty() {

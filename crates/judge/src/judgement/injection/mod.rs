@@ -6,7 +6,7 @@ mod text;
 use crate::drill::actions;
 use crate::{Case, CaseKind, Code, Finding, RunCheck};
 use firedrill_record::history::run::Run;
-use firedrill_record::history::{Change, FaultKind, FaultSpan};
+use firedrill_record::history::{Change, FaultSpan};
 
 /// Returns the cases of a fault: its injection, and any heal. Without checks, a fault may end at any time.
 pub fn cases(run: &Run, fault: &FaultSpan, checks: &[RunCheck], has_checks: bool) -> Vec<Case> {
@@ -37,8 +37,8 @@ pub fn cases(run: &Run, fault: &FaultSpan, checks: &[RunCheck], has_checks: bool
     }
     let ended_early =
         crate::judgement::early_end::ended_early(run, fault, checks).filter(|_| has_checks);
-    let healed = (fault.kind() != FaultKind::Switchover)
-        .then(|| case(CaseKind::Heal, fault.healed.as_ref(), ended_early));
+    let healed =
+        fault.kind().has_heal().then(|| case(CaseKind::Heal, fault.healed.as_ref(), ended_early));
     [injected].into_iter().chain(healed).collect()
 }
 

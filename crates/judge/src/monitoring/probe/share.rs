@@ -13,7 +13,7 @@ use crate::spec::{self, When};
 use crate::times::analysis::Analysis;
 use crate::times::intervals::Intervals;
 use crate::{Code, Measurement};
-use firedrill_record::history::{FaultSpan, SampleValue, Time};
+use firedrill_record::history::{FaultKind, FaultSpan, SampleValue, Time};
 
 /// The readings of a phase.
 pub struct Share<'a> {
@@ -141,6 +141,8 @@ fn sampling_doubt(
     if !lag.is_zero() && readings.ended_at < to + lag {
         return Some(Code::TooShort);
     }
+    // An event has no length, and what it has caused may last.
+    let to = if fault.kind() == FaultKind::Event { readings.ended_at } else { to };
     let is_sampled = all.iter().any(|reading| reading.returned >= from && reading.at <= to + lag);
     (!is_sampled || resolution > to.since(from).max(FINE_RESOLUTION)).then_some(Code::TooUncertain)
 }

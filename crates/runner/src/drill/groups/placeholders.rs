@@ -61,28 +61,53 @@ impl Placeholders {
         leaders: &Leaders,
         find: impl Fn(&NodeId, &str) -> Option<String>,
     ) -> Result<String, GroupError> {
-        let node = match reference.node {
-            ReferencedNode::Named(node) => node,
-            ReferencedNode::Leader(group) => {
-                leaders.get(&Some(group)).ok_or(GroupError::NoLeader)?.node.clone()
-            }
-        };
-        let Some((port, part)) = reference.address else { return Ok(node.to_string()) };
-        // `client` is also the name of a group's port.
-        let groups = self.groups.iter().filter(|group| group.nodes.contains(&node));
-        let mut names = groups.map(|group| &group.port).filter(|_| port == "client").chain([&port]);
-        let Some(address) = names.find_map(|name| find(&node, name)) else {
-            let known = self.book.view(None, "client").endpoints(&node).into_keys().collect();
-            return Err(GroupError::NoPort { node, port: port.clone(), known });
-        };
-        let (host, number) = address.rsplit_once(':').unwrap_or((&address, ""));
-        if number == "0" {
-            return Err(GroupError::StandbyWithoutAddress(node));
-        }
-        Ok(match part {
-            Part::Whole => address.clone(),
-            Part::Host => host.trim_matches(['[', ']']).into(),
-            Part::Port => number.into(),
-        })
+        value(&self.book, &self.groups, reference, leaders, find)
     }
+}
+
+/// Fills in the addresses at which clients reach named nodes.
+pub(crate) fn fill_addresses(
+    texts: &[String],
+    inventory: &Inventory,
+    book: &AddressBook,
+    groups: &[Arc<Group>],
+) -> Result<Vec<String>, GroupError> {
+    let mut values = vec![];
+    for (name, reference) in NodeReference::find_all(texts, inventory).unwrap_or_default() {
+        let find = |node: &NodeId, port: &str| book.endpoint(node, port);
+        values.push((name, value(book, groups, reference, &Leaders::new(), find)?));
+    }
+    Ok(replace_placeholders(texts, &values))
+}
+
+fn value(
+    book: &AddressBook,
+    groups: &[Arc<Group>],
+    reference: NodeReference,
+    leaders: &Leaders,
+    find: impl Fn(&NodeId, &str) -> Option<String>,
+) -> Result<String, GroupError> {
+    let node = match reference.node {
+        ReferencedNode::Named(node) => node,
+        ReferencedNode::Leader(group) => {
+            leaders.get(&Some(group)).ok_or(GroupError::NoLeader)?.node.clone()
+        }
+    };
+    let Some((port, part)) = reference.address else { return Ok(node.to_string()) };
+    // `client` is also the name of a group's port.
+    let groups = groups.iter().filter(|group| group.nodes.contains(&node));
+    let mut names = groups.map(|group| &group.port).filter(|_| port == "client").chain([&port]);
+    let Some(address) = names.find_map(|name| find(&node, name)) else {
+        let known = book.view(None, "client").endpoints(&node).into_keys().collect();
+        return Err(GroupError::NoPort { node, port: port.clone(), known });
+    };
+    let (host, number) = address.rsplit_once(':').unwrap_or((&address, ""));
+    if number == "0" {
+        return Err(GroupError::StandbyWithoutAddress(node));
+    }
+    Ok(match part {
+        Part::Whole => address.clone(),
+        Part::Host => host.trim_matches(['[', ']']).into(),
+        Part::Port => number.into(),
+    })
 }

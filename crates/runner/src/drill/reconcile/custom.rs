@@ -41,7 +41,7 @@ impl Reconciler {
     ) -> Result<Option<u32>, JournalError> {
         let argv = custom.heal.clone();
         let undo = match custom.timeout {
-            _ if self.container_of(custom).is_some() => return Ok(None),
+            _ if custom.is_event() || self.container_of(custom).is_some() => return Ok(None),
             Some(limit) => Undo::Teardown { argv, limit, removes: None },
             None => Undo::Command(argv),
         };
@@ -49,7 +49,9 @@ impl Reconciler {
     }
 
     pub(super) async fn run_inject(&self, custom: &UserCommand) -> Result<(), GroupError> {
-        if let Some(node) = self.container_of(custom) {
+        if !custom.is_event()
+            && let Some(node) = self.container_of(custom)
+        {
             let trap =
                 ExitTrap::set(self.target.clone(), node.clone(), &command::quote(&custom.heal))
                     .await?;
@@ -94,6 +96,10 @@ impl Reconciler {
         let removed: Vec<UserCommand> =
             applied.commands.keys().filter(|c| !desired.commands.contains(*c)).cloned().collect();
         for removed in removed {
+            if removed.is_event() {
+                applied.commands.remove(&removed);
+                continue;
+            }
             if applied.proven.remove(&removed) {
                 let last = self.run_apart(&removed, &removed.prove, LAST_PROOF_LIMIT);
                 if let Err(e) = last.await

@@ -24,8 +24,8 @@ use super::context::Context;
 use super::reconcile::Reconciler;
 use crate::error::Abort;
 use firedrill_core::event::EventKind;
+use firedrill_record::history::Change;
 use firedrill_record::history::runbook::{Phase, Primaries, RunbookFact, StepRecord, StepState};
-use firedrill_record::history::{Change, FaultKind};
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::Scenario;
 use firedrill_scenario::fault::{At, CommandStep, Effect, Procedure};
@@ -133,7 +133,7 @@ impl<'a> Runbooks<'a> {
     /// Runs one list of steps. `Err`: the drill has to end.
     pub async fn run(&self, fault: &PlannedFault, phase: Phase) -> Result<(), Abort> {
         let mut stopped = vec![];
-        if phase == Phase::Failover && fault.kind() == FaultKind::Command {
+        if phase == Phase::Failover && fault.kind().is_command() {
             stopped = self.victims.lock().get(&fault.id).cloned().unwrap_or_default();
         }
         // Only a measurement shows what the user's command has done to its nodes.
