@@ -8,7 +8,7 @@ use crate::times::window::Window;
 use crate::{Code, Measurement};
 use firedrill_record::quantity::Rate;
 
-/// A pool opens all its connections at once, which is not a storm. A caller without a backoff keeps its rate for longer.
+/// A pool opens all its connections at once, which is not a storm. A caller without a backoff goes on for longer.
 const WINDOW: Duration = Duration::from_secs(5);
 
 pub(super) fn judge(facts: &Facts, limit: Rate) -> Measurement {
