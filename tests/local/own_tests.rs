@@ -206,7 +206,7 @@ faults: [{at: 1s, inject: {command: {inject: [sh, -c, "echo poison >>sent"], onc
 recover: 2s
 checks: [linearizable, {probe: {name: port}}]"#,
     );
-    home.run("run s.yaml").expect(0, &["probe port"]);
+    home.run("run s.yaml").expect(0, &["probe: port: held"]);
     assert_eq!(home.read("sent"), "poison\n");
     home.run("run s.yaml --set faults.0.inject.command.inject=['false']").expect(3, &[]);
     home.run("plan s.yaml --set faults.0.for=1s").expect(2, &["remove `for`"]);

@@ -447,6 +447,10 @@ impl Network for Local {
         Some(self.handle.up().ok()?.addresses.get(node)?.get(port)?.peer.to_string())
     }
 
+    fn port_number(&self, node: &NodeId, port: &str) -> Option<u16> {
+        Some(self.handle.up().ok()?.addresses.get(node)?.get(port)?.listen.port())
+    }
+
     fn traffic(&self) -> BoxFuture<'_, Option<Reading>> {
         async {
             let survey = self.handle.up().ok()?.survey.clone();

@@ -40,6 +40,10 @@ pub trait Network: Send + Sync {
     fn peer_address(&self, _node: &NodeId, _port: &str) -> Option<String> {
         None
     }
+    /// The number that a node's port has in the traffic, if the node has no location in the address book.
+    fn port_number(&self, _node: &NodeId, _port: &str) -> Option<u16> {
+        None
+    }
     /// The network agent of a node, if both run.
     #[cfg(feature = "agents")]
     fn agent<'a>(

@@ -75,7 +75,9 @@ fn plan_refuses_data_that_the_run_has_not_created() {
         ("docker: {compose: compose.yaml, keep: true}", "remove `keep`"),
         ("local: {zones: {dc1: 1}, command: [server]}", "keep their data in `{data}`"),
     ] {
-        for fault in ["power-loss", "disk-stall", "damage"] {
+        // A stall needs no data of its own in containers and pods.
+        let stall = target.starts_with("local").then_some("disk-stall");
+        for fault in ["power-loss", "damage"].into_iter().chain(stall) {
             let faults = format!("[{{at: 5s, for: 1s, inject: {{{fault}: {{nodes: one}}}}}}]");
             let text =
                 format!("name: s\ntarget: {{{target}}}\ninject_only: true\nfaults: {faults}\n");

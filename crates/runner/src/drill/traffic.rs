@@ -273,6 +273,10 @@ impl<'a> TrafficRecorder<'a> {
             Vec::from_iter(named.chain(is_applied.then_some(None)))
         };
         let locations = self.book.locations();
+        let number_at = |node: &NodeId, name: &str| match locations.get(node) {
+            Some(location) => location.ports.get(name).copied(),
+            None => self.target.network()?.port_number(node, name),
+        };
         let mut ports_by_peer = BTreeMap::<Option<Party>, BTreeSet<u16>>::new();
         for port in links.ports() {
             for peer in peers(&links.on_port(port)) {
@@ -280,12 +284,13 @@ impl<'a> TrafficRecorder<'a> {
                 let ends = [Some(node), peer.as_ref().and_then(Party::node)];
                 let numbers = ends.map(|end| match port {
                     Port::Number(number) => Some(number.get()),
-                    Port::Name(name) => locations.get(end?)?.ports.get(name).copied(),
+                    Port::Name(name) => number_at(end?, name),
                 });
                 ports_by_peer.entry(peer).or_default().extend(numbers.into_iter().flatten());
             }
         }
-        // No ports stand for all.
+        // No ports stand for all, so a link whose ends lack these ports is left out.
+        ports_by_peer.retain(|_, ports| !ports.is_empty());
         let whole = peers(&links.on_all_ports()).into_iter().map(|peer| (peer, BTreeSet::new()));
         ports_by_peer.extend(whole);
         let link = |(peer, ports)| FaultedLink::new(node.clone(), peer, ports);
