@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use crate::times::intervals::length;
 use crate::times::window::Window;
+use firedrill_record::abilities::{Abilities, kind_of};
 use firedrill_record::history::run::{NodeState, Run};
 use firedrill_record::history::test_programs::TestProgram;
 use firedrill_record::history::traffic::{Party, TrafficSample};
@@ -16,6 +17,8 @@ use firedrill_record::history::{NodeEventKind, Time};
 const LEAD: Duration = Duration::from_secs(1);
 /// A program with a back-off returns about as long after the heal as the fault has lasted, within these limits.
 const RETURN_TIME: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(5)];
+/// The new agent of a container counts only from the next reading, and reports at the one after that.
+const AGENT_START: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Usage {
@@ -51,9 +54,16 @@ pub(super) fn during(run: &Run, program: &TestProgram, fault: &Window) -> Usage 
         is_silent(program.from, returned_by)
     } else {
         // It has succeeded after the heal, and no attempt has ever reached a node.
-        program.to >= heal.effective && is_silent(program.from, program.to)
+        let seen_from = heal.effective + unseen_after_heal(run, fault);
+        program.to >= seen_from && is_silent(program.from, program.to)
     };
     if is_unused { Usage::Unused } else { Usage::Unknown }
+}
+
+/// How long after its heal the traffic of a fault's nodes may be missing.
+fn unseen_after_heal(run: &Run, fault: &Window) -> Duration {
+    let has_agent = |node| Abilities::of(kind_of(&run.record.header.target, node)).has_containers;
+    if fault.fault.nodes.iter().any(has_agent) { AGENT_START } else { Duration::ZERO }
 }
 
 /// Whether the nodes of a fault still get each connection.
@@ -92,13 +102,20 @@ mod tests {
 
     /// A program runs for 20 s, and has traffic in these seconds. The fault lasts from 3.5 s to 5.5 s.
     fn usage(seconds: &[u32], is_measured: bool) -> Usage {
-        usage_with(seconds, is_measured, NodeState::Down, 20e3)
+        usage_with(seconds, is_measured, NodeState::Down, 20e3, "local")
     }
 
     /// The same for another fault, and a program that ends at this time.
-    fn usage_with(seconds: &[u32], is_measured: bool, state: NodeState, end: f64) -> Usage {
+    fn usage_with(
+        seconds: &[u32],
+        is_measured: bool,
+        state: NodeState,
+        end: f64,
+        target: &str,
+    ) -> Usage {
         let mut run = Run::from(record("requests"));
         run.record.header.workload.client = "none".into();
+        run.record.header.target = target.into();
         run.record.faults.push(kill(0, ms(3500.0), ms(5500.0)));
         run.changes.push(NodeChange::new(0, "n1".into(), Some(state), String::new()));
         for second in 0..20 {
@@ -128,12 +145,13 @@ mod tests {
 
     #[test]
     fn program_that_ends_without_any_traffic_has_not_used_it() {
-        let after_heal = |seconds| usage_with(seconds, true, NodeState::Down, 6.9e3);
+        let after_heal = |seconds| usage_with(seconds, true, NodeState::Down, 6.9e3, "local");
         assert_eq!([after_heal(&[]), after_heal(&[6])], [Usage::Unused, Usage::Unknown]);
+        assert_eq!(usage_with(&[], true, NodeState::Down, 6.9e3, "docker"), Usage::Unknown);
     }
 
     #[test]
     fn slow_node_would_have_seen_an_attempt() {
-        assert_eq!(usage_with(&[0, 6], true, NodeState::Degraded, 20e3), Usage::Unused);
+        assert_eq!(usage_with(&[0, 6], true, NodeState::Degraded, 20e3, "local"), Usage::Unused);
     }
 }
