@@ -29,7 +29,7 @@ impl Drill {
             r#"name: decrypt
 target: {{local: {{nodes: {{api: dc1}}, ports: [], command: [sh, caller], env: {{URL: "https://{{dependencies.push}}/send"}}}}}}
 dependencies: {{push: {{host: localhost, port: {port}, decrypt: true, ca: {PROVIDER}}}}}
-probes: [{{name: called, command: {{run: [sh, -c, "grep -q 200 reports/*/nodes/api.log"]}}}}]
+probes: [{{name: called, every: 200ms, command: {{run: [sh, -c, "grep -q 200 reports/*/nodes/api.log"]}}}}]
 steady_state: {{probes: [{{probe: called}}]}}
 faults: [{{at: 1s, for: 2s, inject: {{dependency: {{to: push, path: /send, status: 503}}}}}}]
 recover: 1s
