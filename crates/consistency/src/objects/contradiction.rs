@@ -5,9 +5,10 @@ mod text;
 use super::Object;
 use super::models::{OutOfBounds, SetViolation};
 use super::monitor::log::LogViolation;
+use super::monitor::store::{Cause, TextViolation};
 
 /// Operations that cannot all have happened.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Contradiction {
     /// The total of a counter is out of bounds.
     Counter(OutOfBounds),
@@ -15,6 +16,8 @@ pub enum Contradiction {
     Log(LogViolation),
     /// A set lacks an element, or has one too many.
     Set(SetViolation),
+    /// The text of a key is wrong.
+    Text(TextViolation),
 }
 
 impl Contradiction {
@@ -40,6 +43,7 @@ impl Contradiction {
                 SetViolation::Lost { by, read, .. } => vec![by, read],
                 SetViolation::Forked { one, other } => vec![one, other],
             },
+            Contradiction::Text(ref violation) => violation.culprits.clone(),
         }
     }
 }

@@ -15,6 +15,7 @@
 //!
 //! - Stacks, queues and priority queues with unique values, and logs ([`monitor`]). A log gives its own order, because
 //!   each reply says how long it was.
+//! - Texts of a key-value store whose reads show which writes have built them (`monitor/store.rs`).
 //! - Sets that only grow (`models/set/grow_only.rs`), in O(n log n).
 //! - Counters that only grow (`models/sums.rs`): only the sum of their unknown additions matters.
 //! - Operations that use several registers or read a whole set (`composed`): a search orders only these.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use super::contradiction::{Contradiction, NotAll};
 use super::evidence::{self, Evidence};
 use super::models::*;
-use super::monitor::log;
+use super::monitor::{log, store};
 use super::{Answer, Budget, Object, Op, proof, search};
 use crate::explanation::{self, Explanation, timeline};
 use firedrill_record::history::foreign::names::name_of;
@@ -220,7 +220,7 @@ impl History {
             History::Mutex(ops) => search(&Mutex, ops, budget),
             History::Rmw(register, ops) => judge_rmw(*register, ops, budget),
             History::Registers(registers, ops) => judge_registers(registers, ops, budget),
-            History::Store(ops) => search(&Text, ops, budget),
+            History::Store(ops) => judge_text(ops, budget),
             History::Log(ops) => judge_log(ops, budget),
         }
     }
@@ -294,7 +294,12 @@ impl Recorded {
                 }
                 None => self.shrink_evidence(&Log, ops, at, judge_log, budget),
             },
-            History::Store(ops) => self.search_evidence(&Text, ops, at, budget),
+            History::Store(ops) => match store::find_violation(ops, at) {
+                Some(violation) => {
+                    self.contradiction_evidence(ops, Contradiction::Text(violation), budget)
+                }
+                None => self.shrink_evidence(&Text, ops, at, judge_text, budget),
+            },
         }
     }
 

@@ -1,6 +1,11 @@
 //! The sentences about operations that contradict each other.
 
-use super::{Contradiction, LogViolation, OutOfBounds, SetViolation};
+use firedrill_record::shorten;
+
+use super::{Cause, Contradiction, LogViolation, OutOfBounds, SetViolation};
+
+/// How many characters of a text a sentence quotes.
+const QUOTED: usize = 40;
 
 /// Names a value.
 type Name<'a> = &'a dyn Fn(i64) -> String;
@@ -21,6 +26,7 @@ impl Contradiction {
             Contradiction::Counter(out_of_bounds) => counter(out_of_bounds),
             Contradiction::Log(violation) => log(violation, name),
             Contradiction::Set(violation) => set(violation, name),
+            Contradiction::Text(violation) => text(&violation.cause),
         }
     }
 }
@@ -71,6 +77,29 @@ fn set(violation: &SetViolation, name: Name) -> String {
         }
         SetViolation::Forked { .. } => {
             "each lacks something that the other one holds, and nothing is ever taken away".into()
+        }
+    }
+}
+
+fn text(cause: &Cause) -> String {
+    let quote = |text: &str| format!("{:?}", shorten::text(text, QUOTED));
+    match cause {
+        Cause::Invented(rest) => format!("no value that a client wrote explains {}", quote(rest)),
+        Cause::Twice(value) => format!("it shows the same append of {} twice", quote(value)),
+        Cause::DifferentBefore(value) => {
+            format!("they have different texts before the same append of {}", quote(value))
+        }
+        Cause::DifferentAfter(one, other) => {
+            format!("after the same text, one has {} and the other {}", quote(one), quote(other))
+        }
+        Cause::Reversed => {
+            "the first had returned before the second was called, but the text that \
+                            was read has them in the opposite order"
+                .into()
+        }
+        Cause::Lost(value) => format!("{} was appended, but a later read lacks it", quote(value)),
+        Cause::Overlap(value) => {
+            format!("{} was put, but an older text was still there afterwards", quote(value))
         }
     }
 }

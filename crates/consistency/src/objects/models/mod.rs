@@ -27,4 +27,4 @@ pub use set_violation::{SetViolation, find_set_violation};
 #[cfg(test)]
 pub(super) use sums::judge_sums;
 pub use sums::{decide_counter, judge_counter};
-pub use text::{Text, TextCall};
+pub use text::{Text, TextCall, judge_text};

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use super::super::Object;
+use super::super::monitor::{self, store};
+use super::super::{Answer, Budget, Object, Op, proof, search};
 
 /// A call on the text of one key, with its answer.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -40,7 +41,25 @@ impl Object for Text {
             TextCall::Append(text) => text.is_empty(),
         }
     }
+    fn overwrites(&self, call: &TextCall) -> Option<Arc<str>> {
+        let TextCall::Put(text) = call else { return None };
+        Some(Arc::clone(text))
+    }
+    fn needs(&self, call: &TextCall) -> Option<Arc<str>> {
+        let TextCall::Get(text) = call else { return None };
+        Some(Arc::clone(text))
+    }
     fn bytes(&self, state: &Arc<str>) -> usize {
         64 + state.len()
+    }
+}
+
+/// Judges a text with the monitor if each read shows which writes have built it, else with the search.
+pub fn judge_text(ops: &[Op<TextCall>], budget: &mut Budget) -> Answer {
+    match store::judge(ops) {
+        monitor::Verdict::Linearizable => {
+            Answer::Yes.proven(budget, |_| proof::confirm(&Text, ops, store::order(ops)))
+        }
+        other => monitor::with_search(other, budget, |budget| search(&Text, ops, budget)),
     }
 }

@@ -14,7 +14,7 @@ use std::collections::{BinaryHeap, HashMap};
 
 use foldhash::fast::RandomState;
 
-use super::{PrefixVerdict, Verdict, first_broken};
+use super::{PrefixVerdict, Verdict, find_first_violation};
 use crate::objects::models::LogCall;
 use crate::objects::{NEVER, Op, spans};
 
@@ -53,17 +53,7 @@ impl From<LogViolation> for Failure {
 /// Judges a log.
 pub fn judge(ops: &[Op<LogCall>]) -> Verdict {
     let history = History { ops, spans: spans(ops) };
-    match history.judge_prefix(NEVER) {
-        PrefixVerdict::Legal => return Verdict::Linearizable,
-        PrefixVerdict::Undecided => return Verdict::Undecided,
-        PrefixVerdict::Broken => {}
-    }
-    let ends = history.spans.iter().enumerate().map(|(at, span)| (span.1, at));
-    let mut returns: Vec<(u32, usize)> = ends.filter(|(end, _)| *end != NEVER).collect();
-    returns.sort_unstable();
-    let until = |number: usize| history.judge_prefix(returns[number].0 + 1);
-    let (first, exact) = first_broken(returns.len(), until);
-    Verdict::Broken { at: returns.get(first).map_or(0, |r| r.1), exact }
+    find_first_violation(&history.spans, |events| history.judge_prefix(events))
 }
 
 /// The violation up to the return of this operation.

@@ -17,12 +17,13 @@ pub(crate) mod log;
 mod priority;
 pub(crate) mod queue;
 mod stack;
+pub(crate) mod store;
 mod unknown;
 
 use std::collections::HashMap;
 
 use super::models::{ContainerCall, Found};
-use super::{Answer, Op};
+use super::{Answer, NEVER, Op};
 use crate::Budget;
 use elements::{Elements, View};
 use unknown::Keys;
@@ -128,6 +129,21 @@ fn decide(
     let until = |number: usize| judge(elements.returns[number].0 + 1);
     let (first, exact) = first_broken(elements.returns.len(), until);
     Verdict::Broken { at: elements.returns.get(first).map_or(0, |r| r.1 as usize), exact }
+}
+
+/// The verdict of a monitor that judges the given number of events at the start of a history. `spans` has the positions
+/// of each operation's call and return among the events.
+fn find_first_violation(spans: &[(u32, u32)], judge: impl Fn(u32) -> PrefixVerdict) -> Verdict {
+    match judge(NEVER) {
+        PrefixVerdict::Legal => return Verdict::Linearizable,
+        PrefixVerdict::Undecided => return Verdict::Undecided,
+        PrefixVerdict::Broken => {}
+    }
+    let ends = spans.iter().enumerate().map(|(at, span)| (span.1, at));
+    let mut returns: Vec<(u32, usize)> = ends.filter(|(end, _)| *end != NEVER).collect();
+    returns.sort_unstable();
+    let (first, exact) = first_broken(returns.len(), |number| judge(returns[number].0 + 1));
+    Verdict::Broken { at: returns.get(first).map_or(0, |r| r.1), exact }
 }
 
 /// The first return at which the history is illegal, and whether it is known to be legal at the previous one. Uses
