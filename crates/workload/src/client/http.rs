@@ -442,6 +442,9 @@ impl Service {
             }
             (Some(Route::Url(url)), _) | (None, Routing::Url(url)) => {
                 let url = url.reveal().ok_or(HttpError::UnknownUrl)?;
+                if !url.contains('{') {
+                    return Ok([url, &path].concat());
+                }
                 Ok(Template::from(url).fill(placeholders) + &path)
             }
             (None, Routing::Nodes { is_https, .. }) => {

@@ -68,9 +68,13 @@ impl Session {
 
     /// Hides its values in a text of the server, whatever their names.
     pub(super) fn redact(&self, text: &str) -> String {
-        let values = self.values.all().into_iter().map(|(.., value)| text_of(&value));
-        let tokens = values.filter(|value| value.len() >= TOKEN_LENGTH);
-        tokens.fold(text.into(), |text: String, token| text.replace(&token, REDACTED))
+        let mut text = text.to_string();
+        self.values.for_each_text(|value| {
+            if value.len() >= TOKEN_LENGTH && text.contains(value) {
+                text = text.replace(value, REDACTED);
+            }
+        });
+        text
     }
 
     /// Declares that the host of this URL is a node.

@@ -27,6 +27,16 @@ impl Variables {
         values.map(|(name, (key, value))| (name.clone(), *key, value.clone())).collect()
     }
 
+    /// Visits the text of each value, without a copy of those that are texts.
+    pub(super) fn for_each_text(&self, mut visit: impl FnMut(&str)) {
+        for value in self.0.read().values().flat_map(HashMap::values) {
+            match value {
+                Value::String(text) => visit(text),
+                other => visit(&text_of(other)),
+            }
+        }
+    }
+
     pub(super) fn set(&self, name: &str, key: Option<Key>, value: Value) {
         self.0.write().entry(name.into()).or_default().insert(key, value);
     }

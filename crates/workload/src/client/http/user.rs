@@ -127,11 +127,13 @@ impl User {
         deadline: Instant,
     ) -> Result<Answer, RequestError> {
         let is_strict = self.service.is_strict;
-        let exchange =
-            self.connection.perform(server.address.as_deref(), request, placeholders, page);
-        let exchange = timeout_at(deadline, exchange);
-        let exchange =
-            async { exchange.await.unwrap_or_else(|_| Err(RequestError::lost(Error::Timeout))) };
+        // Boxed, because each future that wraps it would otherwise hold one more copy of it.
+        let exchange = Box::pin(async {
+            let address = server.address.as_deref();
+            let answer = self.connection.perform(address, request, placeholders, page);
+            let result = timeout_at(deadline, answer).await;
+            result.unwrap_or_else(|_| Err(RequestError::lost(Error::Timeout)))
+        });
         let classify = |result: &Result<Answer, RequestError>| match result {
             Ok(_) => Response::Served,
             Err(failure) => failure.response(is_strict),
@@ -170,10 +172,11 @@ impl User {
 
     async fn carry_out(&mut self, call: &Call) -> Outcome {
         let service = Arc::clone(&self.service);
+        // Without their boxes, these large futures would be a part of the future of each plain request.
         match (&service.data, &service.messaging, call) {
-            (Some(data), ..) => return self.operate(data, call).await,
+            (Some(data), ..) => return Box::pin(self.operate(data, call)).await,
             (_, Some(messaging), Call::Append { key, message }) => {
-                return self.publish(messaging.probe(), *key, *message).await;
+                return Box::pin(self.publish(messaging.probe(), *key, *message)).await;
             }
             _ => {}
         }
