@@ -1,5 +1,5 @@
-//! Compares the processor time that firedrill and k6 take for a request to nginx, at 3,000 requests/s over kept
-//! connections. `cargo bench --bench http` prints both.
+//! Compares the processor time that firedrill, k6 and bare hyper take for a request to nginx, at 3,000 requests/s over
+//! kept connections. `cargo bench --bench http` prints all three. Bare hyper only sends: it is the floor for firedrill.
 //!
 //! The time is that of the whole command with its children: for firedrill, also the record, the checks and the report.
 #![allow(clippy::print_stdout)]
@@ -11,14 +11,19 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use serde_json::Value;
+use http_body_util::{BodyExt, Empty};
+use hyper_util::rt::TokioIo;
+use serde_json::{Value, json};
+use tokio::time::Instant;
 
 const SECONDS: u32 = 15;
 const ROUNDS: usize = 3;
+/// The number of connections of bare hyper, and of k6's users.
+const CONNECTIONS: u32 = 100;
 /// The unit of the times in `/proc`, in microseconds.
 const TICK: f64 = 10_000.0;
 
-type Result<T> = std::result::Result<T, Box<dyn Error>>;
+type Result<T> = std::result::Result<T, Box<dyn Error + Send + Sync>>;
 
 /// Requests per second. `FIREDRILL_BENCH_RATE` lowers it for a slow build or machine.
 fn rate() -> u32 {
@@ -81,11 +86,48 @@ fn measure(folder: &Path, program: &Path, arguments: &str, pointer: &str) -> Res
     Ok((requests >= 0.95 * f64::from(rate() * SECONDS)).then(|| time / requests))
 }
 
+/// Sends the requests of one connection of bare hyper. The connections take turns.
+async fn send_turns(port: u16, first: Instant) -> Result<u32> {
+    let stream = tokio::net::TcpStream::connect(("127.0.0.1", port)).await?;
+    let (mut sender, connection) =
+        hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
+    tokio::spawn(connection);
+    let mut turns =
+        tokio::time::interval_at(first, Duration::from_secs(CONNECTIONS.into()) / rate());
+    let count = rate() * SECONDS / CONNECTIONS;
+    for _ in 0..count {
+        turns.tick().await;
+        let request = hyper::Request::get("/").header("host", "nginx");
+        sender.ready().await?;
+        let response = sender.send_request(request.body(Empty::<&[u8]>::new())?).await?;
+        response.into_body().collect().await?;
+    }
+    Ok(count)
+}
+
+/// The load of bare hyper, on the same kind of runtime as firedrill's.
+#[tokio::main]
+async fn send_with_hyper(port: u16) -> Result<()> {
+    let mut connections = tokio::task::JoinSet::new();
+    let started_at = Instant::now();
+    for number in 0..CONNECTIONS {
+        let first = started_at + Duration::from_secs(number.into()) / rate();
+        connections.spawn(send_turns(port, first));
+    }
+    let requests: Result<u32> = connections.join_all().await.into_iter().sum();
+    Ok(fs::write("result.json", json!({"requests": requests?}).to_string())?)
+}
+
 fn is_installed(program: &str) -> bool {
     Command::new(program).arg("-h").stdout(Stdio::null()).stderr(Stdio::null()).status().is_ok()
 }
 
 fn main() -> Result<()> {
+    if let [_, command, port] = &Vec::from_iter(std::env::args())[..]
+        && command == "hyper"
+    {
+        return send_with_hyper(port.parse()?);
+    }
     if let Some(program) = ["nginx", "k6", "python3"].iter().find(|name| !is_installed(name)) {
         println!("skipped: the comparison with k6 needs {program} (conda-forge has it)");
         return Ok(());
@@ -107,7 +149,7 @@ fn main() -> Result<()> {
     let script = format!(
         "import http from 'k6/http';
          export const options = {{scenarios: {{load: {{executor: 'constant-arrival-rate',
-             rate: {rate}, duration: '{SECONDS}s', preAllocatedVUs: 100}}}}}};
+             rate: {rate}, duration: '{SECONDS}s', preAllocatedVUs: {CONNECTIONS}}}}}}};
          export default () => {{ http.get('http://127.0.0.1:{port}/'); }};
          export const handleSummary = data => ({{'result.json': JSON.stringify(data)}});"
     );
@@ -117,14 +159,16 @@ fn main() -> Result<()> {
         let own = measure(folder, firedrill_testkit::binary(), own, "/runs/0/operations/ok")?;
         let k6 = "run --quiet --no-usage-report --address= s.js";
         let k6 = measure(folder, Path::new("k6"), k6, "/metrics/http_reqs/values/count")?;
-        let Some((own, k6)) = own.zip(k6) else {
+        let hyper = format!("hyper {port}");
+        let hyper = measure(folder, &std::env::current_exe()?, &hyper, "/requests")?;
+        let (Some(own), Some(k6), Some(hyper)) = (own, k6, hyper) else {
             println!("no figure: the machine is too busy for {rate} requests/s");
             continue;
         };
-        println!(
-            "processor time for a request at {rate}/s: firedrill {own:.0} us, k6 {k6:.0} us ({:.0} %)",
-            100.0 * own / k6
-        );
+        println!("processor time for a request at {rate}/s:");
+        for (name, time) in [("firedrill", own), ("k6", k6), ("bare hyper", hyper)] {
+            println!("  {name:10} {time:4.0} us  {:.2} of k6", time / k6);
+        }
     }
     Ok(())
 }

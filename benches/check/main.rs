@@ -7,6 +7,7 @@
 #![allow(clippy::unwrap_used, clippy::print_stdout)]
 
 mod lines;
+mod models;
 mod others;
 mod registers;
 
@@ -15,6 +16,7 @@ use std::process::Command;
 use std::time::Instant;
 
 use firedrill::check::isolation::{self, IsolationRequirement, Level, Model, Options, Workload};
+use firedrill::check::objects::recorded::{Recorded, Source};
 use firedrill::check::{Budget, Check, Fifo, Linearizable, Verdict, objects};
 use firedrill::history::transactions::Transactions;
 use firedrill::history::{Operation, Record, foreign};
@@ -31,6 +33,10 @@ enum Benchmark {
     File(Kind),
     Queue(u64),
     Stack(u64),
+    /// 10,000 operations of this number of clients on an object.
+    Object(objects::Kind, u64),
+    /// A key-value store with 50 clients; whole processes.
+    Store(StoreHistory),
     /// Transactions; the time includes reading the file.
     Transactions(ObjectKind, u64, Model),
     /// Transactions at a weak isolation level; the time excludes reading the file.
@@ -39,13 +45,28 @@ enum Benchmark {
     Etcd,
 }
 
-fn rows() -> Vec<(&'static str, Benchmark)> {
+const OBJECTS: [objects::Kind; 11] = {
+    use objects::Kind::*;
+    [Rmw, Registers, Store, Queue, Stack, Priority, Set, Counter, Semaphore, Mutex, Log]
+};
+
+enum StoreHistory {
+    /// Porcupine's own test data.
+    Published,
+    Generated,
+    Broken,
+}
+
+fn rows() -> Vec<(String, Benchmark)> {
     use Benchmark::{Etcd, File, Queue, Registers, Stack, Weak};
     let unknown = |kind: Kind| Kind { unknown: 0.05, ..kind };
     let broken = |kind: Kind| Kind { broken: true, ..kind };
     let many = Kind { clients: 50, keys: 100, ..high(1_000_000, true) };
     let (rw, cas) = (true, false);
-    vec![
+    let rows = [
+        ("key-value, Porcupine's data, whole process", Benchmark::Store(StoreHistory::Published)),
+        ("key-value, 100,000, whole process", Benchmark::Store(StoreHistory::Generated)),
+        ("key-value, 100,000, broken, whole process", Benchmark::Store(StoreHistory::Broken)),
         ("recorded runs of etcd, whole process", Etcd),
         ("read-write, 100,000, 5 clients", Registers(low(100_000, rw))),
         ("read-write, 100,000, 10 clients", Registers(high(100_000, rw))),
@@ -83,7 +104,19 @@ fn rows() -> Vec<(&'static str, Benchmark)> {
         ("rw-register, 100,000, read committed", Weak(100_000, Level::ReadCommitted)),
         ("rw-register, 100,000, read atomic", Weak(100_000, Level::ReadAtomic)),
         ("rw-register, 100,000, causal", Weak(100_000, Level::Causal)),
-    ]
+    ];
+    let mut rows = Vec::from(rows.map(|(name, benchmark)| (name.to_string(), benchmark)));
+    for clients in [10, 50] {
+        let mut add = |name: &str, benchmark| {
+            rows.push((format!("model {name}, 10,000, {clients} clients"), benchmark));
+        };
+        add("read-write", Registers(Kind { clients, ..high(10_000, rw) }));
+        add("compare-and-set", Registers(Kind { clients, ..high(10_000, cas) }));
+        for kind in OBJECTS {
+            add(kind.name(), Benchmark::Object(kind, clients.into()));
+        }
+    }
+    rows
 }
 
 /// Prints the median time of five runs, and the peak memory of this process.
@@ -95,6 +128,14 @@ fn timed(once: impl FnMut()) {
     let megabytes =
         peak.and_then(|kilobytes| kilobytes.parse::<f64>().ok()).unwrap_or(f64::NAN) / 1024.0;
     print!(" {megabytes:>6.0} MB");
+}
+
+/// Like [`timed`], but says so if the check exceeds its budget.
+fn timed_verdict(expected: Verdict, check: impl Fn() -> Verdict) {
+    if check() == Verdict::Inconclusive {
+        return print!("{:>22}", "gave up");
+    }
+    timed(|| assert_eq!(check(), expected));
 }
 
 fn median(mut once: impl FnMut()) {
@@ -127,11 +168,7 @@ fn row(benchmark: &Benchmark, folder: &Path) {
     match benchmark {
         Benchmark::Registers(kind) => {
             let record = Record::of_operations("register", History::generate(kind));
-            timed(|| {
-                let verdict = Linearizable::default().check(&record).verdict;
-                // With 5% unknown outcomes among five values at low contention, the check may exceed its budget.
-                assert!(verdict == expected(kind) || (kind.broken && kind.unknown > 0.0));
-            });
+            timed_verdict(expected(kind), || Linearizable::default().check(&record).verdict);
             default_folder(&record.operations);
         }
         Benchmark::File(kind) => {
@@ -159,6 +196,15 @@ fn row(benchmark: &Benchmark, folder: &Path) {
             });
             println!();
         }
+        Benchmark::Object(kind, clients) => {
+            let mut generator = models::Generator::new(rng, 10_000, *clients);
+            let history =
+                [Recorded::new(generator.history(*kind), vec![Source::default(); 10_000])];
+            timed_verdict(Verdict::Pass, || objects::finding(&history, Budget::default()).verdict);
+            std::fs::write(&file, generator.lines).unwrap();
+            println!("   {}", lines::porcupine(&file));
+        }
+        Benchmark::Store(history) => store(history, rng, folder),
         Benchmark::Transactions(on, n, model) => {
             let text = others::transactions(&mut rng, *on, *n);
             let workload =
@@ -182,11 +228,33 @@ fn row(benchmark: &Benchmark, folder: &Path) {
     }
 }
 
-/// Checks all recorded runs with one call of the binary. They belong to another project, so this repository does not
-/// contain them.
-fn etcd() {
+/// The folder of histories that belong to other projects, and are therefore not in this repository.
+fn published_histories() -> PathBuf {
     let default_folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../shared/histories");
-    let folder = std::env::var_os("FIREDRILL_HISTORIES").map_or(default_folder, PathBuf::from);
+    std::env::var_os("FIREDRILL_HISTORIES").map_or(default_folder, PathBuf::from)
+}
+
+/// Measures both programs with their start and their reading.
+fn store(history: &StoreHistory, rng: ChaCha8Rng, folder: &Path) {
+    let is_broken = matches!(history, StoreHistory::Broken);
+    let mut file = folder.join("history.edn");
+    if matches!(history, StoreHistory::Published) {
+        file = published_histories().join("porcupine/kv/c50-ok.txt");
+    } else {
+        std::fs::write(&file, models::Generator::new(rng, 100_000, 50).store(is_broken)).unwrap();
+    }
+    if !file.exists() {
+        return println!("   skipped: no such history (FIREDRILL_HISTORIES)");
+    }
+    median(|| assert_eq!(program("kv", std::slice::from_ref(&file)), Some(is_broken.into())));
+    let started_at = Instant::now();
+    let result = lines::porcupine(&file);
+    println!("{:13}{result}; whole process {:.0?}", "", started_at.elapsed());
+}
+
+/// Checks all recorded runs with one call of the binary.
+fn etcd() {
+    let folder = published_histories();
     let Ok(files) = std::fs::read_dir(folder.join("porcupine-etcd-jsonl")) else {
         println!("   skipped: no recorded runs of etcd (FIREDRILL_HISTORIES)");
         return;
@@ -204,7 +272,7 @@ fn main() {
     }
     if let Some(number) = std::env::var("FIREDRILL_ROW_NUMBER").ok().and_then(|n| n.parse().ok()) {
         let folder = tempfile::tempdir().unwrap();
-        let rows: Vec<(&str, Benchmark)> = rows();
+        let rows = rows();
         let number: usize = number;
         return row(&rows[number].1, folder.path());
     }

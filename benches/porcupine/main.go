@@ -1,6 +1,7 @@
 // Runs Porcupine on a history, to compare it with firedrill's own checker in `make bench`. The history consists of
-// JSON lines (docs/history.md) for registers or a queue. Prints the verdict, the checking time without reading the
-// file, and the peak memory. To build it into a folder on the PATH: go build -o ~/.local/bin/porcupine .
+// JSON lines, as `benches/check` writes them, or of the events of a key-value store, as in Porcupine's own test data.
+// Prints the verdict, the checking time without reading the file, and the peak memory. To build it into a folder on
+// the PATH: go build -o ~/.local/bin/porcupine .
 package main
 
 import (
@@ -11,6 +12,8 @@ import (
 	"math"
 	"os"
 	"runtime/metrics"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/anishathalye/porcupine"
@@ -25,51 +28,9 @@ type line struct {
 	T0 int64  `json:"t0"`
 	T1 *int64 `json:"t1"`
 	S  string `json:"s"`
-}
-
-// The value of a register that was never written, and the result of reading an empty queue.
-const nothing = math.MinInt64
-
-func value(v *int64) int64 {
-	if v == nil {
-		return nothing
-	}
-	return *v
-}
-
-func register(state, input, _ any) (bool, any) {
-	held, op := state.(int64), input.(line)
-	switch op.F {
-	case "r":
-		return op.S == "info" || value(op.V) == held, held
-	case "w":
-		return true, *op.V
-	default:
-		found := held == *op.V
-		switch {
-		case op.S == "fail":
-			return !found, held
-		case found:
-			return true, *op.V2
-		default:
-			return op.S == "info", held
-		}
-	}
-}
-
-func queue(state, input, _ any) (bool, any) {
-	held, op := state.(string), input.(line)
-	if op.F == "enq" {
-		return true, held + fmt.Sprintf("%d ", *op.V)
-	}
-	if op.V == nil {
-		return held == "", held
-	}
-	first := fmt.Sprintf("%d ", *op.V)
-	if len(held) < len(first) || held[:len(first)] != first {
-		return false, held
-	}
-	return true, held[len(first):]
+	// The values of an operation that has several.
+	All  []int64 `json:"all"`
+	Text string  `json:"text"`
 }
 
 func byKey(history []porcupine.Operation) [][]porcupine.Operation {
@@ -93,7 +54,21 @@ func read(path string) ([]porcupine.Operation, error) {
 	defer file.Close()
 	var history []porcupine.Operation
 	lines := bufio.NewScanner(file)
-	for lines.Scan() {
+	lines.Buffer(nil, 1<<30)
+	calls := map[string]int64{}
+	for time := int64(0); lines.Scan(); time++ {
+		// For example: {:process 0, :type :ok, :f :append, :key "1", :value "v"}
+		if event, isEvent := strings.CutPrefix(lines.Text(), "{:process "); isEvent {
+			fields := strings.SplitN(event, " ", 9)
+			if fields[2] == ":invoke," {
+				calls[fields[0]] = time
+				continue
+			}
+			key, _ := strconv.Atoi(strings.Trim(fields[6], `",`))
+			op := line{K: key, F: strings.Trim(fields[4], ":,"), Text: strings.Trim(fields[8], `"}`)}
+			history = append(history, porcupine.Operation{Input: op, Call: calls[fields[0]], Return: time})
+			continue
+		}
 		var op line
 		if err := json.Unmarshal(lines.Bytes(), &op); err != nil {
 			return nil, fmt.Errorf("%s:%d: %w", path, len(history)+1, err)
@@ -123,10 +98,7 @@ func main() {
 		fmt.Fprintln(os.Stderr, "porcupine: no history:", err)
 		os.Exit(2)
 	}
-	model := porcupine.Model{Partition: byKey, Init: func() any { return int64(nothing) }, Step: register}
-	if f := history[0].Input.(line).F; f == "enq" || f == "deq" {
-		model.Init, model.Step = func() any { return "" }, queue
-	}
+	model := modelOf(history[0].Input.(line).F)
 	go func() {
 		for {
 			if taken := memory(); taken > *most {
