@@ -72,7 +72,8 @@ fn docker(arguments: &[&str]) -> Outcome<String> {
 
 /// A target with these containers, and the time until every container had an agent.
 async fn target(run: &str, names: &[String], folder: &Path) -> Outcome<(Docker, Duration)> {
-    let (selector, zones) = (Selector::Names(names.to_vec()), Zones::default());
+    let selector = Selector::Names(names.to_vec());
+    let zones = Zones::default();
     let (found, _) = nodes(None, None, &selector, &zones).await?;
     let docker = Docker::new(Options {
         decryption: None,
@@ -159,8 +160,10 @@ async fn partitions(folder: &Path) -> Outcome<()> {
         let (docker, start) = target(&run, &containers.names, folder).await?;
         let ids: Vec<NodeId> =
             docker.inventory().nodes().iter().map(|node| node.id.clone()).collect();
-        let (cut, healthy) = (partition(&ids), vec![Condition::default(); size]);
-        let (mut cuts, mut heals) = (vec![], vec![]);
+        let cut = partition(&ids);
+        let healthy = vec![Condition::default(); size];
+        let mut cuts = vec![];
+        let mut heals = vec![];
         for _ in 0..ROUNDS {
             cuts.push(apply(&docker, &ids, &cut).await?);
             heals.push(apply(&docker, &ids, &healthy).await?);
@@ -187,7 +190,8 @@ fn address(container: &str) -> Outcome<String> {
 /// Partitions the same four containers in whole drills, as two zones of one target and as two sites.
 fn sites(folder: &Path) -> Outcome<()> {
     let containers = Containers::start(4, &[])?;
-    let (all, (east, west)) = (&containers.names, containers.names.split_at(2));
+    let all = &containers.names;
+    let (east, west) = containers.names.split_at(2);
     let site = |names: &[String]| -> Outcome<Value> {
         let gateways: Outcome<Vec<_>> =
             names.iter().map(|name| Ok(address(name)? + ":9")).collect();
@@ -239,7 +243,8 @@ async fn accuracy(folder: &Path) -> Outcome<()> {
         let late = Link { latency: Span::millis(requested), ..Link::default() };
         docker.apply(&ids[0], &link(Peer::Clients, late)).await?;
         let mut trips: Vec<Duration> = (0..TRIPS).map(|_| round_trip(to)).collect();
-        let (median, p99) = (quantile(&mut trips, 50), quantile(&mut trips, 99));
+        let median = quantile(&mut trips, 50);
+        let p99 = quantile(&mut trips, 99);
         println!("latency {requested} ms: a round trip takes {median:.2}, p99 {p99:.2}");
     }
     docker.apply(&ids[0], &Condition::default()).await?;
@@ -306,7 +311,8 @@ async fn resources(folder: &Path) -> Outcome<()> {
     let joined = all.iter().fold(Condition::default(), |sum, (_, part)| sum.join(part.clone()));
     docker.prepare(BTreeMap::from([(id.clone(), joined)])).await?;
     for (what, condition) in &all {
-        let (mut applied, mut healed) = (vec![], vec![]);
+        let mut applied = vec![];
+        let mut healed = vec![];
         for _ in 0..ROUNDS / 4 {
             applied.push(apply(&docker, &ids, std::slice::from_ref(condition)).await?);
             healed.push(apply(&docker, &ids, &[Condition::default()]).await?);

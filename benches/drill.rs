@@ -35,7 +35,8 @@ fn scenario() -> String {
 
 /// Runs one drill and reads its history.
 fn drill(folder: &Path) -> Result<Record, Box<dyn Error>> {
-    let (file, report) = (folder.join("bench.yaml"), folder.join("report.json"));
+    let file = folder.join("bench.yaml");
+    let report = folder.join("report.json");
     std::fs::write(&file, scenario())?;
     let mut run = Command::new(firedrill_testkit::binary());
     run.arg("run").arg(&file).args(["--quiet", "--seed", "1"]);
@@ -62,7 +63,8 @@ fn lateness(record: &Record) -> (Vec<Duration>, Vec<Duration>) {
         Some(change.issued.since(started_at + f.planned_at))
     });
     let healed = record.faults.iter().filter_map(|f| {
-        let (injected, healed) = (f.injected.as_ref()?, f.healed.as_ref()?);
+        let injected = f.injected.as_ref()?;
+        let healed = f.healed.as_ref()?;
         Some(healed.issued.since(injected.effective + f.planned_for))
     });
     (injected.collect(), healed.collect())
@@ -89,7 +91,8 @@ fn percentile(sorted: &[Duration], percent: usize) -> Duration {
 
 fn print_lateness(what: &str, mut late: Vec<Duration>) {
     late.sort();
-    let (median, p99) = (percentile(&late, 50).as_micros(), percentile(&late, 99).as_micros());
+    let median = percentile(&late, 50).as_micros();
+    let p99 = percentile(&late, 99).as_micros();
     println!("{what}, late by: median {median} us, p99 {p99} us ({} of them)", late.len());
 }
 
@@ -100,7 +103,10 @@ fn print_durations(what: &str, mut took: Vec<Duration>) {
 }
 
 fn main() -> Result<(), Box<dyn Error>> {
-    let (mut injections, mut heals, mut ups, mut downs) = (vec![], vec![], vec![], vec![]);
+    let mut injections = vec![];
+    let mut heals = vec![];
+    let mut ups = vec![];
+    let mut downs = vec![];
     for _ in 0..DRILLS {
         let folder = tempfile::tempdir()?;
         let record = drill(folder.path())?;

@@ -55,7 +55,8 @@ fn usage(pid: u32) -> Option<(f64, f64)> {
 }
 
 fn measure(rate: u32) -> Result<(), Box<dyn Error>> {
-    let (folder, runtime) = (tempfile::tempdir()?, tokio::runtime::Runtime::new()?);
+    let folder = tempfile::tempdir()?;
+    let runtime = tokio::runtime::Runtime::new()?;
     let scenario = format!(
         "name: batches\nduration: {SECONDS}s\n\
          checks: [{{availability: {{at_least: 99%}}}}, {{latency: {{p99: 1s}}}}]\n\

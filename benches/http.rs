@@ -134,7 +134,8 @@ fn main() -> Result<()> {
     }
     let rate = rate();
     let folder = tempfile::tempdir()?;
-    let (folder, port) = (folder.path(), TcpListener::bind("127.0.0.1:0")?.local_addr()?.port());
+    let folder = folder.path();
+    let port = TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
     let _nginx = Nginx::start(folder, port)?;
     // The node stays idle. nginx is not a node, because its time would count as that of firedrill.
     let scenario = format!(

@@ -180,11 +180,13 @@ async fn partitions(cluster: &'static Cluster) -> Outcome<()> {
         let ids: Vec<NodeId> = nodes.iter().map(|(id, _)| id.clone()).collect();
         let target = Kubernetes::new(Options { nodes, ..namespace.options(selector) });
         target.start().await?;
-        let (cut, healthy) = (partition(&ids), vec![Condition::default(); count]);
+        let cut = partition(&ids);
+        let healthy = vec![Condition::default(); count];
         let started_at = Instant::now();
         target.prepare(ids.iter().cloned().zip(cut.iter().cloned()).collect()).await?;
         let agents = started_at.elapsed();
-        let (mut cuts, mut heals) = (vec![], vec![]);
+        let mut cuts = vec![];
+        let mut heals = vec![];
         for _ in 0..ROUNDS {
             cuts.push(apply(&target, &ids, &cut).await?);
             heals.push(apply(&target, &ids, &healthy).await?);
@@ -262,12 +264,14 @@ async fn plan(cluster: &'static Cluster) -> Outcome<()> {
     let (kube_nodes, objects) = many();
     namespace.apply(kube_nodes);
     namespace.apply(objects);
-    let (before, started_at) = (request_count(cluster), Instant::now());
+    let before = request_count(cluster);
+    let started_at = Instant::now();
     let selector = PodSelector::Labels("app=many".into());
     let found =
         survey(&namespace.which(), &pods(&namespace.name, selector), Needs::default()).await;
     let found = found.map_err(|refused| refused.why)?;
-    let (took, calls) = (started_at.elapsed(), request_count(cluster) - before);
+    let took = started_at.elapsed();
+    let calls = request_count(cluster) - before;
     println!(
         "inventory of {} pods: {:.0} ms, {calls} requests about pods, by all",
         found.nodes().count(),

@@ -35,7 +35,8 @@ async fn read(State(notes): Notes, Id(id): Id<usize>) -> String {
 fn drill(folder: &Path) -> Result<u64> {
     let mut command = Command::new(firedrill_testkit::binary());
     command.args(["run", "s.yaml", "--yes", "-q"]).current_dir(folder);
-    let (mut child, mut peak) = (command.stdout(Stdio::null()).spawn()?, 0);
+    let mut child = command.stdout(Stdio::null()).spawn()?;
+    let mut peak = 0;
     while child.try_wait()?.is_none() {
         let status = fs::read_to_string(format!("/proc/{}/status", child.id()))?;
         let size = status.split_once("VmHWM:").and_then(|(_, rest)| rest.split_whitespace().next());

@@ -51,7 +51,8 @@ async fn serve(ready: &str, address: &str) -> Result<()> {
     let socket = TcpSocket::new_v4()?;
     socket.set_reuseaddr(true)?;
     socket.bind(address.parse()?)?;
-    let (listener, _ready) = (socket.listen(4096)?, TcpListener::bind(ready).await?);
+    let listener = socket.listen(4096)?;
+    let _ready = TcpListener::bind(ready).await?;
     let channels = Arc::new(Vec::from_iter((0..KEYS).map(|_| broadcast::Sender::new(1024))));
     loop {
         tokio::spawn(relay(listener.accept().await?.0, Arc::clone(&channels)));
@@ -63,10 +64,13 @@ fn measure(folder: &Path, arguments: &str) -> Result<(Vec<Value>, f64, f64)> {
     let mut command = Command::new(firedrill_testkit::binary());
     command.args(arguments.split(' ')).args(["--json", "result.json"]).current_dir(folder);
     let mut child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
-    let (mut seconds, mut memory, id) = (0.0, 0.0_f64, child.id());
+    let mut seconds = 0.0;
+    let mut memory = 0.0_f64;
+    let id = child.id();
     while child.try_wait()?.is_none() {
         let read = |name| fs::read_to_string(format!("/proc/{id}/{name}")).unwrap_or_default();
-        let (stat, status) = (read("stat"), read("status"));
+        let stat = read("stat");
+        let status = read("status");
         let ticks = stat.rsplit(") ").next().unwrap_or_default().split(' ').skip(11).take(2);
         seconds = ticks.filter_map(|ticks| ticks.parse::<f64>().ok()).sum::<f64>() / 100.0;
         let peak = status.split("VmHWM:").nth(1).and_then(|rest| rest.split_whitespace().next());
@@ -104,13 +108,15 @@ fn drill(folder: &Path) -> Result<()> {
 fn judge(folder: &Path, messages: u32) -> Result<()> {
     let run = folder.join(format!("run-{messages}"));
     fs::create_dir(&run)?;
-    let (mut deliveries, mut operations) = (Writer::new(&run), vec![]);
+    let mut deliveries = Writer::new(&run);
+    let mut operations = vec![];
     let subscribed = |number| (number, Time::ZERO, SubscriberEvent::Subscribed { node: None });
     deliveries.write(&Entry::Subscribers { keys: KEYS, each: EACH })?;
     deliveries.write(&Entry::Events((0..KEYS * EACH).map(subscribed).collect()))?;
     let at = |index: u32, micros: u32| Time(u64::from(index * 5_000 + micros) * 1_000);
     for index in 0..messages {
-        let (key, sequence) = (index % KEYS, index / KEYS);
+        let key = index % KEYS;
+        let sequence = index / KEYS;
         let call = Call::Append { key, message: Message { sender: key, sequence } };
         let done = Outcome::Ok(Reply::Done);
         operations.push(Operation::new(0, call, at(index, 1), Some(at(index, 900)), done));
@@ -126,8 +132,10 @@ fn judge(folder: &Path, messages: u32) -> Result<()> {
     fs::write(run.join("scenario.yaml"), scenario)?;
     let started_at = Instant::now();
     let (cases, _, memory) = measure(folder, &format!("check run-{messages}"))?;
-    let (seconds, check) = (started_at.elapsed().as_secs_f64(), cases.last().ok_or("no check")?);
-    let (count, status) = (&check["figures"]["deliveries"], &check["status"]);
+    let seconds = started_at.elapsed().as_secs_f64();
+    let check = cases.last().ok_or("no check")?;
+    let count = &check["figures"]["deliveries"];
+    let status = &check["status"];
     println!("{count} deliveries read and judged ({status}): {seconds:.1} s, {memory:.0} MB");
     Ok(fs::remove_dir_all(run)?)
 }

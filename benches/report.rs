@@ -23,7 +23,8 @@ type Result<T> = std::result::Result<T, Box<dyn Error>>;
 fn measure(what: &str, folder: &Path, arguments: &str, stale: &str) -> Result<()> {
     let mut command = Command::new(firedrill_testkit::binary());
     command.args(arguments.split(' ')).current_dir(folder).stdout(Stdio::null());
-    let (mut seconds, mut kilobytes) = (vec![], 0_u64);
+    let mut seconds = vec![];
+    let mut kilobytes = 0_u64;
     for _ in 0..5 {
         let _ = fs::remove_file(folder.join(stale));
         let started_at = Instant::now();
@@ -65,12 +66,13 @@ fn logs(folder: &Path, source: &Path, mut record: Record, megabytes: usize) -> R
         zone: "dc1".into(),
         endpoints: Default::default(),
     };
-    (record.header.inventory, record.header.target) =
-        (Inventory::new((0..10).map(node).collect()), "docker".into());
+    record.header.inventory = Inventory::new((0..10).map(node).collect());
+    record.header.target = "docker".into();
     file::write_lines(&record, &mut fs::File::create(run.join("history.jsonl"))?)?;
-    let (began, length) =
-        (record.header.began.parse::<jiff::Timestamp>()?, record.end.ok_or("no end")?.at.0);
-    let (lines, mut text) = (megabytes as u64 * 1_000_000 / 125, String::new());
+    let began = record.header.began.parse::<jiff::Timestamp>()?;
+    let length = record.end.ok_or("no end")?.at.0;
+    let lines = megabytes as u64 * 1_000_000 / 125;
+    let mut text = String::new();
     for n in 0..lines {
         let at = began + Duration::from_nanos(length / lines * n);
         text += &match n % 1_000 {
@@ -93,8 +95,8 @@ fn logs(folder: &Path, source: &Path, mut record: Record, megabytes: usize) -> R
 }
 
 fn main() -> Result<()> {
-    let (folder, source) =
-        (tempfile::tempdir()?, Path::new(env!("CARGO_MANIFEST_DIR")).join(SOURCE));
+    let folder = tempfile::tempdir()?;
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join(SOURCE);
     let (folder, large) = (folder.path(), folder.path().join("large"));
     let mut record = Run::read(&find_history(&source).ok_or("no history")?)?.record;
     [5, 50]
@@ -106,7 +108,8 @@ fn main() -> Result<()> {
     let operation = |id: u64| {
         let original = &load[(id * load.len() as u64 / OPERATIONS) as usize];
         let shift = |time: Time| Time(time.0 + id);
-        let (intended, invoked) = (shift(original.intended), shift(original.invoked));
+        let intended = shift(original.intended);
+        let invoked = shift(original.invoked);
         Operation {
             id,
             process: id as u32,

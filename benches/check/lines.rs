@@ -29,7 +29,8 @@ pub fn to_json_lines(operations: &[Operation]) -> String {
             (Some(end), false) => (end.0.to_string(), "fail"),
             (None, _) => ("null".into(), "info"),
         };
-        let (process, from) = (o.process, o.invoked.0);
+        let process = o.process;
+        let from = o.invoked.0;
         let _ = writeln!(
             text,
             "{{\"c\":{process},\"k\":{key},\"f\":{operation},\"t0\":{from},\"t1\":{end},\"s\":\"{outcome}\"}}"

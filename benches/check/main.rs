@@ -62,7 +62,8 @@ fn rows() -> Vec<(String, Benchmark)> {
     let unknown = |kind: Kind| Kind { unknown: 0.05, ..kind };
     let broken = |kind: Kind| Kind { broken: true, ..kind };
     let many = Kind { clients: 50, keys: 100, ..high(1_000_000, true) };
-    let (rw, cas) = (true, false);
+    let rw = true;
+    let cas = false;
     let rows = [
         ("key-value, Porcupine's data, whole process", Benchmark::Store(StoreHistory::Published)),
         ("key-value, 100,000, whole process", Benchmark::Store(StoreHistory::Generated)),

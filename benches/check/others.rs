@@ -33,7 +33,8 @@ pub fn queue(rng: &mut ChaCha8Rng, n: u64) -> Vec<Operation> {
 
 /// Operations on a stack, as a list of call and return events.
 pub fn stack(rng: &mut ChaCha8Rng, n: u64) -> String {
-    let (mut held, mut events) = (vec![], vec![]);
+    let mut held = vec![];
+    let mut events = vec![];
     for i in 0..n {
         let (call, answer) = match rng.random_bool(0.5) {
             true => {
@@ -42,7 +43,8 @@ pub fn stack(rng: &mut ChaCha8Rng, n: u64) -> String {
             }
             false => ("pop".into(), held.pop().map_or(" empty".into(), |v| format!(" {v}"))),
         };
-        let ((from, to), process) = (around(rng, i), i % 10);
+        let (from, to) = around(rng, i);
+        let process = i % 10;
         events.push((from, 0, format!("[{process}] call {call}\n")));
         events.push((to, 1, format!("[{process}] return{answer}\n")));
     }
@@ -63,7 +65,8 @@ pub enum ObjectKind {
 pub fn transactions(rng: &mut ChaCha8Rng, object_kind: ObjectKind, n: u64) -> String {
     let mut text = String::new();
     let mut held: Vec<Vec<usize>> = vec![vec![]; 10];
-    let (mut first_key, mut next) = (0, 0);
+    let mut first_key = 0;
+    let mut next = 0;
     for i in 0..n {
         let mut steps = vec![];
         for _ in 0..rng.random_range(1..5) {
@@ -87,7 +90,9 @@ pub fn transactions(rng: &mut ChaCha8Rng, object_kind: ObjectKind, n: u64) -> St
             held.push(vec![]);
             first_key += 1;
         }
-        let ((from, to), process, steps) = (around(rng, i), i % 10, steps.join(","));
+        let (from, to) = around(rng, i);
+        let process = i % 10;
+        let steps = steps.join(",");
         text += &format!(
             "{{\"p\":{process},\"t0\":{from},\"t1\":{to},\"s\":\"ok\",\"txn\":[{steps}]}}\n"
         );

@@ -110,7 +110,8 @@ impl History {
     }
 
     fn invoke(&mut self, kind: &Kind, now: u64, process: Process, unknown: bool) {
-        let (place, key) = (self.operations.len(), self.rng.random_range(0..kind.keys));
+        let place = self.operations.len();
+        let key = self.rng.random_range(0..kind.keys);
         let value = match kind.unique {
             true => place as i64,
             false => self.rng.random_range(0..5),

@@ -139,10 +139,8 @@ impl std::fmt::Display for Cron {
 
 impl Cron {
     fn has_date(&self, date: Date) -> bool {
-        let (day, weekday) = (
-            has(&self.days, date.day()),
-            has(&self.weekdays, date.weekday().to_sunday_zero_offset()),
-        );
+        let day = has(&self.days, date.day());
+        let weekday = has(&self.weekdays, date.weekday().to_sunday_zero_offset());
         let is_either = self.days.is_some() && self.weekdays.is_some();
         has(&self.months, date.month()) && if is_either { day || weekday } else { day && weekday }
     }
@@ -156,7 +154,8 @@ impl Cron {
     /// Whether its latest time is less than `within` ago. A local time that daylight saving time skips never comes,
     /// and one that it repeats counts once, unless the hour is `*`.
     pub fn is_due(&self, zone: &TimeZone, now: Timestamp, within: Duration) -> bool {
-        let (second, within) = (now.as_second(), within.as_secs().min(86_400) as i64);
+        let second = now.as_second();
+        let within = within.as_secs().min(86_400) as i64;
         let minutes =
             (0..).map(|ago| (second / 60 - ago) * 60).take_while(|at| second - at < within);
         let mut times = minutes.filter_map(|at| Timestamp::from_second(at).ok());
@@ -231,8 +230,8 @@ mod tests {
 
     #[test]
     fn missed_time_is_not_made_up_and_repeated_time_counts_once() {
-        let (cron, zone) =
-            ("30 2 * * *".parse::<Cron>().unwrap(), TimeZone::get("Europe/Berlin").unwrap());
+        let cron = "30 2 * * *".parse::<Cron>().unwrap();
+        let zone = TimeZone::get("Europe/Berlin").unwrap();
         let is_due = |now: &str| cron.is_due(&zone, now.parse().unwrap(), Duration::from_secs(600));
         let times = [
             "2026-01-05T01:29:59Z",

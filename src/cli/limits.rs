@@ -64,12 +64,15 @@ pub fn each<R: Send + 'static>(
     mut tell: impl FnMut(&PathBuf, Result<R, LimitExceeded>),
 ) {
     let (sender, news) = mpsc::channel();
-    let (next, start_times) = (AtomicUsize::new(0), Mutex::default());
+    let next = AtomicUsize::new(0);
+    let start_times = Mutex::default();
     let shared = Arc::new(Shared { all: all.to_vec(), next, start_times, work });
     let start = || Shared::worker(&shared, sender.clone());
     let mut workers: Vec<_> =
         (0..parallel::worker_count().min(all.len())).map(|_| start()).collect();
-    let (mut due, mut looked, mut results) = (0, Instant::now(), BTreeMap::new());
+    let mut due = 0;
+    let mut looked = Instant::now();
+    let mut results = BTreeMap::new();
     let memory = LazyLock::new(|| bounds.memory.unwrap_or_else(available_memory));
     loop {
         let before = due;
@@ -189,8 +192,8 @@ mod tests {
         work: impl Fn(u64) -> R + Send + Sync + 'static,
     ) -> Vec<Result<R, LimitExceeded>> {
         let number = |path: &PathBuf| path.to_string_lossy().parse::<u64>().unwrap();
-        let (all, mut read_proc_size) =
-            ((0..count).map(|n| n.to_string().into()).collect::<Vec<_>>(), vec![]);
+        let all = (0..count).map(|n| n.to_string().into()).collect::<Vec<_>>();
+        let mut read_proc_size = vec![];
         each(
             &all,
             bounds,

@@ -70,8 +70,10 @@ mod long {
     #[test]
     fn recovery_does_not_pass_while_a_rare_request_is_down() {
         let home = Home::new();
-        let (service, down) = (home.write("service.py", SERVICE), home.path("down"));
-        let (service, down) = (service.display(), down.display());
+        let service = home.write("service.py", SERVICE);
+        let down = home.path("down");
+        let service = service.display();
+        let down = down.display();
         let scenario = format!(
             "name: rare
 target:

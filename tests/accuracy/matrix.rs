@@ -31,7 +31,8 @@ mod long {
 
     /// Runs the shipped scenario, but with data folders that outlive the drill.
     fn drill(options: &str) -> Option<(Home, RunOutput)> {
-        let (path, home) = (path_with_synapse()?, Home::new());
+        let path = path_with_synapse()?;
+        let home = Home::new();
         std::os::unix::fs::symlink(repository().join("scenarios"), home.path("scenarios")).unwrap();
         let text = std::fs::read_to_string(example("primary-lost.yaml")).unwrap();
         let data = home.path("data");

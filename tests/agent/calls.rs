@@ -25,16 +25,17 @@ impl Bench {
         let mut server =
             shell(&home, &format!("exec {server}")).stdout(Stdio::piped()).spawn().unwrap();
         let ports = BufReader::new(server.stdout.take().unwrap()).lines().next().unwrap().unwrap();
-        let (runtime, proxy) =
-            (tokio::runtime::Runtime::new().unwrap(), Arc::new(Interceptor::default()));
+        let runtime = tokio::runtime::Runtime::new().unwrap();
+        let proxy = Arc::new(Interceptor::default());
         let front = |port: &str| {
             let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
-            let (address, to, proxy) =
-                (listener.local_addr().unwrap(), format!("127.0.0.1:{port}"), proxy.clone());
+            let address = listener.local_addr().unwrap();
+            let to = format!("127.0.0.1:{port}");
+            let proxy = proxy.clone();
             runtime.spawn(async move {
                 while let Ok((caller, _)) = listener.accept().await {
-                    let (proxy, connect) =
-                        (proxy.clone(), Box::pin(TcpStream::connect(to.clone())));
+                    let proxy = proxy.clone();
+                    let connect = Box::pin(TcpStream::connect(to.clone()));
                     tokio::spawn(async move { proxy.serve(caller, address, connect).await });
                 }
             });

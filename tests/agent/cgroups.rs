@@ -85,7 +85,8 @@ impl Node {
 
     /// How many processors the node uses, on average.
     fn cpu_usage(&self) -> f64 {
-        let (started_at, before) = (Instant::now(), self.figure("cpu.stat", "usage_usec"));
+        let started_at = Instant::now();
+        let before = self.figure("cpu.stat", "usage_usec");
         std::thread::sleep(Duration::from_secs(2));
         let used = self.figure("cpu.stat", "usage_usec") - before;
         used as f64 / started_at.elapsed().as_micros() as f64
@@ -117,7 +118,8 @@ impl Node {
         let mut command = Command::new("nsenter");
         let command = command.args(join.split_whitespace()).stdin(Stdio::piped());
         let mut process = command.stdout(Stdio::piped()).spawn().unwrap();
-        let (input, output) = (process.stdin.take(), process.stdout.take().unwrap());
+        let input = process.stdin.take();
+        let output = process.stdout.take().unwrap();
         let mut agent = Agent { process, input, lines: BufReader::new(output).lines(), id: 0 };
         assert!(agent.line()["version"].is_string());
         agent

@@ -70,7 +70,8 @@ fn all_wall_clock_reads_are_skewed_and_no_others() {
     }
     for (mark, linked) in [("dynamic", &[][..]), ("static", &["-static"][..])] {
         let Some(program) = program(linked) else { return };
-        let (mut subject, skewer) = (Subject::start(mark, program, &["ask"]), skewer(mark));
+        let mut subject = Subject::start(mark, program, &["ask"]);
+        let skewer = skewer(mark);
         subject.clocks("\n").are_off_by(0).unwrap();
         for text in ["+1h", "-10m", "+999999999ns", "-1ns", "-1s 1ns", "+10years 3h", "-9years"] {
             // "+10years 3h" exceeds the maximum, because a year has 365.25 days here. The test uses the maximum.
@@ -104,7 +105,8 @@ fn release_restores_every_byte() {
         return;
     }
     let Some(program) = program(&[]) else { return };
-    let (mut subject, skewer) = (Subject::start("exact", program, &["ask"]), skewer("exact"));
+    let mut subject = Subject::start("exact", program, &["ask"]);
+    let skewer = skewer("exact");
     subject.request("\n");
     let before = vdso(subject.pid());
     for _ in 0..3 {
@@ -157,7 +159,8 @@ fn forked_children_are_renewed_and_expire_and_exec_is_followed() {
         return;
     }
     let Some(program) = program(&[]) else { return };
-    let (mut parent, skewer) = (Subject::start("forks", program, &["ask"]), skewer("forks"));
+    let mut parent = Subject::start("forks", program, &["ask"]);
+    let skewer = skewer("forks");
     let first = parent.clocks("\n").number("pid");
     hold(&skewer, "+1h", Duration::from_secs(3));
     let child = parent.clocks("fork\n");
@@ -188,7 +191,8 @@ fn vdso_changed_by_another_program_is_refused_and_left_alone() {
         return;
     }
     let Some(program) = program(&[]) else { return };
-    let (mut subject, skewer) = (Subject::start("foreign", program, &["ask"]), skewer("foreign"));
+    let mut subject = Subject::start("foreign", program, &["ask"]);
+    let skewer = skewer("foreign");
     subject.request("\n");
     // The last byte of the last page is neither executed nor read.
     let at = vdso(subject.pid()).len() - 1;
@@ -219,8 +223,8 @@ fn reader_detects_an_unexpected_offset() {
         return;
     }
     let Some(program) = program(&[]) else { return };
-    let (mut subject, skewer) =
-        (Subject::start("mistold", program, &["hammer", "3600", "0"]), skewer("mistold"));
+    let mut subject = Subject::start("mistold", program, &["hammer", "3600", "0"]);
+    let skewer = skewer("mistold");
     subject.receive();
     hold(&skewer, "+1h 2s", LONG);
     std::thread::sleep(Duration::from_millis(300));
@@ -247,7 +251,8 @@ fn programs_in_several_languages_are_skewed() {
         if !installed(program) {
             continue;
         }
-        let (mut subject, skewer) = (Subject::start(mark, program, &arguments), skewer(mark));
+        let mut subject = Subject::start(mark, program, &arguments);
+        let skewer = skewer(mark);
         subject.request("now\n");
         hold(&skewer, "-2h", LONG);
         let low = true_time() + skew("-2h").nanoseconds();
@@ -364,7 +369,8 @@ fn witness_measures_the_skew_and_its_cost() {
     }
     errors.sort();
     release(&skewer);
-    let (mut patched, mut renewed) = (vec![], vec![]);
+    let mut patched = vec![];
+    let mut renewed = vec![];
     for _ in 0..100 {
         // Matches only this process, so that the time does not depend on the number of processes on the machine.
         let pid = witness.pid();
@@ -403,13 +409,16 @@ mod long {
             return;
         }
         let script = "while :; do /bin/true; (exec /bin/true) & wait; done";
-        let (shell, skewer) =
-            (Subject::start("come and go", "sh", &["-c", script]), skewer("come and go"));
-        let (started_at, mut most, mut rounds) = (Instant::now(), 0, 0);
+        let shell = Subject::start("come and go", "sh", &["-c", script]);
+        let skewer = skewer("come and go");
+        let started_at = Instant::now();
+        let mut most = 0;
+        let mut rounds = 0;
         while rounds < 400 || most < 2 && started_at.elapsed() < WAIT_TIMEOUT {
             let held = skewer.hold(skew("+1h"), LONG).unwrap();
             assert_eq!(held.refused, [], "the shell, or a child of its");
-            (most, rounds) = (most.max(held.skewed), rounds + 1);
+            most = most.max(held.skewed);
+            rounds = rounds + 1;
             skewer.measure().unwrap();
         }
         assert!(most > 1, "no child was ever met");
@@ -426,8 +435,10 @@ mod long {
         }
         for (mark, linked) in [("hammer", &[][..]), ("static hammer", &["-static"][..])] {
             let Some(program) = program(linked) else { return };
-            let (text, arguments) = ("+1h 123456789ns", ["hammer", "3600", "123456789"]);
-            let (mut subject, skewer) = (Subject::start(mark, program, &arguments), skewer(mark));
+            let text = "+1h 123456789ns";
+            let arguments = ["hammer", "3600", "123456789"];
+            let mut subject = Subject::start(mark, program, &arguments);
+            let skewer = skewer(mark);
             assert_eq!(subject.receive(), "hammering");
             let before = vdso(subject.pid());
             for round in 0..300_u32 {
@@ -445,8 +456,8 @@ mod long {
             }
             // In stopped threads, the release can see the position of each thread. A thread that is stopped in the vDSO
             // gets to run for a moment and has left it by a later stop. Then the original bytes can be restored.
-            let (pid, over) =
-                (Pid::from_raw(subject.pid() as i32).unwrap(), AtomicBool::new(false));
+            let pid = Pid::from_raw(subject.pid() as i32).unwrap();
+            let over = AtomicBool::new(false);
             let released = std::thread::scope(|scope| {
                 scope.spawn(|| {
                     while !over.load(Ordering::Relaxed) {
@@ -470,7 +481,8 @@ mod long {
                 counted(&lines, "skewed").iter().all(|n| *n > 100),
                 "no skew was seen: {lines:?}"
             );
-            let (readings, skewed) = (counted(&lines, "readings"), counted(&lines, "skewed"));
+            let readings = counted(&lines, "readings");
+            let skewed = counted(&lines, "skewed");
             assert!(readings.iter().zip(skewed).all(|(all, skewed)| *all > skewed), "{lines:?}");
         }
     }

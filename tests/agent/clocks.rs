@@ -88,7 +88,8 @@ impl Subject {
     }
     pub fn spawn(mut command: Command) -> Subject {
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-        let (lines, answers) = (child.stdin.take(), child.stdout.take().unwrap());
+        let lines = child.stdin.take();
+        let answers = child.stdout.take().unwrap();
         Subject { child, lines, answers: BufReader::new(answers) }
     }
     pub fn pid(&self) -> u32 {

@@ -58,7 +58,8 @@ fn one_way_cut_leaves_the_other_direction() {
 fn cut_affects_only_the_listed_addresses() {
     let Some(lab) = Lab::new() else { return };
     let mut agent = lab.agent();
-    let (near, other) = (lab.udp(&lab.near, NEAR[0]), lab.udp(&lab.far, OTHER));
+    let near = lab.udp(&lab.near, NEAR[0]);
+    let other = lab.udp(&lab.far, OTHER);
     near.connect(other.local_addr().unwrap()).unwrap();
     other.connect(near.local_addr().unwrap()).unwrap();
     agent.hold(&cut());
@@ -191,7 +192,8 @@ fn cut_applies_to_interfaces_added_later() {
         run(&format!("ip -n {side} link set late up"));
         run(&format!("ip -n {side} addr add {address} dev late"));
     }
-    let (near_end, far_end) = (lab.udp(near, "10.8.0.1"), lab.udp(far, "10.8.0.2"));
+    let near_end = lab.udp(near, "10.8.0.1");
+    let far_end = lab.udp(far, "10.8.0.2");
     near_end.connect(far_end.local_addr().unwrap()).unwrap();
     agent.order(Order::Beat).unwrap();
     assert!(!passes(&near_end, &far_end));

@@ -205,7 +205,8 @@ fn each_interface_has_its_own_delay() {
         run(&format!("ip -n {side} addr add {address} dev second"));
     }
     let (first_near, first_far) = lab.udp_pair(0);
-    let (near_end, far_end) = (lab.udp(near, "10.8.0.1"), lab.udp(far, "10.8.0.2"));
+    let near_end = lab.udp(near, "10.8.0.1");
+    let far_end = lab.udp(far, "10.8.0.2");
     near_end.connect(far_end.local_addr().unwrap()).unwrap();
     let other = lab.udp(far, OTHER);
     let unshaped = lab.udp(near, NEAR[0]);

@@ -183,7 +183,9 @@ impl Archive {
     fn entry(&mut self, name: OsString, mode: u32, bytes: &[u8]) {
         self.count += 1;
         let name = name.to_str().unwrap();
-        let (number, size, length) = (self.count, bytes.len(), name.len() + 1);
+        let number = self.count;
+        let size = bytes.len();
+        let length = name.len() + 1;
         let fields = [number, mode as usize, 0, 0, 1, 0, size, 0, 0, 0, 0, length, 0];
         let fields: String = fields.iter().map(|field| format!("{field:08x}")).collect();
         self.put(format!("070701{fields}{name}\0").as_bytes());

@@ -45,7 +45,8 @@ fn paths(lab: &Lab, is_outgoing: bool) -> [(UdpSocket, UdpSocket); 3] {
     floating.1.connect(floating.0.local_addr().unwrap()).unwrap();
     let mut ends = [(&lab.near, NEAR[0]), (&lab.far, OTHER)];
     ends.rotate_left(usize::from(!is_outgoing));
-    let (sender, receiver) = (lab.udp(ends[0].0, ends[0].1), lab.udp(ends[1].0, GROUP));
+    let sender = lab.udp(ends[0].0, ends[0].1);
+    let receiver = lab.udp(ends[1].0, GROUP);
     receiver.join_multicast_v4(&GROUP.parse().unwrap(), &ends[1].1.parse().unwrap()).unwrap();
     sender.connect(receiver.local_addr().unwrap()).unwrap();
     let turn = |(near, far)| if is_outgoing { (near, far) } else { (far, near) };
@@ -60,7 +61,8 @@ fn paths(lab: &Lab, is_outgoing: bool) -> [(UdpSocket, UdpSocket); 3] {
 #[test]
 fn cut_drops_all_traffic_of_a_neighbour() {
     let Some(lab) = Lab::new() else { return };
-    let (mut agent, paths) = (lab.agent(), paths(&lab, false));
+    let mut agent = lab.agent();
+    let paths = paths(&lab, false);
     agent.hold(&[to_neighbour(&lab, Direction::In, Link::CUT, false)]);
     assert_eq!(paths.each_ref().map(|(from, to)| passes(from, to)), [false; 3]);
     agent.hold(&[]);
@@ -70,7 +72,8 @@ fn cut_drops_all_traffic_of_a_neighbour() {
 #[test]
 fn latency_delays_all_traffic_to_a_neighbour() {
     let Some((lab, mut agent)) = shaping() else { return };
-    let (paths, latency) = (paths(&lab, true), Span::millis(150));
+    let paths = paths(&lab, true);
+    let latency = Span::millis(150);
     agent.hold(&[to_neighbour(&lab, Direction::Out, Link { latency, ..Link::default() }, true)]);
     for (from, to) in paths {
         while to.receive(&mut [0; 8]).is_ok() {} // skip datagrams that were only late
@@ -97,7 +100,8 @@ fn cut_off_node_does_not_announce_its_floating_addresses() {
     for family in [0, 1] {
         // Both sides ask for each other, so the far side could learn the address from a request or from a reply.
         let is_known = |address: &str| {
-            let (near_socket, other) = (lab.udp(near, address), lab.udp(far, FAR[family]));
+            let near_socket = lab.udp(near, address);
+            let other = lab.udp(far, FAR[family]);
             near_socket.send_to(b"x", other.local_addr().unwrap()).unwrap();
             other.send_to(b"x", near_socket.local_addr().unwrap()).unwrap();
             std::thread::sleep(Duration::from_millis(200));
@@ -111,7 +115,8 @@ fn cut_off_node_does_not_announce_its_floating_addresses() {
 #[test]
 fn watched_packets_are_counted() {
     let Some(lab) = Lab::new() else { return };
-    let (mut agent, [_, (from, to), multicast]) = (lab.agent(), paths(&lab, true));
+    let mut agent = lab.agent();
+    let [_, (from, to), multicast] = paths(&lab, true);
     let port = to.local_addr().unwrap().port();
     let at = |address: &str| Watched::Ports {
         addresses: [address.parse().unwrap()].into(),

@@ -49,7 +49,8 @@ fn reset_closes_open_connections_and_refuses_new_ones() {
 fn reset_of_a_port_spares_the_others() {
     let Some(lab) = Lab::new() else { return };
     let mut agent = lab.agent();
-    let (listener, bystander) = (lab.listener(FAR[0]), lab.listener(FAR[0]));
+    let listener = lab.listener(FAR[0]);
+    let bystander = lab.listener(FAR[0]);
     let port = listener.local_addr().unwrap().port();
     let (mut near, _far) = lab.connect(&listener).unwrap();
     let (mut spared, mut spared_far) = std::iter::repeat_with(|| lab.connect(&bystander).unwrap())

@@ -39,7 +39,8 @@ pub fn question(id: u16, name: &str, kind: u16) -> Vec<u8> {
 /// Decodes the name and type of the query in a message, and the offset where it ends. `None` if the message is not a
 /// query.
 fn asked(bytes: &[u8]) -> Option<(String, u16, usize)> {
-    let (mut at, mut labels) = (12, vec![]);
+    let mut at = 12;
+    let mut labels = vec![];
     loop {
         match usize::from(*bytes.get(at)?) {
             0 => break,
@@ -152,7 +153,8 @@ impl Resolver {
             let mut bytes = [0; 2048];
             while !over.load(Ordering::Relaxed) {
                 let Ok((count, from)) = socket.recv_from(&mut bytes) else { continue };
-                let (message, socket) = (bytes[..count].to_vec(), socket.try_clone().unwrap());
+                let message = bytes[..count].to_vec();
+                let socket = socket.try_clone().unwrap();
                 let say = move || answer(&message, true).map(|bytes| socket.send_to(&bytes, from));
                 std::thread::spawn(say);
             }
@@ -222,7 +224,8 @@ impl<'a> DnsClient<'a> {
         let question = question(next_id(), name, kind);
         let sent = self.socket.send(&question).or_else(|_| self.socket.send(&question));
         sent.unwrap();
-        let (until, mut bytes) = (Instant::now() + timeout, [0; 2048]);
+        let until = Instant::now() + timeout;
+        let mut bytes = [0; 2048];
         loop {
             let left = until.saturating_duration_since(Instant::now());
             self.socket.set_read_timeout(Some(left.max(Duration::from_millis(1)))).unwrap();

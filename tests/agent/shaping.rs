@@ -54,7 +54,8 @@ fn each_port_has_its_own_fault_and_others_have_that_of_the_link() {
         let [fault] = shaped(link);
         LinkFault { ports: [port(socket)].into(), ..fault }
     };
-    let (long, short) = (Span::millis(200), Span::millis(20));
+    let long = Span::millis(200);
+    let short = Span::millis(20);
     let [of_link] = shaped(Link { latency: short, ..Link::default() });
     agent.hold(&[
         of_port(&delayed.0, Link { latency: long, ..Link::default() }),
@@ -73,7 +74,8 @@ fn each_port_has_its_own_fault_and_others_have_that_of_the_link() {
 fn jitter_keeps_the_order() {
     let Some((lab, mut agent)) = shaping() else { return };
     let (near, far) = lab.udp_pair(0);
-    let (latency, jitter) = (Span::millis(20), Span::millis(15));
+    let latency = Span::millis(20);
+    let jitter = Span::millis(15);
     agent.hold(&shaped(Link { latency, jitter, ..Link::default() }));
     far.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     (0..200_u8).for_each(|n| assert_eq!(near.send(&[n]).unwrap(), 1));
@@ -88,7 +90,8 @@ fn jitter_keeps_the_order() {
 fn reordered_packets_overtake_others() {
     let Some((lab, mut agent)) = shaping() else { return };
     let (near, far) = lab.udp_pair(0);
-    let (latency, reorder) = (Span::millis(500), Ratio::new(0.5));
+    let latency = Span::millis(500);
+    let reorder = Ratio::new(0.5);
     agent.hold(&shaped(Link { latency, reorder, ..Link::default() }));
     far.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     (0..100_u8).for_each(|n| assert_eq!(near.send(&[n]).unwrap(), 1));
@@ -184,7 +187,9 @@ fn mean_delay(near: &UdpSocket, far: &UdpSocket, started_at: Instant) -> Duratio
                 near.send(&now.to_be_bytes()).unwrap();
             }
         });
-        let (mut sum, mut received, mut sent) = (Duration::ZERO, 0, [0; 8]);
+        let mut sum = Duration::ZERO;
+        let mut received = 0;
+        let mut sent = [0; 8];
         while received < COUNT && far.receive(&mut sent).is_ok() {
             sum += started_at.elapsed() - Duration::from_micros(u64::from_be_bytes(sent));
             received += 1;
@@ -199,10 +204,12 @@ fn jitter_does_not_change_the_mean_delay_of_a_busy_link() {
     let Some((lab, mut agent)) = shaping() else { return };
     let (near, far) = lab.udp_pair(0);
     far.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
-    let (latency, jitter) = (Span::millis(100), Span::millis(100));
+    let latency = Span::millis(100);
+    let jitter = Span::millis(100);
     agent.hold(&shaped(Link { latency, jitter, ..Link::default() }));
     // Other work on the machine can only add to a delay, so the lowest mean is the most accurate.
-    let (mut lowest, started_at) = (Duration::MAX, Instant::now());
+    let mut lowest = Duration::MAX;
+    let started_at = Instant::now();
     for _ in 0..8 {
         lowest = lowest.min(mean_delay(&near, &far, started_at));
         println!("100 ms asked with 100 ms of jitter: {lowest:?}");
@@ -258,7 +265,8 @@ fn cut_also_stops_packets_in_the_shaper() {
     let Some((lab, mut agent)) = shaping() else { return };
     let (near, far) = lab.udp_pair(0);
     // The latency leaves enough time to apply the cut.
-    let (latency, until) = (Span::millis(1500), Duration::from_secs(3));
+    let latency = Span::millis(1500);
+    let until = Duration::from_secs(3);
     far.set_read_timeout(Some(until)).unwrap();
     agent.hold(&shaped(Link { latency, ..Link::default() }));
     near.send(b"on its way").unwrap();

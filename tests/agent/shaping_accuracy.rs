@@ -52,7 +52,8 @@ fn arrivals(near: &UdpSocket, far: &UdpSocket, count: u32) -> BTreeMap<u32, u32>
 /// the variance.
 #[track_caller]
 fn assert_share(found: usize, count: u32, requested: f64, correlation: f64, what: &str) {
-    let (n, found) = (f64::from(count), found as f64);
+    let n = f64::from(count);
+    let found = found as f64;
     let bursts = ((1.0 + correlation) / (1.0 - correlation)).sqrt();
     let slack = 6.0 * (n * requested * (1.0 - requested)).sqrt() * bursts + 1.0;
     println!("{what}: asked {requested} (correlation {correlation}), measured {:.4}", found / n);
@@ -90,7 +91,8 @@ fn latency_is_as_requested() {
 fn jitter_varies_latency_in_both_directions() {
     let Some((lab, mut agent)) = shaping() else { return };
     let (near, far) = lab.udp_pair(0);
-    let (latency, jitter) = (Span::millis(100), Span::millis(80));
+    let latency = Span::millis(100);
+    let jitter = Span::millis(80);
     agent.hold(&shaped(Link { latency, jitter, ..Link::default() }));
     far.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     let took: Vec<Duration> = (0..40)
@@ -101,7 +103,8 @@ fn jitter_varies_latency_in_both_directions() {
             sent.elapsed()
         })
         .collect();
-    let (least, most) = (took.iter().min().unwrap(), took.iter().max().unwrap());
+    let least = took.iter().min().unwrap();
+    let most = took.iter().max().unwrap();
     println!("jitter: asked 100 ms +- 80 ms, measured {least:?} to {most:?}");
     assert!(*least >= Duration::from_millis(20), "{took:?}");
     // The probability that none of 40 datagrams is early is one in a million.
@@ -114,7 +117,8 @@ fn loss_is_as_requested() {
     let (near, far) = lab.udp_pair(0);
     let count = 4000;
     for (requested, correlation) in [(0.01, 0.0), (0.1, 0.0), (0.3, 0.0), (0.1, 0.5), (0.3, 0.5)] {
-        let (loss, bursts) = (Ratio::new(requested), Ratio::new(correlation));
+        let loss = Ratio::new(requested);
+        let bursts = Ratio::new(correlation);
         let latency = Span::millis(1);
         agent.hold(&shaped(Link { latency, loss, correlation: bursts, ..Link::default() }));
         let received = arrivals(&near, &far, count);
@@ -128,8 +132,10 @@ fn loss_is_as_requested() {
             assert_share(again, lost.len() as u32, expected, correlation, "loss after a loss");
         }
     }
-    let (loss, latency) = (Ratio::new(1.0), Span::millis(1));
-    let (duplicate, correlation) = (Ratio::new(0.9), Ratio::new(0.5));
+    let loss = Ratio::new(1.0);
+    let latency = Span::millis(1);
+    let duplicate = Ratio::new(0.9);
+    let correlation = Ratio::new(0.5);
     agent.hold(&shaped(Link { loss, latency, duplicate, correlation, ..Link::default() }));
     assert_eq!(arrivals(&near, &far, 200).len(), 0, "a certain loss");
 }
@@ -197,7 +203,8 @@ fn bandwidth_limit_queues_250_ms_and_drops_the_rest() {
     for reorder in [0.0, 0.5] {
         agent.hold(&shaped(Link { bandwidth, reorder: Ratio::new(reorder), ..Link::default() }));
         // Several times the amount that fits through the limit, even if an emulated machine sends slowly.
-        let (sent, frame) = (800, [7; 1400]);
+        let sent = 800;
+        let frame = [7; 1400];
         far.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
         let (received, over) = std::thread::scope(|scope| {
             scope.spawn(|| {
@@ -234,7 +241,8 @@ mod long {
         let (near, far) = lab.udp_pair(0);
         let count = 3000;
         for correlation in [0.0, 0.5] {
-            let (requested, bursts) = (0.3, Ratio::new(correlation));
+            let requested = 0.3;
+            let bursts = Ratio::new(correlation);
             let share = Ratio::new(requested);
             let kind = Link { latency: Span::millis(1), correlation: bursts, ..Link::default() };
             agent.hold(&shaped(Link { duplicate: share, ..kind }));
@@ -258,7 +266,8 @@ mod long {
             assert_share(overtaking, count, requested, correlation, "overtaking");
         }
         // Loss and duplication are independent: a duplicate does not compensate for a loss.
-        let (loss, duplicate) = (Ratio::new(0.5), Ratio::new(0.5));
+        let loss = Ratio::new(0.5);
+        let duplicate = Ratio::new(0.5);
         let latency = Span::millis(1);
         agent.hold(&shaped(Link { loss, duplicate, latency, ..Link::default() }));
         let received = arrivals(&near, &far, count);

@@ -204,10 +204,8 @@ fn list_of_shipped_drills_is_current() {
                 }
             },
         );
-        let (description, results) = (
-            cell(scenario["description"].as_str().unwrap_or_default()),
-            Vec::from_iter(results).join("; "),
-        );
+        let description = cell(scenario["description"].as_str().unwrap_or_default());
+        let results = Vec::from_iter(results).join("; ");
         let place = entry["place"].as_str().map(|place| format!(" ({place})")).unwrap_or_default();
         *systems.entry(folder.into()).or_default() += &format!(
             "| [{file}](../scenarios/{name}.yaml){place} | {description} | {} |\n",
@@ -233,7 +231,8 @@ fn list_of_shipped_drills_is_current() {
 /// `make reference` runs such an example, so this only compares the page with the list.
 #[test]
 fn examples_of_tasks_are_reference_drills() {
-    let (drills, mut count) = (reference_drills(), 0);
+    let drills = reference_drills();
+    let mut count = 0;
     for (name, page) in super::manual::pages() {
         let Some((commands, output)) = super::manual::example(&page) else { continue };
         if super::manual::PAGES_WITH_OTHER_COMMANDS.contains(&name.as_str()) {

@@ -31,7 +31,8 @@ fn listed(home: &Home) -> Vec<Value> {
 fn history_has_the_released_runs_with_any_index() {
     let home = Home::new();
     home.run("history").expect(2, &["--out DIR"]);
-    let (folders, runs) = (released_runs(&home), listed(&home));
+    let folders = released_runs(&home);
+    let runs = listed(&home);
     assert_eq!(runs.len(), folders.len());
     assert_eq!(runs.iter().filter(|run| run["verdict"] == "fail").count(), 6);
     assert_eq!(listed(&home), runs);
@@ -92,7 +93,8 @@ fn prune_names_its_date_and_keeps_the_latest_run_and_pass() {
     for result in runs[2..].iter().map(|run| format!("{run}/report.json")) {
         home.write(&result, &home.read(&result).replace("\"pass\"", "\"fail\""));
     }
-    let (started_at, age) = (jiff::Timestamp::now(), std::time::Duration::from_secs(180));
+    let started_at = jiff::Timestamp::now();
+    let age = std::time::Duration::from_secs(180);
     let output = home.run("prune --older-than 3m").expect(0, &["latest run", "latest pass"]);
     let date = output.err.lines().next().unwrap().strip_prefix("keeping the runs since ").unwrap();
     let format = |time: jiff::Timestamp| (time - age).strftime("%Y-%m-%d %H:%M UTC").to_string();
@@ -202,7 +204,8 @@ fn injection_by_hand_is_no_pass_of_its_scenario() {
     inject.arg("pause: {nodes: n1}");
     home.run_command(inject);
     let history: Value = serde_json::from_str(&home.run("history --json").out).unwrap();
-    let (run, scenario) = (&history["runs"][1], &history["scenarios"][0]);
+    let run = &history["runs"][1];
+    let scenario = &history["scenarios"][0];
     assert_eq!((&run["scenario"], &run["unplanned"]), (&json!("chat"), &json!(true)), "{history}");
     assert_eq!((&scenario["last_verdict"], &scenario["last_pass"]), (&json!("fail"), &Value::Null));
     assert_eq!(history["coverage"], json!([]));

@@ -88,7 +88,8 @@ mod long {
     fn token_is_requested_with_the_password_and_sent_only_to_the_registry() {
         let storage = MockServer::always(Response::status(201));
         let tokens = MockServer::always(Response::json(r#"{"token": "permitted"}"#));
-        let (realm, upload) = (tokens.url() + "/token", storage.url() + "/up?state=x");
+        let realm = tokens.url() + "/token";
+        let upload = storage.url() + "/up?state=x";
         let server = MockServer::start(move |request| {
             match (request.header("authorization"), request.method.as_str()) {
                 (Some("Bearer permitted"), "HEAD") => Response::status(404),

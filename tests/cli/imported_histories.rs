@@ -286,7 +286,8 @@ fn history_without_success_is_inconclusive_and_unused_fields_are_reported() {
 fn address_space_limit_is_reported_instead_of_a_crash() {
     let home = Home::new();
     let line = |i: u64| {
-        let (key, at) = (i % 20, i * 10);
+        let key = i % 20;
+        let at = i * 10;
         format!(
             "{{\"c\":{key},\"k\":{key},\"f\":\"w\",\"v\":{i},\"t0\":{at},\"t1\":{},\"s\":\"ok\"}}\n",
             at + 5

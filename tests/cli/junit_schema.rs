@@ -65,7 +65,8 @@ fn validate(schema: &Path, xml: &str) -> Option<Result<(), String>> {
 /// Removes an attribute of an element. This works without an XML parser, because firedrill escapes `<`, `>` and `"`
 /// outside markup.
 fn without(xml: &str, element: &str, attribute: &str) -> String {
-    let (open, name) = (format!("<{element} "), format!(" {attribute}=\""));
+    let open = format!("<{element} ");
+    let name = format!(" {attribute}=\"");
     let mut parts = xml.split(open.as_str());
     let mut out = parts.next().unwrap().to_string();
     for part in parts {
@@ -147,7 +148,8 @@ fn special_characters_keep_the_report_valid() {
     run.labels.insert(nasty.into(), nasty.into());
     run.figures.insert(nasty.into(), f64::MAX);
     for case in &mut run.cases {
-        (case.name, case.summary) = (nasty.into(), nasty.into());
+        case.name = nasty.into();
+        case.summary = nasty.into();
         case.evidence = vec![nasty.into()];
         case.seconds = -1.0;
     }
@@ -157,7 +159,8 @@ fn special_characters_keep_the_report_valid() {
 #[test]
 fn empty_strings_keep_the_report_valid() {
     let mut run = documented();
-    (run.scenario, run.file) = (String::new(), String::new());
+    run.scenario = String::new();
+    run.file = String::new();
     run.cases.push(CaseReport::new("", Status::Fail, ""));
     run.labels.insert(String::new(), String::new());
     assert_valid(&[run]);

@@ -147,7 +147,9 @@ impl Surroundings {
 /// A block of YAML that is no part of a scenario begins with `yaml other`.
 #[test]
 fn examples_can_be_planned() {
-    let (surroundings, mut count, mut errors) = (Surroundings::read(), 0, vec![]);
+    let surroundings = Surroundings::read();
+    let mut count = 0;
+    let mut errors = vec![];
     for (name, page) in pages() {
         for rest in page.split("```yaml\n").skip(1) {
             let text = rest.split_once("```").unwrap().0;
@@ -189,7 +191,9 @@ fn check_command(surroundings: &Surroundings, line: &str, is_whole: bool) -> Opt
 
 #[test]
 fn commands_are_valid() {
-    let (surroundings, mut count, mut errors) = (Surroundings::read(), 0, vec![]);
+    let surroundings = Surroundings::read();
+    let mut count = 0;
+    let mut errors = vec![];
     for (name, page) in pages() {
         let page = page.replace("\\\n", " ");
         let lines = page.lines().filter(|line| line.starts_with("    ")).filter_map(|line| {

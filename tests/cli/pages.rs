@@ -60,7 +60,8 @@ fn released_runs_get_a_page_with_their_figures() {
         let name = folder.file_name().unwrap().to_str().unwrap();
         home.run(&format!("report {name}")).expect(0, &[&format!("reports/{name}/report.html")]);
         let checked = home.run(&format!("check reports/{name}"));
-        let (page, result) = (page(&folder), result(&folder));
+        let page = page(&folder);
+        let result = result(&folder);
         assert_eq!(checked.code == Some(0), result["verdict"] == "pass", "{name}");
         assert!(
             page.contains(&format!(
@@ -150,7 +151,8 @@ fn page_has_the_audit_trail_without_secrets() {
         .env("GITLAB_USER_LOGIN", "operator")
         .env_remove("GITHUB_ACTOR");
     let output = home.run_command(command);
-    let (output, folder) = (output.expect(0, &[]), home.run_folder());
+    let output = output.expect(0, &[]);
+    let folder = home.run_folder();
     assert!(output.out.trim_end().ends_with("/report.html"), "{}", output.out);
     let page = page(&folder);
     for text in [

@@ -198,7 +198,8 @@ fn saved_variants_of_all_scenarios_give_the_same_plan() {
         zone: format!("dc{}", n + 1),
         endpoints: Default::default(),
     };
-    let (mut folders, mut count) = (vec![folder()], 0);
+    let mut folders = vec![folder()];
+    let mut count = 0;
     while let Some(folder) = folders.pop() {
         let paths = fs::read_dir(&folder).unwrap().map(|entry| entry.unwrap().path());
         folders.extend(paths.filter(|path| path.is_dir()));

@@ -49,9 +49,11 @@ impl Cluster {
         let ports = ports::several(2 * size);
         let peer = |i: usize| format!("http://127.0.0.1:{}", ports[size + i]);
         let all: Vec<_> = (0..size).map(|i| format!("n{}={}", i + 1, peer(i))).collect();
-        let (mut members, mut nodes) = (vec![], vec![]);
+        let mut members = vec![];
+        let mut nodes = vec![];
         for (i, port) in ports.iter().take(size).enumerate() {
-            let (name, client) = (format!("n{}", i + 1), format!("http://127.0.0.1:{port}"));
+            let name = format!("n{}", i + 1);
+            let client = format!("http://127.0.0.1:{port}");
             let flags = [
                 ("--name", name.clone()),
                 ("--data-dir", data.path().join(&name).display().to_string()),
@@ -372,7 +374,8 @@ async fn all_members_return_the_same_data_after_the_load() {
     for model in [Model::Register, Model::Log, Model::ListAppend] {
         let driver = Arc::new(cluster.driver(model, 2 * SECOND));
         driver.prepare().await.unwrap();
-        let (book, clock) = (Arc::new(Recorder::default()), Clock::start());
+        let book = Arc::new(Recorder::default());
+        let clock = Clock::start();
         let options = engine::Options {
             model,
             mix: Mix::for_model(model),

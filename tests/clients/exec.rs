@@ -242,14 +242,16 @@ struct FakeStore {
 
 impl FakeStore {
     fn start() -> FakeStore {
-        let (requests, lose) = (Arc::<Mutex<Vec<_>>>::default(), Arc::new(AtomicU32::new(0)));
+        let requests = Arc::<Mutex<Vec<_>>>::default();
+        let lose = Arc::new(AtomicU32::new(0));
         let mut nodes = vec![];
         for name in ["n1", "n2"] {
             let listener = TcpListener::bind("127.0.0.1:0").unwrap();
             let address = listener.local_addr().unwrap().to_string();
             let endpoints = [("client".to_string(), address)].into();
             nodes.push(Node { id: name.into(), zone: "a".into(), endpoints });
-            let (requests, lose) = (Arc::clone(&requests), Arc::clone(&lose));
+            let requests = Arc::clone(&requests);
+            let lose = Arc::clone(&lose);
             std::thread::spawn(move || serve(&listener, name == "n2", &requests, &lose));
         }
         FakeStore { inventory: Inventory::new(nodes), requests, lose }
@@ -401,7 +403,8 @@ async fn python_example_follows_a_node_to_its_new_address() {
     let closed = ports::address().to_string();
     let book = AddressBook::from_iter([("n2".into(), closed)]);
     let command = ["python3", &example].map(String::from).into();
-    let (model, run) = (Model::Register, "exec-test".into());
+    let model = Model::Register;
+    let run = "exec-test".into();
     let driver = Exec::new(Options {
         command,
         book: book.clone(),

@@ -23,8 +23,8 @@ fn fits(expected: &Value, found: &Value) -> bool {
 
 #[test]
 fn packages_conform_to_the_protocol() {
-    let (folder, packages) =
-        (repository().join("tests/fixtures/conformance"), repository().join("scenarios/exec"));
+    let folder = repository().join("tests/fixtures/conformance");
+    let packages = repository().join("scenarios/exec");
     let dialogue = std::fs::read_to_string(folder.join("dialogue.txt")).unwrap();
     let lines = Vec::from_iter(dialogue.lines().filter(|line| !line.starts_with('#')));
     map_parallel(2, &LANGUAGES, |(_, program, extension)| {

@@ -191,7 +191,8 @@ async fn redirects_and_refused_logins_count_only_if_they_are_named_or_not_alone(
     ];
     for (paths, status, expected) in rows {
         let request = |path: &&str| Request { status: vec![status.clone()], ..Request::get(path) };
-        let (requests, timeout) = (paths.iter().map(request).collect(), Duration::from_secs(30));
+        let requests = paths.iter().map(request).collect();
+        let timeout = Duration::from_secs(30);
         let runner = driver(&[server.address()], Options { requests, timeout, ..nodes("/") });
         let generator = runner.resume(runner.state()).unwrap().unwrap();
         for _ in paths {
@@ -206,8 +207,8 @@ async fn redirects_and_refused_logins_count_only_if_they_are_named_or_not_alone(
 
 #[test]
 fn load_of_refused_logins_is_no_steady_state() {
-    let (home, server) =
-        (Home::new(), concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/rooms.py"));
+    let home = Home::new();
+    let server = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/rooms.py");
     let scenario = format!(
         "name: web\ntarget: {{local: {{zones: {{a: 1}}, command: [python3, '{server}', \
          '{{listen.client.host}}', '{{listen.client.port}}', '{{data}}', correct]}}}}\n\
@@ -268,7 +269,8 @@ async fn client_stays_with_its_node_until_a_failure() {
     let server = MockServer::start(|request| {
         Response::status(if request.line() == "GET /page/3?a=b" { 200 } else { 404 })
     });
-    let (one, closing) = (server.address(), raw_server(|_| ""));
+    let one = server.address();
+    let closing = raw_server(|_| "");
     let driver = driver(&[closing, one], nodes("/page/{key}?a=b"));
     let mut client = driver.client(0).unwrap();
     let first = client.node(&Call::Read { key: 3 }).unwrap();
@@ -303,7 +305,8 @@ async fn clients_use_all_backends_even_if_one_fails() {
         .map(|(n, address)| (n.into(), address.to_string()))
         .into_iter()
         .collect();
-    let (n1, n2) = (backend("a", Some("n1"), good), backend("b", Some("n2"), bad));
+    let n1 = backend("a", Some("n1"), good);
+    let n2 = backend("b", Some("n2"), bad);
     book.route(vec![n1, n2, backend("c", None, added)]);
     let driver = Http::new(&book, nodes("/")).unwrap().with_renewal(NonZeroU64::new(1));
     let mut client = driver.client(0).unwrap();
@@ -399,7 +402,8 @@ fn unknown_port_is_reported() {
         Http::new(&AddressBook::from(inventory), options).unwrap_err().to_string()
     };
     assert!(error_of(None, &inventory).contains("no node"));
-    let (id, zone) = (NodeId::new("n1"), "z".into());
+    let id = NodeId::new("n1");
+    let zone = "z".into();
     let one = Inventory::new(vec![Node { id, zone, endpoints: Endpoints::default() }]);
     assert!(error_of(Some("web"), &one).contains("node n1 has no port `web`"));
 }

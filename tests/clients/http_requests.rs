@@ -186,8 +186,8 @@ mod long {
 
     #[test]
     fn path_is_appended_to_the_url() {
-        let (start, end) =
-            (SCENARIO.find("      requests:").unwrap(), SCENARIO.find("  model:").unwrap());
+        let start = SCENARIO.find("      requests:").unwrap();
+        let end = SCENARIO.find("  model:").unwrap();
         let home = home(&SCENARIO.replace(&SCENARIO[start..end], "      path: /cart/{key}\n"));
         run(&home, "run s.yaml", &[]).expect(0, &["PASS"]);
         assert!(answered(&home).contains_key("GET /cart/ 200"), "{:?}", answered(&home));

@@ -36,7 +36,8 @@ fn each_user_logs_in_again_when_its_token_has_expired() {
         {post: '/register?name={name}&room={key}', for_each: [user, key]}], \
         login: {post: '/login?name={name}', capture: {token: $.token}}, headers: {X-Token: '{token}'}";
     map_parallel(3, &[WEBSOCKET, EVENTS, POLL], |client| {
-        let (home, client) = (Home::new(), client.replace("login: {post: /login}", login));
+        let home = Home::new();
+        let client = client.replace("login: {post: /login}", login);
         drill(&home, &scenario("tokens", &client, DELIVERY)).0.expect(0, &["delivered to 6"]);
         let users = home.read("logins");
         assert_eq!(std::collections::BTreeSet::from_iter(users.lines()).len(), 4, "{users}");

@@ -94,7 +94,8 @@ async fn hanging_server_makes_writes_unknown_and_reads_fail() {
     let Some(pair) = Pair::start() else { return };
     pair.driver(Model::Register, SECOND).prepare().await.unwrap();
     let driver = pair.driver(Model::Register, 3 * SECOND);
-    let (mut writer, mut reader) = (driver.client(0).unwrap(), driver.client(2).unwrap());
+    let mut writer = driver.client(0).unwrap();
+    let mut reader = driver.client(2).unwrap();
     ok(&mut writer, Call::Write { key: 0, value: 1 }).await;
     ok(&mut reader, READ).await;
     let port = pair.ports[0].to_string();

@@ -102,7 +102,8 @@ impl Pair {
 
     /// Starts n2 as a standby that streams from n1.
     pub fn follow(&mut self) {
-        let (to, port) = (self.folder(1), self.ports[0].to_string());
+        let to = self.folder(1);
+        let port = self.ports[0].to_string();
         let from = ["-h", "127.0.0.1", "-p", &port, "-U", "postgres", "--write-recovery-conf"];
         let how = ["--no-sync", "--checkpoint=fast", "-D", to.to_str().unwrap()];
         self.run("pg_basebackup", &[&from[..], &how].concat());

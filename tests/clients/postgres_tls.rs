@@ -83,7 +83,8 @@ mod long {
             Tls { ca, server_name, identity: None }
         };
         let none = Tls::default();
-        let (ca, other) = (with(file("ca.pem"), None), with(file("other.pem"), None));
+        let ca = with(file("ca.pem"), None);
+        let other = with(file("other.pem"), None);
         let full = with(file("ca.pem"), Some("shop.example"));
 
         for (user, mode, tls) in [

@@ -116,7 +116,8 @@ async fn frozen_server_makes_writes_unknown_and_reads_fail() {
     let Some(group) = Group::start(1, 0) else { return };
     let driver = group.driver(SECOND);
     driver.prepare().await.unwrap();
-    let (mut writer, mut reader) = (driver.client(0).unwrap(), driver.client(1).unwrap());
+    let mut writer = driver.client(0).unwrap();
+    let mut reader = driver.client(1).unwrap();
     ok(&mut writer, Call::Write { key: 0, value: 1 }).await;
     ok(&mut reader, Call::Read { key: 0 }).await;
     group.signal("r1", Signal::STOP);
@@ -270,7 +271,8 @@ async fn primary_given_by_its_node_name_is_found() {
     std::thread::spawn(move || {
         for stream in sentinel.incoming().map_while(Result::ok) {
             std::thread::spawn(move || {
-                let (mut stream, mut request) = (stream, [0; 4096]);
+                let mut stream = stream;
+                let mut request = [0; 4096];
                 while let Ok(length @ 1..) = stream.read(&mut request) {
                     // The client library sends other commands first, such as CLIENT SETINFO.
                     let request = String::from_utf8_lossy(&request[..length]).into_owned();

@@ -15,7 +15,8 @@ use firedrill_testkit::certificates;
 use tempfile::TempDir;
 
 fn login(username: Option<&str>, password: &str) -> Login {
-    let (username, password) = (username.map(String::from), Some(Secret::literal(password)));
+    let username = username.map(String::from);
+    let password = Some(Secret::literal(password));
     Login { username, password }
 }
 
@@ -46,7 +47,8 @@ async fn client_logs_in_to_servers_and_sentinels() {
     group.wait_until("s1", "SENTINEL get-master-addr-by-name mymaster", &["localhost"]);
     group.wait_until("s1", "INFO sentinel", &["slaves=1"]);
 
-    let (user, sentinel) = (login(Some("drill"), "secret"), login(None, "sentry"));
+    let user = login(Some("drill"), "secret");
+    let sentinel = login(None, "sentry");
     let right = Options { login: user, sentinel, ..Options::default() };
     let wrong_password = Options { login: login(Some("drill"), "wrong"), ..right.clone() };
     let no_login = Options { login: Login::default(), ..right.clone() };
@@ -93,7 +95,8 @@ async fn client_uses_tls_for_servers_and_sentinels() {
              tls-replication yes"
         )
     };
-    let (valid, invalid) = (secure("server.pem"), secure("expired.pem"));
+    let valid = secure("server.pem");
+    let invalid = secure("expired.pem");
     let extra = Extra { servers: &valid, sentinels: &valid, ..Extra::default() };
     let Some(group) = Group::with(1, 1, folder, &extra) else { return };
     let extra = Extra { servers: &invalid, ..Extra::default() };

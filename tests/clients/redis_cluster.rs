@@ -97,7 +97,8 @@ async fn avoid_stranger(group: &Group) {
 /// Moves the slot of key 3 from r1 to r2, while a client uses it.
 async fn move_slot(group: &Group, client: &mut Box<dyn firedrill::workload::client::Client>) {
     let id = |node: &str| group.send(node, "CLUSTER MYID").unwrap()[5..45].to_string();
-    let (r1, r2) = (id("r1"), id("r2"));
+    let r1 = id("r1");
+    let r2 = id("r2");
     let send = |node: &str, command: &str| {
         let answer = group.send(node, command).unwrap();
         assert!(answer.starts_with("+OK"), "{command}: {answer}");

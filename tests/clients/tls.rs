@@ -239,14 +239,16 @@ recover: 6s
                 ),
             );
         };
-        let (root, tls) = ("username: root, password: secret, ", "ca: ca.pem, cert: client.pem");
+        let root = "username: root, password: secret, ";
+        let tls = "ca: ca.pem, cert: client.pem";
         scenario(root, tls);
         home.run("run s.yaml").expect(0, &["PASS"]);
 
         // Each mistake is named before the time limit for the system's start, and gives no verdict.
         let [wrong, weak] = [("root", "wrong"), ("weak", "secret")]
             .map(|(name, password)| format!("username: {name}, password: {password}, "));
-        let (other, named) = ("ca: other.pem, cert: client.pem", "ca: ca.pem, cert: named.pem");
+        let other = "ca: other.pem, cert: client.pem";
+        let named = "ca: ca.pem, cert: named.pem";
         for (login, tls, reason) in [
             (&*wrong, tls, ["authentication failed", "check `username` and `password`"]),
             (&*weak, tls, ["permission denied", "keys that begin with `firedrill/`"]),

@@ -159,7 +159,8 @@ impl TestTarget {
 
     /// When one of two overlapping conditions ends, the other one stays active.
     async fn combines_conditions(&self) {
-        let (cut, paused) = (cut(&self.nodes, true), life_state(&self.nodes, Life::Paused));
+        let cut = cut(&self.nodes, true);
+        let paused = life_state(&self.nodes, Life::Paused);
         self.apply(&joined(cut.clone(), paused.clone()), "cut and paused").await;
         self.proven("cut and paused").await;
         self.apply(&cut, "cut, not paused any more").await;

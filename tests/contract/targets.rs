@@ -53,7 +53,8 @@ fn zoned(nodes: &[NodeId; 3]) -> Vec<(NodeId, String)> {
 /// The embedded store as child processes.
 pub fn process() -> TestTarget {
     let home = Home::new();
-    let (run, nodes) = (run(), ["n1", "n2", "n3"].map(NodeId::new));
+    let run = run();
+    let nodes = ["n1", "n2", "n3"].map(NodeId::new);
     let parts = "store --name {name} --listen-client {listen.client} --listen-peer {listen.peer} --member {peers} \
                  --data {data}";
     let command = [Template::literal(binary().to_string_lossy())].into_iter();
@@ -88,7 +89,8 @@ pub fn process() -> TestTarget {
         };
         all.filter(of).collect()
     };
-    let (inspected, gone) = (run.clone(), run.clone());
+    let inspected = run.clone();
+    let gone = run.clone();
     TestTarget {
         name: "local",
         target: Arc::new(Local::new(options).unwrap()),
@@ -120,7 +122,8 @@ pub fn container() -> Option<TestTarget> {
     }
     let containers =
         Arc::new(Running(Nodes::running(&format!("--restart always {}", published()))));
-    let (run, nodes) = (run(), ["n1", "n2", "n3"].map(NodeId::new));
+    let run = run();
+    let nodes = ["n1", "n2", "n3"].map(NodeId::new);
     let project = containers.0.network().trim_end_matches("_members").to_string();
     let options = docker::Options {
         decryption: None,
@@ -150,7 +153,9 @@ pub fn container() -> Option<TestTarget> {
         let names = format!("ps --all --format {{{{.Names}}}} --filter label=firedrill.run={run}");
         ask_docker(&names).lines().map(String::from).collect()
     };
-    let (inspected, paused, gone) = (containers.clone(), containers.clone(), run.clone());
+    let inspected = containers.clone();
+    let paused = containers.clone();
+    let gone = run.clone();
     Some(TestTarget {
         name: "docker",
         target: Arc::new(Docker::new(options)),
@@ -202,7 +207,8 @@ pub fn pod() -> Option<TestTarget> {
     let cluster = cluster()?;
     let members = Arc::new(cluster.members());
     let kubeconfig = account(&members);
-    let (run, nodes) = (run(), ["etcd-0", "etcd-1", "etcd-2"].map(NodeId::new));
+    let run = run();
+    let nodes = ["etcd-0", "etcd-1", "etcd-2"].map(NodeId::new);
     let test_target = |node: &NodeId| -> String { members.node_of(node.as_str()) };
     // The zone of a member depends on the node that the scheduler chose.
     let planned =
@@ -250,8 +256,10 @@ pub fn pod() -> Option<TestTarget> {
         scaled_groups: vec![],
         other_clients: vec![],
     };
-    let (inspected, paused, joined, gone) =
-        (members.clone(), members.clone(), members.clone(), members.clone());
+    let inspected = members.clone();
+    let paused = members.clone();
+    let joined = members.clone();
+    let gone = members.clone();
     Some(TestTarget {
         name: "kubernetes",
         target: Arc::new(Kubernetes::new(options)),
@@ -277,7 +285,8 @@ pub fn pod() -> Option<TestTarget> {
 /// Kills each agent in a pod with SIGKILL, through the container runtime of its node.
 fn end_agents(members: &Members, node: &NodeId) {
     let pod = members.get(&format!("pods/{node}"));
-    let (kube_node, agents) = (text_at(&pod, "/spec/nodeName"), running_agents(&pod));
+    let kube_node = text_at(&pod, "/spec/nodeName");
+    let agents = running_agents(&pod);
     assert!(!agents.is_empty(), "{node} has no agent");
     for id in agents {
         let kill = format!("ctr --namespace k8s.io task kill --signal SIGKILL {id}");

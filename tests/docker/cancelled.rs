@@ -84,7 +84,8 @@ fn heal_needs_no_folder_and_keeps_what_a_person_has_changed() {
 #[test]
 fn project_of_a_dead_drill_is_removed_unless_it_is_kept() {
     let Some(engine) = Engine::start(&[]) else { return };
-    let (nodes, before) = (Nodes::planned(""), objects());
+    let nodes = Nodes::planned("");
+    let before = objects();
     cancel(&engine, &nodes, &["pause: {nodes: n1}"]);
     in_next_job(&engine, "status").expect(0, &["left: Compose project firedrill-brief-"]);
     in_next_job(&engine, "heal").expect(0, &["of project firedrill-brief-"]);
@@ -173,7 +174,8 @@ mod long {
         let next = || {
             let arguments =
                 format!("inject --project {} --for 100ms", nodes.project.as_ref().unwrap());
-            let (home, fault) = (Home::new(), "pause: {nodes: n3}");
+            let home = Home::new();
+            let fault = "pause: {nodes: n3}";
             let mut command = engine.firedrill(&home, &arguments);
             command.arg(fault);
             home.run_command(command)
@@ -237,7 +239,8 @@ mod long {
     #[test]
     fn drill_that_was_taken_for_dead_leaves_the_pause_of_the_next_one() {
         let Some(engine) = Engine::start(&[]) else { return };
-        let (nodes, other) = (Nodes::running(""), Home::new());
+        let nodes = Nodes::running("");
+        let other = Home::new();
         write_scenario(&nodes, &["pause: {nodes: n1}"], "10m");
         other.write("s.yaml", &nodes.home.read("s.yaml"));
         let mut first = engine.drill(&nodes.home);

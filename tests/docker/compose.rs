@@ -216,7 +216,8 @@ mod long {
         );
         team.compose("up --detach");
         team.home.run("run s.yaml").expect(0, &["PASS"]);
-        let (project_filter, copy) = (team.compose("logs"), team.last_run("nodes/web.log"));
+        let project_filter = team.compose("logs");
+        let copy = team.last_run("nodes/web.log");
         assert!(!project_filter.contains("GET"), "{project_filter}");
         assert!(copy.contains("?client") && copy.contains("?probe"), "{copy}");
 
@@ -245,7 +246,8 @@ mod long {
         if !engine() {
             return;
         }
-        let (network, port) = (format!("{}.{}", free_prefix(), rand::random::<u8>()), free_port());
+        let network = format!("{}.{}", free_prefix(), rand::random::<u8>());
+        let port = free_port();
         let caller = format!("while sleep 0.2; do (exec 3<>/dev/tcp/{network}.1/{port}); done");
         let team = Team::new(
             &format!(

@@ -121,7 +121,8 @@ fn injected_fault_of_an_outside_host_ends_with_its_agent() {
         "inspect --format {{{{range.NetworkSettings.Networks}}}}{{{{.IPAddress}}}}{{{{end}}}} {}",
         outsider.0
     ));
-    let (host, project) = (host.trim(), nodes.project.as_ref().unwrap());
+    let host = host.trim();
+    let project = nodes.project.as_ref().unwrap();
     let call = |node| request(&nodes.container(node), &format!("http://{host}:443/"));
     let inject = |fault: String| {
         // Only the latest run is examined.

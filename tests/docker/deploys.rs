@@ -41,7 +41,8 @@ recover: 4s
 fn run(home: &Home, settings: &[&str]) -> RunOutput {
     let output = home.run_command(command(home, "s.yaml", settings));
     assert_no_volume(home);
-    let (log, volumes) = (read(home, "nodes/db-1.log"), docker("volume ls --quiet"));
+    let log = read(home, "nodes/db-1.log");
+    let volumes = docker("volume ls --quiet");
     assert!(log.contains("/_data"), "{log}");
     assert_eq!(volumes.lines().find(|name| log.contains(&format!("volumes/{name}/"))), None);
     output

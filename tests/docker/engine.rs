@@ -85,7 +85,8 @@ fn a_network(engine: &Engine) {
     );
     let mut drill = engine.drill(&nodes.home);
     drill.wait_for("fault 1: injected");
-    let (network, node) = (nodes.network(), nodes.container("n3"));
+    let network = nodes.network();
+    let node = nodes.container("n3");
     docker(&format!("network disconnect --force {network} {node}"));
     drill.end().expect(3, &["n3"]);
     nodes.assert_no_run_containers();
@@ -174,7 +175,8 @@ mod long {
             return;
         }
         let made = tempfile::tempdir().unwrap();
-        let (right, wrong) = (made.path().join("right"), made.path().join("wrong"));
+        let right = made.path().join("right");
+        let wrong = made.path().join("wrong");
         certificates(&right);
         certificates(&wrong);
         let options = Engine::tls_options(&right);

@@ -26,7 +26,8 @@ fn compose_project_is_started_drilled_and_removed() {
     nodes.assert_no_run_containers();
     nodes.home.assert_nothing_left();
     // The output may mention runs of other tests.
-    let (healed, run) = (nodes.home.run("heal --machine").expect(0, &[]), nodes.home.run_folder());
+    let healed = nodes.home.run("heal --machine").expect(0, &[]);
+    let run = nodes.home.run_folder();
     let run_name = run.file_name().unwrap().to_string_lossy();
     assert!(!format!("{}{}", healed.out, healed.err).contains(&*run_name), "{}", healed.err);
     let logs = run.join("nodes/n1.log");
@@ -206,7 +207,8 @@ mod long {
             let all = docker(&format!("inspect --format {all} {}", nodes.container(node)));
             all.split('/').find(|at| !at.starts_with("10.")).unwrap().to_string()
         };
-        let (second, third) = (at("n2"), at("n3"));
+        let second = at("n2");
+        let third = at("n3");
         let refused = |to: &str| nodes.is_refused("n1", to, 9999);
         eventually("n3 is cut off there", || match refused(&third) {
             false => Ok(()),

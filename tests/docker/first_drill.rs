@@ -10,7 +10,8 @@ fn page_gives_the_verdicts_that_it_shows() {
     if !engine() {
         return;
     }
-    let (home, mut verdicts) = (Home::new(), vec![]);
+    let home = Home::new();
+    let mut verdicts = vec![];
     let run = |line: &str, shown: &str| manual::run(&home, &home.command(""), line, shown);
     // The containers' user reads the folder.
     run(&format!("cp -r '{}'/scenarios/chat-api/. . && chmod a+rx .", repository().display()), "");

@@ -53,7 +53,8 @@ fn everything(project: &Path) -> BTreeSet<String> {
 fn files(folder: &Path, without: &[&str]) -> String {
     let mut found = String::new();
     for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
-        let (name, path) = (entry.file_name().to_string_lossy().into_owned(), entry.path());
+        let name = entry.file_name().to_string_lossy().into_owned();
+        let path = entry.path();
         // The output of this test's drills.
         if without.contains(&name.as_str()) || name.starts_with("out-") || name.starts_with("err-")
         {
@@ -83,7 +84,8 @@ fn ancestors() -> Vec<String> {
 /// behind: orphans, and children of the engine or of this test. Other programs on this machine may start more.
 fn processes() -> String {
     let this_namespace = fs::read_link("/proc/self/ns/pid").unwrap();
-    let (parents, mut found) = (ancestors(), String::new());
+    let parents = ancestors();
+    let mut found = String::new();
     for entry in fs::read_dir("/proc").unwrap().flatten() {
         let path = entry.path();
         if fs::read_link(path.join("ns/pid")).ok().as_ref() != Some(&this_namespace) {

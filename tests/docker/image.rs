@@ -23,7 +23,8 @@ fn docker_pulls_the_pushed_image() {
     let binary = stripped_binary(&home);
     let other = for_arm64(&home, &binary);
     let reference = format!("127.0.0.1:{}/firedrill/agent:1", registry.port);
-    let (binary, other) = (binary.display(), other.display());
+    let binary = binary.display();
+    let other = other.display();
     home.run(&format!("image --tag {reference} --push --binary {binary} --binary {other}"))
         .expect(0, &["for amd64, arm64"]);
     // From a multi-platform index, the engine pulls the image for its own platform and verifies each digest.
@@ -41,11 +42,12 @@ mod long {
             return;
         }
         let home = Home::new();
-        let (binary, version) =
-            (stripped_binary(&home), format!("firedrill {}", env!("CARGO_PKG_VERSION")));
+        let binary = stripped_binary(&home);
+        let version = format!("firedrill {}", env!("CARGO_PKG_VERSION"));
         let other = for_arm64(&home, &binary);
         for more in [String::new(), format!(" --binary {}", other.display())] {
-            let (binary, name) = (format!("--binary {}{more}", binary.display()), name("filed"));
+            let binary = format!("--binary {}{more}", binary.display());
+            let name = name("filed");
             let tar = format!("image --tag {name} --tar image.tar {binary}");
             home.run(&tar).expect(0, &[&name, "image.tar", "sha256:"]);
             let first = fs::read(home.path("image.tar")).unwrap();

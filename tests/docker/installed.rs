@@ -19,7 +19,8 @@ fn dynamic(home: &Home) -> PathBuf {
     let newest = libraries
         .filter(of_library)
         .max_by_key(|path| path.metadata().unwrap().modified().unwrap());
-    let (newest, binary) = (newest.expect("the library is built"), home.path("firedrill"));
+    let newest = newest.expect("the library is built");
+    let binary = home.path("firedrill");
     let mut rustc = Command::new("rustc");
     rustc.args(["--crate-name", "firedrill", "--edition", "2024", "src/main.rs"]);
     // The library was compiled for a fixed address.

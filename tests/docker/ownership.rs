@@ -102,7 +102,8 @@ fn running_copy_of_the_project_is_not_disturbed() {
         return;
     }
     let before = Existing::new();
-    let (name, port) = (&before.name, 20_000 + rand::random::<u16>() % 10_000);
+    let name = &before.name;
+    let port = 20_000 + rand::random::<u16>() % 10_000;
     let more = format!(
         "    container_name: {name}\n    ports: ['127.0.0.1:{port}:7000']\n  migrate:\n    image: {IMAGE}\n    \
          command: [--version]\n"

@@ -123,7 +123,8 @@ mod long {
     fn context_in_the_scenario_has_the_certificates_for_the_drill_and_its_heal() {
         let Some(engine) = Remote::start(&[]) else { return };
         let nodes = nodes_with("  - {at: 600ms, for: 1h, inject: {kill: {nodes: n1}}}\n");
-        let (settings, certificates) = (nodes.home.path(".docker"), engine.path("certs"));
+        let settings = nodes.home.path(".docker");
+        let certificates = engine.path("certs");
         let files = ["ca", "cert", "key"]
             .map(|name| format!("{name}={}/{name}.pem", certificates.display()));
         docker(&format!(
@@ -154,7 +155,8 @@ mod long {
         let pid = |node| {
             docker(&format!("inspect --format {{{{.State.Pid}}}} {}", nodes.container(node)))
         };
-        let (crashed, limited) = (pid("n1"), limits(&pid("n2")));
+        let crashed = pid("n1");
+        let limited = limits(&pid("n2"));
         nodes.brief_scenario(
             "  - {at: 600ms, for: 1s, inject: {crash: {nodes: n1}}}\n  \
              - {at: 4s, for: 1s, inject: {cpu-limit: {nodes: n2, cpus: 0.5}}}\n",

@@ -140,7 +140,8 @@ fn outside_host_is_cut_off_by_name() {
     let output = nodes.home.run("run s.yaml -v");
     drop(outsider);
     let cut = format!("n3 -> {outside} (");
-    let (no, yes) = (":9999): no answer", ":9999): refused");
+    let no = ":9999): no answer";
+    let yes = ":9999): refused";
     output.expect(0, &[&cut, no, yes]);
     nodes.assert_no_run_containers();
     std::fs::remove_dir_all(nodes.home.path("reports")).unwrap();
@@ -296,7 +297,8 @@ mod long {
         let before = nodes.snapshot("n3");
         let template = "{{range.NetworkSettings.Networks}}{{.GlobalIPv6Address}}{{end}}";
         let address = |n| docker(&format!("inspect --format {template} {}", nodes.container(n)));
-        let (n1, n3) = (address("n1"), address("n3"));
+        let n1 = address("n1");
+        let n3 = address("n3");
         let outside = Outsider::next_to(&nodes);
         let outsider = docker(&format!("inspect --format {template} {}", outside.0));
         assert!(
@@ -315,10 +317,8 @@ mod long {
         drill.wait_for("fault 1: healed");
         eventually("it is reached", || if arrives() { Ok(()) } else { Err("not yet".into()) });
         let output = drill.end();
-        let (no, yes) = (
-            format!("n3 -> {outsider} ([{outsider}]:9999): no answer"),
-            format!("n3 -> {outsider} ([{outsider}]:9999): refused"),
-        );
+        let no = format!("n3 -> {outsider} ([{outsider}]:9999): no answer");
+        let yes = format!("n3 -> {outsider} ([{outsider}]:9999): refused");
         output.expect(0, &["n1 -> n3:7001: no answer", "n1 -> n3:7001: accepted", &no, &yes]);
         assert_eq!(before, nodes.snapshot("n3"));
         nodes.assert_no_run_containers();

@@ -20,7 +20,8 @@ fn fence_outlasts_ctrl_c_and_sigkill_and_is_named_while_it_holds() {
     }
     for signal in [Signal::INT, Signal::KILL] {
         let nodes = Nodes::running("");
-        let (home, containers) = (&nodes.home, ["n1", "n2"].map(|node| nodes.container(node)));
+        let home = &nodes.home;
+        let containers = ["n1", "n2"].map(|node| nodes.container(node));
         nodes.scenario(
             "  - {at: 2s, for: 1s, inject: {kill: {nodes: [n1, n2]}}, failback: [{start: n1}], \
              failover: [{name: fence, stop: n1}, {name: decide, wait: 1h}]}\n",
@@ -113,7 +114,8 @@ mod long {
             "{}/rooms/outside/messages",
             docker(&format!("port {} 80", balancer.trim())).trim()
         );
-        let (mut last, mut longest) = (Instant::now(), Duration::ZERO);
+        let mut last = Instant::now();
+        let mut longest = Duration::ZERO;
         while !drill.stderr().contains("fault 1: healed") && !drill.stderr().contains("load ends") {
             let mut curl = Command::new("curl");
             curl.args([
@@ -127,7 +129,8 @@ mod long {
                 &url,
             ]);
             if curl.output().unwrap().status.success() {
-                (longest, last) = (longest.max(last.elapsed()), Instant::now());
+                longest = longest.max(last.elapsed());
+                last = Instant::now();
             }
             std::thread::sleep(Duration::from_millis(50));
         }

@@ -187,7 +187,8 @@ mod long {
             let single_node = SingleNode::with("--volume NAME:/data");
             single_node.scenario(&faults(&["kill: {nodes: all}"]));
             single_node.abandon_drill(1);
-            let (name, other) = (&single_node.name, format!("{}-other", single_node.name));
+            let name = &single_node.name;
+            let other = format!("{}-other", single_node.name);
             if renamed {
                 docker(&format!("rename {name} {other}"));
                 single_node.run(name, "");

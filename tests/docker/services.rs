@@ -54,7 +54,8 @@ struct Project {
 impl Project {
     /// In `services`, `WEB(PORT BEFORE AFTER)` stands for a web server.
     fn new(services: &str) -> Project {
-        let (home, name) = (Home::new(), format!("tested-{:08x}", rand::random::<u32>()));
+        let home = Home::new();
+        let name = format!("tested-{:08x}", rand::random::<u32>());
         home.write("server.py", SERVER);
         let mut text = format!("version: '2.4'\nservices:\n{services}");
         while let Some((head, rest)) = text.split_once("WEB(") {
@@ -273,7 +274,8 @@ mod long {
         if !engine() {
             return;
         }
-        let (net, low) = (containers::free_prefix(), rand::random_range(1..=120u8));
+        let net = containers::free_prefix();
+        let low = rand::random_range(1..=120u8);
         let networks = format!(
             "networks:\n  front: {{ipam: {{config: [{{subnet: {net}.{}.0/24}}]}}}}\n  back: {{ipam: {{config: \
              [{{subnet: {net}.{low}.0/24}}]}}}}\n",
@@ -397,7 +399,8 @@ mod long {
         let mut drill = project.start();
         for number in [1, 2] {
             drill.wait_for(&format!("fault {number}: injected"));
-            let (begin, length) = (std::time::Instant::now(), 300_000);
+            let begin = std::time::Instant::now();
+            let length = 300_000;
             let upload = format!(
                 "POST / HTTP/1.0\r\nContent-Length: {length}\r\n\r\n{}",
                 "x".repeat(length)

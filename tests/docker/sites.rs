@@ -88,7 +88,8 @@ fn container_in_the_hosts_network_is_killed_but_not_cut() {
     if !engine() {
         return;
     }
-    let (home, [client, peer]) = (Home::new(), [ports::one(), ports::one()]);
+    let home = Home::new();
+    let [client, peer] = [ports::one(), ports::one()];
     let command = format!(
         "store --name n1 --listen-client 127.0.0.1:{client} --listen-peer 127.0.0.1:{peer} --member n1=127.0.0.1:{peer} --data /data"
     );

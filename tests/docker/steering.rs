@@ -41,7 +41,8 @@ fn two_drills_never_strike_the_same_container() {
     if !engine() {
         return;
     }
-    let (nodes, other) = (Nodes::running(""), Home::new());
+    let nodes = Nodes::running("");
+    let other = Home::new();
     let is_paused = |node| {
         docker(&format!("inspect --format {{{{.State.Paused}}}} {}", nodes.container(node)))
             .contains("true")
@@ -105,7 +106,8 @@ mod exclusive {
             return;
         }
         // Each home has its own switch for the machine.
-        let (nodes, other) = (Nodes::running(""), Resume(Home::new()));
+        let nodes = Nodes::running("");
+        let other = Resume(Home::new());
         let start =
             || nodes.home.start_command(inject(&nodes.home, &nodes, "pause: {nodes: n1}", ""));
         let mut drill = start();

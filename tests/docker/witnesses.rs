@@ -27,7 +27,8 @@ fn outage_behind_a_load_balancer_matches_the_witness() {
     if !engine() {
         return;
     }
-    let (home, name) = (Home::new(), format!("tested-{:08x}", rand::random::<u32>()));
+    let home = Home::new();
+    let name = format!("tested-{:08x}", rand::random::<u32>());
     home.write("haproxy.cfg", PROXY);
     let web = file("web.py").display().to_string();
     home.write(

@@ -86,7 +86,8 @@ fn assert_callers(members: &Members, fault: &str, expected: [Feels; 2]) {
 }
 
 fn start(members: &Members, fault: &str) -> RunningProcess {
-    let (namespace, image) = (&members.namespace, &members.cluster.image);
+    let namespace = &members.namespace;
+    let image = &members.cluster.image;
     let scenario = format!(
         "name: callers
 target:
@@ -201,8 +202,9 @@ mod long {
 
         // The provider's certificate is its own authority.
         let folder = repository().join("scenarios/https");
-        let (namespace, image, authority) =
-            (&members.namespace, &cluster.image, folder.join("provider.pem"));
+        let namespace = &members.namespace;
+        let image = &cluster.image;
+        let authority = folder.join("provider.pem");
         let scenario = std::fs::read_to_string(folder.join("push-provider.yaml")).unwrap();
         let scenario = scenario
             .replace(

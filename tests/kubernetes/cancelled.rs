@@ -29,7 +29,8 @@ fn web() -> Option<Members> {
 }
 
 fn write_scenario(members: &Members, selection: &str, fault: &str, length: &str) {
-    let (namespace, image) = (&members.namespace, &members.cluster.image);
+    let namespace = &members.namespace;
+    let image = &members.cluster.image;
     members.home.write(
         "s.yaml",
         &format!(

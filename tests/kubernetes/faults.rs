@@ -155,7 +155,8 @@ mod long {
     fn members_recover_from_kill_crash_and_pause() {
         let Some(cluster) = cluster() else { return };
         let members = cluster.members();
-        let ((killed, _), (crashed, restarts)) = (members.pod("etcd-0"), members.pod("etcd-1"));
+        let (killed, _) = members.pod("etcd-0");
+        let (crashed, restarts) = members.pod("etcd-1");
         members.scenario(
             "  - {at: 1s, for: 3s, inject: {kill: {nodes: etcd-0}}}\n  - {at: 12s, for: 3s, inject: {crash: {nodes: \
              etcd-1}}}\n  - {at: 20s, for: 2s, inject: {pause: {nodes: etcd-2}}}\n",

@@ -30,7 +30,8 @@ mod long {
     #[test]
     fn first_drill_of_a_deployment_gives_the_verdict_on_its_page() {
         let Some(members) = deploy() else { return };
-        let (home, page) = (&members.home, "docs/first-drill.md");
+        let home = &members.home;
+        let page = "docs/first-drill.md";
         let adapt = |text: &str| {
             let text = text.replace(" chat", &format!(" {}", members.namespace));
             text.replace("registry.example.com/firedrill/agent:0.1.3", &members.cluster.image)

@@ -29,10 +29,8 @@ fn generators_are_spread_feel_faults_and_are_removed() {
     let record =
         firedrill::history::file::read(&members.home.run_folder().join("history.jsonl.zst"))
             .unwrap();
-    let (from, to) = (
-        record.faults[0].injected.as_ref().unwrap().measured,
-        record.faults[0].healed.as_ref().unwrap().issued,
-    );
+    let from = record.faults[0].injected.as_ref().unwrap().measured;
+    let to = record.faults[0].healed.as_ref().unwrap().issued;
     let cut = || record.operations.iter().filter(|o| o.invoked > from && o.returned < Some(to));
     assert!(cut().count() > 0 && cut().all(|o| !o.outcome.is_ok()));
     eventually("nothing of the drill is left", || {

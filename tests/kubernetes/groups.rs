@@ -27,7 +27,8 @@ fn application() -> Option<Members> {
 }
 
 fn write_scenario(members: &Members, target: &str, rest: &str) {
-    let (namespace, image) = (&members.namespace, &members.cluster.image);
+    let namespace = &members.namespace;
+    let image = &members.cluster.image;
     let text = format!(
         "name: app
 target:
@@ -104,14 +105,16 @@ faults:
   - {at: 10s, for: 1s, inject: {rollout-restart: {group: api}}}
 ",
         );
-        let (web, store) = (uids(&members, "web"), uids(&members, "store"));
+        let web = uids(&members, "web");
+        let store = uids(&members, "store");
         let roles = members.as_admin("manifests rbac s.yaml").output().unwrap().stdout;
         let roles = String::from_utf8(roles).unwrap();
         assert!(roles.contains("[statefulsets], resourceNames: [store], verbs: [get]}"), "{roles}");
         let mut drill = members.home.start_command(members.command("run s.yaml -v"));
         drill.wait_for("fault 1: injected");
         // Like the standbys of a database, the store's pods are no longer ready endpoints.
-        let (addresses, conditions) = (["10.244.0.9"], json!({"ready": false}));
+        let addresses = ["10.244.0.9"];
+        let conditions = json!({"ready": false});
         let endpoint = |uid| json!({"addresses": addresses, "conditions": conditions, "targetRef": {"uid": uid}});
         let slice = json!({
             "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4",
@@ -138,7 +141,8 @@ faults:
     #[test]
     fn clients_use_a_service_whose_pods_are_not_nodes() {
         let Some(members) = application() else { return };
-        let (home, web) = (&members.home, uids(&members, "web"));
+        let home = &members.home;
+        let web = uids(&members, "web");
         let write = |target: &str| {
             let target = format!("groups: {{db: {{statefulset: store}}}}, {target}");
             let faults = "faults: [{at: 1s, for: 2s, inject: {kill: {nodes: db/leader}}}]";
@@ -165,7 +169,8 @@ faults:
     fn subscribers_move_to_other_pods() {
         let Some(cluster) = cluster() else { return };
         let members = cluster.system(&manifest(cluster, "store.yaml"), "statefulsets/store");
-        let (namespace, image) = (&members.namespace, &cluster.image);
+        let namespace = &members.namespace;
+        let image = &cluster.image;
         let scenario = format!(
             "name: messages
 target:

@@ -15,10 +15,12 @@ mod long {
                 "skipped: the cluster's Kubernetes nodes cannot be loaded with images from here"
             );
         }
-        let (home, name) = (Home::new(), name("both"));
+        let home = Home::new();
+        let name = name("both");
         let binary = stripped_binary(&home);
         let other = for_arm64(&home, &binary);
-        let (binary, other) = (binary.display(), other.display());
+        let binary = binary.display();
+        let other = other.display();
         home.run(&format!("image --tag {name} --tar both.tar --binary {other} --binary {binary}"))
             .expect(0, &["for amd64, arm64"]);
         cluster.load("1", &home.path("both.tar"));
@@ -30,10 +32,8 @@ mod long {
         let done =
             format!("wait pod {pod} --for jsonpath={{.status.phase}}=Succeeded --timeout 40s");
         let ended = cluster.try_kubectl(&done);
-        let (output, pods) = (
-            cluster.try_kubectl(&format!("logs {pod}")),
-            cluster.kubectl(&format!("describe pod {pod}")),
-        );
+        let output = cluster.try_kubectl(&format!("logs {pod}"));
+        let pods = cluster.kubectl(&format!("describe pod {pod}"));
         cluster.kubectl(&format!("delete pod {pod} --wait=false"));
         assert!(ended.status.success(), "{pods}");
         let output = String::from_utf8_lossy(&output.stdout);

@@ -81,7 +81,8 @@ fn snapshot(
     let mut all = vec![];
     let kube_nodes = members.cluster.get("nodes");
     let mut add = |kind: &str, object: &Value| {
-        let (about, spec) = (&object["metadata"], &object["spec"]);
+        let about = &object["metadata"];
+        let spec = &object["spec"];
         let held = (&about["annotations"]["firedrill.held"], &about["labels"]["firedrill.run"]);
         let details = match kind {
             "nodes" => format!("{} {} {held:?}", spec["unschedulable"], spec["taints"]),
@@ -105,7 +106,8 @@ fn snapshot(
         }
         // Reads whether the processes are paused, the disk usage as seen by the process, and the network rules. Load
         // and clock skew are not measured here; they end with the agents.
-        let (details, root) = (format!("{}-{pod}", members.namespace), "root");
+        let details = format!("{}-{pod}", members.namespace);
+        let root = "root";
         let script = format!(
             "for p in $(pgrep -f '[/]data/{details}'); do grep -h '^State' /proc/$p/task/*/status; df --output=used \
              /proc/$p/{root}/full; nsenter --target $p --net sh -c 'nft list ruleset; ip -o link; tc qdisc'; done"
@@ -166,7 +168,8 @@ fn assert_restored(members: &Members, before: &[String], stays: (bool, bool), wh
 fn cancel_job(number: usize) {
     let Some(cluster) = lab_cluster() else { return };
     let (inject, pod_stays, process_stays) = FAULTS[number];
-    let (members, stays) = (cluster.members_with_disks(), (pod_stays, process_stays));
+    let members = cluster.members_with_disks();
+    let stays = (pod_stays, process_stays);
     scenario(&members, inject, FAULT_MS);
     let before = snapshot(&members, stays).unwrap();
     let mut rng = ChaCha8Rng::seed_from_u64(rand::random());
@@ -249,7 +252,8 @@ fn agent_kill_times(rng: &mut ChaCha8Rng) -> Vec<u64> {
 /// Kills the agent that holds the entry `number` of [`AGENT_FAULTS`].
 fn kill_agent(number: usize, coverage: Coverage) {
     let Some(cluster) = lab_cluster() else { return };
-    let (inject, stays) = (AGENT_FAULTS[number], (true, true));
+    let inject = AGENT_FAULTS[number];
+    let stays = (true, true);
     let members = cluster.members_with_disks();
     let kube_node = members.node_of("etcd-2");
     scenario(&members, inject, LONG_FAULT_MS);

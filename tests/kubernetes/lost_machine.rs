@@ -36,7 +36,8 @@ fn deploy() -> Option<Members> {
 }
 
 fn write_scenario(members: &Members, faults: &str, checks: &str) {
-    let (namespace, image) = (&members.namespace, &members.cluster.image);
+    let namespace = &members.namespace;
+    let image = &members.cluster.image;
     let text = format!(
         "name: lost
 target:

@@ -44,7 +44,8 @@ fn pods(members: &Members) -> Vec<String> {
 #[test]
 fn leaders_are_found_by_label_and_lease_in_their_own_namespaces() {
     let Some(both) = namespaces() else { return };
-    let ([own, other], [of_own, of_other]) = (&both, both.each_ref().map(pods));
+    let [own, other] = &both;
+    let [of_own, of_other] = both.each_ref().map(pods);
     own.kubectl(&format!("label pod {} role=primary", of_own[1]));
     other.apply(&format!(
         "{{apiVersion: coordination.k8s.io/v1, kind: Lease, metadata: {{name: leader}}, \
@@ -144,7 +145,8 @@ fn scenario_is_written_for_several_namespaces_with_the_label_of_the_leader() {
     for (source, selection) in
         [("deployment", "deployment: web"), ("service", "selector: \"app=web\"")]
     {
-        let (name, namespace) = (format!("{source}.yaml"), &other.namespace);
+        let name = format!("{source}.yaml");
+        let namespace = &other.namespace;
         let from =
             format!("--from {}/deployment/web --from {namespace}/{source}/web", own.namespace);
         own.run(&format!("new {name} {from}")).expect(0, &[]);

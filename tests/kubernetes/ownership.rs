@@ -27,7 +27,8 @@ fn objects(members: &Members) -> BTreeSet<String> {
     let names = members.kubectl(&format!("get {} --output=name", kinds.join(",")));
     let mut all: BTreeSet<String> = names.lines().map(String::from).collect();
     for kube_node in items(&members.cluster.get("nodes")) {
-        let (labels, spec) = (&kube_node["metadata"]["labels"], &kube_node["spec"]);
+        let labels = &kube_node["metadata"]["labels"];
+        let spec = &kube_node["spec"];
         all.insert(format!("{} {labels} {spec}", text_at(kube_node, "/metadata/name")));
     }
     all
@@ -89,7 +90,8 @@ mod long {
             let phase = text_at(&finished(), "/status/phase");
             ensure(phase == "Succeeded", || phase.clone())
         });
-        let (before, name) = (finished(), text_at(&finished(), "/metadata/name"));
+        let before = finished();
+        let name = text_at(&finished(), "/metadata/name");
         members.scenario("  - {at: 1s, for: 3s, inject: {partition: {isolate: etcd-1}}}\n");
         let out = members.run("run s.yaml -v");
         out.expect(0, &["fault 1 partition: healed"]);

@@ -90,7 +90,8 @@ fn plan_reports_each_missing_permission() {
         let out = plan();
         ensure(out.status.success(), || String::from_utf8_lossy(&out.stderr).to_string())
     });
-    let (before, mut missed) = (agents(&members), vec![]);
+    let before = agents(&members);
+    let mut missed = vec![];
     let of_cluster = format!("clusterrole {NAME}-of-{}", members.namespace);
     for role in [format!("role {NAME}"), of_cluster] {
         let whole = members.kubectl(&format!("get {role} -o json"));
@@ -176,7 +177,8 @@ fn plan_detects_pod_security() {
 
 /// Creates a volume claim, and a volume for it: a writable folder on one of the Kubernetes nodes.
 fn claimed(members: &Members, claim: &str) -> (&'static str, String) {
-    let (kube_node, namespace) = ("n1", &members.namespace);
+    let kube_node = "n1";
+    let namespace = &members.namespace;
     let folder = format!("/var/lib/firedrill-records/{namespace}");
     members.inside(kube_node, &format!("mkdir --parents --mode 777 {folder}"));
     let size = "accessModes: [ReadWriteOnce], storageClassName: ''";

@@ -81,7 +81,8 @@ fn everywhere(scenario: &str, expected: &str) -> Option<Vec<(&'static str, Home)
 
 fn assert_the_same(all: &[(&str, Home)]) {
     let (first, others) = all.split_first().unwrap();
-    let (planned, of_first) = (plan(&first.1), verdicts(&first.1));
+    let planned = plan(&first.1);
+    let of_first = verdicts(&first.1);
     for (target, home) in others {
         assert_eq!(plan(home), planned, "{target}");
         assert_eq!(verdicts(home), of_first, "{target}");
@@ -116,8 +117,10 @@ mod long {
         #[test]
         fn same_plan_and_checks_on_all_targets() {
             // The recovery time of the system depends on the load of this machine.
-            let (soon, late) = ("recovery: {within: 10s}", "recovery: {within: 1m}");
-            let (most, some) = ("at_least: 50%", "at_least: 5%");
+            let soon = "recovery: {within: 10s}";
+            let late = "recovery: {within: 1m}";
+            let most = "at_least: 50%";
+            let some = "at_least: 5%";
             assert!(ANYWHERE.contains(soon) && ANYWHERE.contains(most));
             let text = ANYWHERE.replace(soon, late).replace(most, some);
             // The `recovery` check waits as long as necessary, and no other check needs the time after the last fault.

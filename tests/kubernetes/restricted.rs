@@ -70,7 +70,8 @@ mod exclusive {
             &["rollout-restart: {}"],
         ];
         for drill in drills {
-            let (mut faults, mut healed) = (String::new(), vec![]);
+            let mut faults = String::new();
+            let mut healed = vec![];
             for (number, fault) in (1..).zip(drill) {
                 faults +=
                     &format!("  - {{at: {}s, for: 1s, inject: {{{fault}}}}}\n", 12 * number - 10);

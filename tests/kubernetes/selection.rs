@@ -146,7 +146,8 @@ mod long {
         let node = |kube_node: &str| {
             before.values().find(|(location, _)| location == kube_node).unwrap().clone()
         };
-        let (other, cut_off) = (node("n1"), node("n2"));
+        let other = node("n1");
+        let cut_off = node("n2");
         let mut drill = members.home.start_command(members.command("run s.yaml -v"));
         drill.wait_for("fault 1: injected");
         members.kubectl("scale deployment web --replicas 6");
@@ -172,7 +173,8 @@ mod long {
         });
         assert!(!drill.stderr().contains("healed"), "it was seen while the fault held");
         drill.interrupt().expect(3, &["fault 1 datacenter-loss: healed"]);
-        let (inside, outside) = (guest("n2").unwrap(), guest("n1").unwrap());
+        let inside = guest("n2").unwrap();
+        let outside = guest("n1").unwrap();
         assert!(reaches(&members, &inside, &outside.1) && reaches(&members, &outside, &cut_off.1));
         members.assert_no_agents();
     }

@@ -72,7 +72,8 @@ mod long {
     #[test]
     fn member_without_data_fails_the_redundancy_check() {
         let Some(cluster) = cluster() else { return };
-        let (manifest, scenario) = ("manifests/forgetful.yaml", "forgetful.yaml");
+        let manifest = "manifests/forgetful.yaml";
+        let scenario = "forgetful.yaml";
         let members = deploy(cluster, manifest, "statefulsets/forgetful", scenario);
         // After a crash, the cluster waits 10 s before it restarts the container. The timeout is long enough for one
         // restart after the heal.

@@ -86,7 +86,8 @@ impl Sites {
         steer("up", &format!("{} {}", kinds.join(" "), std::process::id()));
         let sites = Sites { home: Home::new(), kinds, _lock };
         steer("load", "firedrill/patroni");
-        let (firedrill, tar) = (binary().display(), format!("{FOLDER}/agent.tar"));
+        let firedrill = binary().display();
+        let tar = format!("{FOLDER}/agent.tar");
         shell(&format!("strip -o {FOLDER}/firedrill {firedrill}; {firedrill} image --tag lab.local/firedrill:sites --tar {tar} --binary {FOLDER}/firedrill")).unwrap();
         steer("load", &tar);
         Some(sites)
@@ -165,15 +166,17 @@ impl Sites {
         let drill = self
             .home
             .start_command(self.command("run s.yaml --yes --json j.json", &["recover=3s"]));
-        let (mut drill, mut last, mut longest) = (drill, Instant::now(), Duration::ZERO);
+        let mut drill = drill;
+        let mut last = Instant::now();
+        let mut longest = Duration::ZERO;
         drill.wait_for("load begins");
         let mut is_first = true;
         while drill.child.try_wait().unwrap().is_none()
             && !drill.stderr().contains("fault 1: healed")
         {
             if post(1, "x") {
-                (longest, last) =
-                    (if is_first { longest } else { longest.max(last.elapsed()) }, Instant::now());
+                longest = if is_first { longest } else { longest.max(last.elapsed()) };
+                last = Instant::now();
                 is_first = false;
             }
             std::thread::sleep(Duration::from_millis(50));

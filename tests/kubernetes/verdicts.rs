@@ -130,7 +130,8 @@ fn lab() -> Option<&'static Cluster> {
 }
 
 fn scenario(members: &Members, faults: &str) {
-    let (namespace, image) = (&members.namespace, &members.cluster.image);
+    let namespace = &members.namespace;
+    let image = &members.cluster.image;
     members.home.write(
         "s.yaml",
         &format!(
@@ -249,14 +250,16 @@ mod long {
     fn command_may_stop_a_pod() {
         let Some(cluster) = lab() else { return };
         let members = cluster.system(WEB, "deployments/web");
-        let (program, namespace) = (lab::folder().join("bin/kubectl"), &members.namespace);
+        let program = lab::folder().join("bin/kubectl");
+        let namespace = &members.namespace;
         let config = cluster.kubeconfig().display();
         let kubectl =
             format!("{} --kubeconfig {config} --namespace {namespace}", program.display());
         let argv = kubectl.replace(' ', ", ");
         let scale = |to: u8| format!("[{argv}, scale, deployment/web, --replicas={to}]");
         let replicas = format!("{kubectl} get deployment web --output jsonpath={{.spec.replicas}}");
-        let (inject, heal) = (scale(0), scale(1));
+        let inject = scale(0);
+        let heal = scale(1);
         scenario(
             &members,
             &format!(

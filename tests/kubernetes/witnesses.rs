@@ -45,7 +45,8 @@ spec:
         ),
         "deployments/web",
     );
-    let (namespace, agent) = (&members.namespace, &cluster.image);
+    let namespace = &members.namespace;
+    let agent = &cluster.image;
     members.home.write(
         "s.yaml",
         &format!(
@@ -111,7 +112,8 @@ spec:
 }
 
 fn scenario(members: &Members, deployment: &str, rest: &str) {
-    let (namespace, agent) = (&members.namespace, &members.cluster.image);
+    let namespace = &members.namespace;
+    let agent = &members.cluster.image;
     let target = format!(
         "{{namespace: {namespace}, deployment: {deployment}, ports: {{http: 8000}}, agent_image: '{agent}'}}"
     );
@@ -147,8 +149,10 @@ checks: [{availability: {at_least: 1%}}]
         let pods = members.get(&format!("pods?labelSelector=app={app}"));
         items(&pods).iter().find(|pod| text_at(pod, "/spec/nodeName") == kube_node).unwrap().clone()
     };
-    let (lost, other) = (pod("db", "n2"), pod("db", "n1"));
-    let (near, far) = (pod("app", "n2"), pod("app", "n1"));
+    let lost = pod("db", "n2");
+    let other = pod("db", "n1");
+    let near = pod("app", "n2");
+    let far = pod("app", "n1");
     // This Service has only the pod that will be lost.
     let name = text_at(&lost, "/metadata/name");
     members.kubectl(&format!("label pod {name} role=primary"));
@@ -159,7 +163,8 @@ checks: [{availability: {at_least: 1%}}]
         |name: &str| text_at(&members.get(&format!("services/{name}")), "/spec/clusterIP");
     let address = |pod| text_at(pod, "/status/podIP");
     let reaches = |from, to: &str| {
-        let (namespace, from) = (&members.namespace, text_at(from, "/metadata/name"));
+        let namespace = &members.namespace;
+        let from = text_at(from, "/metadata/name");
         let get = format!("/busybox timeout 2 /busybox wget -q -O - http://{to}:8000/");
         cluster
             .try_kubectl(&format!("--namespace {namespace} exec {from} -- {get}"))

@@ -8,7 +8,8 @@ const BY_ID: &str = "operations: {insert: {post: /orders, json: {note: '{value}'
 
 /// A scenario for two groups that share their orders. `client`: the options of the client.
 fn orders(client: &str, rest: &str) -> Home {
-    let (home, program) = (Home::new(), repository().join("tests/fixtures/orders.py"));
+    let home = Home::new();
+    let program = repository().join("tests/fixtures/orders.py");
     let group =
         format!("{{command: [python3, {}, '{{listen.client}}', orders.jsonl]}}", program.display());
     let scenario = format!(

@@ -11,7 +11,8 @@ fn web(faults: &str) -> Option<Home> {
     let script = r#"echo "$3 $VERSION" >>"$4/starts"
 [ "$VERSION" != broken ] || { echo "no such setting"; exit 3; }
 exec python3 -m http.server --bind "$1" "$2" --directory "$4""#;
-    let (script, folder) = (home.write("web", script), home.path("."));
+    let script = home.write("web", script);
+    let folder = home.path(".");
     let scenario = format!(
         "name: web
 target:
@@ -101,8 +102,8 @@ mod long {
             "initialize=[{{run: [sh, -c, 'echo {} >new; mv new address']}}]",
             addresses.join(",")
         );
-        let (file, witness) =
-            (format!("scenarios/deploy/{protocol}.yaml"), Witness::start_writer(home, protocol));
+        let file = format!("scenarios/deploy/{protocol}.yaml");
+        let witness = Witness::start_writer(home, protocol);
         let output = home.run_command(command(home, &file, &[&announce, setting]));
         let run = Run::read(&find_history(&home.runs().pop().unwrap()).unwrap()).unwrap();
         let origin: jiff::Timestamp = run.record.header.began.parse().unwrap();

@@ -116,7 +116,8 @@ mod long {
             .replace("partition: {isolate: leader}", "kill: {nodes: follower}");
         for count in [1, 2, 4, 8] {
             let result = run(&scenario, count, 0, &["ok    linearizable", "ok    lost-writes"]);
-            let (operations, figures) = (&result["operations"], &result["key_figures"]["values"]);
+            let operations = &result["operations"];
+            let figures = &result["key_figures"]["values"];
             let due = ["invoked", "dropped"].map(|name| operations[name].as_f64().unwrap());
             let planned = 400.0 * result["load_s"].as_f64().unwrap();
             assert!((due[0] + due[1] - planned).abs() < 0.05 * planned, "{operations}");

@@ -73,7 +73,8 @@ fn nodes(left: &[String]) -> usize {
 /// processes and files directly before the kill, and those that remain.
 fn kill_after(delay: Duration, from_nodes: bool) -> (Vec<String>, Vec<String>) {
     let home = tempfile::tempdir().unwrap();
-    let (temporary, out) = (home.path().join("tmp"), home.path().join("reports"));
+    let temporary = home.path().join("tmp");
+    let out = home.path().join("reports");
     fs::create_dir_all(&temporary).unwrap();
     let scenario = home.path().join("killed-runner.yaml");
     fs::write(&scenario, SCENARIO).unwrap();

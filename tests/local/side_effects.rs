@@ -116,7 +116,8 @@ recover: 3s
 "#;
     home.write("s.yaml", scenario);
     let run_with = |limits: &str, arguments: &str| {
-        let (drill, mut limited) = (home.command(arguments), Command::new("prlimit"));
+        let drill = home.command(arguments);
+        let mut limited = Command::new("prlimit");
         limited.arg(format!("--nofile={limits}")).arg(drill.get_program()).args(drill.get_args());
         limited.envs(drill.get_envs().filter_map(|(name, value)| Some((name, value?))));
         limited.current_dir(home.path(""));

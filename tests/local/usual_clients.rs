@@ -8,7 +8,8 @@ use firedrill_testkit::{Home, eventually, ports, repository};
 
 /// A home whose `s.yaml` sends the load of this `client` to `fixtures/habits.cjs`.
 pub fn home_with(client: &str, rest: &str) -> Option<Home> {
-    let (home, protocol) = (home("node")?, if client.contains("http2") { "h2" } else { "" });
+    let home = home("node")?;
+    let protocol = if client.contains("http2") { "h2" } else { "" };
     std::fs::copy(repository().join("tests/fixtures/habits.cjs"), home.path("s.cjs")).unwrap();
     let scenario = format!(
         "name: habits
@@ -77,7 +78,8 @@ mod long {
     #[test]
     fn rows_are_those_of_go() {
         let Some(home) = home("go") else { return };
-        let (fixtures, address) = (repository().join("tests/fixtures"), ports::address());
+        let fixtures = repository().join("tests/fixtures");
+        let address = ports::address();
         let mut server = Command::new("node");
         server.arg(fixtures.join("habits.cjs")).args(address.to_string().split(':'));
         let mut server = server.current_dir(home.path("")).spawn().unwrap();

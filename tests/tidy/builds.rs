@@ -38,7 +38,8 @@ fn drill_and_tests_use_the_same_features() {
 #[test]
 fn image_has_the_libraries_that_the_clients_are_tested_with() {
     let read = |path| std::fs::read_to_string(firedrill_testkit::repository().join(path)).unwrap();
-    let (image, tested) = (read("packaging/Dockerfile"), read("scenarios/exec/requirements.txt"));
+    let image = read("packaging/Dockerfile");
+    let tested = read("scenarios/exec/requirements.txt");
     let pins = Vec::from_iter(image.split_whitespace().filter(|word| word.contains("==")));
     assert!(!pins.is_empty() && pins.iter().all(|pin| tested.lines().any(|line| line == *pin)));
 }

@@ -54,7 +54,8 @@ impl Package {
         let mut path: Path = names.collect();
         path.pop_if(|last| *last == "mod" || *last == "lib");
         let mut module = Module { file: file.into(), ..Module::default() };
-        let (mut rest, mut exported) = (String::new(), vec![]);
+        let mut rest = String::new();
+        let mut exported = vec![];
         let mut lines = code.lines();
         while let Some(line) = lines.next() {
             let identifiers = line.trim_start();
@@ -134,7 +135,8 @@ impl Package {
 
     /// The path from the root of the package; `None` for other packages.
     fn absolute(&self, from: &Path, path: &Path) -> Option<Path> {
-        let (mut base, mut rest) = (from.clone(), path.as_slice());
+        let mut base = from.clone();
+        let mut rest = path.as_slice();
         match rest.first()?.as_str() {
             "crate" => (base, rest) = (vec![], &rest[1..]),
             "self" => rest = &rest[1..],
@@ -185,7 +187,8 @@ impl Package {
 }
 
 fn reach<'a>(edges: &BTreeMap<&'a Path, BTreeSet<&'a Path>>, from: &Path) -> BTreeSet<&'a Path> {
-    let (mut reached, mut next) = (BTreeSet::new(), vec![from]);
+    let mut reached = BTreeSet::new();
+    let mut next = vec![from];
     while let Some(at) = next.pop() {
         for to in &edges[at] {
             if reached.insert(*to) {
@@ -215,7 +218,9 @@ fn expand(before: &[String], tree: &str, into: &mut Vec<(String, Path)>) {
         before.iter().cloned().chain(names.filter(|name| !name.is_empty())).collect()
     };
     if let Some((first, group)) = tree.split_once('{') {
-        let (before, mut depth, mut from) = (path(first), 0, 0);
+        let before = path(first);
+        let mut depth = 0;
+        let mut from = 0;
         let group = group.strip_suffix('}').unwrap_or(group);
         for (at, c) in group.char_indices().chain([(group.len(), ',')]) {
             match c {
@@ -296,7 +301,9 @@ fn assert_cycles(files: &[(&str, &str)], expected: &[&[&str]]) {
 
 #[test]
 fn circle_of_imports_is_reported() {
-    let (a, b, c) = ("src/x/a.rs", "src/x/b.rs", "src/x/c.rs");
+    let a = "src/x/a.rs";
+    let b = "src/x/b.rs";
+    let c = "src/x/c.rs";
     let direct = [(a, "use super::b::B;\npub struct A;"), (b, "fn f() { super::a::g() }")];
     assert_cycles(&direct, &[&[a, b]]);
     // Over three files, in a group over several lines, and by a name that the parent module re-exports.
@@ -329,7 +336,9 @@ fn circle_between_folders_is_reported() {
 
 #[test]
 fn parent_modules_and_tests_may_be_imported() {
-    let (root, a, b) = ("crates/y/src/x/mod.rs", "crates/y/src/x/a.rs", "crates/y/src/x/b.rs");
+    let root = "crates/y/src/x/mod.rs";
+    let a = "crates/y/src/x/a.rs";
+    let b = "crates/y/src/x/b.rs";
     assert_cycles(&[(root, "use a::A;\npub struct X;"), (a, "use super::X;\npub struct A;")], &[]);
     let tests = "pub struct B;\n#[cfg(test)]\nmod tests {\n    use super::super::a::A;\n}";
     assert_cycles(&[(a, "use super::b::B;\npub struct A;"), (b, tests)], &[]);

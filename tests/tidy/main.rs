@@ -74,7 +74,8 @@ impl<'a> Source<'a> {
             let code = if line.trim_start().starts_with("//") { "" } else { code };
             let indent = line.len() - line.trim_start().len();
             if test_until.is_none() && code.trim_start().starts_with("#[cfg(test)]") {
-                (test_until, is_open) = (Some(indent), false);
+                test_until = Some(indent);
+                is_open = false;
             }
             let in_test = self.only_tests || test_until.is_some();
             lines.push(Code { number: i + 1, text: code, in_test });
@@ -173,7 +174,8 @@ fn is_within(path: &str, modules: &BTreeSet<String>) -> bool {
 fn walk(folder: &Path, found: &mut Vec<PathBuf>) {
     let Ok(entries) = std::fs::read_dir(folder) else { return };
     for entry in entries.map(Result::unwrap) {
-        let (path, name) = (entry.path(), entry.file_name());
+        let path = entry.path();
+        let name = entry.file_name();
         let is_output = name == "target" && folder == firedrill_testkit::repository();
         let skipped = is_output || [".git", "reports", "Cargo.lock"].iter().any(|s| name == *s);
         match path.is_dir() {

@@ -67,8 +67,9 @@ async fn start_toxiproxy(server: SocketAddr) -> Result<(Child, SocketAddr)> {
 /// The requests per second of this many connections.
 async fn measure(address: SocketAddr, connections: usize) -> Result<f64> {
     let client = |_| async {
-        let (mut stream, start, mut count) =
-            (TcpStream::connect(address).await?, Instant::now(), 0.0);
+        let mut stream = TcpStream::connect(address).await?;
+        let start = Instant::now();
+        let mut count = 0.0;
         while start.elapsed() < ROUND {
             stream.write_all(REQUEST).await?;
             stream.read_exact(&mut [0; ANSWER.len()]).await?;

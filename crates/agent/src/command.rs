@@ -162,7 +162,8 @@ fn output_blocking(
     let system_error = |cause| start_error(LaunchError::System(cause));
     // A file instead of a pipe, because a daemon that the command leaves behind may keep it open forever.
     let file = || with_reserve(unnamed_file).map_err(system_error);
-    let (output, errors) = (file()?, file()?);
+    let output = file()?;
+    let errors = file()?;
     let copy =
         |file: &File| with_reserve(|| file.try_clone()).map(Stdio::from).map_err(system_error);
     let mut child = build_command(argv, env.guard.as_deref()).map_err(start_error)?;
@@ -327,7 +328,8 @@ mod tests {
     #[tokio::test]
     async fn dropping_the_future_kills_the_command() {
         let folder = tempfile::tempdir().unwrap();
-        let (alive, path) = (folder.path().join("alive"), folder.path().display().to_string());
+        let alive = folder.path().join("alive");
+        let path = folder.path().display().to_string();
         let script = format!("touch {path}/alive; sleep 0.5; touch {path}/too-late; sleep 60");
         let command =
             run(["sh", "-c", &script].map(String::from).into(), HEAL_LIMIT, CommandEnv::default());

@@ -24,7 +24,9 @@ pub fn refuse_mount(path: &Path) -> io::Result<()> {
 /// Removes all that is in a folder, and describes the result. Removes nothing if it contains a mount or a link to
 /// another folder, because the data there would remain.
 fn empty(folder: &Path) -> io::Result<String> {
-    let (mut paths, mut files, mut bytes) = (vec![folder.to_path_buf()], 0, 0);
+    let mut paths = vec![folder.to_path_buf()];
+    let mut files = 0;
+    let mut bytes = 0;
     while let Some(path) = paths.pop() {
         let found = fs::symlink_metadata(&path)?;
         if path != folder {
@@ -38,7 +40,8 @@ fn empty(folder: &Path) -> io::Result<String> {
                 path.display()
             )));
         } else {
-            (files, bytes) = (files + 1, bytes + found.len());
+            files = files + 1;
+            bytes = bytes + found.len();
         }
     }
     tree::remove_contents(folder).map_err(io::Error::other)?;
@@ -79,8 +82,10 @@ mod tests {
 
     #[test]
     fn removes_nothing_behind_a_link() {
-        let (data, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-        let (link, foreign) = (data.path().join("link"), other.path().join("file"));
+        let data = tempfile::tempdir().unwrap();
+        let other = tempfile::tempdir().unwrap();
+        let link = data.path().join("link");
+        let foreign = other.path().join("file");
         fs::write(&foreign, "text").unwrap();
         std::os::unix::fs::symlink(other.path(), &link).unwrap();
         assert!(empty(data.path()).is_err() && empty(&link).is_err());

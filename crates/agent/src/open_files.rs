@@ -76,7 +76,8 @@ pub fn with_reserve<T>(mut open: impl FnMut() -> io::Result<T>) -> io::Result<T>
     match open() {
         Err(error) if is_exhausted(&error) => {
             let _lock = RESERVE.lock();
-            let (previous, result) = (set(Some(maximum())), open());
+            let previous = set(Some(maximum()));
+            let result = open();
             set(previous);
             result
         }

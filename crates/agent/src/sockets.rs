@@ -85,7 +85,8 @@ pub fn open_connections() -> io::Result<Vec<Socket>> {
 /// The ends of the connections that were closed in the last minute, if one end has a port in this range. A machine can
 /// have tens of thousands of others.
 pub fn closed_connections(low: u16, high: u16) -> io::Result<Vec<Socket>> {
-    let (source, jump) = ([compare(2, low, 20), compare(3, high, 12)].concat(), step(1, 4, 20));
+    let source = [compare(2, low, 20), compare(3, high, 12)].concat();
+    let jump = step(1, 4, 20);
     let destination = [compare(4, low, 20), compare(5, high, 12)].concat();
     let attribute = [40_u16, 1].map(u16::to_ne_bytes).concat();
     list(CLOSED, &[attribute, source, jump, destination].concat())
@@ -155,14 +156,16 @@ fn list(states: u32, filter: &[u8]) -> io::Result<Vec<Socket>> {
 }
 
 fn dump<T>(body: &[u8], parse: impl Fn(&[u8]) -> Option<T>) -> io::Result<Vec<T>> {
-    let (family, flags) = (AddressFamily::NETLINK, SocketFlags::CLOEXEC);
+    let family = AddressFamily::NETLINK;
+    let flags = SocketFlags::CLOEXEC;
     let netlink =
         with_reserve(|| Ok(socket_with(family, SocketType::DGRAM, flags, Some(SOCK_DIAG))?))?;
     let mut request = ((HEADER + body.len()) as u32).to_ne_bytes().to_vec();
     request.extend(BY_FAMILY.to_ne_bytes().into_iter().chain(DUMP_REQUEST.to_ne_bytes()));
     request.extend([0; 8].iter().chain(body));
     sendto(&netlink, &request, SendFlags::empty(), &SocketAddrNetlink::new(0, 0))?;
-    let (mut all, mut buffer) = (vec![], vec![0; 64 << 10]);
+    let mut all = vec![];
+    let mut buffer = vec![0; 64 << 10];
     loop {
         // The kernel prepares each part when the one before is read, so there is nothing to wait for.
         let (length, _) = recv(&netlink, &mut buffer[..], RecvFlags::DONTWAIT)?;

@@ -56,7 +56,8 @@ pub fn mount_of(path: &Path) -> io::Result<u64> {
 
 /// Fails if something is mounted at this path or below it, for callers that must delete all or nothing.
 pub fn check_no_mounts(path: &Path) -> Result<(), TreeError> {
-    let (mut paths, mut left) = (vec![path.to_path_buf()], TreeError::default());
+    let mut paths = vec![path.to_path_buf()];
+    let mut left = TreeError::default();
     while let Some(path) = paths.pop() {
         if is_mount(&path).unwrap_or_default() {
             left.mounts.push(path);

@@ -14,7 +14,9 @@ pub(super) fn is_draining(record: &Record) -> bool {
 
 /// When a final read last gained values, and when the last one began.
 pub(super) fn last_gain_and_read(record: &Record) -> (Option<Time>, Option<Time>) {
-    let (mut sizes, mut last_gain, mut last_read) = (HashMap::<Key, i64>::new(), None, None);
+    let mut sizes = HashMap::<Key, i64>::new();
+    let mut last_gain = None;
+    let mut last_read = None;
     for read in record.operations.iter().filter(|o| o.stage == Stage::Final) {
         let size = reply(read).and_then(|reply| match (&read.call, reply) {
             // A queue gains values if it has more after it was empty.
@@ -25,7 +27,8 @@ pub(super) fn last_gain_and_read(record: &Record) -> (Option<Time>, Option<Time>
         let Some((key, size)) = first_key(&read.call).zip(size) else { continue };
         let largest = sizes.entry(key).or_insert(size);
         if size > *largest {
-            (*largest, last_gain) = (size, last_gain.max(Some(latest_effect(read))));
+            *largest = size;
+            last_gain = last_gain.max(Some(latest_effect(read)));
         }
         last_read = last_read.max(Some(read.invoked));
     }

@@ -67,7 +67,8 @@ impl Check for Counter {
         let Some((key, first)) = violations.first() else {
             return Finding::pass(text::within_bounds(reads)).with_figure("reads", reads as f64);
         };
-        let (counter, read) = (&counters[key], first.read);
+        let counter = &counters[key];
+        let read = first.read;
         let additions =
             if first.found < first.low { last_acknowledged(counter, read) } else { vec![] };
         let heading = text::heading(additions.len());
@@ -106,10 +107,10 @@ fn delta(o: &Operation) -> i64 {
 }
 
 fn find_violations<'a>(counter: &CounterHistory<'a>) -> Vec<OutOfBounds<'a>> {
-    let (mut increments_done, mut increments_invoked) =
-        (PrefixSums::default(), PrefixSums::default());
-    let (mut decrements_done, mut decrements_invoked) =
-        (PrefixSums::default(), PrefixSums::default());
+    let mut increments_done = PrefixSums::default();
+    let mut increments_invoked = PrefixSums::default();
+    let mut decrements_done = PrefixSums::default();
+    let mut decrements_invoked = PrefixSums::default();
     for add in &counter.adds {
         let (done, invoked) = match delta(add) >= 0 {
             true => (&mut increments_done, &mut increments_invoked),

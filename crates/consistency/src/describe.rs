@@ -191,7 +191,8 @@ pub fn range(time: std::time::Duration, resolution: std::time::Duration) -> Stri
         true => "0 ms".into(),
         false => millis(time.as_secs_f64() * 1e3),
     };
-    let (least, most) = (format(time.saturating_sub(resolution)), format(time + resolution));
+    let least = format(time.saturating_sub(resolution));
+    let most = format(time + resolution);
     if least == most { format(time) } else { format!("{} ({least} to {most})", format(time)) }
 }
 
@@ -259,7 +260,8 @@ fn outcome(outcome: &Outcome, names: &Names) -> String {
 /// Says that the write of a value that was read had been reported as failed. Returns `None` if it had not.
 pub fn reported_as_failed(write: &Operation, names: &Names) -> Option<String> {
     let Outcome::Fail(reason) = &write.outcome else { return None };
-    let (call, process) = (call(&write.call, names), write.process);
+    let call = call(&write.call, names);
+    let process = write.process;
     Some(format!("although `{call}` of process {process} was reported as failed ({reason})"))
 }
 

@@ -49,7 +49,9 @@ impl Check for Fifo {
         if operations == 0 {
             return Finding::new(Code::NoOperations, text::NOT_USED);
         }
-        let (mut violated, mut undecided, mut unproven) = (None, None, None);
+        let mut violated = None;
+        let mut undecided = None;
+        let mut unproven = None;
         for (key, queue) in &queues {
             match self.check_queue(queue) {
                 QueueResult::Linearizable => {}
@@ -63,7 +65,8 @@ impl Check for Fifo {
         let finding = match (violated, undecided) {
             (Some((key, reason, mut culprits)), _) => {
                 culprits.sort_by_key(|o| (o.invoked, o.id));
-                let (n, ops) = (culprits.len(), ops(&culprits));
+                let n = culprits.len();
+                let ops = ops(&culprits);
                 let calls: Vec<ContainerCall> = ops.iter().map(|op| op.call).collect();
                 let explanation = describe::explain(named, &Queue, &calls, &culprits);
                 let refutation =
@@ -130,7 +133,8 @@ enum QueueResult<'a> {
 
 impl Fifo {
     fn check_queue<'a>(&self, all: &[&'a Operation]) -> QueueResult<'a> {
-        let (result, budget) = (queue::judge(all), self.budget.with_default_steps(STEPS));
+        let result = queue::judge(all);
+        let budget = self.budget.with_default_steps(STEPS);
         match result {
             QueueVerdict::Linearizable(_) if budget.proves() => {
                 let ops = ops(all);
@@ -148,7 +152,8 @@ impl Fifo {
 
 /// Searches for a linearization. Used where the monitor cannot decide.
 fn search_queue<'a>(queue: &[&'a Operation], budget: Budget) -> QueueResult<'a> {
-    let (ops, mut left) = (ops(queue), budget);
+    let ops = ops(queue);
+    let mut left = budget;
     match judge_queue(&ops, &mut left) {
         Answer::Yes => QueueResult::Linearizable,
         Answer::Unproven(reason) => QueueResult::Unproven(reason),

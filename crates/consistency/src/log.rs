@@ -102,7 +102,8 @@ impl<'a> LogHistory<'a> {
             .iter()
             .map(|(.., ms)| ms.iter().enumerate().map(|(i, m)| (*m, i)).collect())
             .collect();
-        let (mut lost, mut missed) = (vec![], vec![]);
+        let mut lost = vec![];
+        let mut missed = vec![];
         let mut appends: Vec<_> =
             self.appends.iter().filter(|(_, a)| a.0.outcome.is_ok()).collect();
         appends.sort_by_key(|(m, a)| (latest_effect(a.0), **m));
@@ -154,7 +155,8 @@ impl<'a> LogHistory<'a> {
             found.push((Violation::Disagreement(pair[0].0), vec![pair[0].2, pair[1].2]));
         }
         let mut place: HashMap<Message, (u64, &Operation)> = HashMap::new();
-        let (mut duplicate, mut n) = (None, 0);
+        let mut duplicate = None;
+        let mut n = 0;
         for (at, message, o) in &claims {
             if let Some((first, other)) = place.insert(*message, (*at, o)) {
                 duplicate = duplicate.or(Some((*message, [first, *at], vec![other, *o])));
@@ -215,7 +217,9 @@ impl Check for Log {
     fn check(&self, record: &Record) -> Finding {
         let logs = group_by_key(record);
         let reads: usize = logs.values().map(|l| l.reads.len()).sum();
-        let (mut found, mut lost_messages, mut unread) = (vec![], 0, None);
+        let mut found = vec![];
+        let mut lost_messages = 0;
+        let mut unread = None;
         for (key, log) in &logs {
             let (lost, missed) = log.missing();
             lost_messages += lost.len();

@@ -63,8 +63,8 @@ impl LostWrites {
     fn judge(&self, record: &Record, mut loss: Loss) -> Finding {
         loss.lost.sort_by_key(|(o, _)| (latest_effect(o), o.id));
         let oldest = loss.oldest().map_or(0.0, |(age, ..)| age.as_secs_f64() * 1e3);
-        let (min_lost, max_lost) =
-            (loss.lost.len() + loss.unidentified.0, loss.lost.len() + loss.unidentified.1);
+        let min_lost = loss.lost.len() + loss.unidentified.0;
+        let max_lost = loss.lost.len() + loss.unidentified.1;
         let max = self.0;
         if min_lost as u64 > max && backlog::is_draining(record) {
             return Finding::new(

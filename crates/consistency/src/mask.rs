@@ -61,7 +61,8 @@ mod tests {
         fn masks_behave_like_sets(
             slots in proptest::collection::vec((0u32..200, any::<bool>()), 0..30),
         ) {
-            let (mut mask, mut set) = (Mask::default(), BTreeSet::new());
+            let mut mask = Mask::default();
+            let mut set = BTreeSet::new();
             for (slot, is_in) in slots {
                 if is_in { mask.set(slot) } else { mask.clear(slot) }
                 if is_in { set.insert(slot) } else { set.remove(&slot) };

@@ -159,7 +159,8 @@ impl<'a> QueueHistory<'a> {
         after.extend(self.empties.iter().map(|o| (o.invoked, latest_effect(o), vec![*o])));
         before.sort_unstable_by_key(|b| (b.0, b.1, b.2.id));
         after.sort_unstable_by_key(|a| (a.0, a.1, a.2[0].id));
-        let (mut next, mut latest) = (0, None::<&(Time, Time, &Operation, &Operation)>);
+        let mut next = 0;
+        let mut latest = None::<&(Time, Time, &Operation, &Operation)>;
         for (invoked, taken, operations) in after {
             while before.get(next).is_some_and(|b| b.0 < invoked) {
                 latest = latest.into_iter().chain(&before[next..=next]).max_by_key(|b| b.1);
@@ -183,8 +184,12 @@ impl Check for Queue {
         if queues.values().all(|q| q.enqueues.is_empty() && q.dequeues.is_empty()) {
             return Finding::new(Code::NoOperations, text::NOT_USED);
         }
-        let (mut violations, mut undrained) = (vec![], vec![]);
-        let (mut lost, mut excused, mut taken, mut untaken) = (0, 0, 0, 0);
+        let mut violations = vec![];
+        let mut undrained = vec![];
+        let mut lost = 0;
+        let mut excused = 0;
+        let mut taken = 0;
+        let mut untaken = 0;
         for (key, queue) in &queues {
             let missing = queue.missing();
             taken += queue.dequeues.len();
@@ -195,7 +200,8 @@ impl Check for Queue {
                 _ if self.0 == Delivery::AtMostOnce => {}
                 Some(empty) if unaccounted > 0 => {
                     lost += unaccounted;
-                    let (untaken, excused) = (missing.enqueues.len(), missing.excused);
+                    let untaken = missing.enqueues.len();
+                    let excused = missing.excused;
                     let operations = missing.enqueues.iter().copied().chain([empty]).collect();
                     violations.push((*key, Violation::Lost { untaken, excused }, operations));
                 }

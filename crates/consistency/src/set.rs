@@ -236,7 +236,8 @@ mod tests {
             add(&mut record, 0, Call::Insert { key: 0, element }, ms(at), ms(at + 1.0), outcome);
         }
         for (at, elements) in (10..).zip(reads) {
-            let (at, found) = (f64::from(at) * 10.0, Outcome::Ok(Reply::Values(elements.to_vec())));
+            let at = f64::from(at) * 10.0;
+            let found = Outcome::Ok(Reply::Values(elements.to_vec()));
             add(&mut record, 1, Call::Elements { key: 0 }, ms(at), ms(at + 1.0), found);
         }
         Set.check(&record)

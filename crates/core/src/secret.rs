@@ -35,7 +35,8 @@ pub const TEXT_OR_REFERENCE: &str = "$firedrill::Secret";
 /// `workload.client.redis.password`.
 pub fn variable(path: &str) -> String {
     let mut keys = path.rsplit('.');
-    let (last, parent) = (keys.next().unwrap_or_default(), keys.next().unwrap_or_default());
+    let last = keys.next().unwrap_or_default();
+    let parent = keys.next().unwrap_or_default();
     let name = match parent {
         "" | "env" => last.to_string(),
         // `HTTP_PROXY` would apply to all requests.

@@ -53,7 +53,8 @@ pub fn print(lines: impl IntoIterator<Item = String>) {
             None => format!("{}\n", line.trim_end()),
         }
     });
-    let (text, print) = (String::from_iter(lines), STATE.lock().print);
+    let text = String::from_iter(lines);
+    let print = STATE.lock().print;
     print(&text);
 }
 
@@ -81,7 +82,8 @@ fn is_word(c: char) -> bool {
 pub fn mask(text: &str) -> String {
     let mut text = scrub(text).into_owned();
     credentials(&text).into_iter().for_each(|login| text.replace_range(login, REDACTED));
-    let (mut masked, mut rest) = (String::new(), text.as_str());
+    let mut masked = String::new();
+    let mut rest = text.as_str();
     while let Some(start) = rest.find(is_word) {
         let end = rest[start..].find(|c| !is_word(c)).map_or(rest.len(), |length| start + length);
         let word = &rest[start..end];

@@ -55,7 +55,8 @@ pub fn announce<F: Future>(subject: String, future: F) -> impl Future<Output = F
             if let Ok(output) = timeout_at(due, &mut future).await {
                 return output;
             }
-            let (seconds, reason) = (started_at.elapsed().as_secs(), reason.0.lock().clone());
+            let seconds = started_at.elapsed().as_secs();
+            let reason = reason.0.lock().clone();
             tracing::info!(target: LOG_TARGET, "waiting for {subject} ({seconds}s){reason}");
             due = Instant::now() + PERIOD;
         }

@@ -52,7 +52,8 @@ pub struct Exploration {
 impl Exploration {
     /// A search without trials. `set`: the user's overrides.
     pub fn new(space: &Space, seed: u64, shard: Shard, set: &[(String, String)]) -> Exploration {
-        let (scenario, longest) = (space.scenario, space.lengths.high);
+        let scenario = space.scenario;
+        let longest = space.lengths.high;
         let limit = Span(checks::failover_limit(scenario));
         let note = format!(
             "faults last at most {longest}, but a check allows {limit} for the recovery, so a \

@@ -65,13 +65,15 @@ pub(crate) struct Order<'a> {
 
 impl<'a> Order<'a> {
     pub fn new(space: &'a Space<'a>, seed: u64) -> Order<'a> {
-        let (cells, mut draw) = (&space.matrix.cells, SeededRng::new(seed, "explore/order"));
+        let cells = &space.matrix.cells;
+        let mut draw = SeededRng::new(seed, "explore/order");
         let step =
             |cell: &usize, overlaps| Step { cell: *cell, length: space.lengths.high, overlaps };
         let mut singles: Vec<usize> = (0..cells.len()).collect();
         draw.shuffle(&mut singles);
         singles.sort_by_key(|cell| cells[*cell].rank);
-        let (paired, mut pairs) = (&singles[..singles.len().min(PAIRED_MAX)], vec![]);
+        let paired = &singles[..singles.len().min(PAIRED_MAX)];
+        let mut pairs = vec![];
         for (a, b) in paired.iter().flat_map(|a| paired.iter().map(move |b| (a, b))) {
             pairs.extend([false, true].map(|overlaps| vec![step(a, false), step(b, overlaps)]));
         }
@@ -96,7 +98,8 @@ impl<'a> Order<'a> {
                 .filter(|round| !round.is_empty())
         };
         listed.extend(round().into_iter().flatten());
-        let (first_pairs, end) = (cells.len()..listed.len(), (1 + PAIRS_PER_FAULT) * cells.len());
+        let first_pairs = cells.len()..listed.len();
+        let end = (1 + PAIRS_PER_FAULT) * cells.len();
         let room = end.saturating_sub(listed.len());
         listed.extend(std::iter::from_fn(round).flatten().take(room * 2 / 3));
         let room = end.saturating_sub(listed.len());

@@ -24,7 +24,9 @@ impl Space<'_> {
         let longest = checks.iter().filter_map(|check| limit(check)).map(|(limit, _)| limit).max();
         let timeout =
             Span(steady_state.wait.0 + steady_state.window.0 + longest.unwrap_or_default());
-        let (mut end, mut previous, mut entries) = (steady_state.window.0 + WARM_UP, None, vec![]);
+        let mut end = steady_state.window.0 + WARM_UP;
+        let mut previous = None;
+        let mut entries = vec![];
         for step in &schedule.steps {
             let mut entry =
                 json!({"for": step.length, "inject": self.matrix.cells[step.cell].inject});

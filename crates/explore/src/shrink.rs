@@ -87,12 +87,13 @@ pub(crate) fn shrink(
     let next = |stage, schedule: &Schedule, runs: usize| {
         (runs > 0).then(|| (Proposal { stage, position: None, schedule: schedule.clone() }, runs))
     };
-    let (mut schedule, (estimate, missing)) =
-        (first.clone(), count(first, ESTIMATE_FAILURES, RUNS_MAX));
+    let mut schedule = first.clone();
+    let (estimate, missing) = count(first, ESTIMATE_FAILURES, RUNS_MAX);
     if missing > 0 || estimate.failures < CONFIRMATIONS {
         return Progress { next: next(Stage::Repeat, first, missing), schedule, is_minimal: false };
     }
-    let (passes, mut rejected) = (passes_to_reject(estimate.failures, estimate.passes), vec![]);
+    let passes = passes_to_reject(estimate.failures, estimate.passes);
+    let mut rejected = vec![];
     loop {
         let is_open = |candidate: &Schedule| {
             let has_verdict = !candidate.steps.is_empty() || !failure.needs_fault();

@@ -52,8 +52,8 @@ impl<'a> Space<'a> {
             Box::new(scenario.sources.diagnose(place, error.to_string(), None))
         };
         validate(scenario).map_err(diagnose)?;
-        let (kinds, topology) =
-            (kinds::of(scenario)?, Topology::new(scenario, inventory, support.is_fresh)?);
+        let kinds = kinds::of(scenario)?;
+        let topology = Topology::new(scenario, inventory, support.is_fresh)?;
         let high = Span(checks::failover_limit(scenario) + Span::secs(MARGIN).0);
         let default =
             SpanRange { low: Span::secs(LENGTHS.0), high: high.max(Span::secs(LENGTHS.1)) };
@@ -148,7 +148,8 @@ impl<'a> Space<'a> {
 
     /// The cells with the same kind of fault on a part of the nodes, the smallest first.
     pub(crate) fn narrower(&self, cell: usize) -> Vec<usize> {
-        let (cells, wide) = (&self.matrix.cells, self.subject(cell));
+        let cells = &self.matrix.cells;
+        let wide = self.subject(cell);
         let is_part = |other: &usize| {
             let narrow = self.subject(*other);
             cells[*other].row == cells[cell].row

@@ -92,10 +92,11 @@ fn explore(
     mut system: impl FnMut(&Schedule) -> Outcome,
 ) -> Exploration {
     let shard = shard.parse().unwrap();
-    let (search, mut all) =
-        (Search::new(space, seed, shard), Exploration::new(space, seed, shard, &[]));
+    let search = Search::new(space, seed, shard);
+    let mut all = Exploration::new(space, seed, shard, &[]);
     while let Some(proposal) = search.next(&all.trials, &[]).filter(|_| all.trials.len() < count) {
-        let (outcome, ended_s) = (system(&proposal.schedule), all.trials.len() as f64);
+        let outcome = system(&proposal.schedule);
+        let ended_s = all.trials.len() as f64;
         all.trials.push(Trial {
             served: None,
             proposal,
@@ -256,8 +257,8 @@ fn shards_split_the_order_and_merge_their_findings() {
 #[test]
 fn parallel_trials_differ_unless_several_runs_are_needed() {
     let space = space(STORE);
-    let (trials, mut running) =
-        (explore(space, 1, "1/1", 1, |_| failed(Code::Duplicate)).trials, vec![]);
+    let trials = explore(space, 1, "1/1", 1, |_| failed(Code::Duplicate)).trials;
+    let mut running = vec![];
     for _ in 0..4 {
         running.push(Search::new(space, 1, Shard::default()).next(&trials, &running).unwrap());
     }
@@ -270,7 +271,8 @@ fn parallel_trials_differ_unless_several_runs_are_needed() {
 #[test]
 fn running_system_keeps_its_majorities_and_small_groups() {
     let victims = |text: &str| {
-        let (space, mut all) = (space(text), BTreeSet::new());
+        let space = space(text);
+        let mut all = BTreeSet::new();
         for trial in explore(space, 1, "1/1", 220, |_| SURVIVED).trials {
             let plan = space.plan(&trial.proposal.schedule).unwrap();
             for at in plan.changes() {
@@ -472,7 +474,8 @@ fn groups_with_a_common_caller_fail_at_once_first() {
 
 #[test]
 fn candidate_without_a_verdict_is_dropped_and_new_finding_is_confirmed_first() {
-    let (space, mut runs) = (space(STORE), 0);
+    let space = space(STORE);
+    let mut runs = 0;
     let search = explore(space, 1, "1/1", 60, |schedule| match schedule.steps.first() {
         Some(step) if step.length < Span::secs(2) => {
             Outcome::Inconclusive(Doubt::Unmeasured, "short".into())

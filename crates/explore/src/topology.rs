@@ -82,7 +82,8 @@ impl Topology {
                 all.into_iter().chain(dependencies(scenario, |_, group| group.is_some())).collect();
             return Ok(Topology { groups, subjects, named: BTreeSet::new() });
         };
-        let (mut subjects, mut named) = (vec![], BTreeSet::new());
+        let mut subjects = vec![];
+        let mut named = BTreeSet::new();
         for entry in &entries.value {
             let name = entry.strip_suffix("/all").unwrap_or(entry);
             // With one group, its roles have no prefix.
@@ -255,8 +256,8 @@ fn groups(scenario: &Scenario, inventory: &Inventory) -> Groups {
 }
 
 fn zone(inventory: &Inventory, name: &str) -> Subject {
-    let (label, alternatives) =
-        (format!("zone {name}"), vec![inventory.in_zone(name).cloned().collect()]);
+    let label = format!("zone {name}");
+    let alternatives = vec![inventory.in_zone(name).cloned().collect()];
     Subject { label, selection: json!({"zone": name}), role: Role::Zone, alternatives }
 }
 
@@ -269,7 +270,8 @@ fn subjects(
     let everything: Vec<NodeId> = inventory.ids().cloned().collect();
     let has_leader = scenario.can_find_leader(None) && everything.len() > 1;
     let workload_group = scenario.workload.as_ref().and_then(|workload| workload.group.as_deref());
-    let (is_uniform, mut all) = (groups.len() == 1, vec![]);
+    let is_uniform = groups.len() == 1;
+    let mut all = vec![];
     let whole = |label: String, selection, nodes: &[NodeId]| {
         let subject =
             Subject { label, selection, role: Role::Group, alternatives: vec![nodes.to_vec()] };

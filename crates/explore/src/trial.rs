@@ -144,7 +144,8 @@ impl Failure {
 /// heal.
 fn served(run: &Run) -> Option<f64> {
     let fault = run.record.faults.first()?;
-    let (from, heal) = (fault.injected.as_ref()?.effective, fault.healed.as_ref()?.issued);
+    let from = fault.injected.as_ref()?.effective;
+    let heal = fault.healed.as_ref()?.issued;
     let mut kinds = BTreeMap::<_, [f64; 2]>::new();
     for operation in run
         .record

@@ -136,7 +136,8 @@ pub fn plain() -> Result<ClientConfig, Error> {
 
 /// Reads a PEM file with at least one certificate.
 pub(crate) fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, Error> {
-    let (text, path) = (read(file)?, file.to_path_buf());
+    let text = read(file)?;
+    let path = file.to_path_buf();
     match CertificateDer::pem_slice_iter(&text).collect::<Result<Vec<_>, _>>() {
         Err(source) => Err(Error::InvalidCertificate { path, source }),
         Ok(chain) if !chain.is_empty() => Ok(chain),

@@ -74,7 +74,8 @@ pub(super) fn allocate(options: &Options, fronts: &Fronts) -> Result<Addresses, 
 fn draw(options: &Options) -> Addresses {
     // Three consecutive networks outside 127.0, which other programs use. The ports are below the kernel's ephemeral
     // range.
-    let (x, y) = (rand::random_range(1..=254u8), rand::random_range(0..=251u8));
+    let x = rand::random_range(1..=254u8);
+    let y = rand::random_range(0..=251u8);
     let base = rand::random_range(10_000..30_000u16);
     let address = |network: u8, node: usize, port: usize| {
         let host = u8::try_from(node + 1).unwrap_or(u8::MAX);

@@ -114,7 +114,8 @@ impl LocalNode {
             self.terminate(&mut state, Life::Stopped).await?;
             state.life = Some(Life::Stopped);
         }
-        (state.version, state.deployed) = (version.clone(), Some(launch));
+        state.version = version.clone();
+        state.deployed = Some(launch);
         Ok(())
     }
 
@@ -139,7 +140,8 @@ impl LocalNode {
         if state.is_exit_expected.load(Ordering::Acquire) || state.ready && exit.is_none() {
             return None;
         }
-        let (log, log_end) = (self.launch.log.clone(), log_end(&self.launch.log, state.log_from));
+        let log = self.launch.log.clone();
+        let log_end = log_end(&self.launch.log, state.log_from);
         Some(NodeError::Down { exit, log, log_end }.to_string())
     }
 
@@ -188,8 +190,10 @@ impl LocalNode {
 
     /// Reports the end of the process when it happens.
     fn watch(&self, mut process: Process, is_exit_expected: Arc<AtomicBool>) {
-        let (notices, node) = (self.notices.clone(), self.launch.node.clone());
-        let (roster, listeners) = (self.roster.clone(), self.listeners.clone());
+        let notices = self.notices.clone();
+        let node = self.launch.node.clone();
+        let roster = self.roster.clone();
+        let listeners = self.listeners.clone();
         runtime::spawn(async move {
             let exit = process.wait().await;
             listeners.update(&node);
@@ -257,7 +261,9 @@ impl LocalNode {
 
     async fn terminate(&self, state: &mut State, life: Life) -> Result<(), TargetError> {
         state.is_exit_expected.store(true, Ordering::Release);
-        let (roster, node, root) = (&self.roster, &self.launch.node, state.root());
+        let roster = &self.roster;
+        let node = &self.launch.node;
+        let root = state.root();
         state.ended = roster.with_members_of(node, |all| all).await;
         match life {
             Life::Evicted | Life::Stopped => {
@@ -298,7 +304,8 @@ impl LocalNode {
     }
 
     fn not_ready(&self, state: &State, cause: NotReady) -> TargetError {
-        let (command, log) = (self.launch_of(state).argv.join(" "), self.launch.log.clone());
+        let command = self.launch_of(state).argv.join(" ");
+        let log = self.launch.log.clone();
         let log_end = log_end(&log, state.log_from);
         TargetError::of_node(
             &self.launch.node,

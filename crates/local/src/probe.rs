@@ -55,7 +55,8 @@ pub(super) async fn measure(
         // Avoid lingering sockets after the close. An error here does not matter.
         let _ = (end.set_nodelay(true), end.set_zero_linger());
     }
-    let ((near_in, near_out), (far_in, far_out)) = (near.into_split(), far.into_split());
+    let (near_in, near_out) = near.into_split();
+    let (far_in, far_out) = far.into_split();
     let (a, b) =
         tokio::join!(one_way(forward, near_out, far_in), one_way(reverse, far_out, near_in));
     vec![a, b]
@@ -128,7 +129,8 @@ fn first_byte(link: Link) -> Duration {
 }
 
 fn delayed(request: &LinkRequest, took: Duration) -> Measurement {
-    let (latency, jitter) = (request.link.latency.0, request.link.jitter.0);
+    let latency = request.link.latency.0;
+    let jitter = request.link.jitter.0;
     if latency.is_zero() && jitter.is_zero() {
         return request.finding(true, format!("data arrived after {}", ms(took)));
     }
@@ -155,7 +157,8 @@ async fn burst(
     };
     let count = async {
         let mut buffer = vec![0; 64 << 10];
-        let (mut started_at, mut bytes) = (None, 0_usize);
+        let mut started_at = None;
+        let mut bytes = 0_usize;
         let read_timeout = request.link.latency.0 + request.link.jitter.0 + BURST;
         while let Ok(Ok(read @ 1..)) = timeout(read_timeout, into.read(&mut buffer)).await {
             bytes += read;

@@ -71,7 +71,8 @@ impl RunningTarget {
         };
         let mut ports = self.switchboard.faulted_ports();
         ports.extend(replaced.iter().flat_map(Links::ports).cloned());
-        let (mut idle, mut due) = (vec![], vec![]);
+        let mut idle = vec![];
+        let mut due = vec![];
         for peer in self.peers().filter(|peer| *peer != this) {
             let whole = both_ways(&peer, None);
             if is_unchanged(&whole) { &mut idle } else { &mut due }.push(whole);
@@ -168,7 +169,8 @@ async fn port_open(
 ) -> (Measurement, bool) {
     let started_at = Instant::now();
     let answer = timeout(CONNECT, node.meter.probe(*address)).await;
-    let (took, is_open) = (ms(started_at.elapsed()), !matches!(answer, Ok(Err(_))));
+    let took = ms(started_at.elapsed());
+    let is_open = !matches!(answer, Ok(Err(_)));
     let finding = match answer {
         Ok(Ok(_)) => confirmed(format!("connection accepted after {took}")),
         Ok(Err(e)) if !can_start => {
@@ -233,7 +235,8 @@ mod tests {
     async fn verdict(request: Link, done: Link) -> (String, bool) {
         let folder = tempfile::tempdir().unwrap();
         let target = target(folder.path());
-        let (n1, n2) = (Peer::Node("n1".into()), Peer::Node("n2".into()));
+        let n1 = Peer::Node("n1".into());
+        let n2 = Peer::Node("n2".into());
         let links = Links { from: [(n1.clone(), request)].into(), ..Links::default() };
         target.switchboard.set(&"n2".into(), &links);
         target.switchboard.sabotage(&n1, &n2, done);
@@ -282,7 +285,8 @@ mod tests {
     async fn link_with_a_fault_after_its_heal_is_unproven() {
         let folder = tempfile::tempdir().unwrap();
         let target = target(folder.path());
-        let (n1, n2) = (Peer::Node("n1".into()), Peer::Node("n2".into()));
+        let n1 = Peer::Node("n1".into());
+        let n2 = Peer::Node("n2".into());
         let cut = Links { from: [(n1.clone(), Link::CUT)].into(), ..Links::default() };
         for injection_is_proven in [false, true] {
             target.set_links(&"n2".into(), &cut);

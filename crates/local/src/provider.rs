@@ -33,7 +33,8 @@ impl Provider for LocalProvider {
             return Err(TargetError::NotBuilt(request.scenario.target.kind()).into());
         };
         let platform = Arc::new(Machine(spec.clone()));
-        let (inventory, groups) = (spec.inventory(), spec.members());
+        let inventory = spec.inventory();
+        let groups = spec.members();
         Ok(Inspection { inventory, groups, platform, notes: vec![], keeps_data: false })
     }
 }

@@ -50,7 +50,9 @@ impl Storage for Local {
         _: bool,
     ) -> BoxFuture<'a, Result<Option<String>, TargetError>> {
         // The nodes of a copy have no addresses while it is restored.
-        let (options, target, none) = (&self.options, self.handle.up().ok(), Default::default());
+        let options = &self.options;
+        let target = self.handle.up().ok();
+        let none = Default::default();
         let addresses = target.as_ref().map_or(&none, |target| &target.addresses);
         let hosts = &target.as_ref().map(|target| target.hosts.clone()).unwrap_or_default();
         let values = Values { options, addresses, hosts, data: &options.data.join(node.as_str()) };
@@ -67,7 +69,8 @@ impl Storage for Local {
         Box::pin(async move {
             self.handle.up()?.node(node)?;
             let folders = [(format!("{node}/{{data}}"), self.options.data.join(node.as_str()))];
-            let (marks, destroys) = (marks.clone(), destroys.is_some());
+            let marks = marks.clone();
+            let destroys = destroys.is_some();
             let task = tokio::task::spawn_blocking(move || {
                 if destroys {
                     folders[0].1.ancestors().take(2).try_for_each(folders::refuse_mount)?;
@@ -88,7 +91,8 @@ impl Storage for Local {
             let members = self.handle.up()?.node(node)?.roster.members_of(node);
             let pids =
                 Vec::from_iter(members.iter().map(|member| member.pid.as_raw_nonzero().get()));
-            let (output, marks) = (self.options.folder.clone(), marks.clone());
+            let output = self.options.folder.clone();
+            let marks = marks.clone();
             let task = tokio::task::spawn_blocking(move || search_logs_of(&pids, &output, &marks));
             let mut others = task.await.map_err(TargetError::platform)?;
             // The first search has named those in the data folder.

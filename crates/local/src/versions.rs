@@ -78,7 +78,8 @@ impl Local {
         let node = target.node(id).ok()?;
         let state = node.state.lock().await.clone();
         state.process.as_ref()?;
-        let (launch, release) = (node.launch_of(&state).clone(), state.version.combined());
+        let launch = node.launch_of(&state).clone();
+        let release = state.version.combined();
         let files = launch.argv.iter().skip(1).filter(|text| self.is_program_file(text.as_ref()));
         let words = Vec::from_iter(launch.argv.iter().take(1).chain(files).map(String::as_str));
         Some(RunningVersion {
@@ -108,8 +109,8 @@ impl Local {
 
 fn hash(path: &Path) -> Option<String> {
     let file = fs::metadata(path).ok().filter(fs::Metadata::is_file)?;
-    let (key, content) =
-        ((file.dev(), file.ino(), file.ctime(), file.ctime_nsec()), File::open(path).ok()?);
+    let key = (file.dev(), file.ino(), file.ctime(), file.ctime_nsec());
+    let content = File::open(path).ok()?;
     Some(HASHES.lock().entry(key).or_insert_with(|| fingerprint(content)).clone())
 }
 
@@ -122,10 +123,12 @@ fn program(launch: &Launch) -> Option<PathBuf> {
 
 /// Reads the program and the environment of a replaced node from the kernel.
 pub(super) fn prove(state: &State) -> Option<Measurement> {
-    let (launch, pid) = (state.deployed.as_ref()?, state.root()?.as_raw_nonzero());
+    let launch = state.deployed.as_ref()?;
+    let pid = state.root()?.as_raw_nonzero();
     // Servers that set their title overwrite the environment, so only another value refutes.
     let environment = fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();
-    let (environment, release) = (String::from_utf8_lossy(&environment), state.version.combined());
+    let environment = String::from_utf8_lossy(&environment);
+    let release = state.version.combined();
     let changed = environment
         .split_terminator('\0')
         .filter_map(|entry| entry.split_once('='))

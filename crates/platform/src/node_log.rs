@@ -113,7 +113,8 @@ impl NodeLog {
     /// Moves the last part to the front of the file, from the start of a line.
     fn shorten(&mut self) -> io::Result<()> {
         let mut from = self.length - self.limit;
-        let (mut to, mut part) = (0, vec![0; 1 << 20]);
+        let mut to = 0;
+        let mut part = vec![0; 1 << 20];
         let mut at_line = false;
         while from < self.length {
             self.file.seek(SeekFrom::Start(from))?;
@@ -125,7 +126,8 @@ impl NodeLog {
             let mut kept = &part[..read];
             if !at_line {
                 let Some(end) = memchr::memchr(b'\n', kept) else { continue };
-                (kept, at_line) = (&kept[end + 1..], true);
+                kept = &kept[end + 1..];
+                at_line = true;
             }
             self.file.seek(SeekFrom::Start(to))?;
             self.file.write_all(kept)?;

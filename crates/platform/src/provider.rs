@@ -278,6 +278,7 @@ pub fn undefined_port<'a>(
 
 /// Finds a file that a scenario names: in the scenario's folder, or else in the current one.
 pub fn locate(folder: &Path, path: impl AsRef<Path>) -> PathBuf {
-    let (next_to, here) = (folder.join(&path), path.as_ref());
+    let next_to = folder.join(&path);
+    let here = path.as_ref();
     if !next_to.exists() && here.exists() { here.into() } else { next_to }
 }

@@ -38,7 +38,8 @@ pub enum RolloutError {
 
 /// A hash of everything that a reader returns.
 pub fn fingerprint(mut content: impl std::io::Read) -> String {
-    let (mut hash, mut part) = (Sha256::new(), vec![0; 1 << 16]);
+    let mut hash = Sha256::new();
+    let mut part = vec![0; 1 << 16];
     while let Ok(length @ 1..) = content.read(&mut part) {
         hash.update(&part[..length]);
     }

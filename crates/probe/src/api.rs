@@ -103,7 +103,8 @@ impl Api {
         }
         let exchange = async {
             let response = self.send(url.clone()).await?;
-            let (status, now) = (response.status().as_u16(), server_time(&response));
+            let status = response.status().as_u16();
+            let now = server_time(&response);
             let body = web::body(response).await?;
             show_page(url.as_str(), status, body.as_deref());
             Ok::<_, reqwest::Error>((status, now, body))

@@ -55,7 +55,8 @@ impl Instances {
             return;
         }
         let age = start.and_then(|start| now.duration_since(start).try_into().ok());
-        let (first_seen, age_when_seen) = (Instant::now(), age.unwrap_or_default());
+        let first_seen = Instant::now();
+        let age_when_seen = age.unwrap_or_default();
         self.0.insert(labels.clone(), Instance { is_firing, start, first_seen, age_when_seen });
     }
 

@@ -29,8 +29,10 @@ struct Sources {
 impl Sources {
     fn resolve(query: &str, rules: &[Rule], depth: usize) -> Sources {
         let selection = Selection::parse(query);
-        let (mut metrics, mut selectors) = (BTreeSet::new(), BTreeSet::new());
-        let (mut ranges, mut evaluation) = (vec![], Duration::ZERO);
+        let mut metrics = BTreeSet::new();
+        let mut selectors = BTreeSet::new();
+        let mut ranges = vec![];
+        let mut evaluation = Duration::ZERO;
         for (metric, selector) in
             BTreeSet::from_iter(selection.metrics.iter().zip(&selection.selectors))
         {

@@ -139,7 +139,8 @@ fn to_reading(query: &str, data: QueryResult) -> Result<Reading, Error> {
             return Err(Error::NotANumber);
         }
     };
-    let (mut numbers, mut unknown) = (vec![], None);
+    let mut numbers = vec![];
+    let mut unknown = None;
     for value in all {
         // Prometheus writes `+Inf`.
         match value.map(|(_, text)| (text.trim_start_matches('+').parse::<f64>(), text)) {

@@ -26,7 +26,8 @@ impl Selection {
     pub fn parse(query: &str) -> Selection {
         let mut selection = Selection::default();
         let text = without_strings(query);
-        let (mut rest, mut previous) = (text.trim_start(), "");
+        let mut rest = text.trim_start();
+        let mut previous = "";
         let is_name = |c: char| c.is_alphanumeric() || matches!(c, '_' | ':' | '.');
         while let Some(first) = rest.chars().next() {
             let length_through = |end: char| rest.find(end).map_or(rest.len(), |at| at + 1);
@@ -105,7 +106,9 @@ fn is_one_of(word: &str, keywords: &[&str]) -> bool {
 
 /// Replaces quoted text and comments by as many spaces as they have bytes.
 fn without_strings(query: &str) -> String {
-    let (mut text, mut end, mut is_escaped) = (String::new(), None, false);
+    let mut text = String::new();
+    let mut end = None;
+    let mut is_escaped = false;
     for c in query.chars() {
         match (end, c) {
             (None, '"' | '\'' | '`') => end = Some(c),

@@ -47,7 +47,8 @@ impl Port {
 impl Probe for Port {
     fn sample(&self) -> BoxFuture<'_, Result<Reading, Error>> {
         Box::pin(async {
-            let (address, started_at) = (&self.address, Instant::now());
+            let address = &self.address;
+            let started_at = Instant::now();
             let value = match timeout(self.timeout, TcpStream::connect(address)).await {
                 Ok(Ok(stream)) => {
                     self.close(stream, started_at.elapsed());

@@ -69,7 +69,9 @@ mod tests {
             ("b", false, Grade::WrongPass),
             ("c", false, Grade::Right),
         ] {
-            let (commit, drill, reason) = (commit.into(), "d".into(), String::new());
+            let commit = commit.into();
+            let drill = "d".into();
+            let reason = String::new();
             Attempt { commit, is_busy, drill, grade, reason }.save(&file);
         }
         let all = read(&file);

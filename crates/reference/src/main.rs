@@ -70,8 +70,8 @@ fn main() -> ExitCode {
         return ExitCode::SUCCESS;
     }
     let log = repository().join(run::RESULTS).join("attempts.jsonl");
-    let (commit, earlier) =
-        (options.score.clone().unwrap_or_else(attempts::commit), attempts::read(&log));
+    let commit = options.score.clone().unwrap_or_else(attempts::commit);
+    let earlier = attempts::read(&log);
     // Changed files may have changed again, so their attempts say nothing.
     let skipped = if commit.ends_with(attempts::CHANGED) && options.score.is_none() {
         earlier.len()
@@ -97,7 +97,8 @@ fn main() -> ExitCode {
 
 /// Prints the table of first attempts, and what became of those that were not right. Succeeds if all were.
 fn print_score(drills: &[Drill], all: &[Attempt], commit: &str, is_busy: bool) -> ExitCode {
-    let (mut grades, mut others) = (vec![], String::new());
+    let mut grades = vec![];
+    let mut others = String::new();
     for drill in drills {
         let own = attempts::since(all, commit, is_busy, &drill.to_string());
         grades.push((drill.place, own.first().map_or(Grade::NotRun, |first| first.grade)));

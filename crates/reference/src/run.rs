@@ -139,7 +139,8 @@ fn observe(
     let report = results.join("report.json");
     command.arg("--out").arg(&results).arg("--json").arg(&report);
     let mut firedrill = home.start_command(command);
-    let (started_at, mut pauses) = (Instant::now(), is_busy.then(Pauses::start));
+    let started_at = Instant::now();
+    let mut pauses = is_busy.then(Pauses::start);
     while firedrill.child.try_wait().unwrap().is_none() {
         if started_at.elapsed() > TIMEOUT {
             firedrill.signal(Signal::KILL);

@@ -179,8 +179,8 @@ fn hidden_paths<'a>(run: &'a Run, blame: &Blame, victims: &BTreeSet<&NodeId>) ->
             })
     };
     starts.retain(|node| !victims.contains(node) && !is_peer(node));
-    let (mut open, mut found) =
-        (VecDeque::from_iter(starts.iter().map(|node| vec![*node])), vec![]);
+    let mut open = VecDeque::from_iter(starts.iter().map(|node| vec![*node]));
+    let mut found = vec![];
     while let Some(path) = open.pop_front() {
         let own = routes.iter().filter(|route| route.caller.node() == path.last().copied());
         for (server, port) in own.filter_map(|route| Some((route.server.node()?, route.port))) {

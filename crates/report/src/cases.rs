@@ -38,9 +38,11 @@ pub(super) fn render(
     colour: Colour,
 ) -> Vec<String> {
     let is_failed = |case: &&CaseReport| case.status == Status::Fail;
-    let (mut logs, mut told, mut out) = (&run.log_lines[..], BTreeSet::new(), vec![]);
-    let (failures, mut examples) =
-        (cases.iter().filter(|case| is_failed(case)).count(), BTreeSet::new());
+    let mut logs = &run.log_lines[..];
+    let mut told = BTreeSet::new();
+    let mut out = vec![];
+    let failures = cases.iter().filter(|case| is_failed(case)).count();
+    let mut examples = BTreeSet::new();
     // Next to a failure, the cases without a verdict matter little.
     if room.is_some() && failures > 0 {
         out.extend(
@@ -98,13 +100,15 @@ fn keep_end_of_output(parts: &mut [Part; 4], room: usize) {
 /// Takes as many whole texts as fit. Evidence and logs take turns, because either may have the cause.
 fn fit(parts: [Part; 4], room: usize) -> Vec<String> {
     let total: usize = parts.iter().flatten().map(Vec::len).sum();
-    let (mut left, mut counts) = (if total > room { room.saturating_sub(1) } else { room }, [0; 4]);
+    let mut left = if total > room { room.saturating_sub(1) } else { room };
+    let mut counts = [0; 4];
     let order =
         [(0, usize::MAX), (1, 2), (2, 2), (3, usize::MAX), (1, usize::MAX), (2, usize::MAX)];
     for (part, most) in order {
         while let Some(text) = parts[part].get(counts[part]).filter(|_| counts[part] < most) {
             let Some(rest) = left.checked_sub(text.len()) else { break };
-            (left, counts[part]) = (rest, counts[part] + 1);
+            left = rest;
+            counts[part] = counts[part] + 1;
         }
     }
     let taken =

@@ -31,7 +31,9 @@ fn state(condition: &Condition, is_victim: bool) -> Option<NodeState> {
     let Condition { life, links, machine, .. } = condition;
     let Links { from, to, confined, .. } = links.on_any_port();
     let has_cuts = confined || from.values().chain(to.values()).any(is_cut);
-    let (links, commands, calls) = (Links::default(), BTreeSet::new(), Default::default());
+    let links = Links::default();
+    let commands = BTreeSet::new();
+    let calls = Default::default();
     let is_indirect = Condition { links, commands, calls, ..condition.clone() }.is_healthy();
     match life {
         // The steps of a deploy say when a node was down.

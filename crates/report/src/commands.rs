@@ -46,7 +46,8 @@ pub(super) fn repeat(run: &RunReport) -> Vec<String> {
 /// The overrides as command-line options, and the secrets that the user has to provide again, because the record does
 /// not contain them.
 fn repeat_options(set: &[String]) -> (String, Vec<String>) {
-    let (mut options, mut missing) = (String::new(), vec![]);
+    let mut options = String::new();
+    let mut missing = vec![];
     for set in set {
         let set = one_line(set);
         let (path, value) = set.split_once('=').unwrap_or((&set, ""));

@@ -154,7 +154,8 @@ impl Coverage {
                 }
                 Part { kind, name: name.into(), selector: selector.into(), results }
             };
-        let (groups, mut parts) = (groups(run), vec![]);
+        let groups = groups(run);
+        let mut parts = vec![];
         for (name, selector, nodes) in &groups {
             parts.push(part(PartKind::Group, name, selector, &|fault| {
                 let node =

@@ -255,7 +255,8 @@ fn reasons<'a>(
     }
     let mut counts: Vec<(String, u64)> = counts.into_iter().map(|(r, n)| (r.into(), n)).collect();
     counts.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
-    let (mut rank, mut requests) = (0, BTreeSet::new());
+    let mut rank = 0;
+    let mut requests = BTreeSet::new();
     counts.retain(|(error, _)| {
         rank += 1;
         let is_first = request(error).is_some_and(|request| requests.insert(request.to_string()));

@@ -180,7 +180,8 @@ fn outage_of_clients(
         let Some(other) = key_figures::other_recovery(case) else { continue };
         figure.at_least |= other.at_least;
         if other.value >= figure.value {
-            (figure.value, figure.resolution) = (other.value, other.resolution);
+            figure.value = other.value;
+            figure.resolution = other.resolution;
             other_note = Some(match case.kind {
                 CaseKind::Check => "until the last subscriber received again",
                 _ => "the time of the restore",
@@ -320,7 +321,8 @@ fn availability(report: &RunReport, figures: &KeyFigures, judged: &[Judged]) -> 
     let (value, note) =
         match (figures.get(Metric::Availability).zip(report.operations.as_ref()), lowest) {
             (Some((figure, all)), _) => {
-                let (ok, due) = (count(all.ok), count(all.invoked + all.dropped));
+                let ok = count(all.ok);
+                let due = count(all.invoked + all.dropped);
                 (format(figure.value), format!("{ok} of {due} operations succeeded"))
             }
             (None, Some(_)) if report.aborted.is_some() => {
@@ -359,19 +361,25 @@ mod outage_tests {
 
     #[test]
     fn errors_during_a_slow_stop_are_an_outage() {
-        let (mut record, ms) = (fixtures::record(), |ms: u64| Time(ms * 1_000_000));
+        let mut record = fixtures::record();
+        let ms = |ms: u64| Time(ms * 1_000_000);
         let first = record.operations.iter().find(|o| o.outcome.is_ok()).unwrap().clone();
         let operation = |id: u64| {
-            let (at, is_down) = (ms(2_000 + id * 20), (400..450).contains(&id));
+            let at = ms(2_000 + id * 20);
+            let is_down = (400..450).contains(&id);
             let outcome = if is_down { Outcome::Fail("no".into()) } else { first.outcome.clone() };
-            let (returned, stage) = (Some(ms(2_001 + id * 20)), Stage::Load);
+            let returned = Some(ms(2_001 + id * 20));
+            let stage = Stage::Load;
             Operation { id, intended: at, invoked: at, returned, stage, outcome, ..first.clone() }
         };
-        (record.operations, record.dropped) = ((0..1_500).map(operation).collect(), vec![]);
+        record.operations = (0..1_500).map(operation).collect();
+        record.dropped = vec![];
         record.header.workload.rate = "50/s".parse().unwrap();
         record.load = Some(LoadSpan { began: ms(2_000), ended: Some(ms(32_000)) });
         let stop = record.faults[0].injected.as_mut().unwrap();
-        (stop.issued, stop.effective, stop.measured) = (ms(10_000), ms(11_100), ms(11_100));
+        stop.issued = ms(10_000);
+        stop.effective = ms(11_100);
+        stop.measured = ms(11_100);
         let report = RunReport::judged(&record.into(), &[], &[], None, |_| Judgement::of(vec![]));
         let Headline { value, note, .. } = &report.headlines[0];
         assert!(

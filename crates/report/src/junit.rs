@@ -254,7 +254,8 @@ mod tests {
 
     #[test]
     fn names_do_not_depend_on_seed_or_time() {
-        let (mut other, run) = (fixtures::failed(), fixtures::failed());
+        let mut other = fixtures::failed();
+        let run = fixtures::failed();
         other.seed = Some(7);
         other.began = Some("2030-01-01T00:00:00Z".into());
         let names = |run| parsed(&[run]).test_suites[0].test_cases.clone();

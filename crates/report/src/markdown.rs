@@ -19,7 +19,8 @@ pub fn render(runs: &[RunReport]) -> String {
             .map(|(_, ms)| format!("{prefix}{}", super::layout::millis(*ms)))
             .collect();
         let seed = run.seed.map(|s| s.to_string()).unwrap_or_default();
-        let (mark, word) = (mark(run.verdict), run.verdict.name());
+        let mark = mark(run.verdict);
+        let word = run.verdict.name();
         out += &format!(
             "| {} | {mark} {word} | {} | {seed} |\n",
             escape_cell(name),
@@ -61,7 +62,8 @@ fn details(run: &RunReport, name: &str) -> String {
         );
     }
     for entry in &run.not_tested {
-        let (name, text) = (escape_cell(name), escape_cell(&entry.describe()));
+        let name = escape_cell(name);
+        let text = escape_cell(&entry.describe());
         out += &format!("\n:information_source: **{name}**, not tested: {text}\n");
     }
     for note in &run.notes {

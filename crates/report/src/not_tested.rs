@@ -63,7 +63,8 @@ mod tests {
     use crate::{fixtures, json, junit, markdown};
 
     fn passed(accepted: bool) -> RunReport {
-        let (code, summary) = ("unsynced-writes".into(), "a loss of power".into());
+        let code = "unsynced-writes".into();
+        let summary = "a loss of power".into();
         let not_tested = vec![NotTestedReport { code, summary, accepted }];
         RunReport { not_tested, ..fixtures::passed() }
     }

@@ -20,7 +20,8 @@ pub(super) fn lines(operations: &Operations) -> Vec<String> {
     let text = format!("{}{}", parts.join(", "), available.unwrap_or_default());
     let mut lines = wrap("operations  ", &text);
     for kind in &operations.kinds {
-        let (ok, all) = (count(kind.ok), count(kind.invoked));
+        let ok = count(kind.ok);
+        let all = count(kind.invoked);
         let p99 = kind.latency_ms.map(|l| format!(", p99 {}", millis(l.p99))).unwrap_or_default();
         lines.extend(wrap(
             &" ".repeat(12),

@@ -135,7 +135,8 @@ fn headlines(run: &RunReport) -> Vec<String> {
     let text = all.collect::<Vec<_>>().join("; ");
     let mut lines = if text.is_empty() { vec![] } else { wrap("figures     ", &one_line(&text)) };
     for region in &run.regions {
-        let ([outage, share, _, p99], name) = (region.cells(), one_line(&region.name));
+        let [outage, share, _, p99] = region.cells();
+        let name = one_line(&region.name);
         lines.extend(wrap(
             "region      ",
             &format!("{name}: outage {outage}; availability {share}; p99 {p99}"),
@@ -405,13 +406,15 @@ mod tests {
 
     #[test]
     fn one_failure_fits_on_a_screen_however_much_it_has_to_tell() {
-        let (mut run, long) = (fixtures::failed(), "many words ".repeat(90));
+        let mut run = fixtures::failed();
+        let long = "many words ".repeat(90);
         run.cases.retain(|case| case.status == Status::Fail);
         let lines = ["written", "vanished"].map(|label| (label.into(), long.clone())).into();
         run.cases[0].blame = Some(crate::BlameReport { lines, ..Default::default() });
-        (run.cases[0].evidence, run.cases[0].example) =
-            (vec![format!("{long}."); 40], vec![long.clone(); 2]);
-        (run.log_lines, run.cases[0].summary) = (vec![long.clone(); 3], long);
+        run.cases[0].evidence = vec![format!("{long}."); 40];
+        run.cases[0].example = vec![long.clone(); 2];
+        run.log_lines = vec![long.clone(); 3];
+        run.cases[0].summary = long;
         let [short, full] = [Detail::Problems, Detail::Figures]
             .map(|detail| render(&[run.clone()], detail, Colour::No));
         assert!(short.lines().count() <= SCREEN && short.contains("vanished"), "{short}");
@@ -452,7 +455,9 @@ mod tests {
     fn unproven_and_missing_faults_are_marked() {
         let mut run = fixtures::passed();
         let mut never = run.faults[0].clone();
-        (never.id, never.injected, never.healed) = (1, None, None);
+        never.id = 1;
+        never.injected = None;
+        never.healed = None;
         run.faults.push(never);
         run.faults[0].injected.as_mut().unwrap().unproven = Some("n1 still answers".into());
         let text = timeline(&run);

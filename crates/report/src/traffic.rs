@@ -97,7 +97,8 @@ pub(crate) fn routes(period: Period) -> Rows {
 
 /// A row for each node, in the order of the inventory.
 pub(crate) fn nodes(run: &Run) -> Rows {
-    let (all, mut totals) = (run.traffic.all(), BTreeMap::<&NodeId, Volume>::new());
+    let all = run.traffic.all();
+    let mut totals = BTreeMap::<&NodeId, Volume>::new();
     for (route, volume) in all.flows() {
         let reversed = Volume::new(volume.connections, 0, volume.received, volume.sent);
         for (party, volume) in [(&route.caller, volume), (&route.server, reversed)] {
@@ -119,7 +120,8 @@ pub(crate) fn nodes(run: &Run) -> Rows {
 
 /// Says why nodes were not measured, if there are any.
 pub(crate) fn unmeasured(run: &Run) -> Option<String> {
-    let (header, all) = (&run.record.header, run.traffic.all());
+    let header = &run.record.header;
+    let all = run.traffic.all();
     let count = header.inventory.ids().filter(|node| !all.measures(node)).count();
     let reason = match header.target.as_str() {
         "kubernetes" => "a pod is measured only while it has a network agent",

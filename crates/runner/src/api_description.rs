@@ -34,8 +34,8 @@ pub fn load(source: &str) -> Result<Document, ApiError> {
     let location =
         Url::from_file_path(std::path::absolute(source).map_err(unreadable)?).map_err(invalid)?;
     Document::load(location, &mut |url, limit| {
-        let (file, mut bytes) =
-            (File::open(url.to_file_path().map_err(invalid)?).map_err(unreadable)?, vec![]);
+        let file = File::open(url.to_file_path().map_err(invalid)?).map_err(unreadable)?;
+        let mut bytes = vec![];
         file.take(limit as u64 + 1).read_to_end(&mut bytes).map_err(unreadable)?;
         Ok(bytes)
     })

@@ -40,7 +40,8 @@ pub fn checks(
 pub(crate) fn load(scenario: &mut Scenario, file: &Path) -> Result<(), InvalidScenario> {
     let sources = scenario.sources.clone();
     for (_, place, check) in checks(scenario) {
-        let (next_to, here) = (file.with_file_name(&check.baseline), Path::new(&check.baseline));
+        let next_to = file.with_file_name(&check.baseline);
+        let here = Path::new(&check.baseline);
         let path = if !next_to.exists() && here.exists() { here } else { &next_to };
         let baseline = read(path).map_err(|error| {
             let help = format!("write it with `firedrill baseline RUN... -o {}`", quote_path(path));

@@ -40,7 +40,8 @@ pub(crate) fn check_unread(scenario: &Path) -> Result<(), ConfigError> {
             let name = format!("{}:{}:{}", config.name, place.line, place.column);
             return Err(unknown_rules(name, message));
         } else if config.has_rules() {
-            let (name, source) = (config.name, UnreadRules.into());
+            let name = config.name;
+            let source = UnreadRules.into();
             return Err(ConfigError { name, source, is_named: false });
         }
     }

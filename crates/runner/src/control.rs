@@ -72,7 +72,8 @@ pub struct Injection {
 
 /// Creates the channel for the commands of one or several consecutive drills.
 pub fn channel() -> (Controller, Commands) {
-    let (stop, (sender, injections)) = (Stop::default(), mpsc::unbounded_channel());
+    let stop = Stop::default();
+    let (sender, injections) = mpsc::unbounded_channel();
     let (request_sender, requests) = mpsc::unbounded_channel();
     let controller =
         Controller { stop: stop.clone(), injections: sender, requests: request_sender };

@@ -78,7 +78,8 @@ impl Signer<'_> {
             };
             self.run_authority.insert(authority).sign(host, other_names, self.lifetime)?
         };
-        let (chain, key) = (identity.chain, identity.key);
+        let chain = identity.chain;
+        let key = identity.key;
         Ok(DecryptedHost { name: host.into(), chain, key, authorities: trusted })
     }
 

@@ -83,7 +83,8 @@ mod tests {
 
     #[test]
     fn early_writes_first_errors_and_slow_operations_outlast_many_reads() {
-        let (exchanges, folder) = (Exchanges::default(), tempfile::tempdir().unwrap());
+        let exchanges = Exchanges::default();
+        let folder = tempfile::tempdir().unwrap();
         for id in 0..30_000 {
             let value = if id == 100 { "v".into() } else { String::new() };
             let outcome = match id {

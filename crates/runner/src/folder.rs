@@ -48,7 +48,8 @@ pub(crate) fn create(prepared: &Prepared, out: &Path, binary: &Path) -> Result<R
     let baselines = baseline::copies(&prepared.scenario);
     if !baselines.is_empty() {
         // Not redacted, because a short secret could match a number.
-        let (path, text) = (folder.join(baseline::FILE), serde_json::to_string(&baselines));
+        let path = folder.join(baseline::FILE);
+        let text = serde_json::to_string(&baselines);
         files::write(&path, text.map_err(not_json)?).map_err(Error::write(&path))?;
     }
     write(PLAN_FILE, &serde_json::to_string_pretty(&prepared.plan).map_err(not_json)?)?;

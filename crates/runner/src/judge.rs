@@ -47,7 +47,8 @@ pub(crate) fn after_drill(
     let mut report = match &run {
         Some(Ok(run)) => {
             let checks = assemble::checks(&prepared.scenario);
-            let (accepted, folder) = (&prepared.scenario.accept, Some(display_path(&paths.folder)));
+            let accepted = &prepared.scenario.accept;
+            let folder = Some(display_path(&paths.folder));
             let report = RunReport::judged(run, &checks, accepted, folder, |analysis| {
                 let budget = Budget::default();
                 check::judge_analyzed(run, analysis, &checks, budget, &|_| None, &early_cases)

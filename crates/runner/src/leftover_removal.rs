@@ -22,8 +22,8 @@ impl Job {
     /// The scenario of the run. If secrets were removed from its copy, the original has them.
     fn scenario(&self, run: &Path) -> Result<Scenario, Cause> {
         let read = |path: &Path| -> Result<Scenario, Cause> {
-            let (source, set) =
-                (firedrill_record::history::encoding::read(path)?, folder::overrides(run)?);
+            let source = firedrill_record::history::encoding::read(path)?;
+            let set = folder::overrides(run)?;
             let mut scenario = prepare::parse_for_cleanup(&self.file, &source, &set)?;
             let kinds = scenario.targets.iter().map(|target| target.kind());
             if let Some(kind) = kinds.into_iter().find(|kind| kind.to_string() == self.target) {
@@ -53,8 +53,8 @@ fn granted(run: &Path) -> Result<Vec<Key>, Cause> {
 impl Runner {
     /// Removes what this file in a run's folder describes.
     pub async fn remove_leftovers(&self, file: &Path) -> Result<(), Cause> {
-        let (job, folder): (Job, _) =
-            (serde_json::from_slice(&fs::read(file)?)?, file.with_file_name(""));
+        let job: Job = serde_json::from_slice(&fs::read(file)?)?;
+        let folder = file.with_file_name("");
         let scenario = job.scenario(&folder)?;
         let other = |target| OtherTarget::new(self.clone(), &scenario, &job.file, target);
         let source = other(scenario.target.value.clone());
@@ -88,7 +88,8 @@ impl Runner {
         addresses.iter().for_each(|(node, endpoints)| _ = book.write(node, endpoints.clone()));
         let is_running = !scenario.target.is_created();
         // Faults may have changed the addresses, and forwarded ports have ended with the runner.
-        let (run, folder_of_logs) = (format!("{}-heal", job.run), folder.join("heal"));
+        let run = format!("{}-heal", job.run);
+        let folder_of_logs = folder.join("heal");
         let paths = RunPaths {
             run,
             folder: folder_of_logs.clone(),

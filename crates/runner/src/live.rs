@@ -88,7 +88,8 @@ fn warnings(run: &Run, checks: &[RunCheck], now: Time) -> BTreeMap<u32, String> 
 
 /// Reads the record in a run's folder, and judges it as if it ended `now`. Blocks.
 pub fn snapshot(folder: &Path, scenario: &Scenario, now: Time) -> Option<Snapshot> {
-    let (mut run, all) = (read(folder, now)?, assemble::checks(scenario));
+    let mut run = read(folder, now)?;
+    let all = assemble::checks(scenario);
     let _clock = firedrill_record::history::LoadClock::set(run.record.load.map(|load| load.began));
     let heal_warnings = warnings(&run, &all, now);
     let quick: Vec<RunCheck> = all.iter().filter(|check| is_quick(check)).cloned().collect();
@@ -122,8 +123,9 @@ pub fn snapshot(folder: &Path, scenario: &Scenario, now: Time) -> Option<Snapsho
         html::live_timeline(page).unwrap_or_default()
     };
     let timeline = render(&report, &run);
-    (run.record.faults, run.record.header.inventory, report.recoveries) =
-        (vec![], Inventory::default(), vec![]);
+    run.record.faults = vec![];
+    run.record.header.inventory = Inventory::default();
+    report.recoveries = vec![];
     run.actions.retain(|action| is_public(&action.kind));
     let blind_timeline = if scenario.blind { render(&report, &run) } else { String::new() };
     let ended = report.outages.iter().flatten().filter(|outage| !outage.open);

@@ -46,7 +46,8 @@ enum MarkTime {
 
 /// Writes the marks in a thread of its own, until the returned value is dropped.
 pub(crate) fn write_marks(folder: &Path) -> io::Result<mpsc::Sender<()>> {
-    let (mut marks, logs) = (files::create(&folder.join(MARKS_FILE))?, folder.join("nodes"));
+    let mut marks = files::create(&folder.join(MARKS_FILE))?;
+    let logs = folder.join("nodes");
     let mut counted: BTreeMap<String, (File, usize)> = BTreeMap::new();
     let mut mark = move || -> io::Result<()> {
         let mut lines = BTreeMap::new();
@@ -77,7 +78,8 @@ pub(crate) fn write_marks(folder: &Path) -> io::Result<mpsc::Sender<()>> {
 
 /// Counts the line breaks from the file's position to its end.
 fn count_lines(file: &File) -> io::Result<usize> {
-    let (mut reader, mut lines) = (BufReader::new(file), 0);
+    let mut reader = BufReader::new(file);
+    let mut lines = 0;
     while let part @ [_, ..] = reader.fill_buf()? {
         let length = part.len();
         lines += memchr::memchr_iter(b'\n', part).count();
@@ -90,7 +92,8 @@ fn count_lines(file: &File) -> io::Result<usize> {
 pub(crate) fn search(folder: &Path, Run { record, tests, .. }: &Run, search: &Search) -> Logs {
     let marks = fs::read_to_string(folder.join(MARKS_FILE)).unwrap_or_default();
     let marks = Vec::from_iter(marks.lines().filter_map(|l| serde_json::from_str::<Mark>(l).ok()));
-    let (mut logs, began) = (Logs::default(), record.header.began.parse().unwrap_or_default());
+    let mut logs = Logs::default();
+    let began = record.header.began.parse().unwrap_or_default();
     let has_times = Abilities::of(&record.header.target).has_containers;
     let is_coarse = !has_times && !marks.iter().any(|m| matches!(m.time, MarkTime::Unix { .. }));
     for node in record.header.inventory.ids().map(|node| node.as_str()) {
@@ -99,7 +102,8 @@ pub(crate) fn search(folder: &Path, Run { record, tests, .. }: &Run, search: &Se
         let texts = ends.scan(0, |start, end| Some(&text[std::mem::replace(start, end + 1)..end]));
         let mut own =
             marks.iter().filter_map(|m| Some((*m.lines.get(node)?, m.time.of(record, began)?)));
-        let (mut mark, mut at) = (own.next(), Time::ZERO);
+        let mut mark = own.next();
+        let mut at = Time::ZERO;
         let line = |(number, text)| {
             if has_times {
                 // The lines of a message that the engine has split have no time.

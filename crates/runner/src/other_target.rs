@@ -36,7 +36,8 @@ impl OtherTarget {
         run: &str,
         ask: fn(&OtherTarget, &Request) -> Result<T, Refused>,
     ) -> Result<T, TargetError> {
-        let (this, run) = (self.clone(), run.to_string());
+        let this = self.clone();
+        let run = run.to_string();
         let task = tokio::task::spawn_blocking(move || {
             let OtherTarget { runner, scenario, file } = &this;
             ask(
@@ -76,7 +77,9 @@ impl OtherTarget {
         let plan = plan.map_err(|all| {
             Refused::because(all.iter().map(|error| error.render()).collect::<String>())
         })?;
-        let (file, source, set) = (self.file.display().to_string(), String::new(), vec![]);
+        let file = self.file.display().to_string();
+        let source = String::new();
+        let set = vec![];
         Ok(Prepared {
             generators: vec![],
             file,

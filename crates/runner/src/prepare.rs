@@ -82,7 +82,8 @@ impl Runner {
     ) -> Result<Prepared, InvalidScenario> {
         let invalid = |errors: Vec<Diagnostic>| InvalidScenario::from_diagnostics(file, &errors);
         let mut scenario = read_for_drill(file, overrides)?;
-        let (source, set) = (scenario.sources.text().to_string(), scenario.sources.overrides());
+        let source = scenario.sources.text().to_string();
+        let set = scenario.sources.overrides();
         baseline::load(&mut scenario, file)?;
         read_rates(&mut scenario, file).map_err(invalid)?;
         scenario
@@ -100,7 +101,8 @@ impl Runner {
         let scenario = scenario.match_names(&inventory).with_members(groups);
         let cannot = |node: &NodeId, condition: &Condition| platform.cannot(node, condition);
         let plan = plan::build(&scenario, &inventory, seed, &cannot).map_err(invalid)?;
-        let (file, shaping) = (file.display().to_string(), platform.shaping());
+        let file = file.display().to_string();
+        let shaping = platform.shaping();
         notes.extend(platform.notes(&plan));
         notes.extend(describe_neighbours(&scenario, &plan, &platform.placements()));
         Ok(Prepared {
@@ -124,7 +126,8 @@ pub(crate) fn read_for_drill(
     file: &Path,
     overrides: &Overrides,
 ) -> Result<Scenario, InvalidScenario> {
-    let (config, set) = (overrides.config.as_deref(), &overrides.set);
+    let config = overrides.config.as_deref();
+    let set = &overrides.set;
     check_unread_rules(file, config)?;
     let mut scenario = match &overrides.source {
         Some(source) => parse_scenario(file, source, config, set),
@@ -211,7 +214,8 @@ fn read_rates(scenario: &mut Scenario, file: &Path) -> Result<(), Vec<Diagnostic
         return Ok(());
     };
     let Some(source) = rate.file.clone() else { return Ok(()) };
-    let (next_to, here) = (file.with_file_name(&source.file.value), Path::new(&source.file.value));
+    let next_to = file.with_file_name(&source.file.value);
+    let here = Path::new(&source.file.value);
     let path = if !next_to.exists() && here.exists() { here } else { &next_to };
     let content = std::fs::File::open(path).map_err(|error| error.to_string());
     let read = content.and_then(|content| {

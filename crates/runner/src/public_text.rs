@@ -21,7 +21,8 @@ pub(crate) fn line(text: &str) -> String {
     let has_any = |programs: &[&str]| programs.iter().any(|program| text.contains(program));
     let takes_p = has_any(&["mysql", "mariadb", "mongo", "sshpass", "login"]);
     let takes_a = has_any(&["redis-cli", "valkey-cli"]);
-    let (mut redacted, mut previous) = (String::new(), "");
+    let mut redacted = String::new();
+    let mut previous = "";
     for part in text.split_inclusive(char::is_whitespace) {
         let word = part.trim_end().trim_matches(['"', '\'', '\\', '`', ';', ',', ')', '}']);
         let is_scheme = |word| ["Bearer", "Basic", "Token", "bearer", "token"].contains(&word);

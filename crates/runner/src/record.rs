@@ -24,8 +24,8 @@ impl Recorder {
     pub fn create(folder: &Path, start: &Start) -> Result<Recorder, HistoryError> {
         let path = folder.join(HISTORY_FILE);
         let history = file::Writer::create_filtered(&path, &start.header, scrub_bytes)?;
-        let (run, deliveries) =
-            (run::Writer::create(folder, scrub_bytes)?, deliveries::Writer::new(folder));
+        let run = run::Writer::create(folder, scrub_bytes)?;
+        let deliveries = deliveries::Writer::new(folder);
         Ok(Recorder { history, run, deliveries, run_failure: None })
     }
 

@@ -60,8 +60,8 @@ pub(crate) fn may_be_running(folder: &Path) -> bool {
 
 /// The report of a run whose record is missing, with what its plan says.
 pub(crate) fn without_record(folder: &Path, reason: &str) -> RunReport {
-    let (path, name) =
-        (folder.join(PLAN_FILE), folder.file_name().unwrap_or_default().to_string_lossy());
+    let path = folder.join(PLAN_FILE);
+    let name = folder.file_name().unwrap_or_default().to_string_lossy();
     let plan: Value =
         serde_json::from_slice(&fs::read(&path).unwrap_or_default()).unwrap_or_default();
     let began = folder::started_at(&name)
@@ -76,7 +76,8 @@ pub(crate) fn without_record(folder: &Path, reason: &str) -> RunReport {
 
 /// Reads what a run's folder has, however little that is.
 pub fn read(folder: &Path, options: &CheckOptions) -> Contents {
-    let (stored, mut warnings) = (stored(folder), vec![]);
+    let stored = stored(folder);
+    let mut warnings = vec![];
     let (run, damage) = match find_history(folder).map(|history| Run::read_intact(&history)) {
         Some(Ok((run, damage))) => (Some(run), damage),
         Some(Err(error)) => (None, Some(error)),
@@ -208,7 +209,8 @@ pub(crate) fn complete(folder: &Path) -> Result<Contents, Error> {
 /// Writes the reports of a run after `healer` has applied its journal. Runs no program of the scenario.
 pub fn after_heal(folder: &Path, healer: &str) -> Result<Contents, Error> {
     let mut contents = read(folder, &CheckOptions::without_commands());
-    let (report, left) = (&mut contents.report, unreverted(folder));
+    let report = &mut contents.report;
+    let left = unreverted(folder);
     if left.is_empty() {
         report.notes.push(format!("{healer} restored the target at {:.0}", Timestamp::now()));
     }

@@ -118,9 +118,11 @@ impl Runner {
         let (subscriber, faults) =
             subscribe(|kind| matches!(kind, EventKind::Injecting { .. } | EventKind::Healed(_)));
         options.subscribers.push(subscriber);
-        let (out, mut notes, stop) =
-            (options.out.clone(), options.all_notes(), commands.stop.clone());
-        let (is_strict, end) = (options.is_strict, CancellationToken::new());
+        let out = options.out.clone();
+        let mut notes = options.all_notes();
+        let stop = commands.stop.clone();
+        let is_strict = options.is_strict;
+        let end = CancellationToken::new();
         let drill = async {
             let _ends = end.drop_guard_ref();
             self.drill(prepared, &paths, &permit.registration, options, commands, &mut notifier)
@@ -199,7 +201,8 @@ impl Runner {
         commands: &mut Commands,
         notifier: &mut Notifier,
     ) -> Result<Drilled, Error> {
-        let (notes, tolerated_stall) = (options.all_notes(), options.tolerated_stall);
+        let notes = options.all_notes();
+        let tolerated_stall = options.tolerated_stall;
         let RunOptions { metrics, mut subscribers, on_folder, generators, agents_for, .. } =
             options;
         on_folder.map_or(Ok(()), |hook| hook(&paths.folder))?;
@@ -210,10 +213,11 @@ impl Runner {
         }
         let mut options = assemble::options(prepared, paths)?;
         options.record.notes.extend(notes);
-        (options.load.generators, options.record.tolerated_stall) = (generators, tolerated_stall);
+        options.load.generators = generators;
+        options.record.tolerated_stall = tolerated_stall;
         options.traffic.agents_for = agents_for;
-        let (driver, exchanges) =
-            (assemble::driver(prepared, &paths.run), options.record.exchanges.clone());
+        let driver = assemble::driver(prepared, &paths.run);
+        let exchanges = options.record.exchanges.clone();
         let judgement = options.final_reads.judgement.clone();
         // A strong reference would keep the target alive, because its own tasks emit events.
         let observer = Arc::downgrade(&target);
@@ -254,7 +258,8 @@ impl Runner {
         let processes = Undo::ReapProcesses { run: paths.run.clone() };
         journal.record(vec![Undo::RemoveFolder(paths.data.clone()), processes]).await?;
         fs::create_dir_all(&paths.data).map_err(Error::write(&paths.data))?;
-        let (guard, providers) = (Some(self.binary.clone()), self.providers.clone());
+        let guard = Some(self.binary.clone());
+        let providers = self.providers.clone();
         Ok(Safety { journal: Some(journal), watchdog: Some(watchdog), guard, providers })
     }
 }

@@ -49,9 +49,12 @@ pub fn list(out: &Path) -> Result<Vec<RunSummary>, Error> {
     let version = format!("{}, format {INDEX_FORMAT}", env!("CARGO_PKG_VERSION"));
     let old = serde_json::from_slice::<Index>(&fs::read(out.join(INDEX_FILE)).unwrap_or_default());
     let mut old = old.ok().filter(|index| index.version == version).unwrap_or_default().runs;
-    let (mut index, mut runs, mut has_new) = (Index { version, ..Index::default() }, vec![], false);
+    let mut index = Index { version, ..Index::default() };
+    let mut runs = vec![];
+    let mut has_new = false;
     for entry in entries.flatten().filter(|entry| is_run(&entry.path())) {
-        let (folder, name) = (entry.path(), entry.file_name().to_string_lossy().into_owned());
+        let folder = entry.path();
+        let name = entry.file_name().to_string_lossy().into_owned();
         let file = fs::metadata(folder.join(JSON_FILE)).ok();
         let file = file.or_else(|| fs::metadata(find_history(&folder)?).ok());
         let stamp = file.map(|file| (file.size(), file.ctime(), file.ctime_nsec()));

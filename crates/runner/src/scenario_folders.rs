@@ -41,8 +41,8 @@ pub fn find_scenarios(paths: &[PathBuf], recursive: bool) -> Result<Vec<PathBuf>
 
 /// The subfolders with scenarios that [`scenario_files`] leaves out, sorted by name.
 pub fn skipped_subfolders(paths: &[PathBuf]) -> Vec<PathBuf> {
-    let (mut nested, named) =
-        (vec![], BTreeSet::from_iter(paths.iter().map(|path| real_path(path))));
+    let mut nested = vec![];
+    let named = BTreeSet::from_iter(paths.iter().map(|path| real_path(path)));
     for path in paths.iter().filter(|path| path.is_dir()) {
         // A subfolder that cannot be read does not affect the scenarios that run.
         let _ = search_subfolders(path, &mut BTreeSet::from([real_path(path)]), &mut nested);

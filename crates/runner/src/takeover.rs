@@ -166,7 +166,8 @@ impl Run {
         let RunInfo { about, location, endpoints, .. } = &*self.info;
         let recent = runs::recent_links(folder.parent().unwrap_or(folder), &about.scenario);
         let notice = notify::finished(about, &report);
-        let (report, location) = (report.scrubbed(), location.clone());
+        let report = report.scrubbed();
+        let location = location.clone();
         let publication = Some(Publication { report, page, location, recent }.into());
         let endpoints = endpoints.iter().filter(|endpoint| endpoint.publishes()).cloned();
         self.send_to(endpoints.collect(), vec![Notice { publication, ..notice }]);

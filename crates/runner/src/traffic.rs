@@ -79,7 +79,8 @@ fn renewal_of(
 
 /// Lists the connections of the model `messages`. `has_choice`: there are several nodes to connect to.
 fn connections(workload: &Workload, has_frames: bool, has_choice: bool) -> String {
-    let (keys, each) = (workload.keys.value, workload.subscribers() as usize);
+    let keys = workload.keys.value;
+    let each = workload.subscribers() as usize;
     let publishers = count(publishers(keys) as usize, "publisher");
     let users = |first: u32, end: u32| match end - first {
         1 => format!("user {first}"),
@@ -137,7 +138,8 @@ pub fn notes(prepared: &Prepared) -> Vec<String> {
         notes.extend(all.first().map(|_| format!("{name}: {}", all.join("; "))));
     }
     if let Some(rate) = workload.map(|workload| &workload.rate) {
-        let (length, peak) = (Span::millis(rate.length().as_millis() as u64), rate.peak());
+        let length = Span::millis(rate.length().as_millis() as u64);
+        let peak = rate.peak();
         let described = format!("the rates last {length}, and reach {peak:.1}/s");
         match prepared.scenario.duration.filter(|duration| duration.value < length) {
             Some(duration) => notes.push(format!(

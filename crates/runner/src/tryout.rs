@@ -81,8 +81,9 @@ impl Runner {
             Err(reason) => return failed(reason),
         };
         permit.registration.attach(&paths.folder);
-        let (stop, end, (_, faults)) =
-            (&commands.stop, CancellationToken::new(), subscribe(|_| false));
+        let stop = &commands.stop;
+        let end = CancellationToken::new();
+        let (_, faults) = subscribe(|_| false);
         let hosting = async {
             let _ends = end.drop_guard_ref();
             let target = prepared.platform.create(prepared, &paths)?;
@@ -208,7 +209,8 @@ fn shorten(options: &mut drill::Options, prepared: &Prepared) {
         .max(options.readiness.steady.window);
     options.plan.open_end = None;
     (options.plan.faults, options.plan.watched, options.hooks.initialize) = Default::default();
-    (options.load.live_checker, options.final_reads.settle) = (None, Duration::ZERO);
+    options.load.live_checker = None;
+    options.final_reads.settle = Duration::ZERO;
     options.final_reads.cleanup.iter_mut().for_each(Vec::clear);
     options.load.messaging.iter_mut().for_each(|messaging| messaging.within = Duration::ZERO);
     // So the traffic without the load is measured, too.

@@ -227,7 +227,8 @@ impl Runner {
             }
             return;
         }
-        let (input, mut buffer) = (rustix::stdio::stdin(), [0; 4096]);
+        let input = rustix::stdio::stdin();
+        let mut buffer = [0; 4096];
         let read = match poll(&mut [PollFd::from_borrowed_fd(input, PollFlags::IN)], timeout) {
             Ok(0) => {
                 self.state = State::Silent;

@@ -346,7 +346,8 @@ impl Scenario {
         let decoded: Result<Scenario, Vec<Diagnostic>> = source::recover::decode(root, &sources);
         match decoded {
             Ok(mut scenario) if input_errors.is_empty() => {
-                (scenario.sources, scenario.calendar) = (sources, calendar.unwrap_or_default());
+                scenario.sources = sources;
+                scenario.calendar = calendar.unwrap_or_default();
                 scenario.set_check_options(options);
                 scenario.set_invariants(invariants)?;
                 scenario.workload.iter_mut().for_each(Workload::apply_conversations);

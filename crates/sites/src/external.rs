@@ -26,7 +26,8 @@ impl Provider for ExternalProvider {
         let scenario::Target::External(spec) = &scenario.target.value else {
             return Err(TargetError::NotBuilt(scenario.target.kind()).into());
         };
-        let (inventory, groups) = (spec.inventory(), spec.members());
+        let inventory = spec.inventory();
+        let groups = spec.members();
         let with_endpoints = |node: &Node| {
             let Some(address) = spec.nodes.get(node.id.as_str()) else { return node.clone() };
             let mut endpoints = Endpoints::from([("client".into(), address.to_string())]);

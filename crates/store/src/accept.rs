@@ -28,7 +28,8 @@ pub(super) async fn serve<C, E>(
         };
         match accepted {
             Ok((stream, _)) => {
-                let (connection, stop) = (handle(stream), stop.clone());
+                let connection = handle(stream);
+                let stop = stop.clone();
                 tokio::spawn(async move {
                     tokio::select! {
                         result = connection => {

@@ -177,7 +177,8 @@ mod tests {
         let mut clients = tokio::task::JoinSet::new();
         for request in 0..u32::try_from(10_000_000 / every.as_micros()).unwrap() {
             ticks.tick().await;
-            let (backlog, counts) = (backlog.clone(), Arc::clone(&counts));
+            let backlog = backlog.clone();
+            let counts = Arc::clone(&counts);
             clients.spawn(async move {
                 match tokio::time::timeout(TIMEOUT, backlog.submit(request, TIMEOUT)).await {
                     Ok(Ok(answer)) => {

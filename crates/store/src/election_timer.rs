@@ -65,7 +65,8 @@ impl ElectionTimer {
     pub(crate) async fn run(&self, raft: &Raft, links: &Links, me: u64) {
         let mut ticks = tokio::time::interval(self.election / 4);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        let (mut campaigned_at, mut timeout) = (Instant::now(), self.random_timeout());
+        let mut campaigned_at = Instant::now();
+        let mut timeout = self.random_timeout();
         let mut leads_since = None;
         let mut delay = Duration::ZERO;
         loop {
@@ -94,7 +95,8 @@ impl ElectionTimer {
                 if poll(raft, links, me, self.poll_timeout(), |granted| granted).await {
                     let _ = raft.trigger().elect().await;
                 }
-                (campaigned_at, timeout) = (Instant::now(), self.random_timeout());
+                campaigned_at = Instant::now();
+                timeout = self.random_timeout();
             }
         }
     }
@@ -138,7 +140,8 @@ async fn poll(
     let request = Poll { last_log: raft.data_metrics().borrow().last_log };
     let polls = links.others(me).map(|link| peer::poll(link, request.clone(), limit));
     let mut answers: FuturesUnordered<_> = polls.collect();
-    let (mut votes, members) = (1, answers.len() + 1);
+    let mut votes = 1;
+    let members = answers.len() + 1;
     while votes <= members / 2 {
         match answers.next().await {
             Some(Some(answer)) if is_vote(answer) => votes += 1,

@@ -46,7 +46,8 @@ pub(crate) async fn serve(
             let _ = timeout(HEARTBEAT, changes.changed()).await;
             continue;
         }
-        (next, heartbeat_at) = (next + messages.len() as u64, Instant::now() + HEARTBEAT);
+        next = next + messages.len() as u64;
+        heartbeat_at = Instant::now() + HEARTBEAT;
         lines.send(json(&Feed::Messages { messages, next })?).await?;
     }
     lines.send(json(&Feed::Fail(Refusal::NoContact.to_string()))?).await

@@ -33,7 +33,8 @@ pub(super) async fn respond(
         "/metrics" => ("200 OK", service.metrics().await),
         _ => ("404 Not Found", "the metrics are at /metrics\n".into()),
     };
-    let (kind, length) = ("text/plain; version=0.0.4; charset=utf-8", body.len());
+    let kind = "text/plain; version=0.0.4; charset=utf-8";
+    let length = body.len();
     let head = format!(
         "HTTP/1.1 {status}\r\nContent-Type: {kind}\r\nContent-Length: {length}\r\nConnection: \
          close\r\n\r\n"

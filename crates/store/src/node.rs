@@ -64,7 +64,8 @@ async fn run_consensus(
         cluster.members.iter().map(|(_, address)| address.as_str()),
         raft::call_limit(options.election()),
     );
-    let (me, replica) = (cluster.me, Replica::default());
+    let me = cluster.me;
+    let replica = Replica::default();
     let settings = raft::valid_settings(options.election()).map_err(OptionsError::Consensus)?;
     let consensus = Raft::new(me, Arc::new(settings), links.clone(), log.clone(), replica.clone());
     let raft = consensus.await.map_err(StoreError::stopped)?;

@@ -96,7 +96,8 @@ impl Options {
         }
         for other in &self.client_members {
             if !named.contains_key(&other.name) {
-                let (name, members) = (other.name.clone(), names());
+                let name = other.name.clone();
+                let members = names();
                 return Err(OptionsError::UnknownClientMember { name, members });
             }
         }

@@ -28,7 +28,8 @@ pub(crate) async fn serve(
     stop: CancellationToken,
 ) {
     accept::serve(listener, "peer", stop, |stream| {
-        let (raft, timer) = (raft.clone(), timer.clone());
+        let raft = raft.clone();
+        let timer = timer.clone();
         async move { handle_connection(stream, &raft, &timer).await }
     })
     .await;

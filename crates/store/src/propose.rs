@@ -52,7 +52,8 @@ pub(crate) fn is_leading(raft: &Raft) -> bool {
 impl Proposer {
     /// Starts the queue. `delay` is added to each command.
     pub(crate) fn start(raft: Raft, delay: Duration) -> Proposer {
-        let (queue, stop) = (Backlog::new(delay), CancellationToken::new());
+        let queue = Backlog::new(delay);
+        let stop = CancellationToken::new();
         tokio::spawn(stop.clone().run_until_cancelled_owned(run(raft, queue.clone())));
         Proposer { queue, _stop: stop.drop_guard() }
     }

@@ -35,7 +35,8 @@ impl ReadIndex {
     /// Starts the rounds, each limited to `limit`. They end when the last clone is dropped. `delay` is added to each
     /// read.
     pub(crate) fn start(raft: Raft, limit: Duration, delay: Duration) -> ReadIndex {
-        let (queue, stop) = (Backlog::new(delay), CancellationToken::new());
+        let queue = Backlog::new(delay);
+        let stop = CancellationToken::new();
         let waiting = queue.clone();
         tokio::spawn(stop.clone().run_until_cancelled_owned(async move {
             loop {

@@ -12,11 +12,13 @@ pub fn start(port: u16) -> (SocketAddr, Receiver<String>) {
 /// Like [`start`], for a server at `HOST:PORT`.
 pub fn start_for(server: &str) -> (SocketAddr, Receiver<String>) {
     let proxy = TcpListener::bind("127.0.0.1:0").unwrap();
-    let (address, server) = (proxy.local_addr().unwrap(), server.to_string());
+    let address = proxy.local_addr().unwrap();
+    let server = server.to_string();
     let (requests, received) = channel();
     std::thread::spawn(move || {
         for client in proxy.incoming().map(Result::unwrap) {
-            let (server, requests) = (server.clone(), requests.clone());
+            let server = server.clone();
+            let requests = requests.clone();
             std::thread::spawn(move || connect(client, &server, &requests));
         }
     });

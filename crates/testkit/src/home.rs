@@ -103,7 +103,8 @@ impl Home {
     pub fn start_command(&self, mut command: Command) -> RunningProcess {
         static COUNT: std::sync::atomic::AtomicU32 = std::sync::atomic::AtomicU32::new(0);
         let count = COUNT.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
-        let (out, err) = (self.path(&format!("out-{count}")), self.path(&format!("err-{count}")));
+        let out = self.path(&format!("out-{count}"));
+        let err = self.path(&format!("err-{count}"));
         command.stdout(File::create(&out).unwrap()).stderr(File::create(&err).unwrap());
         RunningProcess { child: command.spawn().unwrap(), out, err }
     }
@@ -236,14 +237,16 @@ impl RunningProcess {
 
     /// Waits for the exit. A drill that prints nothing for long hangs; a busy machine only makes it slow.
     fn status(&mut self) -> ExitStatus {
-        let (mut printed, mut last) = (0, Instant::now());
+        let mut printed = 0;
+        let mut last = Instant::now();
         loop {
             if let Some(status) = self.child.try_wait().unwrap() {
                 return status;
             }
             let length = fs::metadata(&self.err).map_or(0, |file| file.len());
             if length != printed {
-                (printed, last) = (length, Instant::now());
+                printed = length;
+                last = Instant::now();
             }
             if last.elapsed() > 2 * WAIT_TIMEOUT {
                 let _ = self.child.kill();

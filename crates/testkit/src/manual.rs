@@ -66,7 +66,8 @@ pub fn run(home: &Home, like: &Command, line: &str, shown: &str) -> RunOutput {
 /// Puts the top-level fields of `yaml` into `scenario.yaml`, in place of those with the same names. `workload` replaces
 /// all from there to the end.
 pub fn edit_scenario(home: &Home, yaml: &str) {
-    let (mut kept, mut is_replaced) = (String::new(), false);
+    let mut kept = String::new();
+    let mut is_replaced = false;
     for line in home.read("scenario.yaml").lines() {
         if line == "workload:" && yaml.starts_with(line) {
             break;

@@ -65,7 +65,8 @@ impl MockServer {
         listener.set_nonblocking(true).unwrap();
         let server =
             MockServer { address: listener.local_addr().unwrap(), requests: Arc::default() };
-        let (recorder, respond) = (server.clone(), Arc::new(respond));
+        let recorder = server.clone();
+        let respond = Arc::new(respond);
         let handler = move |ConnectInfo(peer), request| async move {
             let request = recorder.record(peer, request).await;
             tokio::task::spawn_blocking(move || respond(&request)).await.unwrap().into_http()
@@ -109,7 +110,8 @@ impl MockServer {
         let (head, body) = request.into_parts();
         let body = to_bytes(body, usize::MAX).await.unwrap_or_default();
         let headers = head.headers.iter();
-        let (path, mut requests) = (head.uri.to_string(), self.requests.lock());
+        let path = head.uri.to_string();
+        let mut requests = self.requests.lock();
         let request = Request {
             method: head.method.to_string(),
             headers: headers.map(|(k, v)| (k.to_string(), text(v.as_bytes()))).collect(),

@@ -307,7 +307,8 @@ impl Reader {
                 if let Some(Outcome::Ok(reply)) = &self.results.lock()[*position].1
                     && backlog::size(call, reply) > *largest
                 {
-                    (*largest, last_gain) = (backlog::size(call, reply), self.clock.now());
+                    *largest = backlog::size(call, reply);
+                    last_gain = self.clock.now();
                 }
             }
             if started_at >= last_gain + backlog::QUIET_TIME {
@@ -318,7 +319,9 @@ impl Reader {
 
     /// Repeats all reads that were answered, while writes are missing. Extends the deadline for that.
     async fn wait_for_late_writes(self: &Arc<Self>, mut late: LateWrites<'_>) {
-        let (mut judged, mut missing, mut shorten) = (None, 0, Some(late.shorten));
+        let mut judged = None;
+        let mut missing = 0;
+        let mut shorten = Some(late.shorten);
         while self.clock.now() < late.until && self.summary.lock().flaw.is_none() {
             let results = self.results.lock().clone();
             if judged.as_ref() != Some(&results) {
@@ -370,7 +373,8 @@ impl Reader {
     }
 
     async fn read(&self, session: &mut Session, call: Call) {
-        let (mut taken, mut has_failed) = (vec![], false);
+        let mut taken = vec![];
+        let mut has_failed = false;
         while self.wait_for_turn(has_failed).await {
             let outcome = self.attempt(session, &call).await;
             has_failed = !outcome.is_ok();

@@ -272,7 +272,8 @@ impl Reader {
         let read = |node: NodeId| async move {
             let mut client = self.sessions.driver().client_at(&node)?;
             for call in calls.iter().cloned() {
-                let (from, mut retries) = (self.clock.now(), 0..2);
+                let from = self.clock.now();
+                let mut retries = 0..2;
                 let reply = loop {
                     if let Outcome::Ok(reply) = client.invoke(&call).await {
                         break reply;
@@ -300,8 +301,8 @@ impl Reader {
     ) {
         let erased = Mutex::new(Erased::default());
         let remove = async {
-            let (mut session, mut rng) =
-                (Session::open(&self.sessions), ChaCha8Rng::seed_from_u64(seed));
+            let mut session = Session::open(&self.sessions);
+            let mut rng = ChaCha8Rng::seed_from_u64(seed);
             while end.run_until_cancelled(sleep(interval)).await.is_some() {
                 let chosen = {
                     let all = &mut ledger.writes.lock().elements;
@@ -331,7 +332,8 @@ impl Reader {
         erased: &Mutex<Erased>,
         record: Record<'_>,
     ) {
-        let (mut session, mut done) = (None, 0);
+        let mut session = None;
+        let mut done = 0;
         for turn in 0.. {
             sleep(2 * PAUSE).await;
             let mut keys: Vec<Key> = {
@@ -346,7 +348,8 @@ impl Reader {
             keys.sort_unstable();
             keys.dedup();
             for key in keys {
-                let (from, call) = (self.clock.now(), Call::Elements { key });
+                let from = self.clock.now();
+                let call = Call::Elements { key };
                 let outcome = match node {
                     Some(node) => self.read_replica(node, &call).await,
                     None => Some(

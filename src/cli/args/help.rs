@@ -14,7 +14,8 @@ const GROUPS: [(&str, &[&str]); 6] = [
 /// Replaces the list of subcommands in the command's help.
 pub fn with_groups(command: clap::Command) -> clap::Command {
     let styles = command.get_styles();
-    let (header, literal) = (styles.get_header(), styles.get_literal());
+    let header = styles.get_header();
+    let literal = styles.get_literal();
     let mut text = String::from("{about-with-newline}\n{usage-heading} {usage}\n");
     for (title, names) in GROUPS {
         text += &format!("\n{header}{title}:{header:#}\n");

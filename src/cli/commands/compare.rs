@@ -152,7 +152,8 @@ fn read_set(sources: &[PathBuf], out: &Path, scenario: Option<&str>) -> Result<S
     };
     for (other, figures, _) in &runs {
         if let Some(difference) = conditions.differences(figures).first() {
-            let (runs, difference) = ([first.clone(), other.clone()], difference.map(String::from));
+            let runs = [first.clone(), other.clone()];
+            let difference = difference.map(String::from);
             return Err(UsageError::MixedRuns { runs, difference: Box::new(difference) }.into());
         }
     }

@@ -57,7 +57,8 @@ pub fn status(args: &StatusArgs) -> Result<Exit, CliError> {
     let shown = Scopes::open(&args.scopes)?.stores;
     for_each_store(&args.scopes, args.json, async |store| {
         store.check_exists().await?;
-        let (halt, entries) = (store.halt().await?, store.entries().await?);
+        let halt = store.halt().await?;
+        let entries = store.entries().await?;
         let mut lines = vec![halt.as_ref().map_or("not halted".into(), ToString::to_string)];
         let (running, dead): (Vec<_>, Vec<_>) =
             entries.into_iter().partition(|(_, state)| *state == State::Running);
@@ -86,7 +87,8 @@ pub fn status(args: &StatusArgs) -> Result<Exit, CliError> {
                 _ => format!("  to restore it: firedrill heal {}{}", drill.run(), store.option()),
             });
             let mut document = document(drill);
-            (document["faults"], document["left"]) = (json!([]), left.into());
+            document["faults"] = json!([]);
+            document["left"] = left.into();
             documents.push(document);
         }
         let mut fences = describe_fences(std::slice::from_ref(store)).await;
@@ -144,7 +146,8 @@ fn for_each_store(
     let runtime = Runtime::current_thread()?;
     let answers = runtime.block_on(join_all(stores.iter().map(|store| ask(store))));
     runtime.shutdown_background();
-    let (mut exit, mut documents) = (Exit::Pass, vec![]);
+    let mut exit = Exit::Pass;
+    let mut documents = vec![];
     for (store, answer) in stores.iter().zip(answers) {
         match answer {
             Ok((_, mut document)) if prints_json => {

@@ -32,7 +32,8 @@ pub fn image(args: ImageArgs) -> Result<Exit, CliError> {
             format!("pushed to {}, {pushed}", tag.registry)
         }
     };
-    let (architectures, digest) = (image.architectures().join(", "), image.digest());
+    let architectures = image.architectures().join(", ");
+    let digest = image.digest();
     terminal::data(&format!("{tag}: {done}; for {architectures}; {digest}\n"))?;
     Ok(Exit::Pass)
 }
@@ -44,6 +45,7 @@ fn build(mut binaries: Vec<PathBuf>) -> Result<Image, CliError> {
         let bytes = fs::read(&path).map_err(|e| invalid(e.into()))?;
         Part::new(&bytes, &path).map_err(|e| invalid(e.into()))
     };
-    let (first, more) = (part(first)?, binaries.into_iter().map(part).collect::<Result<_, _>>()?);
+    let first = part(first)?;
+    let more = binaries.into_iter().map(part).collect::<Result<_, _>>()?;
     Image::new(first, more).map_err(CliError::invalid)
 }

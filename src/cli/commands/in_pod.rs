@@ -88,7 +88,8 @@ async fn drill(args: Vec<OsString>) -> Result<i32, CliError> {
     }
     let heartbeat = async || heartbeats.recv().await.unwrap_or_default();
     let abandoned = silence(lease.unwrap_or_default(), heartbeat, is_api_server_up);
-    let (mut abandoned, mut is_monitored) = (std::pin::pin!(abandoned), lease.is_some());
+    let mut abandoned = std::pin::pin!(abandoned);
+    let mut is_monitored = lease.is_some();
     let mut child = Command::new(crate::cli::current_binary())
         .args(args)
         .stdin(Stdio::null())
@@ -147,7 +148,9 @@ fn signal_first(signal: Signal) -> Result<(), CliError> {
 
 /// Passes on a heartbeat for each byte of the input, and answers it, until the stream ends.
 fn forward_heartbeats() -> Result<Exit, CliError> {
-    let (mut input, mut output, mut byte) = (std::io::stdin(), std::io::stdout(), [0]);
+    let mut input = std::io::stdin();
+    let mut output = std::io::stdout();
+    let mut byte = [0];
     while input.read_exact(&mut byte).is_ok() {
         signal_first(Signal::USR1)?;
         if output.write_all(&byte).and_then(|()| output.flush()).is_err() {
@@ -168,7 +171,8 @@ fn wait_for_termination() -> Result<(), CliError> {
 /// then heals what the drill left behind. Retries until [`CLEANUP_LIMIT`] has passed.
 fn clean_up() -> Result<Exit, CliError> {
     wait_for_termination()?;
-    let (started_at, mut healed) = (Instant::now(), BTreeSet::new());
+    let started_at = Instant::now();
+    let mut healed = BTreeSet::new();
     loop {
         let mut exit = Exit::Pass;
         for folder in heal::runs(Path::new(WORK))?.unwrap_or_default() {

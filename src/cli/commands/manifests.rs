@@ -52,7 +52,8 @@ pub fn scheduled(
         let Ok(prepared) = prepared.inspect_err(output::print_errors) else { return Ok(None) };
         let (spec, survey) = cluster_of(&prepared)?;
         let mut drill = drill_in_cluster(&prepared, spec, args.image.as_ref(), &variation)?;
-        (drill.schedule, drill.time_zone) = (args.times.cron.to_string(), Some(zone.into()));
+        drill.schedule = args.times.cron.to_string();
+        drill.time_zone = Some(zone.into());
         drill.claim.clone_from(&args.claim);
         // The jobs start together, and take turns with their nodes.
         drill.arguments.extend((files.len() > 1).then(|| "--wait=1h".into()));
@@ -70,7 +71,8 @@ fn cluster_of(prepared: &Prepared) -> Result<(&scenario::Kubernetes, &Survey), U
     match (&prepared.scenario.target.value, provider::survey_of(prepared)) {
         (Target::Kubernetes(spec), Some(survey)) => Ok((spec, survey)),
         _ => {
-            let (file, found) = (prepared.file.clone(), prepared.scenario.target.kind());
+            let file = prepared.file.clone();
+            let found = prepared.scenario.target.kind();
             Err(UsageError::NotKubernetes { file, requirement: "manifests require", found })
         }
     }

@@ -22,8 +22,8 @@ pub(super) fn workload(args: &NewArgs) -> Result<Option<ApiWorkload>, CliError> 
 /// Writes the scenario for a system that firedrill does not run.
 pub fn new_external(args: &NewArgs) -> Result<Exit, CliError> {
     if let Some(api) = workload(args)? {
-        let (stem, path) =
-            (args.file.file_stem().unwrap_or_default().to_string_lossy(), quote_path(&args.file));
+        let stem = args.file.file_stem().unwrap_or_default().to_string_lossy();
+        let path = quote_path(&args.file);
         write_new(&args.file, &api.external_scenario(&stem))?;
         api.advice.iter().for_each(|line| terminal::say(line));
         terminal::say(&format!(

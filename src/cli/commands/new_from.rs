@@ -71,7 +71,8 @@ fn from_compose(files: &[PathBuf], scenario: &Path) -> Result<(Origin, Vec<Compo
     let components = components.map_err(CliError::invalid)?;
     let folder = scenario.parent().filter(|folder| *folder != "").unwrap_or(Path::new("."));
     let relative = |file: &PathBuf| {
-        let (folder, file) = (fs::canonicalize(folder)?, fs::canonicalize(file)?);
+        let folder = fs::canonicalize(folder)?;
+        let file = fs::canonicalize(file)?;
         let common = folder.iter().zip(&file).take_while(|(a, b)| a == b).count();
         let up = folder.iter().skip(common).map(|_| "..".as_ref());
         Ok(up.chain(file.iter().skip(common)).collect::<PathBuf>().display().to_string())

@@ -24,7 +24,8 @@ pub fn plan(args: PlanArgs) -> Result<Exit, CliError> {
     let text = match args.json {
         true => json(&prepared)?,
         false => {
-            let (head, rows) = (head(&prepared), rows(&prepared));
+            let head = head(&prepared);
+            let rows = rows(&prepared);
             plan_text::render(&head, &rows, terminal::stdout_colour())
         }
     };

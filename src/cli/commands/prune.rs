@@ -20,7 +20,8 @@ pub fn prune(args: PruneArgs) -> Result<Exit, CliError> {
         terminal::say(&format!("keeping the runs since {}", time.strftime("%Y-%m-%d %H:%M UTC")));
     }
     let verb = if args.dry_run { "would delete" } else { "deleted" };
-    let (mut deleted, mut exit) = (0, Exit::Pass);
+    let mut deleted = 0;
+    let mut exit = Exit::Pass;
     for (folder, protection) in runs::expired(&all, Retention { keep: args.keep, before }) {
         let name = plain(&folder.display().to_string());
         if let Some(protection) = protection {

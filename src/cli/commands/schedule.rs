@@ -25,7 +25,9 @@ pub fn due(DueArgs { times, within }: &DueArgs, verbosity: Verbosity) -> Exit {
     if times.cron.is_due(&times.timezone, jiff::Timestamp::now(), *within) {
         return Exit::Pass;
     } else if !verbosity.quiet {
-        let (cron, zone, within) = (&times.cron, zone(times), humantime::format_duration(*within));
+        let cron = &times.cron;
+        let zone = zone(times);
+        let within = humantime::format_duration(*within);
         terminal::say(&format!(
             "not run: no time of `{cron}` in {zone} was within the last {within}"
         ));
@@ -41,10 +43,9 @@ pub fn schedule(args: &ScheduleArgs) -> Result<Exit, CliError> {
     if args.scheduler != Scheduler::Kubernetes && (args.image.is_some() || args.claim.is_some()) {
         return Err(UsageError::Expected("--image and --claim only with --as kubernetes").into());
     }
-    let (files, mut scenarios) = (
-        super::run::scenario_files(&args.scenarios, args.recursive).map_err(CliError::invalid)?,
-        vec![],
-    );
+    let files =
+        super::run::scenario_files(&args.scenarios, args.recursive).map_err(CliError::invalid)?;
+    let mut scenarios = vec![];
     for file in &files {
         let read = check_unread_rules(file, args.config.as_deref())
             .and_then(|()| read_scenario(file, args.config.as_deref(), &[]))
@@ -187,14 +188,16 @@ impl Job<'_> {
         let command = |words: &[String]| {
             Vec::from_iter([&self.binary].into_iter().chain(words).map(quote)).join(" ")
         };
-        let (due, run, folder) =
-            (command(&self.due("10m")), command(&self.run), folder.replace('%', "%%"));
+        let due = command(&self.due("10m"));
+        let run = command(&self.run);
+        let folder = folder.replace('%', "%%");
         let secrets = self.secrets_remark("in a file, and name it with EnvironmentFile=");
         let settings = self.environment.values.iter().map(|(name, value)| {
             format!("Environment={}\n", json!(format!("{name}={value}").replace('%', "%%")))
         });
         let heals = self.heals.iter().map(|heal| format!("ExecStopPost=-{}\n", command(heal)));
-        let (settings, heals): (String, String) = (settings.collect(), heals.collect());
+        let settings: String = settings.collect();
+        let heals: String = heals.collect();
         let service = format!(
             "[Unit]\nDescription=Failover drills\n\
              # At a shutdown, the drill heals before these stop.\n\
@@ -223,8 +226,10 @@ impl Job<'_> {
     }
 
     fn cron(&self) -> Vec<File> {
-        let (times, secrets) = (&self.args.times, self.secrets_remark("above this line"));
-        let (due, run) = (shell(&self.binary, &self.due("1m")), shell(&self.binary, &self.run));
+        let times = &self.args.times;
+        let secrets = self.secrets_remark("above this line");
+        let due = shell(&self.binary, &self.due("1m"));
+        let run = shell(&self.binary, &self.run);
         let settings = self.environment.values.iter();
         let settings: String =
             settings.map(|(name, value)| format!("{name}={} ", shell_quote(value))).collect();
@@ -233,7 +238,9 @@ impl Job<'_> {
             format!("{due} --quiet && cd {} && {settings}{run}", shell_quote(&self.folder))
                 .replace('\\', "\\''")
                 .replace('%', "\\%");
-        let (minutes, cron, zone) = (times.cron.minutes_in_any_zone(), &times.cron, zone(times));
+        let minutes = times.cron.minutes_in_any_zone();
+        let cron = &times.cron;
+        let zone = zone(times);
         let text = format!(
             "# {cron} in {zone}. Not every cron knows time zones, so `due` decides.\n\
              {secrets}{minutes} * * * * {command}\n"
@@ -257,8 +264,10 @@ impl Job<'_> {
         {
             return Err(UsageError::Expected("variables named with letters, digits and _").into());
         }
-        let (name, times) = (&self.name, &self.args.times);
-        let (cron, zone) = (&times.cron, zone(times));
+        let name = &self.name;
+        let times = &self.args.times;
+        let cron = &times.cron;
+        let zone = zone(times);
         let due = json!(shell("firedrill", &self.due("1h")));
         let values = values.iter().map(|(name, value)| format!("{name}: {}", json!(value)));
         let secrets = secrets.iter().map(|name| format!("{name}: ${{{{ secrets.{name} }}}}"));

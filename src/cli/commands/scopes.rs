@@ -27,7 +27,8 @@ impl Scopes {
         });
         let machine = args.machine.then_some(Scope::Machine).into_iter();
         let named = machine.chain(args.engine.clone().map(Scope::Engine)).chain(namespaces);
-        let (named, providers) = (Vec::from_iter(named), crate::providers());
+        let named = Vec::from_iter(named);
+        let providers = crate::providers();
         if named.is_empty() {
             let all = [Scope::Machine, Scope::Engine(None)].into_iter();
             let stores = all.filter_map(|scope| Store::open(&providers, scope)).collect();

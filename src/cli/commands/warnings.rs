@@ -10,7 +10,8 @@ use firedrill_target::ZoneLoss;
 /// Warns of the checks that cannot fail or cannot pass, and of the faults that will be incomplete, once for all
 /// repetitions of a scenario.
 pub fn warn(drills: &[&Prepared]) {
-    let (mut reported, mut messages) = (BTreeSet::new(), BTreeSet::new());
+    let mut reported = BTreeSet::new();
+    let mut messages = BTreeSet::new();
     for drill in drills {
         for warning in forecast::warnings(&drill.scenario, &drill.plan) {
             if reported.insert((&drill.file, warning.check, warning.cause)) {
@@ -27,7 +28,8 @@ pub fn warn(drills: &[&Prepared]) {
 
 /// Names what the planned losses of zones would leave running there.
 fn spared_warning(Prepared { plan, platform, .. }: &Prepared) -> Option<String> {
-    let (mut all, called) = (vec![], &BTreeSet::new());
+    let mut all = vec![];
+    let called = &BTreeSet::new();
     for fault in &plan.faults {
         for effect in fault.possible_effects(&plan.inventory) {
             let Some(zone) = fault.lost_zone(&effect, &plan.inventory) else { continue };

@@ -60,7 +60,8 @@ pub fn describe(event: &EventKind, real_traffic: bool) -> Option<(Severity, Stri
         }
         EventKind::LoadStarted(_) => (Severity::Plain, format!("{load} begins")),
         EventKind::NotSteadyYet { steady, missed, wait } => {
-            let (success, rate) = (steady.success.rounded(), steady.rate);
+            let success = steady.success.rounded();
+            let rate = steady.rate;
             let wait = humantime::format_duration(*wait);
             let figures = (!real_traffic).then(|| format!("{success} ok at {rate:.0}/s"));
             let found: Vec<String> = figures.into_iter().chain(missed.clone()).collect();
@@ -128,7 +129,8 @@ pub fn describe(event: &EventKind, real_traffic: bool) -> Option<(Severity, Stri
             (Severity::Change, firedrill_report::actions::describe(action))
         }
         EventKind::Size { sample, is_change: true } => {
-            let (ready, decided) = (sample.size.ready, sample.size.decided());
+            let ready = sample.size.ready;
+            let decided = sample.size.decided();
             (Severity::Plain, format!("{}: {ready} of {decided} nodes ready", sample.group))
         }
         EventKind::Protection(Observation::Backup { error: Some(why), .. }) => {
@@ -229,7 +231,9 @@ fn describe_start(Start { header, load, faults, ends_with_tests, .. }: &Start) -
 
 fn describe_change(verb: &str, fault: &FaultSpan, change: &Change) -> (Severity, String) {
     let end = fault.late_completion(change).unwrap_or(change.effective);
-    let (id, what, took) = (fault.number(), &fault.what, millis(end.since(change.issued)));
+    let id = fault.number();
+    let what = &fault.what;
+    let took = millis(end.since(change.issued));
     match &change.unproven {
         None => (Severity::Change, format!("fault {id}: {verb} in {took}: {what}")),
         Some(why) => (Severity::Alarm, format!("fault {id}: {verb}, NOT PROVEN: {what}: {why}")),

@@ -47,8 +47,8 @@ impl<W: Write> Lines<W> {
                 Some(format!("{} of observation: {}", clock(*elapsed), samples(latest)))
             }
             EventKind::Started(start) => {
-                (self.next_figures, self.real_traffic) =
-                    (FIGURES_EVERY, !start.header.workload.has_clients());
+                self.next_figures = FIGURES_EVERY;
+                self.real_traffic = !start.header.workload.has_clients();
                 describe(&event.kind, self.real_traffic).map(|(_, text)| text)
             }
             kind => describe(kind, self.real_traffic).map(|(severity, text)| match severity {
@@ -141,7 +141,8 @@ mod tests {
         let failed = SampleValue::Fails("status 503".into());
         let latest = vec![("login".into(), failed), ("replicas".into(), SampleValue::Number(3.0))];
         let missed = Some("probe login: status 503".into());
-        let (elapsed, wait) = (Duration::from_secs(5), Duration::from_secs(30));
+        let elapsed = Duration::from_secs(5);
+        let wait = Duration::from_secs(30);
         let mut steady =
             Steady { from: Time(0), to: Time(0), success: Ratio::new(1.0), rate: 0.0, held: false };
         let not_yet = EventKind::NotSteadyYet { steady, missed, wait };

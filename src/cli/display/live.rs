@@ -143,7 +143,8 @@ impl<B: Backend> Screen<B> {
         mut events: UnboundedReceiver<Event>,
         log_lines: &Receiver<Vec<u8>>,
     ) -> Option<UnboundedReceiver<Event>> {
-        let (mut state, mut stamps) = (State::default(), Stamps::default());
+        let mut state = State::default();
+        let mut stamps = Stamps::default();
         loop {
             let until = Instant::now() + REDRAW;
             let mut traces = vec![];

@@ -42,7 +42,8 @@ pub(super) struct Fault {
 
 impl Fault {
     fn planned(span: &FaultSpan) -> Fault {
-        let (what, state) = (one_line(&span.what), FaultState::Planned);
+        let what = one_line(&span.what);
+        let state = FaultState::Planned;
         Fault { planned: span.clone(), what, state, unproven: false, node_states: vec![] }
     }
 }
@@ -349,7 +350,8 @@ pub(super) mod tests {
     }
 
     pub fn injected(ms: u64, id: u32, what: &str, unproven: Option<&str>) -> Event {
-        let (effective, unproven) = (Time(12_000_000), unproven.map(String::from));
+        let effective = Time(12_000_000);
+        let unproven = unproven.map(String::from);
         let change =
             Change { issued: Time(0), effective, measured: effective, evidence: vec![], unproven };
         let fault = Box::new(FaultSpan { injected: Some(change), ..span(id, what, 0) });

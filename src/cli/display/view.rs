@@ -133,7 +133,8 @@ fn active_words(state: &State, fault: &Fault) -> String {
     match fault.state {
         FaultState::Active(at) => {
             let since: Duration = state.now.since(at);
-            let (since, of) = (since.as_secs_f64(), fault.planned.planned_for.as_secs_f64());
+            let since = since.as_secs_f64();
+            let of = fault.planned.planned_for.as_secs_f64();
             format!("▶ {what}: {since:.1} s of {of:.1} s{proven}")
         }
         _ => format!("▷ {what}: injecting"),
@@ -178,7 +179,8 @@ fn sparkline(state: &State, width: usize) -> String {
 fn nodes(state: &State, width: usize, colour: bool) -> Line<'static> {
     let mut zones: BTreeMap<&str, Vec<(String, &'static str)>> = BTreeMap::new();
     for (id, node) in &state.nodes {
-        let (leads, word) = (if node.leads { "*" } else { "" }, state.describe_node(id, node));
+        let leads = if node.leads { "*" } else { "" };
+        let word = state.describe_node(id, node);
         let text = format!("{id}{leads} {word}").trim_end().into();
         zones.entry(&node.zone).or_default().push((text, word));
     }

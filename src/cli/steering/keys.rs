@@ -177,7 +177,8 @@ impl Keys {
                     .faults
                     .values()
                     .filter(|f| matches!(f.state, FaultState::Active | FaultState::Unproven));
-                let (folder, scenario) = (self.session.folder.get(), &self.session.scenario);
+                let folder = self.session.folder.get();
+                let scenario = &self.session.scenario;
                 let warnings = folder.map(|folder| heal_warnings(folder, scenario, state.now));
                 let warning = warnings.and_then(|mut all| all.pop_first());
                 let warning = warning.map(|(_, text)| format!(" {text}")).unwrap_or_default();
@@ -217,7 +218,8 @@ impl Keys {
         match (question, answer.to_lowercase().as_str()) {
             (Question::Confirm(action), "y" | "yes") => self.act(action),
             (Question::Inject(name), "y" | "yes") => {
-                let (session, by) = (self.session.clone(), Some(operator::user()));
+                let session = self.session.clone();
+                let by = Some(operator::user());
                 self.spawn(async move {
                     session
                         .inject(&name, FaultRequest { by, ..FaultRequest::default() })

@@ -68,8 +68,8 @@ impl Server {
         if !bound.ip().is_loopback() {
             tracing::warn!("the page uses no TLS, so others in the network can read its tokens");
         }
-        let (access, snapshots) =
-            (Access::new(&address.host, bound), Snapshots::start(session.clone()));
+        let access = Access::new(&address.host, bound);
+        let snapshots = Snapshots::start(session.clone());
         let shared =
             Arc::new(Shared { session, access, snapshots, report: watch::Sender::new(None) });
         let router = Router::new()
@@ -199,9 +199,11 @@ async fn authorize(State(shared): App, mut request: Request, next: Next) -> Resp
 }
 
 async fn view(State(shared): App, Extension(role): Extension<Role>) -> Response {
-    let (snapshot, mut report) = (shared.snapshots.latest(), shared.report.subscribe());
+    let snapshot = shared.snapshots.latest();
+    let mut report = shared.report.subscribe();
     let _ = tokio::time::timeout(VIEW_PERIOD, report.wait_for(Option::is_some)).await;
-    let (report, controls) = (report.borrow().clone(), role == Role::Control);
+    let report = report.borrow().clone();
+    let controls = role == Role::Control;
     let view = match report {
         Some(report) => Ok(json!({"report": *report})),
         None => view::render(&shared.session, &snapshot, controls, shared.is_blind(role))

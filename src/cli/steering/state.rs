@@ -57,7 +57,8 @@ pub struct Fault {
 
 impl Fault {
     fn new(span: &FaultSpan) -> Fault {
-        let (span, conditions) = (span.clone(), BTreeMap::new());
+        let span = span.clone();
+        let conditions = BTreeMap::new();
         Fault {
             span,
             state: FaultState::Planned,
@@ -78,7 +79,8 @@ impl Fault {
         let change = |change: &Change| {
             let proof =
                 change.evidence.iter().map(|e| json!({"node": e.node, "measured": e.measured}));
-            let (at, proof) = (change.effective.as_secs_f64(), Vec::from_iter(proof));
+            let at = change.effective.as_secs_f64();
+            let proof = Vec::from_iter(proof);
             json!({"at_s": at, "proof": proof, "unproven": change.unproven})
         };
         json!({
@@ -189,12 +191,14 @@ impl State {
                     Some(None) => FaultState::Active,
                     _ => FaultState::Unproven,
                 };
-                let (id, new) = (span.id, (state, *span, conditions.unwrap_or_default()));
+                let id = span.id;
+                let new = (state, *span, conditions.unwrap_or_default());
                 return ("injected", self.change(id, |f| (f.state, f.span, f.conditions) = new));
             }
             EventKind::Healing { id } => drop(self.change(id, |f| f.state = FaultState::Healing)),
             EventKind::Healed(span) => {
-                let (id, new) = (span.id, (FaultState::Healed, *span, BTreeMap::new()));
+                let id = span.id;
+                let new = (FaultState::Healed, *span, BTreeMap::new());
                 return ("healed", self.change(id, |f| (f.state, f.span, f.conditions) = new));
             }
             EventKind::Action(action) => return ("action", self.act(action.kind)),

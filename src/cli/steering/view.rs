@@ -51,7 +51,8 @@ impl Snapshots {
 
     async fn refresh(self, session: Arc<Session>) {
         while !session.state.borrow().is_over {
-            let (started, now) = (Instant::now(), session.state.borrow().now);
+            let started = Instant::now();
+            let now = session.state.borrow().now;
             if self.is_wanted() {
                 let session = session.clone();
                 let take = move || live::snapshot(session.folder.get()?, &session.scenario, now);
@@ -86,7 +87,8 @@ pub(super) fn render(
         "log": log,
     });
     if !is_blind {
-        let (known, more) = (known_parts(session, &state, snapshot), context.as_object_mut());
+        let known = known_parts(session, &state, snapshot);
+        let more = context.as_object_mut();
         more.into_iter()
             .for_each(|context| context.extend(known.as_object().cloned().unwrap_or_default()));
     }
@@ -180,7 +182,8 @@ fn next_card(state: &State) -> Value {
 }
 
 fn fault_row(state: &State, snapshot: &Snapshot, fault: &Fault) -> Value {
-    let (span, length) = (&fault.span, Span(fault.span.planned_for).to_string());
+    let span = &fault.span;
+    let length = Span(fault.span.planned_for).to_string();
     let unproven =
         [&span.healed, &span.injected].into_iter().flatten().find_map(|c| c.unproven.as_ref());
     let remark = match (unproven, state.heal_in(span.id)) {
@@ -193,7 +196,8 @@ fn fault_row(state: &State, snapshot: &Snapshot, fault: &Fault) -> Value {
         (None, None) => String::new(),
     };
     let mut row = fault.json();
-    (row["remark"], row["length"]) = (remark.into(), length.into());
+    row["remark"] = remark.into();
+    row["length"] = length.into();
     row["heal_warning"] = snapshot.heal_warnings.get(&span.id).cloned().into();
     row["was_injected"] = span.injected.is_some().into();
     row

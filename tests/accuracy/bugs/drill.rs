@@ -46,7 +46,8 @@ fn drill(scenario: &str, seed: u64, set: &[&str]) -> DrillResult {
     let home = tempfile::Builder::new().prefix("firedrill-bugs-").tempdir().unwrap().keep();
     let temporary = home.join("tmp");
     fs::create_dir(&temporary).unwrap();
-    let (file, json) = (home.join("drill.yaml"), home.join("report.json"));
+    let file = home.join("drill.yaml");
+    let json = home.join("report.json");
     fs::write(&file, scenario).unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_firedrill"));
     command.arg("run").arg(&file).arg("--yes").args(["--seed", &seed.to_string()]);

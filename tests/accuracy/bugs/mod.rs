@@ -201,7 +201,8 @@ checks: [{checks}]
 
     /// The case that reports the bug, if any. Every other failure is a defect of firedrill.
     fn caught(&self, result: &DrillResult) -> Option<Case> {
-        let (name, story) = (self.name(), || result.describe());
+        let name = self.name();
+        let story = || result.describe();
         assert!(result.proven_faults() > 0, "{name}: {}", story());
         let cases = result.cases();
         // Other cases may be inconclusive, because a busy machine completed too few operations.

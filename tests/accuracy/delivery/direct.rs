@@ -33,8 +33,8 @@ mod long {
         let is_bounce =
             |line: &&str| line.contains("Sending[c2s]: <message") && line.contains("'error'");
         // A message that is sent while its recipient leaves does not count.
-        let (lost, bounced) =
-            (drill.figure("lost_messages"), logs.lines().filter(is_bounce).count());
+        let lost = drill.figure("lost_messages");
+        let bounced = logs.lines().filter(is_bounce).count();
         assert!(
             lost > 0 && lost <= bounced && bounced - lost <= 6,
             "{lost} lost, {bounced} bounced"
@@ -57,8 +57,8 @@ mod long {
             let env =
                 format!("target.local.env={{RECOVERY: '{recovery}', CENTRIFUGO_LOG_LEVEL: trace}}");
             drill.run(library, &[&env, "workload.offline=none", "workload.keys=1"], code);
-            let ((messages, _), acknowledged) =
-                (pushed(&drill.logs()), drill.figure("acknowledged_messages"));
+            let (messages, _) = pushed(&drill.logs());
+            let acknowledged = drill.figure("acknowledged_messages");
             assert!(messages >= acknowledged, "{messages} in the log, {acknowledged} acknowledged");
             assert_eq!(drill.figure("missing_deliveries") == 0, recovery);
         }

@@ -50,8 +50,8 @@ fn publications(run: &Run) -> Vec<Publication> {
     let acknowledged = run.record.operations.iter().filter(|operation| operation.outcome.is_ok());
     let all = acknowledged.filter_map(|operation| {
         let Call::Append { key, message } = operation.call else { return None };
-        let (sent, acknowledged) =
-            (operation.invoked.as_secs_f64(), operation.returned?.as_secs_f64());
+        let sent = operation.invoked.as_secs_f64();
+        let acknowledged = operation.returned?.as_secs_f64();
         Some(Publication { key, name: message_name(key, message), sent, acknowledged })
     });
     all.collect()
@@ -60,7 +60,8 @@ fn publications(run: &Run) -> Vec<Publication> {
 /// Returns a subscriber's first node, and its observations.
 fn read_subscriber(subscriber: &Subscriber) -> (Option<String>, Observations) {
     let received = subscriber.deliveries.iter().map(|d| message_name(d.key, d.message)).collect();
-    let (mut first_node, mut all) = (None, Observations { received, ..Observations::default() });
+    let mut first_node = None;
+    let mut all = Observations { received, ..Observations::default() };
     for (at, event) in &subscriber.events {
         match event {
             SubscriberEvent::Subscribed { node } => {
@@ -102,7 +103,9 @@ fn assert_agrees_with_witnesses(drill: &Drill) -> usize {
     let witnesses = read_witnesses(&drill.home.read("witness.log"), &run);
     let publications = publications(&run);
     let transit = TRANSIT + drill.figure("lag_steady_max_ms") as f64 / 1e3;
-    let (mut missing, mut witnessed, mut gaps) = (0, 0, 0);
+    let mut missing = 0;
+    let mut witnessed = 0;
+    let mut gaps = 0;
     for subscriber in &run.subscriptions.as_ref().unwrap().subscribers {
         let (node, observed) = read_subscriber(subscriber);
         let witness = &witnesses[&(subscriber.key, node.unwrap())];

@@ -55,7 +55,9 @@ fn kill(node: &str, at: Duration, length: Duration) -> PlannedFault {
         conditions: BTreeMap::from([(node, condition)]),
     };
     let effect = Binding::Known(effect);
-    let (fault, written, after) = ("kill".into(), None, None);
+    let fault = "kill".into();
+    let written = None;
+    let after = None;
     PlannedFault {
         by_runner: None,
         has_default_how: false,
@@ -231,7 +233,8 @@ fn figure(case: &Case, name: &str) -> f64 {
 /// operations, in the figure's unit. The resolution must not be much wider, because a very wide one would accept any
 /// value.
 fn assert_within(load: &Load, case: &Case, name: &str, resolution: &str, known: f64, unit: f64) {
-    let (reported, tolerance) = (figure(case, name), figure(case, resolution));
+    let reported = figure(case, name);
+    let tolerance = figure(case, resolution);
     assert!(tolerance <= 10.0 * unit, "{load:?}: {resolution} {tolerance} is none: {case:#?}");
     let off = (reported - known).abs();
     assert!(off <= tolerance, "{load:?}: {name} is {reported}, known {known}: {case:#?}");
@@ -246,7 +249,8 @@ fn gap_ms(load: &Load) -> f64 {
 }
 
 fn assert_recovery(load: &Load, case: &Case, recovery_ms: f64, outage_ms: f64, slow: Duration) {
-    let (fault, gap) = ("fault1_recovery_resolution_ms", gap_ms(load) + slow.as_secs_f64() * 1e3);
+    let fault = "fault1_recovery_resolution_ms";
+    let gap = gap_ms(load) + slow.as_secs_f64() * 1e3;
     assert_within(load, case, "fault1_recovery_ms", fault, recovery_ms, gap);
     let fault = "fault1_outage_resolution_ms";
     assert_within(load, case, "fault1_longest_outage_ms", fault, outage_ms, gap);

@@ -42,7 +42,8 @@ pub struct Script {
 impl Script {
     /// A single outage that starts with the injection.
     pub fn once(failure_mode: FailureMode, length: Duration) -> Script {
-        let (service, cold) = (Duration::from_millis(2), Duration::ZERO);
+        let service = Duration::from_millis(2);
+        let cold = Duration::ZERO;
         Script { out: vec![(Duration::ZERO, length)], failure_mode, service, cold }
     }
 }

@@ -32,7 +32,8 @@ pub enum Interference {
 impl Interference {
     /// Draws the stalls of a shared machine.
     pub fn short_stalls(dice: &mut Dice) -> Interference {
-        let (first, every) = (dice.between(1_000.0, 12_000.0), dice.between(15_000.0, 60_000.0));
+        let first = dice.between(1_000.0, 12_000.0);
+        let every = dice.between(15_000.0, 60_000.0);
         Interference::ShortStalls { first, every, length: dice.between(150.0, 500.0) }
     }
 
@@ -79,7 +80,8 @@ pub fn run<P: Target + Driver + Clone + 'static, T>(
     let runtime = runtime.enable_time().start_paused(true).build().unwrap();
     let result = runtime.block_on(async {
         let platform = start(&mut options);
-        let (target, driver) = (Arc::new(platform.clone()), Arc::new(platform.clone()));
+        let target = Arc::new(platform.clone());
+        let driver = Arc::new(platform.clone());
         let make_driver = Box::new(move |_: &_| Ok(driver.clone() as Arc<_>));
         let (controller, mut commands) = runner::channel();
         tokio::spawn(interfere(interference, controller));
@@ -101,7 +103,8 @@ pub fn judge(run: &Run, checks: &[RunCheck]) -> Judgement {
 
 fn plan(yaml: &str) -> Prepared {
     let overrides = Overrides { source: Some(yaml.into()), ..Overrides::default() };
-    let (file, programs) = (Path::new("simulated.yaml"), Programs::allowed(false));
+    let file = Path::new("simulated.yaml");
+    let programs = Programs::allowed(false);
     let planned = firedrill::runner("firedrill").plan(file, &overrides, &programs);
     planned.unwrap_or_else(|error| panic!("{error:?}\n{yaml}"))
 }

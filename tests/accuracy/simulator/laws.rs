@@ -71,11 +71,13 @@ impl Verdicts {
 pub fn review(simulation: &impl Simulation) -> Review {
     let (mut drill, reality) = simulation.run();
     let judgement = drill::judge(&drill.run, &drill.checks);
-    let (verdict, verdicts) = (judgement.verdict, Verdicts::new(judgement));
+    let verdict = judgement.verdict;
+    let verdicts = Verdicts::new(judgement);
     let checks = reality.truths.iter().map(|(name, _)| *name).collect();
     let mut review = Review { facts: reality.description, checks, ..Review::default() };
     let must_pass = simulation.defect().is_none() && reality.is_well_designed;
-    let (mut are_all_clear, mut broken) = (true, vec![]);
+    let mut are_all_clear = true;
+    let mut broken = vec![];
     for (index, (name, truth)) in reality.truths.iter().enumerate() {
         let finding = &verdicts.checks[index];
         review.compare(name, truth, finding, verdicts.passes(index), must_pass);
@@ -99,7 +101,8 @@ pub fn review(simulation: &impl Simulation) -> Review {
     if let Some(index) =
         clearly_broken.filter(|_| reality.is_well_designed && verdict != Verdict::Fail)
     {
-        let ((name, truth), summary) = (&reality.truths[index], &verdicts.checks[index].summary);
+        let (name, truth) = &reality.truths[index];
+        let summary = &verdicts.checks[index].summary;
         let message =
             format!("{summary}; the truth is {:.1}, limit {:.1}", truth.best, truth.limit);
         review.add(Law::BrokenSystemFails, name, message);
@@ -177,7 +180,8 @@ impl Review {
             let checks: Vec<_> = open.iter().map(|index| checks[*index].clone()).collect();
             let after = Verdicts::new(drill::judge(run, &checks));
             for (position, index) in open.iter().enumerate().filter(|(i, _)| after.passes(*i)) {
-                let (was, is) = (&before.checks[*index].summary, &after.checks[position].summary);
+                let was = &before.checks[*index].summary;
+                let is = &after.checks[position].summary;
                 let message = format!("passes with {change}: {is}; before: {was}");
                 self.add(Law::WorseNeverPasses, self.checks[*index], message);
             }

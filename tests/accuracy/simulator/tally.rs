@@ -61,10 +61,12 @@ impl Tally {
     }
 
     pub fn assert_laws_hold(&self) {
-        let (mut summary, mut details) = (String::new(), String::new());
+        let mut summary = String::new();
+        let mut details = String::new();
         for ((law, check, defect), group) in &self.groups {
             let defect = defect.map_or("no defect".into(), |defect| format!("{defect:?}"));
-            let (count, listed) = (group.messages.len(), group.messages.iter().take(LISTED_SEEDS));
+            let count = group.messages.len();
+            let listed = group.messages.iter().take(LISTED_SEEDS);
             let seeds: Vec<_> = listed.clone().map(|(seed, _)| seed).collect();
             let title = format!("{law:?}, {check}, {defect}: {count} drills, seeds {seeds:?}");
             summary += &format!("{title}\n");

@@ -49,7 +49,9 @@ impl Truth {
     }
 
     pub fn of_count(best: usize, worst: usize, limit: u32) -> Truth {
-        let (best, worst, limit) = (best as f64, worst as f64, f64::from(limit));
+        let best = best as f64;
+        let worst = worst as f64;
+        let limit = f64::from(limit);
         Truth { best, worst, limit, is_clear: worst == 0.0, margin: 0.0, figures: vec![] }
     }
 }

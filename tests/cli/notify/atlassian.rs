@@ -7,8 +7,9 @@ use firedrill_testkit::{Home, RunOutput};
 use serde_json::{Value, json};
 
 fn receivers(server: &MockServer, is_cloud: bool) -> Value {
-    let (url, token, user) =
-        (server.url(), json!({"env": "JIRA_TOKEN"}), is_cloud.then_some("drills@example.com"));
+    let url = server.url();
+    let token = json!({"env": "JIRA_TOKEN"});
+    let user = is_cloud.then_some("drills@example.com");
     let fields = json!({"customfield_1": {"value": "High"}});
     json!([
         {"jira": {"url": url, "user": user, "token": token, "project": "OPS", "type": "Bug", "fields": fields}},
@@ -39,7 +40,8 @@ fn drill(home: &Home, should_pass: bool, out: &str) -> RunOutput {
 }
 
 fn results_are_published(is_cloud: bool) {
-    let (home, (server, site)) = (Home::new(), start(is_cloud));
+    let home = Home::new();
+    let (server, site) = start(is_cloud);
     home.write("firedrill.yaml", &json!({"notify": receivers(&server, is_cloud)}).to_string());
     let comments =
         || site.lock().issues.iter().map(|issue| issue.comments.len()).collect::<Vec<_>>();
@@ -62,7 +64,8 @@ fn results_are_published(is_cloud: bool) {
     assert_eq!(comments(), [2, 0]);
 
     let site = site.lock();
-    let (fields, comments) = (&site.issues[0].fields, &site.issues[0].comments);
+    let fields = &site.issues[0].fields;
+    let comments = &site.issues[0].comments;
     assert!(
         fields["summary"]
             .as_str()
@@ -105,7 +108,8 @@ fn cloud_gets_one_issue_and_one_page() {
 
 #[test]
 fn test_names_what_is_wrong() {
-    let (home, (server, site)) = (Home::new(), start(true));
+    let home = Home::new();
+    let (server, site) = start(true);
     let test = |notify: &Value| {
         home.write("firedrill.yaml", &format!("notify: {notify}"));
         home.run_command(command(&home, "notify --test"))

@@ -165,10 +165,8 @@ impl Site {
                 true => json!({"key": format!("OPS-{number}"), "fields": issue.fields}),
                 false => json!({"id": "1"}),
             });
-        let (found, other) = (
-            found.collect::<Vec<_>>(),
-            [json!({"key": "OPS-99", "fields": {"description": "firedrill"}})],
-        );
+        let found = found.collect::<Vec<_>>();
+        let other = [json!({"key": "OPS-99", "fields": {"description": "firedrill"}})];
         Response::json(
             match (self.is_cloud, query["nextPageToken"] == "next", query["startAt"] == 1) {
                 (true, false, _) => {
@@ -266,17 +264,16 @@ impl Site {
                 page["space"]["key"] == "SRE" && page["type"] == "page",
             ),
         };
-        let (title, body) = (
-            page["title"].as_str().unwrap().to_string(),
-            storage["value"].as_str().unwrap().to_string(),
-        );
+        let title = page["title"].as_str().unwrap().to_string();
+        let body = storage["value"].as_str().unwrap().to_string();
         if !is_complete || storage["representation"] != "storage" || !is_xhtml(&body) {
             return refuse("body", "invalid");
         }
         let is_taken = self.pages.iter().any(|other| other.title == title);
         match id.map(|id| (id, &mut self.pages[id.parse::<usize>().unwrap() - 1])) {
             Some((id, old)) if page["id"] == id && page["version"]["number"] == old.version + 1 => {
-                (old.version, old.body) = (old.version + 1, body);
+                old.version = old.version + 1;
+                old.body = body;
             }
             Some(_) => return Response::status(409),
             None if is_taken => {

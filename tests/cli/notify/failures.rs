@@ -53,7 +53,8 @@ fn refused_scenario_is_notified_and_changes_the_metrics() {
         (SHORT.to_string(), "--out s.yaml/runs", "cannot write s.yaml/runs"),
         (SHORT.to_string(), "--junit s.yaml/junit.xml", "cannot write s.yaml/junit.xml"),
     ] {
-        let (home, receiver) = (Home::new(), receiver());
+        let home = Home::new();
+        let receiver = receiver();
         let url = receiver.url();
         home.write(
             "s.yaml",
@@ -115,7 +116,8 @@ fn tokens_of_urls_are_neither_quoted_nor_copied() {
         let padding = if request.path.contains("token") { ".".repeat(170) } else { String::new() };
         Response::status(404).body(format!("{padding}Cannot POST {}", request.path))
     });
-    let (home, url) = (Home::new(), receiver.url());
+    let home = Home::new();
+    let url = receiver.url();
     let notify = json!([
         {"slack": {"url": {"env": "SLACK"}}},
         {"webhook": {"url": format!("{url}/hook?token=Kumquat-of-the-scenario")}},
@@ -158,7 +160,8 @@ fn watchdog_reports_its_heal_after_sigkill() {
         ("rm flag", &["aborted", "healed", "finished"][..], "the watchdog has restored the target"),
         ("exit 9", &["aborted", "finished"][..], "NOT RESTORED: sh -c"),
     ] {
-        let (home, receiver) = (Home::new(), receiver());
+        let home = Home::new();
+        let receiver = receiver();
         let on = ["injected", "healed", "aborted", "failed"];
         let notify = json!([{"webhook": {"url": {"file": "hook"}, "on": on}}]);
         home.write("hook", &format!("{}/?token=Kumquat-2", receiver.url()));
@@ -193,7 +196,8 @@ fn watchdog_reports_its_heal_after_sigkill() {
 
 #[test]
 fn unrestored_target_is_notified_and_then_its_heal() {
-    let (home, receiver) = (Home::new(), receiver());
+    let home = Home::new();
+    let receiver = receiver();
     let notify = json!([{"slack": {"url": receiver.url(), "on": ["failed"]}}]);
     // Hangs in the runner, until the second Ctrl-C leaves it to the watchdog.
     let heal = "while test -e stuck; do sleep 0.1; done; rm flag";

@@ -57,7 +57,8 @@ fn assert_fields(object: &Value, names: &[&str]) {
 
 #[test]
 fn receivers_get_their_documented_requests() {
-    let (home, receiver) = (Home::new(), receiver());
+    let home = Home::new();
+    let receiver = receiver();
     let all = ["started", "injected", "healed", "finished"];
     let at = |path: &str| format!("{}{path}", receiver.url());
     let headers = json!({"X-Team": "im"});
@@ -92,7 +93,8 @@ fn receivers_get_their_documented_requests() {
     // https://grafana.com/docs/grafana/latest/developers/http_api/annotations/
     let annotations = receiver.requests_to("/grafana");
     let [annotation] = &annotations[..] else { panic!("{annotations:?}") };
-    let (method, path) = (annotation.method.as_str(), annotation.path.as_str());
+    let method = annotation.method.as_str();
+    let path = annotation.path.as_str();
     assert_eq!((method, path), ("POST", "/grafana/api/annotations"));
     assert_eq!(annotation.headers["authorization"], "Bearer t0ken");
     let annotation = annotation.json();
@@ -145,7 +147,8 @@ fn receivers_get_their_documented_requests() {
 fn refused_notification_is_sent_again() {
     let fail_twice =
         |request: &Request| Response::status(if request.repetition < 2 { 500 } else { 200 });
-    let (home, receiver) = (Home::new(), MockServer::start(fail_twice));
+    let home = Home::new();
+    let receiver = MockServer::start(fail_twice);
     let notify = [json!({"webhook": {"url": receiver.url(), "on": ["started"]}})];
     let output = drill(&home, &notify).expect(0, &["PASS"]);
     assert!(!output.out.contains("not notified"), "{}", output.out);
@@ -180,7 +183,8 @@ fn curl_request(url: &str, options: &[&str]) -> Result<String, String> {
 
 #[test]
 fn pushgateway_keeps_only_the_time_of_the_last_pass() {
-    let (home, port) = (Home::new(), ports::one());
+    let home = Home::new();
+    let port = ports::one();
     let listen = format!("--web.listen-address=127.0.0.1:{port}");
     if serve(&home, "prometheus-pushgateway", &[listen]).is_none() {
         println!("skipped: the Pushgateway is not installed (Debian: prometheus-pushgateway)");
@@ -226,7 +230,8 @@ mod long {
             println!("skipped: OpenSearch is not installed (tests/lab/opensearch/run fetch)");
             return;
         }
-        let (home, port) = (Home::new(), ports::one());
+        let home = Home::new();
+        let port = ports::one();
         let folder = home.path("opensearch").display().to_string();
         serve(&home, script, &["run".into(), folder, port.to_string()]).unwrap();
         let url = format!("http://127.0.0.1:{port}");

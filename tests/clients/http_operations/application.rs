@@ -22,7 +22,8 @@ type Rooms = Arc<Mutex<BTreeMap<String, Vec<Value>>>>;
 /// Starts a server that is not ready for its first request, and stores every `stride`-th message.
 fn chat(stride: usize) -> (MockServer, Rooms) {
     let rooms = Rooms::default();
-    let (shared, sent) = (rooms.clone(), Mutex::new(0));
+    let shared = rooms.clone();
+    let sent = Mutex::new(0);
     let server = MockServer::start(move |request| {
         let mut rooms = shared.lock().unwrap();
         let parts: Vec<&str> = request.path.split(['/', '?', '=']).skip(1).collect();
@@ -82,7 +83,8 @@ fn captured_values_reach_later_requests_and_cleanup_removes_the_rooms() {
 
 #[test]
 fn try_shows_each_request_once_and_cleans_up() {
-    let ((server, rooms), home) = (chat(1), Home::new());
+    let (server, rooms) = chat(1);
+    let home = Home::new();
     let rest = "steady_state: {success: 10%, rate: 10%}\n\
                 faults: [{at: 1s, for: 1s, inject: {command: {inject: [touch, injected], prove: ['true'], heal: ['true']}}}]\n";
     let text =
@@ -105,7 +107,8 @@ fn try_shows_each_request_once_and_cleans_up() {
 
 #[test]
 fn try_keeps_the_system_until_the_target_changes() {
-    let ((server, rooms), home) = (chat(1), Home::new());
+    let (server, rooms) = chat(1);
+    let home = Home::new();
     let text = scenario(&server.url(), "set", OPTIONS, "[lost-writes]")
         + "steady_state: {success: 10%, rate: 10%}\nteardown: [{run: [sh, -c, 'echo >>ends']}]\n";
     home.write("s.yaml", &text.replace("$[*].body", "$[*].text"));
@@ -133,7 +136,8 @@ fn try_keeps_the_system_until_the_target_changes() {
 
 #[test]
 fn killed_try_is_healed() {
-    let ((server, _), home) = (chat(1), Home::new());
+    let (server, _) = chat(1);
+    let home = Home::new();
     let text = scenario(&server.url(), "set", OPTIONS, "[lost-writes]")
         + "teardown: [{run: [sh, -c, 'echo >>ends']}]\n";
     home.write("s.yaml", &text);
@@ -155,7 +159,8 @@ mod long {
             .1
             .expect(1, &["kept the data of `cleanup`"]);
         assert_eq!(rooms.lock().unwrap().len(), 2);
-        let ((server, rooms), home) = (chat(1), Home::new());
+        let (server, rooms) = chat(1);
+        let home = Home::new();
         home.write("s.yaml", &scenario(&server.url(), "set", OPTIONS, "[lost-writes]"));
         home.run("run s.yaml --set workload.keep=true").expect(0, &[]);
         assert_eq!(rooms.lock().unwrap().len(), 2);

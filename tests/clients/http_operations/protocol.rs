@@ -17,7 +17,8 @@ const STATUSES: [u16; 9] = [201, 200, 303, 307, 400, 409, 500, 503, 201];
 #[test]
 fn status_decides_on_the_outcome_and_no_write_is_sent_twice() {
     let elsewhere = MockServer::always(Response::json("[]"));
-    let (other_url, lists) = (elsewhere.url(), Mutex::new(HashMap::<String, Vec<String>>::new()));
+    let other_url = elsewhere.url();
+    let lists = Mutex::new(HashMap::<String, Vec<String>>::new());
     let server = MockServer::start(move |request| {
         let mut lists = lists.lock().unwrap();
         let list = lists.entry(request.path.clone()).or_default();

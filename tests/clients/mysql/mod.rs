@@ -64,15 +64,17 @@ async fn transactions_lock_their_reads_if_serializable_is_refused() {
     let Some(mut servers) = Servers::new(Product::Mariadb, 1) else { return };
     servers.start(0, &[]);
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let (port, server) = (listener.local_addr().unwrap().port(), servers.ports[0]);
+    let port = listener.local_addr().unwrap().port();
+    let server = servers.ports[0];
     let (locks, counted) = tokio::sync::mpsc::unbounded_channel();
     tokio::spawn(async move {
         while let Ok((client, _)) = listener.accept().await {
             let server = tokio::net::TcpStream::connect(("127.0.0.1", server)).await.unwrap();
-            let ((mut requests, mut client), (mut answers, mut server)) =
-                (client.into_split(), server.into_split());
+            let (mut requests, mut client) = client.into_split();
+            let (mut answers, mut server) = server.into_split();
             tokio::spawn(async move { tokio::io::copy(&mut answers, &mut client).await });
-            let (locks, mut packet) = (locks.clone(), Vec::with_capacity(1 << 16));
+            let locks = locks.clone();
+            let mut packet = Vec::with_capacity(1 << 16);
             tokio::spawn(async move {
                 while let Ok(1..) = requests.read_buf(&mut packet).await {
                     if packet.ends_with(b"SERIALIZABLE") {

@@ -59,7 +59,8 @@ impl Drop for Servers {
 impl Servers {
     /// Starts no server yet. `None`: the product is not installed.
     pub fn new(product: Product, count: usize) -> Option<Servers> {
-        let (program, data) = (product.program()?, TempDir::new().unwrap());
+        let program = product.program()?;
+        let data = TempDir::new().unwrap();
         let processes = (0..count).map(|_| None).collect();
         Some(Servers {
             product,

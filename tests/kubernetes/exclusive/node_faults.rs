@@ -22,7 +22,8 @@ fn settings(members: &Members) -> String {
         "/metadata/annotations/firedrill.held",
         "/metadata/labels/firedrill.run",
     ];
-    let (kube_nodes, set) = (members.cluster.get("nodes"), members.get("statefulsets/etcd"));
+    let kube_nodes = members.cluster.get("nodes");
+    let set = members.get("statefulsets/etcd");
     let all = items(&kube_nodes).iter().chain([&set]);
     all.map(|object| places.map(|place| text_at(object, place)).join("|") + "\n").collect()
 }
@@ -36,7 +37,8 @@ fn uid(members: &Members, pod: &str) -> String {
 fn await_pending_replacement(members: &Members, pod: &str, before: &str) {
     eventually("it is made anew, and waits", || {
         let now = members.try_get(&format!("pods/{pod}"))?;
-        let (uid, phase) = (text_at(&now, "/metadata/uid"), text_at(&now, "/status/phase"));
+        let uid = text_at(&now, "/metadata/uid");
+        let phase = text_at(&now, "/status/phase");
         ensure(uid != before && phase == "Pending", || format!("{uid} after {before}, {phase}"))
     });
 }

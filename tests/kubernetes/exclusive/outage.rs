@@ -93,8 +93,8 @@ fn is_cut(members: &Members) -> bool {
 fn await_cut(members: &Members) {
     eventually("its member is cut off again", || {
         let pod = members.try_get("pods/etcd-1")?;
-        let (kube_node, address) =
-            (text_at(&pod, "/spec/nodeName"), text_at(&pod, "/status/podIP"));
+        let kube_node = text_at(&pod, "/spec/nodeName");
+        let address = text_at(&pod, "/status/podIP");
         let is_scheduled = !kube_node.is_empty() && !address.is_empty();
         let cut = is_scheduled && members.network_at(&kube_node, &address).contains("drop");
         ensure(cut, || format!("{kube_node} {address}"))
@@ -138,8 +138,8 @@ fn sidecar_uncordons_after_a_killed_scheduled_drill() {
     };
     eventually("its Kubernetes node is closed", || ensure(closed().starts_with("true"), closed));
     let pods = members.get("pods?labelSelector=batch.kubernetes.io/job-name=now");
-    let (pod, runner_node) =
-        (text_at(&pods, "/items/0/metadata/name"), text_at(&pods, "/items/0/spec/nodeName"));
+    let pod = text_at(&pods, "/items/0/metadata/name");
+    let runner_node = text_at(&pods, "/items/0/spec/nodeName");
     let kill = format!(
         "for p in /proc/[0-9]*; do if grep -qz '^HOSTNAME={pod}$' $p/environ && grep -qzx run $p/cmdline; \
          then kill -KILL ${{p#/proc/}}; fi; done"
@@ -186,8 +186,8 @@ mod long {
                 .try_into()
                 .expect("three sets of members");
         let pod = cut.get("pods/etcd-1");
-        let (kube_node, address) =
-            (text_at(&pod, "/spec/nodeName"), text_at(&pod, "/status/podIP"));
+        let kube_node = text_at(&pod, "/spec/nodeName");
+        let address = text_at(&pod, "/status/podIP");
         let before = cut.networks();
         let partition = cut_off(cut);
         let closed_machine = closed.node_of("etcd-1");

@@ -3,7 +3,8 @@
 use firedrill_testkit::lab::{Members, cluster, items, text_at, web_server};
 
 fn write_scenario(members: &Members, target: &str) {
-    let (namespace, image) = (&members.namespace, &members.cluster.image);
+    let namespace = &members.namespace;
+    let image = &members.cluster.image;
     let text = format!(
         "name: zone
 target: {{kubernetes: {{namespace: {namespace}, daemonset: web, ports: {{client: {{web-2: 8080}}}}, agent_image: '{image}', {target}}}}}
@@ -45,7 +46,8 @@ fn daemon_set_stays_out_of_the_zone_and_spared_pods_are_listed() {
     let line = format!("add `db: {{namespace: {}, deployment: db}}`", data.namespace);
     members.run("plan s.yaml").expect(0, &["ends only nodes", &line]);
 
-    let (of_data, before) = (pods_on_first_machine(&data), pods_on_first_machine(&members));
+    let of_data = pods_on_first_machine(&data);
+    let before = pods_on_first_machine(&members);
     let mut drill = members.home.start_command(members.command("run s.yaml"));
     drill.wait_for("fault 1: injected");
     std::thread::sleep(std::time::Duration::from_secs(2));

@@ -44,6 +44,7 @@ recover: 2s
 
 /// The mounts below a home.
 fn mounts(home: &Home) -> Vec<String> {
-    let (all, own) = (std::fs::read_to_string("/proc/mounts").unwrap(), home.path("tmp"));
+    let all = std::fs::read_to_string("/proc/mounts").unwrap();
+    let own = home.path("tmp");
     all.lines().filter(|line| line.contains(own.to_str().unwrap())).map(String::from).collect()
 }

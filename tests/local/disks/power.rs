@@ -19,7 +19,8 @@ fn redis_loses_writes_unless_it_syncs_each_one() {
     let start = "target.local.command.2=cat {data}/appendonlydir/*.aof >copy.aof; \
                  exec redis-server --appendonly yes \"$@\"";
     let output = run(&home, &shipped("redis"), &[start]);
-    let (record, kept) = (record(&home), home.read("copy.aof"));
+    let record = record(&home);
+    let kept = home.read("copy.aof");
     let heal = record.faults[0].healed.as_ref().unwrap().issued;
     let before = record.operations.iter().filter(|o| o.outcome.is_ok() && o.returned < Some(heal));
     let lost = before.filter(|operation| {

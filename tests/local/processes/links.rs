@@ -52,7 +52,8 @@ async fn cut_between_two_nodes_spares_the_third_and_clients() {
 #[tokio::test(flavor = "multi_thread")]
 async fn one_way_cut_delivers_its_bytes_in_order_after_the_heal() {
     let run = up(2).await;
-    let (mut n1, mut n2) = (run.connect("n1"), run.connect("n2"));
+    let mut n1 = run.connect("n1");
+    let mut n2 = run.connect("n2");
     assert_eq!(n1.send(&format!("open {}", run.addresses["n2"])), "opened true");
     assert_eq!(n2.send(&format!("open {}", run.addresses["n1"])), "opened true");
     // Data must pass in both directions first, because the answer to a handshake would not cross the cut either.

@@ -35,7 +35,8 @@ fn node() {
     let inbox = received.clone();
     std::thread::spawn(move || {
         for stream in peers.incoming().flatten() {
-            let (inbox, name) = (inbox.clone(), name.clone());
+            let inbox = inbox.clone();
+            let name = name.clone();
             std::thread::spawn(move || listen(stream, &name, &inbox));
         }
     });

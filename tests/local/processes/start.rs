@@ -111,7 +111,8 @@ fn invalid_options_are_refused_before_anything_starts() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn concurrent_runs_use_separate_loopback_addresses() {
-    let (one, two) = (up(2).await, up(2).await);
+    let one = up(2).await;
+    let two = up(2).await;
     assert_ne!(one.endpoint("n1"), two.endpoint("n1"));
     assert_eq!(one.ping("n1", "n2"), "pong n2");
     assert_eq!(two.ping("n1", "n2"), "pong n2");

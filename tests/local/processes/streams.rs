@@ -62,7 +62,8 @@ fn link() -> impl Strategy<Value = Link> {
 async fn exchange(stream: TcpStream, bytes: &[u8], chunks: &[usize]) -> Vec<u8> {
     let (mut from, mut to) = stream.into_split();
     let write = async {
-        let (mut rest, mut sizes) = (bytes, chunks.iter().cycle());
+        let mut rest = bytes;
+        let mut sizes = chunks.iter().cycle();
         while !rest.is_empty() {
             let (now, later) = rest.split_at(rest.len().min(*sizes.next().unwrap()));
             to.write_all(now).await.unwrap();
@@ -162,7 +163,8 @@ async fn long_cut_causes_back_pressure() {
     let (_node, _) = backend.accept().await.unwrap();
     set(&board, Link::CUT, Link::default());
     let chunk = vec![0; 64 << 10];
-    let (mut taken, started_at) = (0, Instant::now());
+    let mut taken = 0;
+    let started_at = Instant::now();
     // A busy machine may pause as well, which is not back-pressure. So the proxy must accept at least 1 MiB.
     loop {
         match timeout(Duration::from_millis(300), dialer.write(&chunk)).await {

@@ -10,7 +10,8 @@ const SERVER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/copies
 
 fn drill(model: &str, operations: &str, checks: &str) -> Home {
     // A single credential is often revoked at the time of the backup, which then has none to bring back.
-    let (home, keys) = (Home::new(), if model == "access" { 20 } else { 1 });
+    let home = Home::new();
+    let keys = if model == "access" { 20 } else { 1 };
     let scenario = format!(
         "name: app\ntarget: {{local: {{zones: {{a: 3}}, ports: [client], command: [python3, '{SERVER}', '{{listen.client.host}}', \
          '{{listen.client.port}}', '{{data}}']}}}}\nworkload: {{model: {model}, rate: 30/s, timeout: 5s, keys: {keys}, client: {{http: \

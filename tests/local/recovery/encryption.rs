@@ -56,7 +56,8 @@ mod long {
 
     #[test]
     fn postgres_must_refuse_all_users_without_tls() {
-        let (other, own) = ("host postgres app all trust", "hostssl all postgres all trust");
+        let other = "host postgres app all trust";
+        let own = "hostssl all postgres all trust";
         let rows = [
             (
                 format!("{own}\\n{other}"),

@@ -80,7 +80,8 @@ struct Redis {
 
 impl Redis {
     fn start(home: &Home) -> Redis {
-        let (port, mut server) = (ports::one(), Command::new("redis-server"));
+        let port = ports::one();
+        let mut server = Command::new("redis-server");
         server.args(["--port", &port.to_string(), "--save", "", "--repl-diskless-sync-delay", "0"]);
         let redis = Redis {
             child: server.current_dir(home.path("")).stdout(Stdio::null()).spawn().unwrap(),

@@ -27,7 +27,8 @@ fn browser_leads_a_game_day_while_another_one_watches() {
             .unwrap()
             .success()
     );
-    let (home, scenario) = (Home::new(), repository().join("scenarios/game-day/game-day.yaml"));
+    let home = Home::new();
+    let scenario = repository().join("scenarios/game-day/game-day.yaml");
     let set = "--set blind=true --set recover=2s --set steady_state.success=20% --set steady_state.rate=10%";
     let mut drill =
         home.start(&format!("run {} --ui {set} --set faults.1.for=1s", scenario.display()));

@@ -9,7 +9,8 @@ const PAUSE: &str = "  - {at: 1s, for: 5m, inject: {pause: {nodes: n1}}}\n";
 
 #[test]
 fn halt_ends_running_drills_and_blocks_new_ones() {
-    let (home, receiver) = (home_with(PAUSE), MockServer::always(Response::status(200)));
+    let home = home_with(PAUSE);
+    let receiver = MockServer::always(Response::status(200));
     home.write("firedrill.yaml", &format!("notify: [{{webhook: {{url: '{}'}}}}]", receiver.url()));
     let mut drill = home.start("run s.yaml --repeat 2");
     drill.wait_for("fault 1: injected");

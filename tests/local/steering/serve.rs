@@ -117,7 +117,8 @@ fn example_for_pytest_passes() {
     assert!(
         Command::new(repository().join(".ci/python")).arg("install").status().unwrap().success()
     );
-    let (home, folder) = (home(), repository().join("scenarios/game-day"));
+    let home = home();
+    let folder = repository().join("scenarios/game-day");
     assert!(
         std::fs::read_to_string(folder.join("test_failover.py")).unwrap().lines().count() <= 20
     );

@@ -182,7 +182,8 @@ async fn sums(bugs: &[&'static str], enough: impl Fn(&BTreeMap<i64, u32>) -> boo
             }
         })
     });
-    let (mut client, mut seen) = (cluster.client(3), BTreeMap::new());
+    let mut client = cluster.client(3);
+    let mut seen = BTreeMap::new();
     while Instant::now() < stop && !enough(&seen) {
         if let Outcome::Ok(Reply::Balances(all)) = client.invoke(&Call::Balances).await {
             *seen.entry(all.values().sum()).or_default() += 1;

@@ -85,7 +85,8 @@ async fn read(mut worker: Worker, observations: Arc<Observations>) {
 }
 
 async fn append(mut worker: Worker, observations: Arc<Observations>) -> Vec<(u64, Message)> {
-    let (mut acknowledged, mut sequence) = (vec![], 0);
+    let mut acknowledged = vec![];
+    let mut sequence = 0;
     while observations.is_running() {
         let message = Message { sender: worker.process, sequence };
         if let Outcome::Ok(Reply::Offset(at)) =
@@ -139,7 +140,8 @@ async fn chaos(size: usize, bugs: &[&'static str], seconds: u64) -> Vec<String> 
         [1, 2, 3].map(|p| tokio::spawn(read(Worker::new(&cluster, p), observations.clone())));
     let appenders =
         [4, 5].map(|p| tokio::spawn(append(Worker::new(&cluster, p), observations.clone())));
-    let (end, mut dead) = (Instant::now() + Duration::from_secs(seconds), vec![]);
+    let end = Instant::now() + Duration::from_secs(seconds);
+    let mut dead = vec![];
     // Runs for at least `seconds`, and on a busy machine until the clients have completed enough operations.
     let worked = || {
         let done =

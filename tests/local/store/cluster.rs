@@ -44,7 +44,8 @@ impl Cluster {
         };
         for from in 0..size {
             for to in (0..size).filter(|to| *to != from) {
-                let (link, peer) = (cluster.link(from, to), cluster.peer(to));
+                let link = cluster.link(from, to);
+                let peer = cluster.peer(to);
                 cluster.net.open(from, to, link, peer).await;
             }
         }

@@ -102,7 +102,8 @@ async fn isolated_follower_returns_without_an_election() {
     assert!(cluster.status(follower).unwrap().term <= term);
     cluster.net.heal();
     let follows = || {
-        let (led, after) = (cluster.status(leader), cluster.status(follower));
+        let led = cluster.status(leader);
+        let after = cluster.status(follower);
         let Some((led, after)) = led.zip(after) else { return false };
         after.leader.is_some() && (after.leader, after.term) == (led.leader, led.term)
     };

@@ -95,11 +95,13 @@ async fn drills_of_the_same_nodes_use_separate_objects() {
     let cluster = Cluster::start(1, &[]).await;
     let mut first = cluster.client(1);
     let mut second = cluster.driver_of(u32::MAX).client(1).unwrap();
-    let (write, read) = (Call::Write { key: 1, value: 5 }, Call::Read { key: 1 });
+    let write = Call::Write { key: 1, value: 5 };
+    let read = Call::Read { key: 1 };
     assert_eq!(first.invoke(&write).await, Outcome::Ok(Reply::Done));
     assert_eq!(first.invoke(&read).await, Outcome::Ok(Reply::Value(Some(5))));
     assert_eq!(second.invoke(&read).await, Outcome::Ok(Reply::Value(None)));
-    let (node, driver) = (NodeId::new("n1"), cluster.driver_of(u32::MAX));
+    let node = NodeId::new("n1");
+    let driver = cluster.driver_of(u32::MAX);
     let replica = driver.read_replica(&node, &read).await;
     assert_eq!(replica, Some(Outcome::Ok(Reply::Value(None))));
 }
@@ -108,7 +110,8 @@ async fn drills_of_the_same_nodes_use_separate_objects() {
 async fn follower_names_the_leader() {
     let cluster = Cluster::start(3, &[]).await;
     let leader = cluster.leader().await;
-    let (other, name) = (cluster.others(leader)[0], format!("n{}", leader + 1));
+    let other = cluster.others(leader)[0];
+    let name = format!("n{}", leader + 1);
     let named = || cluster.status(other).is_some_and(|s| s.leader.as_ref() == Some(&name));
     until("it has heard who leads", named).await;
     for call in [Call::Read { key: 1 }, Call::Write { key: 1, value: 1 }] {

@@ -33,7 +33,8 @@ impl Net {
     /// Opens the link through which `from` calls `to`, including the answers.
     pub async fn open(&self, from: usize, to: usize, listen: SocketAddr, upstream: SocketAddr) {
         let listener = TcpListener::bind(listen).await.expect("the link's port is free");
-        let (cut, slow) = (self.cut.subscribe(), self.slow.subscribe());
+        let cut = self.cut.subscribe();
+        let slow = self.slow.subscribe();
         let accepting = tokio::spawn(async move {
             while let Ok((near, _)) = listener.accept().await {
                 tokio::spawn(carry(near, upstream, (from, to), cut.clone(), slow.clone()));

@@ -64,7 +64,8 @@ impl Body {
                 (Body::ChunkEnd, ..) | (Body::Trailers(_), b'\r', _) => (1, *self),
                 (Body::Trailers(_), byte, _) => (1, Body::Trailers(*byte == b'\n')),
             };
-            (at, *self) = (at + length, next);
+            at = at + length;
+            *self = next;
         }
         Ok(at)
     }
@@ -79,7 +80,8 @@ mod tests {
         let body = b"2;a=f\r\nab\r\nA\r\n0\r\n\r\n56789\r\n0\r\nSum: 1\r\n\r\n";
         let bytes = [&body[..], b"GET /"].concat();
         for size in 1..bytes.len() {
-            let (mut state, mut content) = (Body::ChunkSize(0, false), vec![]);
+            let mut state = Body::ChunkSize(0, false);
+            let mut content = vec![];
             let read = |part| state.advance(part, |data| content.extend_from_slice(data)).unwrap();
             assert_eq!(bytes.chunks(size).map(read).sum::<usize>(), body.len());
             assert_eq!((state, &content[..]), (Body::NONE, &b"ab0\r\n\r\n56789"[..]));

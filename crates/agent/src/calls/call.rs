@@ -76,8 +76,10 @@ impl<'c> Call<'c> {
         names.retain(|name| is_watched(name) || !effect.rules.is_empty());
         let notes = (!names.is_empty()).then(|| {
             let mut call = DependencyCall::default();
-            (call.at, call.rules) = (interceptor.log.now(), effect.rules.clone());
-            let (table, names) = (table.clone(), names.into_iter().map(String::from).collect());
+            call.at = interceptor.log.now();
+            call.rules = effect.rules.clone();
+            let table = table.clone();
+            let names = names.into_iter().map(String::from).collect();
             let notes = Arc::new(Mutex::new(Notes { table, names, call, content }));
             (interceptor.log.open(notes.clone()), notes)
         });
@@ -138,8 +140,8 @@ impl<'c> Call<'c> {
     /// Returns if it is a stream that a later fault matches. The caller must then reset it, so that its next request
     /// gets the fault.
     pub async fn await_later_fault(&self) {
-        let (mut changes, mut known) =
-            (self.context.interceptor.table.subscribe(), self.table.clone());
+        let mut changes = self.context.interceptor.table.subscribe();
+        let mut known = self.table.clone();
         loop {
             let table = changes.borrow_and_update().clone();
             if !Arc::ptr_eq(&table, &known) {

@@ -57,8 +57,8 @@ fn parse_request<'a>(context: Context<'a>, bytes: &[u8]) -> httparse::Result<Hea
     let target = parsed.path.unwrap_or_default();
     // A request to a proxy has the whole URL.
     let absolute = target.strip_prefix("http://").and_then(|rest| Some(&rest[rest.find('/')?..]));
-    let (method, path) =
-        (parsed.method.unwrap_or_default().into(), absolute.unwrap_or(target).into());
+    let method = parsed.method.unwrap_or_default().into();
+    let path = absolute.unwrap_or(target).into();
     let request = Request { method, path, is_grpc: has("content-type", "application/grpc") };
     let host = header("host").map(|host| String::from_utf8_lossy(host).into());
     Ok(Status::Complete(Head {
@@ -188,7 +188,9 @@ async fn answer(head: &Head<'_>, response: &Response, caller: &mut Side) -> io::
 /// Forwards a request and its answer at the same time, because either can be a stream.
 async fn forward(head: &Head<'_>, caller: &mut Side, server: &mut Side) -> io::Result<Next> {
     // `is_gone`: nothing more will be sent.
-    let (call, is_sent, is_gone) = (&head.call, AtomicBool::new(false), Notify::new());
+    let call = &head.call;
+    let is_sent = AtomicBool::new(false);
+    let is_gone = Notify::new();
     let is_answered = AtomicBool::new(false);
     call.note_forwarded();
     let send = async {
@@ -239,8 +241,8 @@ fn parse_answer(bytes: &[u8]) -> httparse::Result<(usize, u16, Outcome, Option<B
     let Status::Complete(length) = lenient.parse_response(&mut parsed, bytes)? else {
         return Ok(Status::Partial);
     };
-    let (status, header) =
-        (parsed.code.unwrap_or_default(), |name: &str| find(parsed.headers, name));
+    let status = parsed.code.unwrap_or_default();
+    let header = |name: &str| find(parsed.headers, name);
     Ok(Status::Complete((length, status, Outcome::of(status, header), Body::announced(header))))
 }
 

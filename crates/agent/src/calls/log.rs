@@ -116,7 +116,8 @@ impl Log {
     pub fn take(&self, is_last: bool) -> Batch {
         let open = Vec::from_iter(self.state.lock().open.keys().copied().filter(|_| is_last));
         open.into_iter().for_each(|number| self.close(number));
-        let (mut state, now) = (self.state.lock(), self.now());
+        let mut state = self.state.lock();
+        let now = self.now();
         let mut facts = std::mem::take(&mut state.facts);
         facts.extend(state.dropped_since.take().map(|from| CallFact::Gap { from, until: now }));
         Batch { now, facts }

@@ -180,7 +180,8 @@ impl Effect {
         for (id, fault) in faults {
             effect.latency = effect.latency.max(fault.latency.map(|latency| (latency.0, *id)));
             if fault.action > effect.action {
-                (effect.action, effect.rule) = (fault.action.clone(), Some(*id));
+                effect.action = fault.action.clone();
+                effect.rule = Some(*id);
                 effect.is_selective = fault.is_selective();
             }
             effect.rules.push(*id);

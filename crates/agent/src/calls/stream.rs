@@ -140,22 +140,26 @@ impl<'a> Stream<'a> {
 
     /// The effect of the current faults.
     fn effect(&self) -> Effect {
-        let (table, mut state) =
-            (self.context.interceptor.table.borrow().clone(), self.state.lock());
+        let table = self.context.interceptor.table.borrow().clone();
+        let mut state = self.state.lock();
         if !state.table.as_ref().is_some_and(|known| Arc::ptr_eq(known, &table)) {
             let names = table.dependencies(self.context.address, self.host.as_deref());
             state.effect =
                 Effect::of(table.faults_of(&names).filter(|(_, fault)| self.applies(fault)));
-            (state.table, state.is_recorded) = (Some(table.clone()), false);
+            state.table = Some(table.clone());
+            state.is_recorded = false;
         }
         state.effect.clone()
     }
 
     fn record(&self, name: &str, rules: Vec<u32>, skipped_rules: Vec<u32>) {
         let mut call = DependencyCall::default();
-        (call.to, call.protocol, call.at) =
-            (name.into(), self.protocol, self.context.interceptor.log.now());
-        (call.ended, call.rules, call.skipped_rules) = (call.at, rules, skipped_rules);
+        call.to = name.into();
+        call.protocol = self.protocol;
+        call.at = self.context.interceptor.log.now();
+        call.ended = call.at;
+        call.rules = rules;
+        call.skipped_rules = skipped_rules;
         self.context.interceptor.log.add(vec![call]);
     }
 
@@ -246,8 +250,9 @@ impl<'a> Stream<'a> {
 
     /// Forwards the data of the dependency, and returns when both sides have closed.
     async fn receive(&self, server: &mut Reader, caller: &mut Writer) -> io::Result<()> {
-        let (mut waiting, mut size, mut is_open) =
-            (VecDeque::<(Instant, BytesMut)>::new(), 0, true);
+        let mut waiting = VecDeque::<(Instant, BytesMut)>::new();
+        let mut size = 0;
+        let mut is_open = true;
         let mut changes = self.context.interceptor.table.subscribe();
         let mut end = Ok(false);
         while is_open || !waiting.is_empty() || !server.buffer.is_empty() {
@@ -283,7 +288,8 @@ impl<'a> Stream<'a> {
             tokio::select! {
                 biased;
                 has_data = server.fill(), if is_open && size < BUFFER_MAX => {
-                    (is_open, end) = (matches!(has_data, Ok(true)), has_data);
+                    is_open = matches!(has_data, Ok(true));
+                    end = has_data;
                 }
                 () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {}
                 _ = changes.changed() => {}

@@ -48,7 +48,8 @@ fn extension(hello: &[u8], number: u8) -> Option<&[u8]> {
     [1, 2, 1].into_iter().try_for_each(|width| field(&mut rest, width).map(drop))?;
     let mut extensions = field(&mut rest, 2)?;
     loop {
-        let (kind, data) = (extensions.split_off(..2)?, field(&mut extensions, 2)?);
+        let kind = extensions.split_off(..2)?;
+        let data = field(&mut extensions, 2)?;
         if kind == [0, number] {
             return Some(data);
         }

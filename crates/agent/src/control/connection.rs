@@ -91,7 +91,8 @@ impl<S: Protocol> AgentConnection<S> {
         let first = first.ok_or(ControlError::ExitedImmediately)?.map_err(ControlError::Remote)?;
         let hello: S::Hello = serde_json::from_str(&first)
             .map_err(|cause| ControlError::InvalidHello { line: first, cause })?;
-        let (expected, found) = (super::VERSION, S::version(&hello));
+        let expected = super::VERSION;
+        let found = S::version(&hello);
         if !super::version::is_supported(found) {
             return Err(ControlError::VersionMismatch { found: found.into(), expected });
         }
@@ -253,7 +254,8 @@ mod tests {
             [("0.1.0", true), ("0.1.1", true), ("0.1.2", true), ("0.2.0", false)]
         {
             let lines = Box::pin(futures::stream::iter([Ok(format!("{version:?}"))]));
-            let (input, lease) = (Box::pin(tokio::io::sink()), Duration::from_secs(9));
+            let input = Box::pin(tokio::io::sink());
+            let lease = Duration::from_secs(9);
             let error = AgentConnection::<TestProtocol>::handshake(lines, input, lease).await.err();
             assert_eq!(error.is_none(), is_accepted);
             assert!(error.is_none_or(|error| error.to_string().contains("firedrill image --tag")));

@@ -99,7 +99,8 @@ pub(super) fn check_sample(
     arrivals: &Arrivals,
     silence: Duration,
 ) -> Measurement {
-    let (sent, arrived) = (arrivals.sent, arrivals.arrived);
+    let sent = arrivals.sent;
+    let arrived = arrivals.arrived;
     let suffix = if arrivals.is_round_trip { " (round trip)" } else { "" };
     let text = match arrivals.times.iter().min() {
         _ if arrived == 0 => {
@@ -113,7 +114,8 @@ pub(super) fn check_sample(
         }
         None => format!("{label}: {arrived} of {sent} datagrams arrived"),
     };
-    let (latency, slack) = (link.latency.0, link.jitter.0 + TIME_SLACK);
+    let latency = link.latency.0;
+    let slack = link.jitter.0 + TIME_SLACK;
     let early = arrivals.times.iter().filter(|took| **took + slack < latency).count();
     match link.delivery {
         Delivery::Drop | Delivery::Reject if arrived == 0 => confirmed(text),
@@ -134,11 +136,13 @@ pub(super) fn check_sample(
 fn check_random_faults(text: String, link: Link, arrivals: &Arrivals, early: usize) -> Measurement {
     let [lost, duplicated, corrupt, reordered] =
         [link.loss, link.duplicate, link.corrupt, link.reorder].map(|share| share.fraction());
-    let (n, arrived) = (f64::from(arrivals.sent), arrivals.arrived as f64);
+    let n = f64::from(arrivals.sent);
+    let arrived = arrivals.arrived as f64;
     // Bursts increase the variance.
     let bursts = 1.0 / (1.0 - link.correlation.fraction()).max(0.05);
     let slack = |share: f64| 5.0 * (n * share * (1.0 - share)).sqrt() * bursts;
-    let (min, max) = (n * (1.0 - lost) * (1.0 - corrupt), n * (1.0 - lost) * (1.0 + duplicated));
+    let min = n * (1.0 - lost) * (1.0 - corrupt);
+    let max = n * (1.0 - lost) * (1.0 + duplicated);
     let spread = slack(lost) + slack(corrupt) + slack(duplicated) + 1.0;
     let limited = link.bandwidth.is_some();
     let is_isolated = |other: f64| other == 0.0 && bursts == 1.0;
@@ -187,7 +191,8 @@ pub(super) fn check_rate(
     series: Series,
     arrivals: &Arrivals,
 ) -> Measurement {
-    let (arrived, sent) = (arrivals.arrived, arrivals.sent);
+    let arrived = arrivals.arrived;
+    let sent = arrivals.sent;
     if arrived < 2 {
         return confirmed(format!(
             "{label}: link saturated, {arrived} of {sent} datagrams of a burst arrived"

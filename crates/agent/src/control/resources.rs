@@ -190,7 +190,8 @@ impl InjectedFaults {
 /// Checks the processors, memory and disk throughput of a node.
 fn check_load(requested: &Resources, original: &Limits, measured: &Measured) -> Vec<Measurement> {
     let mut findings = vec![];
-    let (limits, expected) = (measured.limits.as_ref(), measured.asked.as_ref());
+    let limits = measured.limits.as_ref();
+    let expected = measured.asked.as_ref();
     let differs = |(file, value): (&String, &String)| {
         let now = limits.and_then(|limits| limits.get(file));
         (now != Some(value)).then(|| {

@@ -135,7 +135,8 @@ mod tests {
 
     #[test]
     fn netem_jitter_limit_counts_both_directions_for_clients() {
-        let (n2, clients) = (|| Peer::Node("n2".into()), || Peer::Clients);
+        let n2 = || Peer::Node("n2".into());
+        let clients = || Peer::Clients;
         for (links, expected) in [
             (vec![("to", n2(), 2147)], None),
             (vec![("to", n2(), 2148)], Some("2s 148ms")),

@@ -146,7 +146,8 @@ mod tests {
 
     #[test]
     fn address_belongs_to_the_node_that_got_it_last() {
-        let (mut state, address) = (State::default(), IpAddr::from([10, 0, 0, 2]));
+        let mut state = State::default();
+        let address = IpAddr::from([10, 0, 0, 2]);
         for id in ["stopped", "new", "stopped"] {
             state.note_addresses(&id.into(), [address].into());
         }
@@ -160,8 +161,8 @@ mod tests {
         let address = |host: u8| IpAddr::from([10, 0, 0, host]);
         for (id, host) in [(&api, 2), (&db, 3)] {
             let mut node = NetworkNode::default();
-            (node.place.addresses, node.place.clients) =
-                ([address(host)].into(), [address(1)].into());
+            node.place.addresses = [address(host)].into();
+            node.place.clients = [address(1)].into();
             state.update(id, Some(node));
         }
         let flow = |host, is_server, messages, sent| NodeFlow {

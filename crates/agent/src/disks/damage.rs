@@ -61,7 +61,9 @@ impl Candidate<'_> {
 
     /// The offset of each chunk, with its number of used bytes.
     fn chunks(&self) -> io::Result<Vec<(u64, u64)>> {
-        let (mut file, mut offset, mut all) = (self.open()?, self.new_from.unwrap_or(0), vec![]);
+        let mut file = self.open()?;
+        let mut offset = self.new_from.unwrap_or(0);
+        let mut all = vec![];
         rustix::fs::seek(&file, rustix::fs::SeekFrom::Start(offset))?;
         while let chunk @ [_, ..] = &read_chunk(&mut file)?[..] {
             all.push((offset, (chunk.len() - memchr::memchr_iter(0, chunk).count()) as u64));
@@ -141,11 +143,13 @@ fn change(
     index: usize,
     order: &DamageOrder,
 ) -> Result<DiskFact, DriveError> {
-    let (mut file, name) = (candidate.open()?, candidate.name.display().to_string());
+    let mut file = candidate.open()?;
+    let name = candidate.name.display().to_string();
     rustix::fs::seek(&file, rustix::fs::SeekFrom::Start(start))?;
     let mut used = (start..).zip(read_chunk(&mut file)?).filter(|(_, byte)| *byte != 0);
     let (place, byte) = used.nth(index).ok_or(DriveError::NoFiles)?;
-    let (length, how) = (candidate.length, order.how);
+    let length = candidate.length;
+    let how = order.how;
     let offset = if how == DamageKind::Zero { place - place % BLOCK } else { place };
     match how {
         DamageKind::Truncate => file.set_len(offset)?,
@@ -183,7 +187,8 @@ mod tests {
         how: DamageKind,
         seed: u64,
     ) -> Result<String, String> {
-        let (files, marks) = (files.map(String::from), Marks::new("fd0123456789".into()));
+        let files = files.map(String::from);
+        let marks = Marks::new("fd0123456789".into());
         match damage(&[disk], &DamageOrder { files, marks, how, seed }) {
             Ok(DiskFact::Damaged { file, offset, .. }) => Ok(format!("{file} {offset}")),
             other => Err(other.unwrap_err().to_string()),

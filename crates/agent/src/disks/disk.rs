@@ -121,7 +121,8 @@ impl Disk {
 
     /// Mounts the copy in place of the device. Returns how many bytes each file has lost.
     pub fn replace(&mut self, copy: Image) -> Result<Vec<(String, u64)>, DriveError> {
-        let (old, path) = (self.root()?, self.folder.path.clone());
+        let old = self.root()?;
+        let path = self.folder.path.clone();
         mounts::release(&path)?;
         self.device = Some(copy.mount(&path)?);
         let new = Root::open(&path)?;

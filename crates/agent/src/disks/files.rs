@@ -56,7 +56,8 @@ impl Root {
 
     /// Skips the files that vanish meanwhile.
     pub fn list(&self) -> Listing {
-        let (mut folders, mut all) = (vec![PathBuf::new()], Listing::new());
+        let mut folders = vec![PathBuf::new()];
+        let mut all = Listing::new();
         while let Some(folder) = folders.pop() {
             for entry in fs::read_dir(self.path().join(&folder)).into_iter().flatten().flatten() {
                 let is_mount = tree::is_mount(&entry.path()).unwrap_or(true);
@@ -66,7 +67,8 @@ impl Root {
                     folders.push(path);
                 } else if found.is_file() {
                     let version = (found.ino(), found.mtime(), found.mtime_nsec());
-                    let (length, has_one_link) = (found.len(), found.nlink() == 1);
+                    let length = found.len();
+                    let has_one_link = found.nlink() == 1;
                     all.insert(path, Entry { length, has_one_link, version });
                 }
             }
@@ -83,7 +85,9 @@ impl Root {
 
     /// The offset after the last byte of a file that is not zero.
     pub fn used_length(&self, path: &Path) -> io::Result<u64> {
-        let (mut file, mut offset, mut end) = (self.file(path, OFlags::RDONLY)?, 0, 0);
+        let mut file = self.file(path, OFlags::RDONLY)?;
+        let mut offset = 0;
+        let mut end = 0;
         while let chunk @ [_, ..] = &read_chunk(&mut file)?[..] {
             let last = chunk.iter().rposition(|byte| *byte != 0);
             end = last.map_or(end, |last| offset + last as u64 + 1);

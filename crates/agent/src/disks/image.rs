@@ -55,7 +55,8 @@ impl Image {
 
     /// Mounts a new file system on a folder, with the folder's content, owner and mode.
     pub fn replace_folder(folder: &Path) -> Result<Device, DriveError> {
-        let (image, before) = (Image::create(folder)?, folder.metadata()?);
+        let image = Image::create(folder)?;
+        let before = folder.metadata()?;
         // The small journal and the lack of reserves keep the file short, and so its copies fast.
         let options = "-q -F -b 4096 -m 0 -J size=32 -O ^resize_inode,sparse_super2 \
                        -E nodiscard,lazy_itable_init=1,lazy_journal_init=1 -d";
@@ -105,7 +106,9 @@ impl Device {
 
     /// Copies its file next to a folder. The copy is of one instant only if nothing was written meanwhile.
     pub fn copy(&self, folder: &Path) -> io::Result<Image> {
-        let (mut image, mut source, mut end) = (Image::create(folder)?, &self.file, 0);
+        let mut image = Image::create(folder)?;
+        let mut source = &self.file;
+        let mut end = 0;
         loop {
             let start = match seek(source, SeekFrom::Data(end)) {
                 Err(Errno::NXIO) => return Ok(image),

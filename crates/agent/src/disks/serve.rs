@@ -64,7 +64,8 @@ impl OrderHandler for Agent {
             }
             Order::CountSyncs(node) => {
                 let state = gate(node).state();
-                let (affected, waiting) = (state.affected, state.waiting);
+                let affected = state.affected;
+                let waiting = state.waiting;
                 return responder.succeed(id, Done::Syncs { affected, waiting });
             }
             Order::Attach(folders) => {
@@ -73,7 +74,9 @@ impl OrderHandler for Agent {
             }
             _ => {}
         }
-        let (disks, gates, responder) = (self.disks.clone(), self.gates.clone(), responder.clone());
+        let disks = self.disks.clone();
+        let gates = self.gates.clone();
+        let responder = responder.clone();
         tokio::task::spawn_blocking(move || {
             responder.answer(id, disks.lock().execute(order, &gates))
         });
@@ -157,10 +160,12 @@ impl Disks {
         &'a self,
         nodes: impl Iterator<Item = &'a NodeId>,
     ) -> Result<(u64, bool), DriveError> {
-        let (mut sum, mut is_busy) = (0, false);
+        let mut sum = 0;
+        let mut is_busy = false;
         for device in nodes.flat_map(|node| self.of(node)).filter_map(|disk| disk.device.as_ref()) {
             let (writes, has_requests) = device.writes()?;
-            (sum, is_busy) = (sum + writes, is_busy || has_requests);
+            sum = sum + writes;
+            is_busy = is_busy || has_requests;
         }
         Ok((sum, is_busy))
     }
@@ -189,7 +194,8 @@ impl Disks {
         if habits.rewrites_files {
             names().flat_map(|node| self.of(node)).try_for_each(Disk::commit_journal)?;
         }
-        let (before, mut copies) = (self.writes(names())?.0, vec![]);
+        let before = self.writes(names())?.0;
+        let mut copies = vec![];
         for (index, disk) in self.all.iter().enumerate() {
             // Another fault may have cut the node already.
             let is_due = disk.copy.is_none() && names().any(|node| *node == disk.folder.node);
@@ -213,7 +219,8 @@ impl Disks {
 
     fn replace(&mut self, node: &NodeId) -> Result<Done, DriveError> {
         let expiry = fs::read_to_string("/proc/sys/vm/dirty_expire_centisecs").unwrap_or_default();
-        let (mut files, mut proofs) = (vec![], vec![]);
+        let mut files = vec![];
+        let mut proofs = vec![];
         for disk in self.of_mut(node) {
             if let Some(copy) = disk.copy.take() {
                 files.extend(disk.replace(copy)?);

@@ -59,7 +59,8 @@ impl Gate {
 
     /// Returns when a sync may continue, or has to fail.
     fn pass(&self, is_killed: impl Fn() -> bool) -> Result<(), Errno> {
-        let (mut state, started_at) = (self.state.lock(), Instant::now());
+        let mut state = self.state.lock();
+        let started_at = Instant::now();
         state.affected += u64::from(!state.stall.is_healthy());
         state.waiting += 1;
         let result = loop {
@@ -124,7 +125,8 @@ fn field(request: &[u8], offset: usize) -> u32 {
 
 impl Session {
     fn run(self: Arc<Self>) {
-        let (mut input, mut output) = (vec![0; BUFFER], vec![0; BUFFER]);
+        let mut input = vec![0; BUFFER];
+        let mut output = vec![0; BUFFER];
         let input = aligned(&mut input, WRITE_HEADER);
         let output = aligned(&mut output, ANSWER_HEADER);
         loop {
@@ -135,7 +137,8 @@ impl Session {
             };
             match Opcode::from(field(request, 4)) {
                 Opcode::Fsync | Opcode::Fsyncdir => {
-                    let (session, copy) = (self.clone(), request.to_vec());
+                    let session = self.clone();
+                    let copy = request.to_vec();
                     if thread::Builder::new().spawn(move || session.sync(copy)).is_err() {
                         self.sync(request.to_vec());
                     }
@@ -177,7 +180,8 @@ mod tests {
 
     #[test]
     fn gate_delays_fails_and_blocks_syncs() {
-        let (gate, latency) = (Gate::default(), Some(Span::millis(30)));
+        let gate = Gate::default();
+        let latency = Some(Span::millis(30));
         assert_eq!((gate.pass(|| false), gate.state().affected), (Ok(()), 0));
         gate.set(Stall { latency, fails: true, blocks: false });
         let started_at = Instant::now();

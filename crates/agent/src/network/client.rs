@@ -55,7 +55,8 @@ impl OrderHandler for Client {
                 let prober = self.prober.clone();
                 runtime::spawn(async move {
                     let (sent, times) = prober.probe(&probe).await;
-                    let (over, round_trips) = (times.over(), times.each);
+                    let over = times.over();
+                    let round_trips = times.each;
                     responder.succeed(id, Done::Probed { sent, round_trips, over });
                 });
             }

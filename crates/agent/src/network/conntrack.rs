@@ -19,7 +19,8 @@ pub(super) fn may_have_called(matches: impl Fn(SocketAddr) -> bool) -> bool {
 
 fn tracked_destinations() -> Option<Vec<SocketAddr>> {
     let mut socket = Netlink::open(Family::Netfilter).ok()?;
-    let (mut request, mut all) = (socket.messages(), vec![]);
+    let mut request = socket.messages();
+    let mut all = vec![];
     request.message(GET, REQUEST | DUMP, &[0; 4]);
     socket.dump(request, |reply| all.extend(destination(reply.attributes(4)))).ok()?;
     Some(all)
@@ -27,7 +28,8 @@ fn tracked_destinations() -> Option<Vec<SocketAddr>> {
 
 fn destination(connection: Attributes) -> Option<SocketAddr> {
     let original = connection.nested(1)?;
-    let (addresses, ports) = (original.nested(1)?, original.nested(2)?);
+    let addresses = original.nested(1)?;
+    let ports = original.nested(2)?;
     let address = match addresses.get(2) {
         Some(bytes) => IpAddr::from(<[u8; 4]>::try_from(bytes).ok()?),
         None => IpAddr::from(<[u8; 16]>::try_from(addresses.get(4)?).ok()?),

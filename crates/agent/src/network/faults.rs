@@ -341,7 +341,8 @@ impl NetworkFaults {
 
     fn apply_once(&mut self, links: &[LinkFault]) -> io::Result<()> {
         let interfaces = interfaces()?;
-        let (shaped, before) = (self.shaped(links), self.shaped(&self.links));
+        let shaped = self.shaped(links);
+        let before = self.shaped(&self.links);
         if self.shaper.is_none() && !shaped[1].is_empty() {
             self.shaper = Some(Shaper::start()?);
         }

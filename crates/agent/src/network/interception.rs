@@ -64,7 +64,8 @@ impl Interception {
                     to.ip() != UNUSED_ADDRESS && unseen.iter().any(|route| route.may_have(to))
                 })
         };
-        let (mut is_late, mut opened) = (false, None);
+        let mut is_late = false;
+        let mut opened = None;
         if self.listeners.is_empty() {
             let before = opened_connections();
             is_late = has_called();
@@ -257,7 +258,8 @@ async fn accept(listener: TcpListener, interceptor: Arc<Interceptor>) {
 
 /// The address to which a caller has connected. `None`: that of the proxy itself.
 fn destination(caller: &TcpStream) -> Option<SocketAddr> {
-    let (socket, own) = (SockRef::from(caller), caller.local_addr().ok()?);
+    let socket = SockRef::from(caller);
+    let own = caller.local_addr().ok()?;
     let original = if own.is_ipv4() { socket.original_dst_v4() } else { socket.original_dst_v6() };
     original.ok()?.as_socket().filter(|address| *address != own)
 }

@@ -78,7 +78,8 @@ impl Datagram {
             |at: usize| Some(u32::from_be_bytes(bytes.get(at..at + 4)?.try_into().ok()?));
         let read_u64 =
             |at: usize| Some(u64::from_be_bytes(bytes.get(at..at + 8)?.try_into().ok()?));
-        let (answer, echo) = ((read_u32(4)? >> 16) as u16, read_u32(4)? & 0xffff);
+        let answer = (read_u32(4)? >> 16) as u16;
+        let echo = read_u32(4)? & 0xffff;
         let echo = match echo {
             0 => false,
             1 => true,
@@ -226,7 +227,8 @@ impl Prober {
         let to = self.reachable(probe.to);
         for sequence in 0..probe.count {
             sleep_until(begin + probe.every * sequence).await;
-            let (id, answer) = (probe.probe, probe.answer);
+            let id = probe.probe;
+            let answer = probe.answer;
             let datagram = Datagram { echo: false, probe: id, sequence, sent: now(), answer };
             let bytes = datagram.padded(probe.padding);
             let _ = self.shared.socket.send_to(&bytes, to);
@@ -292,7 +294,8 @@ fn listen(shared: &Weak<Shared>) -> bool {
 }
 
 fn dual_stack() -> io::Result<UdpSocket> {
-    let (datagrams, flags) = (SocketType::DGRAM, SocketFlags::CLOEXEC);
+    let datagrams = SocketType::DGRAM;
+    let flags = SocketFlags::CLOEXEC;
     let socket = socket_with(AddressFamily::INET6, datagrams, flags, None)?;
     set_ipv6_v6only(&socket, false)?;
     bind(&socket, &SocketAddr::from((Ipv6Addr::UNSPECIFIED, 0)))?;

@@ -55,7 +55,8 @@ pub(super) fn connections() -> io::Result<Vec<Connection>> {
 
 /// Destroys sockets, which resets their peers. Returns how many of them were still open.
 pub(super) fn destroy(all: &[Connection]) -> io::Result<u32> {
-    let (mut socket, mut count) = (Netlink::open(Family::SockDiag)?, 0);
+    let mut socket = Netlink::open(Family::SockDiag)?;
+    let mut count = 0;
     for Connection { family, identity, .. } in all {
         let mut request = socket.messages();
         request.message(DESTROY, REQUEST | ACK, &body(*family, identity));

@@ -43,7 +43,8 @@ pub async fn serve(
         }
         claimed => Ok(claimed?),
     };
-    let ((capture, meter), interception) = (Default::default(), Interception::new(!destroy));
+    let (capture, meter) = Default::default();
+    let interception = Interception::new(!destroy);
     let mut agent = NetworkAgent {
         faults,
         prober,
@@ -191,10 +192,12 @@ impl OrderHandler for NetworkAgent {
                 return;
             }
             Order::Probe(probe) => {
-                let (prober, responder) = (self.prober.clone(), responder.clone());
+                let prober = self.prober.clone();
+                let responder = responder.clone();
                 runtime::spawn(async move {
                     let (sent, times) = prober.probe(&probe).await;
-                    let (over, round_trips) = (times.over(), times.each);
+                    let over = times.over();
+                    let round_trips = times.each;
                     let done = Done::Probed { sent, round_trips, over };
                     responder.succeed(id, done);
                 });

@@ -217,7 +217,8 @@ impl Cgroup {
                 write(requested)?;
                 continue;
             }
-            let (requested, present) = (devices(requested), devices(present));
+            let requested = devices(requested);
+            let present = devices(present);
             for removed in present.keys().filter(|disk| !requested.contains_key(*disk)) {
                 let none =
                     if name == V2_IO { "rbps=max wbps=max riops=max wiops=max" } else { "0" };

@@ -126,7 +126,8 @@ impl Filled {
     fn fill(&mut self) -> Result<(), DiskError> {
         let room = available(&self.file)?;
         if self.length + room > self.at_most {
-            let (free, at_most) = (Bytes::of(room), Bytes::of(self.at_most));
+            let free = Bytes::of(room);
+            let at_most = Bytes::of(self.at_most);
             return Err(DiskError::TooMuchFreeSpace { free, at_most });
         }
         let mut piece = room.max(BLOCK);
@@ -173,7 +174,8 @@ fn is_writable(root: &Path, path: &str) -> bool {
 }
 
 fn unnamed_file_in(folder: &OwnedFd) -> Result<File, Errno> {
-    let (flags, mode) = (OFlags::RDWR | OFlags::CLOEXEC, Mode::RUSR | Mode::WUSR);
+    let flags = OFlags::RDWR | OFlags::CLOEXEC;
+    let mode = Mode::RUSR | Mode::WUSR;
     let file = rustix::fs::openat(folder, ".", flags | OFlags::TMPFILE, mode);
     let file = match file {
         Err(Errno::OPNOTSUPP | Errno::ISDIR | Errno::INVAL) => {

@@ -59,7 +59,8 @@ impl Reads {
 
     /// Describes the result as text.
     pub fn describe(&self) -> String {
-        let (bytes, ms) = (Bytes::of(self.bytes), self.took.as_millis());
+        let bytes = Bytes::of(self.bytes);
+        let ms = self.took.as_millis();
         match self.bytes {
             0 => format!("fewer than two uncached reads completed within {ms} ms"),
             _ => format!("{bytes} read without cache in {ms} ms"),
@@ -111,7 +112,8 @@ async fn read(group: &Cgroup, piece: u64, bytes: u64) -> Result<Reads, ReadRateE
     input.write_all(b"go\n").await.map_err(ReadRateError::Lost)?;
     let mut lines = BufReader::new(output).lines();
     let mut deadline = Instant::now() + START_TIMEOUT;
-    let (mut started_at, mut reads) = (None, Reads { bytes: 0, took: MEASURE_TIMEOUT });
+    let mut started_at = None;
+    let mut reads = Reads { bytes: 0, took: MEASURE_TIMEOUT };
     loop {
         let line = match timeout_at(deadline, lines.next_line()).await {
             Ok(Ok(Some(line))) => line,
@@ -183,7 +185,8 @@ fn read_pieces(
     let aligned = allocation.as_ptr().align_offset(BLOCK);
     let buffer =
         allocation.get_mut(aligned..aligned + piece).ok_or(std::io::ErrorKind::OutOfMemory)?;
-    let (mut at, mut read) = (0, 0);
+    let mut at = 0;
+    let mut read = 0;
     while read < bytes {
         let count = program.read_at(buffer, at)? as u64;
         // The end of the file is not a full block: continue at the beginning.

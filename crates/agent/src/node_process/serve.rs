@@ -75,7 +75,8 @@ impl OrderHandler for Shared {
     type Order = Order;
 
     fn execute(&mut self, id: u64, order: Order, responder: &Responder) {
-        let (node, responder) = (self.node.clone(), responder.clone());
+        let node = self.node.clone();
+        let responder = responder.clone();
         while self.orders.try_join_next().is_some() {}
         self.orders.spawn(async move {
             let result = match order {
@@ -243,7 +244,8 @@ impl Node {
         let stress = |load: &Resources| (load.cpu_workers, load.cpu_share, load.memory);
         let same = stress(&self.load) == stress(&load) && lapses.is_empty();
         // Store the load before applying it: if it fails halfway, it must still be measured and restored.
-        (self.original, self.load) = (Some(original.clone()), load.clone());
+        self.original = Some(original.clone());
+        self.load = load.clone();
         let limits = match &group {
             Some(group) => Some(group.limits_under(&original, &load)?),
             None if load.has_limits() => {

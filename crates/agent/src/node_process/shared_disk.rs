@@ -81,7 +81,9 @@ impl Mount {
 /// Counts the files below a folder that are on the same file system. Stops at about `limit`.
 fn count(top: &Path, limit: u64) -> u64 {
     let device = |path: &PathBuf| fs::symlink_metadata(path).map(|found| found.dev()).ok();
-    let (top_device, mut found, mut pending) = (device(&top.into()), 1, vec![top.to_path_buf()]);
+    let top_device = device(&top.into());
+    let mut found = 1;
+    let mut pending = vec![top.to_path_buf()];
     while let Some(folder) = pending.pop() {
         for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
             found += 1;

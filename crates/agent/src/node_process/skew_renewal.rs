@@ -142,11 +142,13 @@ impl SkewRenewal {
             let refused = held.refused.iter();
             let odd =
                 odd.chain(refused.map(|r| format!("{} (process {}): {}", r.name, r.pid, r.why)));
-            let (wall, width) = (measured_clock.wall, measured_clock.width);
+            let wall = measured_clock.wall;
+            let width = measured_clock.width;
             let error = wall.abs_diff(skew.nanoseconds());
             let bound = u64::try_from((width + SLACK).as_nanos()).unwrap_or(u64::MAX);
             let as_asked = error <= bound;
-            let (odd, processes) = (odd.collect(), readings.len());
+            let odd = odd.collect();
+            let processes = readings.len();
             Ok(Some(Clocks { processes, odd, wall, width, as_asked }))
         });
         measured.await?
@@ -163,7 +165,8 @@ mod tests {
 
     #[tokio::test]
     async fn next_job_waits_for_the_abandoned_one() {
-        let (mut jobs, ended) = (SerialJobs::default(), Arc::new(AtomicBool::new(false)));
+        let mut jobs = SerialJobs::default();
+        let ended = Arc::new(AtomicBool::new(false));
         let ends = ended.clone();
         let (release, released) = std::sync::mpsc::channel::<()>();
         let slow = move || {

@@ -86,7 +86,8 @@ impl Stress {
         let cpus = match self.load.cpu_workers {
             0 => None,
             _ => {
-                let (started_at, before) = (Instant::now(), ticks(self.pid));
+                let started_at = Instant::now();
+                let before = ticks(self.pid);
                 // The kernel counts whole ticks. On a busy machine, a small load may need several samples for one.
                 for _ in 0..SAMPLES_MAX {
                     sleep(SAMPLE).await;
@@ -94,7 +95,8 @@ impl Stress {
                         break;
                     }
                 }
-                let (elapsed, after) = (started_at.elapsed(), ticks(self.pid));
+                let elapsed = started_at.elapsed();
+                let after = ticks(self.pid);
                 let used = after.zip(before).map(|(a, b)| a.saturating_sub(b) as f64 / TICKS);
                 Some(used.unwrap_or_default() / elapsed.as_secs_f64())
             }

@@ -65,7 +65,8 @@ pub fn held_by(pid: i32) -> Vec<PathBuf> {
 
 /// The files with the name of a log in a folder, and in its folders down to `depth`.
 pub fn near(folder: &Path, depth: usize) -> Vec<PathBuf> {
-    let (mut folders, mut found) = (vec![(folder.to_path_buf(), depth)], vec![]);
+    let mut folders = vec![(folder.to_path_buf(), depth)];
+    let mut found = vec![];
     while let Some((next, depth)) = folders.pop() {
         for entry in fs::read_dir(next).into_iter().flatten().flatten() {
             let path = entry.path();

@@ -112,10 +112,13 @@ impl Form {
     /// Decodes the bytes from the start of a mark, as far as they have this form.
     fn decode(self, bytes: &[u8]) -> Vec<u8> {
         let digits = |bytes: &[u8], width: u32, value: fn(u8) -> Option<u32>| {
-            let (mut decoded, mut bits, mut count) = (vec![], 0, 0);
+            let mut decoded = vec![];
+            let mut bits = 0;
+            let mut count = 0;
             let unwrapped = bytes.iter().filter(|byte| !matches!(byte, b'\r' | b'\n'));
             for digit in unwrapped.map_while(|byte| value(*byte)) {
-                (bits, count) = ((bits & 0xff) << width | digit, count + width);
+                bits = (bits & 0xff) << width | digit;
+                count = count + width;
                 if count >= 8 {
                     count -= 8;
                     decoded.push((bits >> count) as u8);

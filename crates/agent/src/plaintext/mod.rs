@@ -164,7 +164,8 @@ impl Scan {
                 Ok(())
             }
             _ => {
-                let (mut buffer, mut tail) = (vec![0; 64 << 10], vec![]);
+                let mut buffer = vec![0; 64 << 10];
+                let mut tail = vec![];
                 while let count @ 1.. = file.read(&mut buffer)? {
                     // An archive without files has only zeros.
                     if buffer[..count].iter().any(|byte| *byte != 0) {
@@ -243,7 +244,8 @@ mod tests {
     #[test]
     fn finds_marks_in_nested_archives_and_across_reads() {
         let content = zstd::encode_all(format!("{}{MARK}", "x".repeat(506)).as_bytes(), 3).unwrap();
-        let (mut archive, mut header) = (tar::Builder::new(vec![]), tar::Header::new_gnu());
+        let mut archive = tar::Builder::new(vec![]);
+        let mut header = tar::Header::new_gnu();
         header.set_size(content.len() as u64);
         archive.append_data(&mut header, "base/1.zst", content.as_slice()).unwrap();
         let found = scan(&gzip(&archive.into_inner().unwrap())).found;

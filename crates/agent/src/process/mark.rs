@@ -37,7 +37,8 @@ impl Mark {
     pub fn parse(limits: &str) -> Option<Mark> {
         let locks = limits.lines().find_map(|line| line.strip_prefix("Max file locks"))?;
         let mut numbers = locks.split_ascii_whitespace().map(str::parse);
-        let (node, run) = (numbers.next()?, numbers.next()?.ok()?);
+        let node = numbers.next()?;
+        let run = numbers.next()?.ok()?;
         Some(Mark { node: node.unwrap_or_default(), run })
     }
 

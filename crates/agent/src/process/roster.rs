@@ -74,7 +74,8 @@ struct Known {
 
 impl Known {
     fn add_new_ids(&mut self) -> io::Result<()> {
-        let (newest, now) = (procfs::newest_id(), Instant::now());
+        let newest = procfs::newest_id();
+        let now = Instant::now();
         let ids = match self.newest.zip(newest) {
             Some(((last, at), newest)) if last <= newest && now - at < WRAP_TIME => {
                 (last + 1..=newest).filter_map(Pid::from_raw).collect()
@@ -144,7 +145,8 @@ impl Roster {
         node: &NodeId,
         work: impl FnOnce(Vec<Member>) -> T + Send + 'static,
     ) -> T {
-        let (roster, node) = (self.clone(), node.clone());
+        let roster = self.clone();
+        let node = node.clone();
         let result = tokio::task::spawn_blocking(move || work(roster.members_of(&node))).await;
         match result.map_err(tokio::task::JoinError::try_into_panic) {
             Ok(result) => result,
@@ -155,7 +157,9 @@ impl Roster {
 
     fn find_new(&self, known: &mut Known) -> io::Result<()> {
         known.add_new_ids()?;
-        let (runner, mut undecided, mut others) = (getpid(), HashMap::new(), vec![]);
+        let runner = getpid();
+        let mut undecided = HashMap::new();
+        let mut others = vec![];
         for pid in known.members.iter().map(|member| &member.pid).chain([&runner]) {
             known.undecided.remove(pid);
         }

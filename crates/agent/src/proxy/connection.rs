@@ -96,7 +96,8 @@ pub(super) async fn serve(
 pub(super) async fn relay(mut dialer: TcpStream, mut node: TcpStream, path: Path) {
     // Nagle's algorithm would add a delay to each round trip. If it cannot be disabled, the connection is only slower.
     let _ = (dialer.set_nodelay(true), node.set_nodelay(true));
-    let (forward, backward) = (path.forward.clone(), path.backward.clone());
+    let forward = path.forward.clone();
+    let backward = path.backward.clone();
     let counter = path.counter.clone();
     let [mut dialer_off, mut node_off] = [&forward, &backward].map(|link| link.power_loss.clone());
     dialer_off.mark_unchanged();
@@ -146,7 +147,8 @@ async fn copy_both_ways(
     backward: LiveLink,
     counter: &Counter,
 ) -> bool {
-    let ((from_dialer, to_dialer), (from_node, to_node)) = (dialer.split(), node.split());
+    let (from_dialer, to_dialer) = dialer.split();
+    let (from_node, to_node) = node.split();
     let sent = |bytes| *counter.lock() += Volume::new(0, 1, bytes, 0);
     let received = |bytes| *counter.lock() += Volume::new(0, 1, 0, bytes);
     // Pin the futures in place: moving them would double their memory, and there may be thousands of connections.

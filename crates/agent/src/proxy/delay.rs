@@ -250,7 +250,8 @@ mod tests {
         let slow = Link { bandwidth: Some(Bandwidth::bits(80_000)), ..Link::default() };
         let mut line = delay_line(slow, start);
         line.push(&[0; 100_000], start, 0.0);
-        let (mut now, mut passed) = (start, 0);
+        let mut now = start;
+        let mut passed = 0;
         while now < start + ms(1_000) {
             match line.next(now) {
                 Next::Bytes(n) => {

@@ -55,7 +55,8 @@ impl Drop for Fronts {
 impl Fronts {
     /// Creates an empty set of fronts for the processes of this roster. Fails if it cannot start a thread.
     pub fn new(board: Arc<Switchboard>, roster: Arc<Roster>) -> io::Result<Fronts> {
-        let (dialers, listeners) = (Dialers::new(roster), Listeners::start(board.clone())?);
+        let dialers = Dialers::new(roster);
+        let listeners = Listeners::start(board.clone())?;
         let (closing, tasks) = Default::default();
         Ok(Fronts(Arc::new(Shared { board, dialers, listeners, closing, tasks })))
     }
@@ -73,7 +74,8 @@ impl Fronts {
 
     /// Serves a front until [`Fronts::close`]. Must be called in a tokio runtime.
     pub fn serve(&self, listener: Listener) {
-        let (shared, listener) = (self.0.clone(), Arc::new(listener));
+        let shared = self.0.clone();
+        let listener = Arc::new(listener);
         shared.listeners.add(listener.clone());
         self.0.spawn(Box::pin(async move {
             let mut changes = listener.is_open.subscribe();
@@ -95,11 +97,13 @@ impl Fronts {
     pub fn serve_host(&self, host: (String, u16)) -> Result<SocketAddr, AgentError> {
         let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
         let failed = |cause| AgentError::Listen { address: any, cause };
-        let (socket, shared) = (listen(any).map_err(failed)?, self.0.clone());
+        let socket = listen(any).map_err(failed)?;
+        let shared = self.0.clone();
         let address = socket.local_addr().map_err(failed)?.as_socket().unwrap_or(any);
         self.0.spawn(Box::pin(async move {
             let serve = |stream, from| {
-                let (shared, connect) = (shared.clone(), TcpStream::connect(host.clone()).boxed());
+                let shared = shared.clone();
+                let connect = TcpStream::connect(host.clone()).boxed();
                 async move {
                     let caller = shared.dialers.identify(from, address).await;
                     shared.board.callers.of(&caller).serve(stream, address, connect).await;
@@ -119,8 +123,8 @@ impl Fronts {
         node: &Peer,
         port: Option<&Port>,
     ) -> io::Result<[TcpStream; 2]> {
-        let ((near, from), (to, far)) =
-            (with_reserve(connected_pair)?, with_reserve(connected_pair)?);
+        let (near, from) = with_reserve(connected_pair)?;
+        let (to, far) = with_reserve(connected_pair)?;
         self.0.spawn(relay(from, to, self.0.path(caller, node, port, Counter::default())).boxed());
         Ok([near, far])
     }
@@ -189,8 +193,8 @@ impl Shared {
         let peer =
             if for_clients { Peer::Clients } else { self.dialers.identify(from, address).await };
         tracing::debug!(%peer, %node, front = %address, "connection");
-        let (counter, proxy) =
-            (self.counter(&peer, node, backend.port()), self.board.callers.of(&peer));
+        let counter = self.counter(&peer, node, backend.port());
+        let proxy = self.board.callers.of(&peer);
         let may_be_call = counter.is_some() && !for_clients;
         let mut path =
             self.path(&peer, &Peer::Node(node.clone()), Some(port), counter.unwrap_or_default());

@@ -171,7 +171,8 @@ impl Listeners {
 
     /// Updates the nodes that are due or chosen. Returns when the next one is due.
     fn poll(&self, is_chosen: impl Fn(&NodeId) -> bool) -> Instant {
-        let ((lookup, nodes), now) = (&mut *self.state.lock(), Instant::now());
+        let (lookup, nodes) = &mut *self.state.lock();
+        let now = Instant::now();
         let running = nodes.iter().filter(|(_, node)| node.phase < Phase::Killing);
         let peers = Vec::from_iter(running.map(|(id, _)| Peer::Node(id.clone())));
         for (id, node) in nodes.iter_mut() {

@@ -32,7 +32,8 @@ pub(super) async fn pump(
     live_link: LiveLink,
     count: &(dyn Fn(u64) + Sync),
 ) -> StreamEnd {
-    let (LiveLink { mut link, bucket, tap, .. }, mut tail) = (live_link, vec![]);
+    let LiveLink { mut link, bucket, tap, .. } = live_link;
+    let mut tail = vec![];
     let mut pump = Pump {
         line: DelayLine::new(*link.borrow_and_update(), bucket, Instant::now()),
         reset: false,

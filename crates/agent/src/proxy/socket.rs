@@ -23,7 +23,8 @@ pub(super) struct Lookup {
 
 impl Lookup {
     pub fn new() -> Lookup {
-        let (family, flags) = (AddressFamily::NETLINK, SocketFlags::CLOEXEC);
+        let family = AddressFamily::NETLINK;
+        let flags = SocketFlags::CLOEXEC;
         let netlink = socket_with(family, SocketType::DGRAM, flags, Some(SOCK_DIAG)).ok();
         // A kernel without the module answers as if the socket did not exist.
         let find_own = |netlink: &OwnedFd| {
@@ -157,7 +158,8 @@ mod tests {
             let dial = listener.local_addr().unwrap();
             let stream = std::net::TcpStream::connect(dial).unwrap();
             let at = |port: u16| SocketAddr::from(([127, 0, 0, 1], port));
-            let (local, remote) = (at(stream.local_addr().unwrap().port()), at(dial.port()));
+            let local = at(stream.local_addr().unwrap().port());
+            let remote = at(dial.port());
             let found = search_table(local, remote).unwrap();
             assert!(
                 crate::sockets::held_by(std::process::id().cast_signed()).any(|held| held == found),

@@ -97,7 +97,8 @@ impl Survey {
         // connection passes them, so that none is missed.
         let pending = sockets::pending_connections()?;
         let pending: HashSet<Ends> = pending.iter().map(|end| [end.local, end.remote]).collect();
-        let (listeners, mut sockets) = (sockets::listeners()?, sockets::open_connections()?);
+        let listeners = sockets::listeners()?;
+        let mut sockets = sockets::open_connections()?;
         let mut owners = owners(members);
         reading.quiet = self.quiet_connections(&sockets, &owners);
         for socket in &listeners {
@@ -120,7 +121,8 @@ impl Survey {
         let is_new = |ends: &Ends| before.as_ref().is_some_and(|known| !known.contains_key(ends));
         let closed = all.iter().filter(|(ends, connection)| connection.inode == 0 && is_new(ends));
         self.catch_callers(closed.map(|([_, server], _)| *server).collect(), members)?;
-        let (mut flows, mut known) = (BTreeMap::<_, Volume>::new(), HashMap::new());
+        let mut flows = BTreeMap::<_, Volume>::new();
+        let mut known = HashMap::new();
         for (ends, Connection { inode, counts }) in all {
             let earlier = before.as_ref().and_then(|known| known.get(&ends)).copied();
             // A connection that has come and gone had at least a request and its answer.
@@ -164,14 +166,16 @@ impl Survey {
             } else if owners.contains_key(&inode) || self.listener([local, remote], false).is_some()
             {
                 let connection = all.entry([local, remote]).or_default();
-                (connection.inode, connection.counts) = (inode, connection.counts.or(counts));
+                connection.inode = inode;
+                connection.counts = connection.counts.or(counts);
             }
         }
         all
     }
 
     fn route(&mut self, ends: Ends, inode: u64, owners: &HashMap<u64, Party>) -> Option<Route> {
-        let ([from, to], owner) = (ends, owners.get(&inode).cloned());
+        let [from, to] = ends;
+        let owner = owners.get(&inode).cloned();
         let address = self.listener(ends, owner.is_none());
         let Some(listener) = address.and_then(|address| self.listeners.get_mut(&address)) else {
             return Some(Route::new(owner?, Party::Outside(to.ip().to_string()), to.port()));
@@ -200,7 +204,8 @@ impl Survey {
         };
         let mut wanted: Vec<_> = self.listeners.values_mut().filter(is_wanted).collect();
         wanted.iter_mut().for_each(|listener| listener.catches += 1);
-        let (started_at, mut seen) = (Instant::now(), HashSet::new());
+        let started_at = Instant::now();
+        let mut seen = HashSet::new();
         while !wanted.is_empty() && started_at.elapsed() < CATCH_TIME {
             // Finding an owner reads all descriptors, so all new sockets of a listing share that work.
             let of_nodes = LazyCell::new(|| owners(members));
@@ -274,7 +279,8 @@ mod tests {
         let socket = tokio::net::TcpSocket::new_v4().unwrap();
         socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
         let listener = socket.listen(0).unwrap();
-        let (server, meter) = (listener.local_addr().unwrap(), Arc::<Meter>::default());
+        let server = listener.local_addr().unwrap();
+        let meter = Arc::<Meter>::default();
         let roster = Arc::new(Roster::new("backlog", &[]));
         let mut survey = Survey::new(meter.clone(), roster, BTreeSet::new(), HashMap::new());
         let _first = meter.connect(server).await.unwrap();

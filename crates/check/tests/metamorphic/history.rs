@@ -108,9 +108,12 @@ const EFFECT_SPACING: u64 = 1000;
 /// Generates a valid history.
 pub fn valid<S: Subject>(subject: &S, rng: &mut Rng) -> History<S::Call> {
     let mut state = S::State::default();
-    let (mut history, mut clients): (History<S::Call>, Vec<u64>) = (vec![], vec![]);
-    let (count, long) = (4 + rng.below(16), 1 + rng.below(5 * EFFECT_SPACING));
-    let (unknown, failed) = (4 + rng.below(8), 6 + rng.below(12));
+    let mut history: History<S::Call> = vec![];
+    let mut clients: Vec<u64> = vec![];
+    let count = 4 + rng.below(16);
+    let long = 1 + rng.below(5 * EFFECT_SPACING);
+    let unknown = 4 + rng.below(8);
+    let failed = 6 + rng.below(12);
     for n in 1..=count {
         let at = 10 * EFFECT_SPACING + n * EFFECT_SPACING;
         let (from, to) = (at - rng.below(long), at + rng.below(long));

@@ -25,7 +25,8 @@ fn swap_calls<C: Clone>(rng: &mut Rng, history: &[Event<C>]) -> History<C> {
     let mut history = history.to_vec();
     let (a, b) = (rng.index(history.len()), rng.index(history.len()));
     let (one, other) = (history[a].call.clone(), history[b].call.clone());
-    (history[a].call, history[b].call) = (other, one);
+    history[a].call = other;
+    history[b].call = one;
     // Operations of unknown outcome that did not happen may now be necessary.
     let unknown = |e: &&mut Event<C>| matches!(e.end, End::Unknown { .. });
     history.iter_mut().filter(unknown).for_each(|e| e.end = End::Unknown { happened: true });
@@ -61,7 +62,10 @@ fn corrupted<S: Subject>(
 #[track_caller]
 fn check_subject<S: Subject>(subject: &S) {
     let cases = std::env::var("FIREDRILL_CASES").ok().and_then(|n| n.parse().ok());
-    let (mut passed, mut failed, mut corrupted_count, mut undecided) = (0, 0, 0, 0);
+    let mut passed = 0;
+    let mut failed = 0;
+    let mut corrupted_count = 0;
+    let mut undecided = 0;
     let cases = cases.unwrap_or(CASES);
     for case in 0..cases {
         let mut rng = Rng(case);

@@ -71,7 +71,8 @@ pub fn relations<S: Subject>() -> Vec<(&'static str, Preserves, Change<S>)> {
             let at = any(rng, &h, |e| e.end == End::Ok)?;
             h[at].end = End::Unknown { happened: true };
             // A client stops after an unknown outcome.
-            let (client, from) = (h[at].client, h[at].from);
+            let client = h[at].client;
+            let from = h[at].from;
             h.iter_mut()
                 .filter(|e| e.client == client && e.from > from)
                 .for_each(|e| e.client += 1000);
@@ -123,7 +124,9 @@ fn shuffled<C: Clone>(rng: &mut Rng, history: &[Event<C>]) -> History<C> {
 fn widened<C: Clone>(rng: &mut Rng, history: &[Event<C>]) -> History<C> {
     let mut all = history.to_vec();
     for at in 0..all.len() {
-        let (client, from, to) = (all[at].client, all[at].from, all[at].to);
+        let client = all[at].client;
+        let from = all[at].from;
+        let to = all[at].to;
         let others = || all.iter().enumerate().filter(|(i, e)| *i != at && e.client == client);
         let before =
             others().filter(|(_, e)| e.to < from).map(|(_, e)| e.to + 1).max().unwrap_or(0);
@@ -166,7 +169,9 @@ fn with_copy<S: Subject>(
     }
     let other = renamed(subject, history, &|key| key + 64, &|value| value + 1_000_000)?;
     let other = changed(&other, |e| {
-        (e.client, e.from, e.to) = (e.client + 5000, e.from + later, e.to + later);
+        e.client = e.client + 5000;
+        e.from = e.from + later;
+        e.to = e.to + later;
     });
     Some([history.to_vec(), other].concat())
 }

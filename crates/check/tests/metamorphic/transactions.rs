@@ -44,10 +44,8 @@ fn call(rng: &mut Rng, state: &mut State, n: i64, set: impl Fn(&mut Vec<i64>, i6
 
 /// Reads half of a transaction, with known and unknown outcome, and reads an old value after a new one.
 fn invalid_sequences() -> Vec<Vec<(Call, End)>> {
-    let (both, half) = (
-        vec![Step::Set(40, 900_001), Step::Set(41, 900_002)],
-        vec![Step::Read(40, vec![900_001]), Step::Read(41, vec![])],
-    );
+    let both = vec![Step::Set(40, 900_001), Step::Set(41, 900_002)];
+    let half = vec![Step::Read(40, vec![900_001]), Step::Read(41, vec![])];
     let back = vec![Step::Read(40, vec![900_001]), Step::Read(40, vec![])];
     let unknown = End::Unknown { happened: true };
     vec![

@@ -114,7 +114,9 @@ fn child() {
     let limit = Rlimit { current: Some(ADDRESS_SPACE), ..getrlimit(Resource::As) };
     setrlimit(Resource::As, limit).unwrap();
     let path = Path::new(&folder).join("history");
-    let (mut out, before, mut good) = (std::io::stdout(), kib("VmHWM"), Duration::ZERO);
+    let mut out = std::io::stdout();
+    let before = kib("VmHWM");
+    let mut good = Duration::ZERO;
     let most = if family == "bombs" { BOMB_MEMORY } else { MEMORY };
     for (n, Case { name, seed, reader, text }) in cases(&family).enumerate() {
         std::fs::write(&path, &text).unwrap();
@@ -208,7 +210,9 @@ fn run_family(family: &str) {
     let reader_thread = std::thread::spawn(move || {
         out.lines().map_while(Result::ok).try_for_each(|line| sender.send(line)).ok()
     });
-    let (mut last, mut completed, mut count) = (String::new(), false, 0);
+    let mut last = String::new();
+    let mut completed = false;
+    let mut count = 0;
     let hangs = loop {
         match receiver.recv_timeout(HANG_TIMEOUT) {
             Ok(line) if line.starts_with("case ") => {
@@ -225,8 +229,10 @@ fn run_family(family: &str) {
     let _ = reader_thread.join();
     if hangs || !completed {
         let read = |name| std::fs::read(folder.path().join(name)).unwrap_or_default();
-        let (text, stderr) = (read("history"), read("stderr"));
-        let (text, stderr) = (String::from_utf8_lossy(&text), String::from_utf8_lossy(&stderr));
+        let text = read("history");
+        let stderr = read("stderr");
+        let text = String::from_utf8_lossy(&text);
+        let stderr = String::from_utf8_lossy(&stderr);
         let begin: String = text.chars().take(1500).collect();
         let how = if hangs { "hangs".to_string() } else { ended.to_string() };
         panic!("{family}: {last}: {how}\n{stderr}\n{} bytes: {begin:?}", text.len());

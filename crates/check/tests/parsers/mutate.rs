@@ -171,7 +171,8 @@ fn parts(text: &[u8]) -> Vec<(usize, usize)> {
     let is_word = |byte: u8| {
         byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.') || byte >= 0x80
     };
-    let (mut all, mut at) = (vec![], 0);
+    let mut all = vec![];
+    let mut at = 0;
     while at < text.len() {
         let from = at;
         at += 1;

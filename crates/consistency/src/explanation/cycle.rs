@@ -59,7 +59,8 @@ pub fn cycle(anomaly: &str, transactions: Vec<Transaction>, edges: Vec<Edge>) ->
         }
     }
     let start = edges.first()?.from;
-    let (mut at, mut order) = (start, Vec::new());
+    let mut at = start;
+    let mut order = Vec::new();
     while order.len() < edges.len() {
         let edge = edges.get((*leaves.get(at)?)?)?;
         order.push(edge.clone());
@@ -80,7 +81,8 @@ pub fn cycle(anomaly: &str, transactions: Vec<Transaction>, edges: Vec<Edge>) ->
 pub fn text(cycle: &Cycle) -> String {
     let mut text = format!("{}\n", cycle.sentence);
     for edge in &cycle.edges {
-        let (from, to) = (&cycle.transactions[edge.from], &cycle.transactions[edge.to]);
+        let from = &cycle.transactions[edge.from];
+        let to = &cycle.transactions[edge.to];
         let _ = writeln!(text, "  {} -{}-> {}: {}", from.name, edge.kind, to.name, edge.reason);
     }
     text

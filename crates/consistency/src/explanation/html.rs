@@ -15,7 +15,8 @@ td,th{text-align:left;padding:.1em 1em .1em 0;font-variant-numeric:tabular-nums}
 
 /// Renders the page.
 pub fn html(title: &str, sentence: &str, explanations: &[Explanation]) -> String {
-    let (title, sentence) = (escaped(title), escaped(sentence));
+    let title = escaped(title);
+    let sentence = escaped(sentence);
     let mut page = format!(
         "<!DOCTYPE html>\n<html lang=\"en\"><head><meta charset=\"utf-8\"/><title>{title}</title>\n\
          <style>{STYLE}</style></head>\n<body><h1>{title}</h1>\n<p>{sentence}</p>\n"
@@ -51,7 +52,8 @@ fn table(page: &mut String, timeline: &Timeline) {
         let took = op.returned.map_or("unknown".to_owned(), |t| span(t.saturating_sub(op.invoked)));
         let place = timeline.order.iter().position(|p| p.operation == at);
         let place = place.map_or("none".to_owned(), |place| (place + 1).to_string());
-        let (process, label) = (op.process.to_string(), escaped(&op.label));
+        let process = op.process.to_string();
+        let label = escaped(&op.label);
         let invoked = format!("+{}", instant(op.invoked - start));
         let line = op.line.map_or_else(String::new, |line| line.to_string());
         let mut row: Vec<&str> = vec![&process, &label, &invoked, &took, &place];

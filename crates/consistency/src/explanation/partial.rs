@@ -105,8 +105,11 @@ pub(super) fn longest<O: Object>(object: &O, ops: &[Op<O::Call>], limits: Limits
     let rank = |at: usize| (end(&ops[at]), at);
     let placed = Mask::default();
     let mut search = Search { object, ops, by_return, placed, left: limits, exact: true };
-    let (mut order, mut best, mut most) = (Vec::<usize>::new(), Vec::new(), 0);
-    let (mut known, mut broken) = (0, search.first_return());
+    let mut order = Vec::<usize>::new();
+    let mut best = Vec::new();
+    let mut most = 0;
+    let mut known = 0;
+    let mut broken = search.first_return();
     let mut seen = HashSet::with_hasher(RandomState::default());
     let first = object.first();
     let barrier = broken.and_then(|at| end(&ops[at])).unwrap_or(u64::MAX);
@@ -129,7 +132,8 @@ pub(super) fn longest<O: Object>(object: &O, ops: &[Op<O::Call>], limits: Limits
         order.push(at);
         known += usize::from(ops[at].returned.is_some());
         if known > most {
-            (most, best) = (known, order.clone());
+            most = known;
+            best = order.clone();
         }
         let next = search.first_return();
         let Some(next) = next else {

@@ -89,7 +89,8 @@ fn legal<O: Object<Call = Call>>(
     ops: &[Op<Call>],
     explanation: &Timeline,
 ) -> Result<(), TestCaseError> {
-    let (mut state, mut now) = (object.first(), 0);
+    let mut state = object.first();
+    let mut now = 0;
     for point in &explanation.order {
         let op = &ops[point.operation];
         prop_assert!(point.at >= now && point.at >= op.invoked);

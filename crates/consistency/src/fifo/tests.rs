@@ -114,7 +114,8 @@ fn each_violation_is_identified() {
     assert_eq!(with(&[take(0, 4), long]), by_monitor(QueueViolation::FoundEmpty(vec![0, 1])));
     let others = [(Action::Enqueue, 4, 1, true), (Action::Enqueue, 6, 1, true)];
     let taken = [take(0, 4), take(1, 6), take(2, 8)];
-    let (all, long) = ([two, others].concat(), (Action::Empty, 2, 10, true));
+    let all = [two, others].concat();
+    let long = (Action::Empty, 2, 10, true);
     let held = by_monitor(QueueViolation::FoundEmpty(vec![0, 1, 2, 3]));
     assert_eq!(violation(&[&all[..], &taken, &[long]].concat()), held);
     // The first element is dequeued at the instant at which the second is enqueued, so the queue may be empty in

@@ -72,7 +72,9 @@ pub fn pairs(
     let reachability = Reachability::new(graph, all.history.len(), budget.bytes(BYTES_MAX))?;
     let mut touches: Vec<_> = all.touches.iter().collect();
     touches.sort_by_key(|t| t.key);
-    let (mut count, mut needed, mut found) = (0, vec![], vec![]);
+    let mut count = 0;
+    let mut needed = vec![];
+    let mut found = vec![];
     for key_touches in touches.chunk_by(|a, b| a.key == b.key) {
         let writers: Vec<_> = key_touches.iter().filter(|t| t.write != NONE).collect();
         if writers.len().saturating_mul(key_touches.len()) > PAIRS_MAX {
@@ -105,7 +107,8 @@ fn transitive_reduction(pairs: &[(u32, u32)], needed: &mut Vec<(u32, u32)>) {
     names.dedup();
     let place = |v: u32| names.binary_search(&v).unwrap_or(0);
     let mut before: Vec<Vec<u32>> = vec![vec![]; names.len()];
-    let (mut successors, mut left) = (before.clone(), vec![0_u32; names.len()]);
+    let mut successors = before.clone();
+    let mut left = vec![0_u32; names.len()];
     for (a, b) in pairs {
         before[place(*b)].push(place(*a) as u32);
         successors[place(*a)].push(place(*b) as u32);
@@ -134,7 +137,8 @@ fn transitive_reduction(pairs: &[(u32, u32)], needed: &mut Vec<(u32, u32)>) {
         let v = v as usize;
         before[v].sort_unstable_by_key(|a| std::cmp::Reverse(rank[*a as usize]));
         for a in &before[v] {
-            let (word, bit) = (*a as usize / 64, 1 << (a % 64));
+            let word = *a as usize / 64;
+            let bit = 1 << (a % 64);
             if all[v * width + word] & bit != 0 {
                 continue;
             }

@@ -115,7 +115,8 @@ pub fn search(graph: &Graph, input: SearchInput<'_>) -> Found {
     let mut budget = budget.with_default_steps(BUDGET);
     for members in &cyclic_components {
         let part = graph.part(members, &mut local);
-        let (mut known, mut other) = (Anomalies::default(), None);
+        let mut known = Anomalies::default();
+        let mut other = None;
         let variants = [None, order].into_iter().take(1 + usize::from(order.is_some()));
         for variant in variants {
             for (shape, labels, names) in SPECS {
@@ -304,7 +305,8 @@ fn ranks(part: &Graph, labels: Labels, invoked_at: &[u64]) -> Vec<u32> {
     let when = |node: u32| invoked_at.get(part.owner[node as usize] as usize).copied().unwrap_or(0);
     let free = nodes.filter(|node| before[*node as usize] == 0);
     let mut heap: BinaryHeap<_> = free.map(|node| Reverse((when(node), node))).collect();
-    let (mut rank, mut next) = (vec![u32::MAX; part.len()], 0);
+    let mut rank = vec![u32::MAX; part.len()];
+    let mut next = 0;
     while let Some(Reverse((_, node))) = heap.pop() {
         rank[node as usize] = next;
         next += 1;
@@ -409,7 +411,8 @@ impl Walk {
         // The arc that closes the cycle.
         let closes = |arc: &&Arc| arc.to == start && labels.has(arc.label());
         let closing = part.arcs(last).iter().find(closes);
-        let (mut node, mut arc) = (last, closing.copied());
+        let mut node = last;
+        let mut arc = closing.copied();
         loop {
             if part.is_txn(node)
                 && let Some(arc) = arc

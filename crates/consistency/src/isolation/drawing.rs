@@ -55,7 +55,8 @@ fn steps(history: &Transactions, txn: u32) -> Vec<String> {
     let all: Vec<String> = history
         .steps(item)
         .map(|(key, action)| {
-            let (key, value) = (history.key(key), |value| history.value(value).to_string());
+            let key = history.key(key);
+            let value = |value| history.value(value).to_string();
             match action {
                 Action::Append(item) => format!("append {key} {}", value(item)),
                 Action::Write(item) => format!("write {key} {}", value(item)),

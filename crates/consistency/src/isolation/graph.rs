@@ -159,10 +159,13 @@ impl Graph {
         const NEW: u32 = u32::MAX;
         let labels = labels.or(Label::Inner.set());
         let n = self.len();
-        let (mut index, mut low) = (vec![NEW; n], vec![0_u32; n]);
+        let mut index = vec![NEW; n];
+        let mut low = vec![0_u32; n];
         let mut component = vec![NEW; n];
-        let (mut stack, mut calls) = (vec![], vec![]);
-        let (mut next, mut components) = (0_u32, 0_u32);
+        let mut stack = vec![];
+        let mut calls = vec![];
+        let mut next = 0_u32;
+        let mut components = 0_u32;
         for root in 0..n as u32 {
             if index[root as usize] != NEW {
                 continue;
@@ -218,8 +221,8 @@ impl Graph {
         for (node, c) in component.iter().enumerate() {
             txns[*c as usize] += u32::from(self.is_txn(node as u32));
         }
-        let (mut place, mut cyclic_components): (Vec<u32>, Vec<Vec<u32>>) =
-            (vec![NO_TXN; most], vec![]);
+        let mut place: Vec<u32> = vec![NO_TXN; most];
+        let mut cyclic_components: Vec<Vec<u32>> = vec![];
         for (node, c) in component.iter().enumerate() {
             let c = *c as usize;
             if txns[c] < 2 {

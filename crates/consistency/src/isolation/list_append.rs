@@ -54,7 +54,8 @@ impl<'a> Lists<'a> {
                 if let Action::List(values) = action {
                     let order = &mut orders[key as usize];
                     if values.len() > order.longest.len() {
-                        (order.longest, order.reader) = (values, number);
+                        order.longest = values;
+                        order.reader = number;
                     }
                 }
             }

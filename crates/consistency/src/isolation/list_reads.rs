@@ -181,7 +181,8 @@ impl Lists<'_> {
                 let Some(write) = self.writes.all.get(*write as usize) else { continue };
                 let previous = &mut latest[write.txn as usize];
                 if previous.0 == key as u32 && previous.1 > write.step {
-                    let (both, fact) = ([order.reader, write.txn], Fact::BehindLater(write.value));
+                    let both = [order.reader, write.txn];
+                    let fact = Fact::BehindLater(write.value);
                     facts.add(Anomaly::CyclicVersions, &both, key as u32, || fact);
                 }
                 *previous = (key as u32, write.step);
@@ -200,7 +201,8 @@ impl Lists<'_> {
                     (Outcome::Fail, _) => failed = failed.or(Some(write.txn)),
                     (Outcome::Info, _) | (Outcome::Ok, None) => {}
                     (Outcome::Ok, Some(before)) => {
-                        let (both, fact) = ([before, write.txn], Fact::BehindFailed(write.value));
+                        let both = [before, write.txn];
+                        let fact = Fact::BehindFailed(write.value);
                         facts.add(Anomaly::DirtyUpdate, &both, key as u32, || fact);
                         failed = None;
                     }
@@ -234,7 +236,8 @@ impl<'a> Scratch<'a> {
             let latest = &mut self.latest[*key as usize];
             let new = latest.0 != number;
             let before = if new { at as u32 } else { latest.1 };
-            let (appends, appended) = (matches!(action, Action::Append(_)), !new && latest.2);
+            let appends = matches!(action, Action::Append(_));
+            let appended = !new && latest.2;
             *latest = (number, at as u32, appended || appends);
             self.before.push(before);
             // The first append, after nothing but reads.

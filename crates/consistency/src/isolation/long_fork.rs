@@ -72,7 +72,8 @@ fn readers(history: &Transactions) -> Result<Readers, WrittenAgain> {
     let readers = groups.values().map(Vec::len).sum();
     let forks = groups.iter_mut().filter_map(|(keys, all)| Some((keys.clone(), fork(all)?)));
     let forks: Vec<_> = forks.collect();
-    let (n, first) = (forks.len(), forks.into_iter().next());
+    let n = forks.len();
+    let first = forks.into_iter().next();
     Ok(Readers { readers, groups: groups.len(), forks: n, first })
 }
 

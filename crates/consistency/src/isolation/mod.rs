@@ -264,7 +264,9 @@ fn saturation(
     preferred: [Label; 3],
     (_, assumptions, order): &(Anomaly, Assumptions, Option<Label>),
 ) -> Option<Report> {
-    let (history, order, budget) = (registers.history, *order, options.budget);
+    let history = registers.history;
+    let order = *order;
+    let budget = options.budget;
     let proscribed = options.proscribed();
     // The anomaly exists in any serial order, so use the weakest name.
     let name = match order {
@@ -272,7 +274,8 @@ fn saturation(
         Some(Label::Process) => Anomaly::G2ItemProcess,
         Some(_) => Anomaly::G2ItemRealtime,
     };
-    let (mut known, mut count) = (vec![], 0);
+    let mut known = vec![];
+    let mut count = 0;
     let rounds = if history.len() <= SMALL_HISTORY { ROUNDS } else { 2 };
     for round in 1..=rounds {
         let mut facts = Facts::default();
@@ -298,7 +301,8 @@ fn saturation(
         if more <= count {
             return None;
         }
-        (known, count) = (pairs, more);
+        known = pairs;
+        count = more;
     }
     None
 }
@@ -377,7 +381,8 @@ fn cycles_of(
     data: impl FnOnce(&mut Edges),
 ) -> (Found, bool) {
     let graph = graph_of(history, order, data);
-    let (proscribed, budget) = (options.proscribed(), options.budget);
+    let proscribed = options.proscribed();
+    let budget = options.budget;
     let input = SearchInput { history, order, proscribed, preferred, budget };
     let found = cycles::search(&graph, input);
     let empty = found.anomalies.is_empty() && is_empty(&graph, history.len());

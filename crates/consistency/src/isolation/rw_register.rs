@@ -222,7 +222,8 @@ impl<'a> Registers<'a> {
                 continue;
             }
             for (at, (key, action)) in self.history.steps(txn).enumerate() {
-                let (number, at) = (number as u32, at as u32);
+                let number = number as u32;
+                let at = at as u32;
                 let previous = latest[key as usize];
                 let value = match action {
                     Action::Write(value) => Some(value),

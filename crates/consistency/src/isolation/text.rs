@@ -174,7 +174,8 @@ impl Evidence {
     }
 
     fn fact(&self, history: &Transactions, key: u32, fact: &Fact) -> String {
-        let (key, value) = (history.key(key), |value: &i64| history.value(*value));
+        let key = history.key(key);
+        let value = |value: &i64| history.value(*value);
         let names: Vec<String> = self.txns.iter().map(|txn| transaction(history, *txn)).collect();
         let names = names.join(", ");
         let description = match fact {
@@ -278,7 +279,9 @@ impl Dependency {
             Dependency::Appended { key: key_id, values: Some([x, y]), reader, is_read } => {
                 let reader = transaction(history, reader);
                 let dependency = if is_read { "before" } else { "without" };
-                let (key_id, x, y) = (key(key_id), value(x), value(y));
+                let key_id = key(key_id);
+                let x = value(x);
+                let y = value(y);
                 format!(
                     "appended {x} to {key_id}, which {reader} read {dependency} the {y} appended by"
                 )
@@ -349,7 +352,8 @@ impl VerdictReason {
             }
             VerdictReason::WrittenTwice(twice) => {
                 let [a, b] = twice.txns.map(|txn| transaction(history, txn));
-                let (key, value) = (history.key(twice.key), history.value(twice.value));
+                let key = history.key(twice.key);
+                let value = history.value(twice.value);
                 format!("{a} and {b} both write {value} to {key}")
             }
             VerdictReason::NoDependency => {
@@ -413,6 +417,7 @@ pub fn keys(history: &Transactions, keys: &[u32]) -> String {
 
 /// Says that the history is not one for this check.
 pub fn written_again(history: &Transactions, again: &WrittenAgain) -> String {
-    let (txn, key) = (transaction(history, again.txn), history.key(again.key));
+    let txn = transaction(history, again.txn);
+    let key = history.key(again.key);
     format!("{txn} has a second value of {key}, but each key must be written only once")
 }

@@ -183,7 +183,8 @@ impl NumberedAccesses {
     /// The operations on two values of a register that is only read and written. Before each of them, the result
     /// also has the last write that had certainly finished by then, so that a report can name the expected value.
     pub fn on_values(&self, values: [Value; 2]) -> NumberedAccesses {
-        let (mut subset, mut set) = (vec![], vec![]);
+        let mut subset = vec![];
+        let mut set = vec![];
         for access in self.0.iter().flatten() {
             if accesses_any(access.op().call, values) {
                 subset.extend(
@@ -202,8 +203,8 @@ impl NumberedAccesses {
 
     /// The operations and their indexes in the history.
     pub fn ops(self) -> (Vec<Op>, Vec<u32>) {
-        let (mut ops, mut indexes) =
-            (Vec::with_capacity(self.len()), Vec::with_capacity(self.len()));
+        let mut ops = Vec::with_capacity(self.len());
+        let mut indexes = Vec::with_capacity(self.len());
         for access in self.0.into_iter().flatten() {
             ops.push(access.op());
             indexes.push(access.at);

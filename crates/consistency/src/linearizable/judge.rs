@@ -18,8 +18,9 @@ pub fn judge_touches(
     touches: impl Iterator<Item = (Option<i64>, Option<i64>, u64, Option<u64>)>,
     budget: &mut Budget,
 ) -> Answer {
-    let (mut values, mut indexes, mut ops) =
-        (Numbers::new(Some(initial), touches.size_hint().0), vec![], vec![]);
+    let mut values = Numbers::new(Some(initial), touches.size_hint().0);
+    let mut indexes = vec![];
+    let mut ops = vec![];
     for (place, (found, set, invoked, returned)) in touches.enumerate() {
         let action = match (found.map(|v| values.number(v)), set.map(|v| values.number(v))) {
             (Some(found), Some(set)) => Action::Swap(found, set),

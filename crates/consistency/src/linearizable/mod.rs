@@ -110,8 +110,13 @@ struct RegisterResult<'a> {
 impl Linearizable {
     fn registers(&self, named: NamedRecord) -> Finding {
         let NamedRecord { record, names } = named;
-        let (mut n, mut registers, mut broken, mut undecided) = (0, 0, 0, 0);
-        let (mut first_broken, mut first_undecided, mut first_unproven) = (None, None, None);
+        let mut n = 0;
+        let mut registers = 0;
+        let mut broken = 0;
+        let mut undecided = 0;
+        let mut first_broken = None;
+        let mut first_undecided = None;
+        let mut first_unproven = None;
         // Judges at most one register per processor at a time, because a search takes much memory.
         let by_key = gather(record);
         let budget = self.budget.shared_by(parallel::worker_count().min(by_key.len()));

@@ -107,7 +107,8 @@ fn nearly_correct(rng: &mut Rng) -> Vec<Op> {
     let n = 2 + rng.below(9);
     let values = 1 + rng.below(4);
     let long = 1 + rng.below(24);
-    let (mut value, mut ops) = (0u32, vec![]);
+    let mut value = 0u32;
+    let mut ops = vec![];
     for i in 0..n {
         let at = 100 + i * 4 + rng.below(4);
         let v = rng.below(values + 1) as u32;
@@ -133,7 +134,8 @@ fn nearly_correct(rng: &mut Rng) -> Vec<Op> {
             };
         }
         let observes = matches!(action, Action::Read(_) | Action::Missed(_));
-        let (invoked, returned) = (at - rng.below(long), at + rng.below(long));
+        let invoked = at - rng.below(long);
+        let returned = at + rng.below(long);
         ops.push(Op {
             call: action,
             invoked,
@@ -150,7 +152,8 @@ fn nearly_correct(rng: &mut Rng) -> Vec<Op> {
 fn random(rng: &mut Rng) -> Vec<Op> {
     let n = 1 + rng.below(8);
     let values = 1 + rng.below(4);
-    let (span, long) = (1 + rng.below(40), 1 + rng.below(30));
+    let span = 1 + rng.below(40);
+    let long = 1 + rng.below(30);
     let kinds = 4 + rng.below(5);
     (0..n)
         .map(|_| {
@@ -208,7 +211,8 @@ fn operations_in_flight_are_unlimited() {
 fn many_unknown_writes_do_not_slow_down_the_search() {
     let mut ops = vec![];
     for i in 1..=4_000u32 {
-        let (at, value) = (u64::from(i) * 10, if i == 4_000 { 1 } else { i });
+        let at = u64::from(i) * 10;
+        let value = if i == 4_000 { 1 } else { i };
         let returned = (i % 10 > 0).then_some(at + 15);
         ops.push(Op { call: Action::Write(value), invoked: at, returned });
         if returned.is_some() {

@@ -39,10 +39,12 @@ struct Shrinker<'a> {
 
 pub(super) fn shrink<'a>(register: Register<'a>, budget: Budget) -> Register<'a> {
     if let Some(alone) = find_unwritten_read(&register.ops) {
-        let (operations, ops) = (vec![register.operations[alone]], vec![register.ops[alone]]);
+        let operations = vec![register.operations[alone]];
+        let ops = vec![register.ops[alone]];
         return Register { operations, ops };
     }
-    let (deadline, budget) = (budget.proof_deadline(TIME_LIMIT), budget.up_to(10_000_000));
+    let deadline = budget.proof_deadline(TIME_LIMIT);
+    let budget = budget.up_to(10_000_000);
     let mut shrinker = Shrinker { left: register, deadline, budget };
     if let Zones::Broken(culprits) = zones::judge(&shrinker.left.ops) {
         let mut others = vec![true; shrinker.left.ops.len()];
@@ -77,7 +79,8 @@ impl Shrinker<'_> {
         loop {
             let mut end = self.left.ops.len();
             while end > 0 && !self.is_exhausted() {
-                let (start, before) = (end.saturating_sub(chunk), self.left.ops.len());
+                let start = end.saturating_sub(chunk);
+                let before = self.left.ops.len();
                 let inside: Vec<bool> = (0..before).map(|i| (start..end).contains(&i)).collect();
                 self.try_without(&inside);
                 let left = self.left.ops.len();
@@ -136,7 +139,8 @@ impl Shrinker<'_> {
 
     fn is_illegal(&mut self, ops: &[Op]) -> bool {
         let mut attempt_budget = self.budget.up_to(500_000);
-        let (all, illegal) = (attempt_budget.steps, is_illegal(ops, &mut attempt_budget));
+        let all = attempt_budget.steps;
+        let illegal = is_illegal(ops, &mut attempt_budget);
         self.budget.steps -= all - attempt_budget.steps;
         illegal
     }
@@ -148,7 +152,8 @@ impl Shrinker<'_> {
             return;
         }
         let left = retained.iter().filter(|retained| **retained).count();
-        let (operations, ops) = (Vec::with_capacity(left), Vec::with_capacity(left));
+        let operations = Vec::with_capacity(left);
+        let ops = Vec::with_capacity(left);
         let mut smaller = Register { operations, ops };
         for (i, (op, o)) in self.left.ops.iter().zip(&self.left.operations).enumerate() {
             if retained[i] {
@@ -179,7 +184,8 @@ fn find_unwritten_read(ops: &[Op]) -> Option<usize> {
 
 /// The history if it starts with operation `first`, which set a value.
 fn since<'a>(register: &Register<'a>, first: usize) -> Register<'a> {
-    let (from, mut later) = (register.ops[first], Register::default());
+    let from = register.ops[first];
+    let mut later = Register::default();
     for (i, (op, o)) in register.ops.iter().zip(&register.operations).enumerate() {
         let is_before = op.returned.is_some_and(|returned| returned < from.invoked);
         let overlaps = from.returned.is_some_and(|returned| op.invoked <= returned);
@@ -247,7 +253,8 @@ impl Setters {
             }
         }
         all.known.sort_unstable();
-        let (mut latest, mut earliest) = (None::<usize>, u64::MAX);
+        let mut latest = None::<usize>;
+        let mut earliest = u64::MAX;
         for known in &mut all.known {
             let newest = latest.filter(|i| ops[*i].invoked > ops[known.1].invoked);
             known.2 = *latest.insert(newest.unwrap_or(known.1));

@@ -67,9 +67,11 @@ pub(super) fn distinct_run() -> impl Strategy<Value = Vec<Op>> {
     let one = (0u8..7, any::<u8>(), 0u64..60, 0u64..120, 0u64..120, 0u8..6);
     proptest::collection::vec(one, 1..40).prop_map(|mut plans| {
         plans.sort_by_key(|p| p.2);
-        let (mut value, mut ops) = (0, vec![]);
+        let mut value = 0;
+        let mut ops = vec![];
         for (i, (kind, pick, at, before, after, known)) in plans.into_iter().enumerate() {
-            let (at, fresh) = (at * 10 + i as u64 + 1000, i as u32 + 1);
+            let at = at * 10 + i as u64 + 1000;
+            let fresh = i as u32 + 1;
             let other = u32::from(pick) % fresh;
             let action = match kind {
                 0..=2 => Action::Read(value),
@@ -236,7 +238,8 @@ pub(super) fn as_record(ops: &[Op]) -> Record {
                 (Call::Cas { key: 0, from: number(a), to: 99 }, Outcome::Ok(Reply::Swapped(false)))
             }
         };
-        let (from, to) = (Time(op.invoked), op.returned.map_or(Time(op.invoked + 1), Time));
+        let from = Time(op.invoked);
+        let to = op.returned.map_or(Time(op.invoked + 1), Time);
         let outcome = if op.returned.is_some() { outcome } else { unknown() };
         add(&mut record, i as u32, call, from, to, outcome);
     }
@@ -371,9 +374,11 @@ fn exceeded_budget_is_inconclusive() {
 fn long_run(seed: u64) -> Vec<Op> {
     use rand::{RngExt, SeedableRng};
     let mut rng = rand_chacha::ChaCha8Rng::seed_from_u64(seed);
-    let (mut value, mut ops) = (0, vec![]);
+    let mut value = 0;
+    let mut ops = vec![];
     for i in 0..20_000u64 {
-        let (at, written) = (100_000 + i * 100, i as u32 + 1);
+        let at = 100_000 + i * 100;
+        let written = i as u32 + 1;
         let guess = written.saturating_sub(rng.random_range(0..4)).max(1);
         let unknown = rng.random_bool(0.05);
         let happens = !unknown || rng.random_bool(0.5);
@@ -389,7 +394,8 @@ fn long_run(seed: u64) -> Vec<Op> {
             _ => value,
         };
         let around = |rng: &mut rand_chacha::ChaCha8Rng| rng.random_range(0..3000u64);
-        let (invoked, returned) = (at - around(&mut rng), at + around(&mut rng));
+        let invoked = at - around(&mut rng);
+        let returned = at + around(&mut rng);
         let unknown = unknown && !matches!(action, Action::Read(_) | Action::Missed(_));
         ops.push(Op { call: action, invoked, returned: (!unknown).then_some(returned) });
     }

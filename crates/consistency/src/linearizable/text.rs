@@ -32,7 +32,8 @@ impl Stale<'_> {
         let call = describe::call(&self.by.call, names);
         let order = self.order.map(|[first, then]| {
             let [old, new] = [first, then].map(|o| read_value(o, names));
-            let (first, then) = (first.process, then.process);
+            let first = first.process;
+            let then = then.process;
             let read = format!("process {first} had read {old} before process {then} read {new}");
             format!(", which is the newer value: {read}")
         });
@@ -79,7 +80,8 @@ pub fn broken(
     names: &Names,
 ) -> String {
     let during = fault.map(|fault| format!(", during {}", describe::fault(fault)));
-    let (name, why) = (names.register(), reason.describe(o, names));
+    let name = names.register();
+    let why = reason.describe(o, names);
     format!("{name} k{key}: {why}{}", during.unwrap_or_default())
 }
 

@@ -248,7 +248,8 @@ fn effects(actions: &[TimedAction]) -> Result<(Vec<Effect>, Vec<Block>), Zones> 
         let from = reads.partition_point(|(v, ..)| *v < value);
         reads[from..].iter().take_while(move |(v, ..)| *v == value).map(|(_, _, at)| *at)
     };
-    let (mut all, mut blocks) = (Vec::with_capacity(actions.len() + 1), vec![]);
+    let mut all = Vec::with_capacity(actions.len() + 1);
+    let mut blocks = vec![];
     let never_written = Interval { invoked: 0, returned: 0 };
     let writes = actions.iter().enumerate().filter(|(at, _)| certain[*at]);
     let writes = writes.filter_map(|(_, (i, action, span))| match action {
@@ -381,7 +382,8 @@ fn linearize_blocks(effects: Vec<Effect>, mut blocks: Vec<Block>) -> Result<Line
         true => (block.earliest_return, true),
         false => (block.latest_call, false),
     });
-    let (mut now, mut values) = (0, Vec::<(u64, Value)>::with_capacity(effects.len()));
+    let mut now = 0;
+    let mut values = Vec::<(u64, Value)>::with_capacity(effects.len());
     for effect in blocks.iter().flat_map(|block| &effects[block.from..block.to]) {
         now = effect.span.invoked.max(now);
         if now > effect.span.returned {

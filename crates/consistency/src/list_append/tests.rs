@@ -41,9 +41,11 @@ fn run(plans: &[Plan], mut alter_read: impl FnMut(usize, &mut Vec<i64>)) -> Reco
     order.sort_by_key(|i| (at(&plans[*i]), *i));
     let mut lists: BTreeMap<Key, Vec<i64>> = BTreeMap::new();
     let mut answers = vec![None; plans.len()];
-    let (mut next, mut reads) = (0, 0);
+    let mut next = 0;
+    let mut reads = 0;
     for i in order {
-        let (mut steps, mut results) = (vec![], vec![]);
+        let mut steps = vec![];
+        let mut results = vec![];
         let before = lists.clone();
         for (append, key) in &plans[i].steps {
             let list = lists.entry(*key).or_default();
@@ -69,7 +71,8 @@ fn run(plans: &[Plan], mut alter_read: impl FnMut(usize, &mut Vec<i64>)) -> Reco
     for (i, (plan, answer)) in plans.iter().zip(answers).enumerate() {
         let (steps, results) = answer.unwrap();
         let outcome = if plan.known { Outcome::Ok(Reply::Txn(results.into())) } else { unknown() };
-        let (from, to) = (plan.invoked * 1000, (plan.invoked + plan.duration) * 1000);
+        let from = plan.invoked * 1000;
+        let to = (plan.invoked + plan.duration) * 1000;
         let call = Call::Txn { steps: steps.into() };
         add(&mut record, i as u32, call, Time(from), Time(to), outcome);
     }

@@ -47,7 +47,8 @@ pub(super) fn loss(record: &Record) -> Loss<'_> {
     let observed: Vec<_> =
         written.map(|(key, register)| (key, register, register.observations())).collect();
     let any_stale = observed.iter().flat_map(|(.., all)| all).any(|o| o.stale);
-    let (mut observed_writes, partitions) = (HashSet::new(), Partitions::of(record));
+    let mut observed_writes = HashSet::new();
+    let partitions = Partitions::of(record);
     for (key, register, observations) in observed {
         loss.acknowledged += register.acknowledged.len();
         observed_writes.extend(register.found().map(|(write, _)| write.id));

@@ -160,7 +160,8 @@ fn writes_are_lost_only_after_the_reads_have_stopped_gaining() {
             add(&mut record, 0, Call::Insert { key: KEY, element }, ms(1.0), ms(2.0), done());
         }
         for (second, size) in (1..).zip(sizes) {
-            let (at, read) = (1_100.0 * f64::from(second), Call::Elements { key: KEY });
+            let at = 1_100.0 * f64::from(second);
+            let read = Call::Elements { key: KEY };
             let found = Outcome::Ok(firedrill_record::history::Reply::Values((0..*size).collect()));
             put(&mut record, 1, Stage::Final, read, ms(at), Some(ms(at + 1.0)), found);
         }

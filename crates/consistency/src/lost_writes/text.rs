@@ -68,8 +68,10 @@ pub fn overwritten(acknowledged: usize) -> String {
 
 /// Compares the number of lost writes with the limit, and describes the oldest one.
 pub fn summary(loss: &Loss, max: u64) -> String {
-    let (identified, (min_lost, max_lost)) = (loss.lost.len(), loss.unidentified);
-    let (min_lost, max_lost) = (identified + min_lost, identified + max_lost);
+    let identified = loss.lost.len();
+    let (min_lost, max_lost) = loss.unidentified;
+    let min_lost = identified + min_lost;
+    let max_lost = identified + max_lost;
     let writes = describe::count(loss.acknowledged, "acknowledged write");
     let mut summary = match min_lost {
         min_lost if min_lost == max_lost => format!("{min_lost} of {writes} lost, allowed {max}"),

@@ -114,7 +114,8 @@ impl View<'_> {
         let mut bounds: Vec<Option<Place>> = vec![None; self.history.keys()];
         for (key, value, message) in messages {
             if message.reader != NO_OPERATION && message.has_offset() {
-                let (offset, by) = (message.first, message.reader);
+                let offset = message.first;
+                let by = message.reader;
                 let bound = &mut bounds[*key as usize];
                 *bound = (*bound).max(Some(Place { key: *key, offset, value: *value, by }));
             }
@@ -141,7 +142,9 @@ impl Cases<'_> {
         let view = self.view;
         let bounds = view.bounds(messages);
         for (key, value, message) in messages.iter().filter(|(.., message)| !message.is_read) {
-            let (key, value, by) = (*key, *value, message.sender);
+            let key = *key;
+            let value = *value;
+            let by = message.sender;
             let Some(sender) = view.places.sender(view.history, message) else { continue };
             // A message without a known offset may never have been in the log.
             let bound = bounds[key as usize].filter(|_| message.has_offset());

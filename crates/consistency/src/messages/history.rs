@@ -203,7 +203,8 @@ impl Messages {
 
     /// Adds an operation with all acts that were pushed since the previous one.
     pub(super) fn end(&mut self, mut operation: Operation) {
-        (operation.from, operation.to) = (self.taken, self.acts.len() as u32);
+        operation.from = self.taken;
+        operation.to = self.acts.len() as u32;
         self.taken = operation.to;
         self.operations.push(operation);
     }

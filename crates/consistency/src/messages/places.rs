@@ -151,7 +151,9 @@ impl Places {
                 let counts =
                     act.what == ActKind::Read || act.what == ActKind::Send && self.happened[at];
                 let Some(offset) = act.offset.filter(|_| counts) else { continue };
-                let (key, value, by) = (act.key, act.value, at as u32);
+                let key = act.key;
+                let value = act.value;
+                let by = at as u32;
                 self.places.push(Place { key, offset, value, by });
                 if let Some(message) = self.messages.get_mut(&(key, value)) {
                     message.first = message.first.min(offset);

@@ -8,7 +8,8 @@ use crate::describe;
 impl Report {
     /// Summarizes the report in one line.
     pub fn describe(&self, history: &Messages) -> String {
-        let (violations, excused) = (names(self, false), names(self, true));
+        let violations = names(self, false);
+        let excused = names(self, true);
         match &self.verdict {
             Verdict::Violated => violations,
             Verdict::Undecided(why) => undecided(history, why),
@@ -38,7 +39,8 @@ fn undecided(history: &Messages, why: &Undecided) -> String {
     match why {
         Undecided::NothingRead => "no message was read".into(),
         Undecided::SentTwice { key, value, lines: [one, other] } => {
-            let (key, value) = (history.key(*key), history.value(*value));
+            let key = history.key(*key);
+            let value = history.value(*value);
             format!(
                 "{value} was sent to log {key} more than once (lines {one} and {other}), so it is \
                  unknown which of them was read"
@@ -78,7 +80,8 @@ impl Describer<'_> {
             }
             Case::Followed(before, next, between) => {
                 let without = between.map(|place| format!(", without {}", self.at(&place)));
-                let (before, next) = (self.at(before), self.at(next));
+                let before = self.at(before);
+                let next = self.at(next);
                 format!("{before} was followed by {next}{}", without.unwrap_or_default())
             }
         }

@@ -51,8 +51,9 @@ struct Level<S> {
 impl<S: Clone + Eq + Hash> BreadthFirst<S> {
     /// `memory`: limit for both searches, in bytes. `records_path`: whether to record the path to the end.
     pub fn new<O: Object<State = S>>(space: &Space<O>, memory: usize, records_path: bool) -> Self {
-        let (levels, next, kept_max) =
-            (BTreeMap::new(), vec![space.first()], memory / MEMORY_DIVISOR);
+        let levels = BTreeMap::new();
+        let next = vec![space.first()];
+        let kept_max = memory / MEMORY_DIVISOR;
         let trails = records_path.then(Vec::new);
         BreadthFirst { levels, next, kept: 0, kept_max, compared: 0, last: 0, trails, found: 0 }
     }

@@ -33,8 +33,10 @@ pub(super) struct DepthFirst<S> {
 
 impl<S: Clone + Eq + Hash> DepthFirst<S> {
     pub fn new<O: Object<State = S>>(space: &Space<O>, memory: usize) -> DepthFirst<S> {
-        let (visited, next) = (Visited::new(memory / GENERATION), Some(space.first()));
-        let (bytes_max, deepest) = (memory / PATH, (0, 0));
+        let visited = Visited::new(memory / GENERATION);
+        let next = Some(space.first());
+        let bytes_max = memory / PATH;
+        let deepest = (0, 0);
         DepthFirst { visited, path: vec![], bytes: 0, bytes_max, next, deepest }
     }
 
@@ -63,7 +65,8 @@ impl<S: Clone + Eq + Hash> DepthFirst<S> {
             // others.
             let choices = space.choice_count(&frame.node);
             while frame.tried < 2 * choices && self.next.is_none() && *steps > 0 {
-                let (choice, applies_return) = (frame.tried % choices, frame.tried < choices);
+                let choice = frame.tried % choices;
+                let applies_return = frame.tried < choices;
                 frame.tried += 1;
                 if space
                     .applies_return(&frame.node, choice)

@@ -30,7 +30,8 @@ pub fn finding(record: &Record, budget: Budget) -> Finding {
         "set" => split_by_key(record, set, History::Set),
         _ => split_by_key(record, |o| log(o, &mut messages), History::Log),
     };
-    let (names, faults) = (messages.names.into(), describe::faults(record));
+    let names = messages.names.into();
+    let faults = describe::faults(record);
     let mut places = BTreeMap::new();
     let recorded = objects.into_iter().map(|(key, (indexes, failed, history))| {
         let source =
@@ -38,7 +39,9 @@ pub fn finding(record: &Record, budget: Budget) -> Finding {
         let one = Recorded::new(history, indexes.iter().map(source).collect());
         let key = format!("k{key}");
         places.insert(key.clone(), indexes);
-        let (key, names, faults) = (Some(key), Arc::clone(&names), faults.clone());
+        let key = Some(key);
+        let names = Arc::clone(&names);
+        let faults = faults.clone();
         Recorded { key, names, faults, failed, ..one }
     });
     let recorded: Vec<Recorded> = recorded.collect();
@@ -228,9 +231,11 @@ mod tests {
             add(&mut record, 2, read, ms(10.0), ms(12.0), Outcome::Ok(reply));
             Linearizable::default().check(&record).evidence
         };
-        let (insert, elements) = (Call::Insert { key: 1, element: 3 }, Call::Elements { key: 1 });
+        let insert = Call::Insert { key: 1, element: 3 };
+        let elements = Call::Elements { key: 1 };
         let message = Message { sender: 1, sequence: 4 };
-        let (append, read) = (Call::Append { key: 1, message }, Call::ReadLog { key: 1, from: 0 });
+        let append = Call::Append { key: 1, message };
+        let read = Call::ReadLog { key: 1, from: 0 };
         for evidence in [
             found("set", insert, elements, Reply::Values(vec![3])),
             found("log", append, read, Reply::Messages(vec![message].into())),

@@ -29,7 +29,8 @@ pub struct Evidence<C> {
 /// The operations that were invoked before operation `at` returned, including `at`, and the number of those that
 /// returned before. Operations that returned later have an unknown outcome.
 pub fn prefix<C: Clone>(ops: &[Op<C>], at: usize) -> (Vec<(usize, Op<C>)>, usize) {
-    let (mut kept, mut returned): (BTreeMap<usize, Op<C>>, usize) = (BTreeMap::new(), 0);
+    let mut kept: BTreeMap<usize, Op<C>> = BTreeMap::new();
+    let mut returned: usize = 0;
     for (op, returns) in events(ops) {
         match (returns, kept.get_mut(&op)) {
             (false, _) => drop(kept.insert(op, Op { returned: None, ..ops[op].clone() })),
@@ -57,7 +58,8 @@ pub fn find<O: Object>(
     let (mut left, explained) = prefix(ops, at);
     // An observation of unknown outcome reveals nothing.
     left.retain(|(_, op)| op.returned.is_some() || !object.observes(&op.call));
-    let (deadline, budget) = (budget.proof_deadline(TIME_LIMIT), budget.without_proofs());
+    let deadline = budget.proof_deadline(TIME_LIMIT);
+    let budget = budget.without_proofs();
     let mut shrinker = Shrinker { object, left, judge, deadline, budget };
     let is_minimal = shrinker.shrink();
     Evidence { culprits: shrinker.left, explained, is_minimal }
@@ -82,7 +84,8 @@ impl<O: Object, J: Fn(&[Op<O::Call>], &mut Budget) -> Answer> Shrinker<'_, O, J>
     fn shrink(&mut self) -> bool {
         let mut chunk = self.units().len().div_ceil(2).max(1);
         loop {
-            let (units, before) = (self.units(), self.left.len());
+            let units = self.units();
+            let before = self.left.len();
             for removed in units.rchunks(chunk) {
                 if self.budget.steps == 0 || Instant::now() >= self.deadline {
                     return false;

@@ -55,7 +55,9 @@ pub fn judge_objects(recorded: &[Recorded], budget: Budget, places: &Places) -> 
     let budget = budget.with_default_steps(STEPS);
     let object_budget = budget.shared_by(parallel::worker_count().min(recorded.len()));
     let operations: usize = recorded.iter().map(|one| one.sources.len()).sum();
-    let (mut broken, mut undecided, mut unproven) = (vec![], None, None);
+    let mut broken = vec![];
+    let mut undecided = None;
+    let mut unproven = None;
     let judge = |one: &mut &Recorded, left: &mut Budget| one.history.judge(left);
     let results =
         in_turns(object_budget, &mut Vec::from_iter(recorded), |one| one.sources.len(), judge);
@@ -77,7 +79,8 @@ pub fn judge_objects(recorded: &[Recorded], budget: Budget, places: &Places) -> 
             finding
         }
         (None, Some((one, at, left))) => {
-            let (reached, place) = (budget.exceeded_limit(&left), (places.one)(one, at));
+            let reached = budget.exceeded_limit(&left);
+            let place = (places.one)(one, at);
             let summary = text::undecided(one, &reached, &place);
             Finding { object: one.key.clone(), ..Finding::new(Code::LimitReached, summary) }
         }

@@ -171,7 +171,9 @@ impl Answer {
 /// in any part, else the first undecided one, else the reason for a missing proof.
 pub fn all_parts<C>(ops: &[Op<C>], answers: impl IntoIterator<Item = Answer>) -> Answer {
     let when = |at: usize| (ops.get(at).map(|op| op.returned.unwrap_or(u64::MAX)), at);
-    let (mut broken, mut undecided, mut unproven) = (None::<usize>, None::<usize>, None);
+    let mut broken = None::<usize>;
+    let mut undecided = None::<usize>;
+    let mut unproven = None;
     for answer in answers {
         match answer {
             Answer::Yes => {}
@@ -207,8 +209,8 @@ pub fn by_parts<C: Clone + Send + Sync, K: Ord>(
     let parts: Vec<Vec<usize>> = parts.into_values().collect();
     let part_budget = budget.shared_by(parts.len().min(parallel::worker_count()));
     let results = parallel::each(parts, |places| {
-        let (all, mut left) =
-            (places.iter().map(|at| ops[*at].clone()).collect::<Vec<_>>(), part_budget);
+        let all = places.iter().map(|at| ops[*at].clone()).collect::<Vec<_>>();
+        let mut left = part_budget;
         let place = |at: usize| places.get(at).copied().unwrap_or(0);
         match judge(&all, &mut left) {
             Answer::No(at) => (Answer::No(place(at)), left),

@@ -94,7 +94,8 @@ impl Prepared {
             *states.entry(state).or_insert(next)
         };
         for (at, returns) in events(ops) {
-            let (op, now) = (&ops[at], prepared.events.len() as u32);
+            let op = &ops[at];
+            let now = prepared.events.len() as u32;
             if returns {
                 let slot = slot_of[at];
                 let from = prepared.flights.len() as u32;

@@ -36,7 +36,8 @@ pub fn confirm<O: Object>(
 /// most once. Each operation must give the right answer after the preceding ones, and must not have returned before
 /// the call of one of them.
 pub fn holds<O: Object>(object: &O, ops: &[Op<O::Call>], order: &[usize]) -> bool {
-    let (mut state, mut latest_call) = (object.first(), 0);
+    let mut state = object.first();
+    let mut latest_call = 0;
     let mut is_in = vec![false; ops.len()];
     for at in order {
         let (Some(op), Some(is_in)) = (ops.get(*at), is_in.get_mut(*at)) else { return false };

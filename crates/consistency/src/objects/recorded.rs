@@ -354,7 +354,8 @@ impl Recorded {
         let drawn = || {
             let operations =
                 culprits.iter().filter_map(|at| Some(self.timeline_operation(*at, ops.get(*at)?)));
-            let (object, calls) = (NotAll(culprits.len()), vec![(); culprits.len()]);
+            let object = NotAll(culprits.len());
+            let calls = vec![(); culprits.len()];
             explanation::drawn(&object, &calls, operations.collect(), self.faults.clone())
         };
         let drawn = budget.draws().then(drawn).flatten();

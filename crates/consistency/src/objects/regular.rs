@@ -74,8 +74,8 @@ fn calls<C>(
 fn insertion(key: Key, failed: &Failed) -> Operation {
     let process = Process::try_from(failed.source.process).unwrap_or(Process::MAX);
     let [invoked, returned] = failed.span.map(|place| place.map(position_to_time));
-    let (call, outcome) =
-        (Call::Insert { key, element: failed.value.1 }, Outcome::Fail("it failed".into()));
+    let call = Call::Insert { key, element: failed.value.1 };
+    let outcome = Outcome::Fail("it failed".into());
     Operation::new(process, call, invoked.unwrap_or_default(), returned, outcome)
 }
 

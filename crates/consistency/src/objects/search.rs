@@ -75,10 +75,12 @@ pub(super) fn order<O: Object>(
 
 /// The answer of the search that ends first, and its path to the end if a proof is requested.
 fn take_turns<O: Object>(space: &Space<O>, budget: &mut Budget) -> (Answer, Vec<usize>) {
-    let (memory, records_path) = (budget.bytes(MEMORY), budget.proves());
+    let memory = budget.bytes(MEMORY);
+    let records_path = budget.proves();
     let mut depth = Some(DepthFirst::new(space, memory));
     let mut breadth = Some(BreadthFirst::new(space, memory, records_path));
-    let (mut slice, mut at) = (SLICE.max(SLICE_PER_OP.saturating_mul(space.ops.len() as u64)), 0);
+    let mut slice = SLICE.max(SLICE_PER_OP.saturating_mul(space.ops.len() as u64));
+    let mut at = 0;
     loop {
         for depth_first in [true, false] {
             let progress = budget.slice(slice, |steps| match depth_first {

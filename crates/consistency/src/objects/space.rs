@@ -32,13 +32,15 @@ impl<'a, O: Object> Space<'a, O> {
 
     /// The initial node of every search.
     pub fn first(&self) -> Node<O::State> {
-        let (done, state) = (Mask::default(), HashedState::new(self.object.first()));
+        let done = Mask::default();
+        let state = HashedState::new(self.object.first());
         Node { event: 0, done, state, used: UsedCounts::default(), last: None, trail: 0 }
     }
 
     /// The order in which operations take effect along a complete path.
     pub fn order(&self, choices: &[usize]) -> Option<Vec<usize>> {
-        let (mut node, mut order) = (self.first(), vec![]);
+        let mut node = self.first();
+        let mut order = vec![];
         for choice in choices {
             self.advance(&mut node, &mut |op| order.push(op));
             node = self.follow(&node, *choice, &mut |op| order.push(op))?;
@@ -100,7 +102,8 @@ impl<'a, O: Object> Space<'a, O> {
     /// The number of possible choices: operations in flight, then unknown ones. Of those that only an operation in
     /// flight can need, the first choices are what each of these needs.
     pub fn choice_count(&self, node: &Node<O::State>) -> usize {
-        let (flights, prepared) = (self.flights(node), &self.prepared);
+        let flights = self.flights(node);
+        let prepared = &self.prepared;
         let is_open = |f: &InFlight| f.needs == ANY && !node.done.has(f.slot);
         let unknown = match !prepared.on_demand.is_empty() && flights.iter().any(is_open) {
             true => prepared.always.len() + self.count_available(&prepared.on_demand, node.event),
@@ -122,11 +125,13 @@ impl<'a, O: Object> Space<'a, O> {
 
     /// The class of unknown operations that a choice uses.
     fn class(&self, flights: &[InFlight], choice: usize) -> Option<u32> {
-        let (choice, needed) = (choice.checked_sub(flights.len())?, self.needed(flights));
+        let choice = choice.checked_sub(flights.len())?;
+        let needed = self.needed(flights);
         if let Some(flight) = needed.get(choice) {
             return self.prepared.by_state.get(&flight.needs).copied();
         }
-        let (choice, always) = (choice - needed.len(), &self.prepared.always);
+        let choice = choice - needed.len();
+        let always = &self.prepared.always;
         always.get(choice).or_else(|| self.prepared.on_demand.get(choice - always.len())).copied()
     }
 

@@ -50,7 +50,8 @@ pub(super) fn raw(known: f64, true_to_false: u32, end: u64) -> impl Strategy<Val
 pub(super) fn history<O: Sample>(object: &O, raw: &[Raw], unique: bool) -> Vec<Op<O::Call>> {
     let mut order: Vec<usize> = (0..raw.len()).collect();
     order.sort_by_key(|i| raw[*i].effect);
-    let (mut state, mut ops) = (object.first(), vec![None; raw.len()]);
+    let mut state = object.first();
+    let mut ops = vec![None; raw.len()];
     for i in order {
         let r = raw[i];
         let value_of = |i: i64| i / 7 * 7 + i * 5 % 7;
@@ -133,7 +134,8 @@ proptest! {
     #[test]
     fn sums_of_counters(raw in proptest::collection::vec(raw(0.6, 12, 14), 1..8)) {
         let ops = history(&Rising, &raw, false);
-        let (truth, counter) = (oracle::judge(&Rising, &ops), Counter::default());
+        let truth = oracle::judge(&Rising, &ops);
+        let counter = Counter::default();
         match models::judge_sums(&counter, &ops, &mut all()) {
             Some(Answer::No(at)) => prop_assert!(is_broken_by(&ops, truth, at), "{:?}", ops),
             Some(answer) => prop_assert_eq!(answer, truth, "{:?}", ops),
@@ -335,13 +337,18 @@ fn counters_with_many_unknown_amounts_are_decided() {
     };
     let raw: Vec<Raw> = (0..1_000_u64)
         .map(|i| {
-            let (call, length) = (4 * i, 10 + rng(60));
-            let (pick, value, effect) = (rng(10) as u8, rng(6) as i64, call + rng(length));
-            let (known, never) = (rng(20) > 0, rng(2) > 0);
+            let call = 4 * i;
+            let length = 10 + rng(60);
+            let pick = rng(10) as u8;
+            let value = rng(6) as i64;
+            let effect = call + rng(length);
+            let known = rng(20) > 0;
+            let never = rng(2) > 0;
             Raw { pick, value, call, length, effect, lie: None, known, never }
         })
         .collect();
-    let (ops, counter) = (history(&Rising, &raw, false), Counter::default());
+    let ops = history(&Rising, &raw, false);
+    let counter = Counter::default();
     assert!(matches!(search(&counter, &ops, &mut Budget::of_steps(500_000)), Answer::GaveUp(_)));
     assert_eq!(judge_counter(&counter, &ops, &mut all()), Answer::Yes);
     // The last read returns more than all additions together.

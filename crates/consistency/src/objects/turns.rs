@@ -55,7 +55,8 @@ mod tests {
             |_| 0,
             |(needed, answer, used), left| {
                 let steps = left.steps.min(*needed);
-                (left.steps, *used) = (left.steps - steps, *used + steps);
+                left.steps = left.steps - steps;
+                *used = *used + steps;
                 if steps == *needed { *answer } else { Answer::GaveUp(0) }
             },
         );

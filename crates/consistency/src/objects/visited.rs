@@ -54,8 +54,9 @@ mod tests {
     use crate::mask::Mask;
 
     fn node(used: &[(u32, u32)]) -> Node<u8> {
-        let (done, state, mut usage) =
-            (Mask::default(), HashedState::new(7), UsedCounts::default());
+        let done = Mask::default();
+        let state = HashedState::new(7);
+        let mut usage = UsedCounts::default();
         used.iter().for_each(|(class, n)| (0..*n).for_each(|_| usage.take(*class)));
         Node { event: 1, done, state, used: usage, last: None, trail: 0 }
     }
@@ -72,7 +73,8 @@ mod tests {
 
     #[test]
     fn at_most_two_generations_are_kept() {
-        let (mut visited, big) = (Visited::new(1 << 20), (1 << 20) / 100);
+        let mut visited = Visited::new(1 << 20);
+        let big = (1 << 20) / 100;
         for event in 0..1_000 {
             assert!(!visited.check_and_insert(&Node { event, ..node(&[]) }, big));
             assert!(visited.young.len() + visited.old.len() <= 202);

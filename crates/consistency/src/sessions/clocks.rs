@@ -41,14 +41,17 @@ pub fn walk(
     knows_own_steps: bool,
     mut visit: impl FnMut(ReadClocks) -> Result<(), Undecided>,
 ) -> Result<bool, Undecided> {
-    let (steps, sessions) = (history.steps.len(), history.sessions());
+    let steps = history.steps.len();
+    let sessions = history.sessions();
     let mut uses = vec![0; steps];
     for write in (0..steps as u32).filter_map(|step| history.found(step)) {
         uses[write as usize] += 1;
     }
     let next = history.starts[..sessions].to_vec();
-    let (clocks, current) = (vec![None; steps], vec![None; sessions]);
-    let (waiting, next_waiting) = (vec![NOTHING; steps], vec![NOTHING; sessions]);
+    let clocks = vec![None; steps];
+    let current = vec![None; sessions];
+    let waiting = vec![NOTHING; steps];
+    let next_waiting = vec![NOTHING; sessions];
     let mut walk = Walk {
         history,
         knows_own_steps,
@@ -76,7 +79,8 @@ impl Walk<'_> {
         ready: &mut Vec<u32>,
         visit: &mut impl FnMut(ReadClocks) -> Result<(), Undecided>,
     ) -> Result<(), Undecided> {
-        let (s, end) = (session as usize, self.history.session(session).end);
+        let s = session as usize;
+        let end = self.history.session(session).end;
         let mut clock = self.begin(s);
         while self.next[s] < end {
             let step = self.next[s];

@@ -35,7 +35,8 @@ impl Groups {
             items[*place as usize] = step;
             *place += 1;
         }
-        let (mut offsets, mut groups) = (vec![0], vec![]);
+        let mut offsets = vec![0];
+        let mut groups = vec![];
         for key in places.windows(2) {
             let mut from = key[0];
             let steps = &items[from as usize..key[1] as usize];

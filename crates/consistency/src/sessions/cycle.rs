@@ -125,7 +125,8 @@ pub fn shortest(nodes: usize, edges: &[Edge], lines: &impl EdgeLines) -> Vec<Vec
     let graph = Graph::new(component.len(), renamed.collect());
     // In a small component, collect all cycles that are as short as the best one.
     let slack = u32::from(inner_edges.len() < SMALL);
-    let (mut least, mut cycles) = (UNSEEN - 1, vec![]);
+    let mut least = UNSEEN - 1;
+    let mut cycles = vec![];
     for start in starts(&inner_edges, &component, lines) {
         let cycle = graph.shortest_through(inside[start as usize], component.len(), least + slack);
         let Some((changes, cycle)) = cycle else { continue };
@@ -136,7 +137,8 @@ pub fn shortest(nodes: usize, edges: &[Edge], lines: &impl EdgeLines) -> Vec<Vec
         cycles.push(cycle);
     }
     for edge in cycles.iter_mut().flatten() {
-        (edge.from, edge.to) = (component[edge.from as usize], component[edge.to as usize]);
+        edge.from = component[edge.from as usize];
+        edge.to = component[edge.to as usize];
     }
     cycles
 }
@@ -165,7 +167,9 @@ impl Graph {
         left[start as usize] = true;
         self.out(start).for_each(|place| reached[place] = (1, UNSEEN));
         let mut now: Vec<u32> = self.out(start).map(|place| place as u32).collect();
-        let (mut next, mut changes, mut work) = (vec![], 1, 0);
+        let mut next = vec![];
+        let mut changes = 1;
+        let mut work = 0;
         while !now.is_empty() && changes < limit {
             while let Some(at) = now.pop() {
                 let (edge, line) = self.edges[at as usize];
@@ -225,10 +229,13 @@ impl Graph {
 /// Returns the smallest strongly connected component with more than one node (Tarjan's algorithm, with an explicit
 /// stack).
 fn smallest_component(graph: &Successors, nodes: usize) -> Option<Vec<u32>> {
-    let (mut index, mut low) = (vec![UNSEEN; nodes], vec![0_u32; nodes]);
+    let mut index = vec![UNSEEN; nodes];
+    let mut low = vec![0_u32; nodes];
     let mut open = vec![false; nodes];
-    let (mut stack, mut path): (Vec<u32>, Vec<(u32, usize)>) = (vec![], vec![]);
-    let (mut count, mut best): (u32, Option<Vec<u32>>) = (0, None);
+    let mut stack: Vec<u32> = vec![];
+    let mut path: Vec<(u32, usize)> = vec![];
+    let mut count: u32 = 0;
+    let mut best: Option<Vec<u32>> = None;
     for root in 0..nodes as u32 {
         if index[root as usize] != UNSEEN {
             continue;
@@ -237,7 +244,8 @@ fn smallest_component(graph: &Successors, nodes: usize) -> Option<Vec<u32>> {
         while let Some((node, done)) = path.last_mut() {
             let v = *node as usize;
             if *done == 0 {
-                (index[v], low[v]) = (count, count);
+                index[v] = count;
+                low[v] = count;
                 count += 1;
                 stack.push(*node);
                 open[v] = true;

@@ -50,14 +50,16 @@ pub fn missed(history: &History, guarantee: Guarantee, all: &[(u32, u32)]) -> Op
 
 /// Explains a cycle of the order that the arbitration must respect.
 pub fn cycle(history: &History, guarantee: Guarantee, cycle: &[Edge]) -> Outcome {
-    let (mut reasons, mut steps) = (vec![], vec![]);
+    let mut reasons = vec![];
+    let mut steps = vec![];
     for hop in hops(history, cycle) {
         let (from, to) = (hop.from, hop.to);
         if hop.by != NO_READER {
             let visibility_path = visibility_path(history, guarantee, from, hop.by);
-            let (process, known) =
-                (history.operation(hop.by).process, visibility_path.known(history));
-            let (older, newer) = (version(history, from), version(history, to));
+            let process = history.operation(hop.by).process;
+            let known = visibility_path.known(history);
+            let older = version(history, from);
+            let newer = version(history, to);
             reasons.push(Reason::Overwritten { process, older, newer, known });
             steps.extend(visibility_path.steps());
             steps.extend([hop.by, to]);
@@ -166,7 +168,8 @@ impl VisibilityPath {
         let Some(((_, first), rest)) = self.hops.split_first() else {
             return Visibility::Wrote(version(history, self.write));
         };
-        let (mut through, mut writer) = (vec![], *first);
+        let mut through = vec![];
+        let mut writer = *first;
         for (_, found) in rest {
             through.push((history.operation(writer).process, version(history, *found)));
             writer = *found;
@@ -208,7 +211,10 @@ fn visibility_path(
         vec![Part { session, from: history.session(session).start, to: read, by: None }];
     let mut at = 0;
     while let Some(part) = parts.get(at) {
-        let (part_session, from, to, first) = (part.session, part.from, part.to, part.by.is_none());
+        let part_session = part.session;
+        let from = part.from;
+        let to = part.to;
+        let first = part.by.is_none();
         if part_session == target
             && write < to
             && if first { sees_own_writes } else { sees_earlier_writes }

@@ -29,7 +29,8 @@ impl Check for Sessions {
         if !operations.iter().any(|o| o.outcome.is_ok()) {
             return Finding::new(Code::NoOperations, text::NO_OPERATION);
         }
-        let (mut broken, mut undecided) = (vec![], vec![]);
+        let mut broken = vec![];
+        let mut undecided = vec![];
         for guarantee in &self.0 {
             let outcome = check(&operations, *guarantee);
             let reasons = outcome.describe(names);
@@ -146,8 +147,8 @@ mod tests {
         let verdict = |from| {
             let mut record = record(2);
             let cas = &mut record.operations[2];
-            (cas.call, cas.outcome) =
-                (Call::Cas { key: 0, from, to: 3 }, Outcome::Ok(Reply::Swapped(false)));
+            cas.call = Call::Cas { key: 0, from, to: 3 };
+            cas.outcome = Outcome::Ok(Reply::Swapped(false));
             Sessions(vec![Guarantee::Causal]).check(&record).verdict
         };
         assert_eq!([2, 1].map(verdict), [Verdict::Inconclusive, Verdict::Pass]);

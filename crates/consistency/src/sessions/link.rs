@@ -18,7 +18,8 @@ impl<'a> History<'a> {
         }
         let writes = writes(operations)?;
         let finders = finders(operations, &writes);
-        let (steps, starts) = (vec![], vec![0]);
+        let steps = vec![];
+        let starts = vec![0];
         let mut history = History { operations, steps, starts, keys: 0, finders };
         history.fill()?;
         history.find(&writes)?;
@@ -139,7 +140,8 @@ fn finders(operations: &[&Operation], writes: &Writes) -> Vec<u32> {
     let mut finders = vec![NOTHING; operations.len()];
     let reads = |o: &Operation| o.outcome.is_ok() && (o.call.is_read() || may_write(o));
     for (at, o) in operations.iter().enumerate().filter(|(_, o)| reads(o)) {
-        let (mut finder, mut found) = (at as u32, read(o).map(|value| (key(&o.call), value)));
+        let mut finder = at as u32;
+        let mut found = read(o).map(|value| (key(&o.call), value));
         while let Some(place) = found.and_then(|found| writes.get(&found)) {
             let write = operations[*place as usize];
             let known = write.outcome.is_ok() || finders[*place as usize] != NOTHING;
@@ -147,7 +149,8 @@ fn finders(operations: &[&Operation], writes: &Writes) -> Vec<u32> {
                 break;
             }
             finders[*place as usize] = finder;
-            (finder, found) = (*place, read(write).map(|value| (key(&write.call), value)));
+            finder = *place;
+            found = read(write).map(|value| (key(&write.call), value));
         }
     }
     finders

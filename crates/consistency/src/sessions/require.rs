@@ -268,7 +268,8 @@ impl Required {
         finders: &Finders,
         clocks_at_read: ReadClocks,
     ) -> Result<(), Undecided> {
-        let (read, found) = (clocks_at_read.read, history.found(clocks_at_read.read));
+        let read = clocks_at_read.read;
+        let found = history.found(clocks_at_read.read);
         for place in finders.groups.of_key(history.step(read).key) {
             let group = finders.groups.group(place);
             let session = group.session as usize;

@@ -64,7 +64,9 @@ fn reason(reason: &Reason, names: &Names) -> String {
             format!("process {process} read nothing from k{key} although {why}")
         }
         Reason::Overwritten { process, older, newer, known } => {
-            let (why, older, newer) = (self::known(known, names), version(older), version(newer));
+            let why = self::known(known, names);
+            let older = version(older);
+            let newer = version(newer);
             format!("process {process} read {newer} although {why}, so {older} came before {newer}")
         }
         Reason::Before(process, steps) => {

@@ -135,7 +135,8 @@ impl Kinds {
     /// Extends `needed` by the values from which swaps lead to a needed value: unknown swaps, or those in `swaps`.
     /// Returns the values that such swaps must find.
     pub fn lead_to(&self, needed: &mut Vec<i64>, swaps: &[Action]) -> Vec<i64> {
-        let (mut swap_inputs, mut at) = (vec![], 0);
+        let mut swap_inputs = vec![];
+        let mut at = 0;
         while let Some(value) = needed.get(at).copied() {
             at += 1;
             let unknown = self.setting(value).iter().filter_map(|kind| self.action(*kind));
@@ -178,7 +179,8 @@ impl Kinds {
         let Some(Kind { action: Action::Write(value), invoked, .. }) = self.kinds.get(&kind) else {
             return;
         };
-        let (value, invoked) = (*value, *invoked);
+        let value = *value;
+        let invoked = *invoked;
         self.remove(kind);
         self.old.insert(value, invoked);
         let at = self.invoked.partition_point(|other| *other < invoked);

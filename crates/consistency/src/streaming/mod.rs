@@ -220,7 +220,8 @@ impl Streaming {
     }
 
     fn call(&mut self, id: u64, at: Time, key: Key, request: Request) -> Option<InFlight> {
-        let (first, limits) = (self.first, self.limits);
+        let first = self.first;
+        let limits = self.limits;
         let register = self.registers.entry(key);
         let register = register.or_insert_with(|| Some(Register::new(first, limits))).as_mut()?;
         let before = register.kept();

@@ -204,7 +204,8 @@ impl Register {
         }
         self.taken |= bit(slot);
         self.invoked += 1;
-        let (last, invoked) = (self.last(), self.invoked);
+        let last = self.last();
+        let invoked = self.invoked;
         let segment = &mut self.window[last];
         segment.waiting += 1;
         let required = matches!(request, Request::Write(_));
@@ -288,7 +289,9 @@ impl Register {
         let effort = &mut self.effort;
         let segment = &self.window[at];
         let mut flights = start.flights.clone();
-        let (mut required, mut free, mut observers) = (0, 0, 0);
+        let mut required = 0;
+        let mut free = 0;
+        let mut observers = 0;
         for Called { slot, action, required: is_required } in &segment.calls {
             let Some(action) = action else { continue };
             flights.enter(*slot, *action);

@@ -69,7 +69,8 @@ pub(super) struct Space<'a> {
 
 impl<'a> Space<'a> {
     pub fn new(kinds: &'a Kinds, flights: &'a Flights, now: u64, slot: u32) -> Space<'a> {
-        let (todo, visited) = (vec![], Antichain::default());
+        let todo = vec![];
+        let visited = Antichain::default();
         Space { kinds, flights, now, slot, todo, visited, needed: vec![], swap_inputs: vec![] }
     }
 
@@ -165,7 +166,8 @@ impl<'a> Space<'a> {
         if write && before.fresh {
             return;
         }
-        let (mut required, mut free) = (before.required, before.free);
+        let mut required = before.required;
+        let mut free = before.free;
         if let By::Slot(slot) = by {
             required &= !bit(slot);
             free &= !bit(slot);

@@ -90,7 +90,8 @@ impl NamePattern {
 
     /// Returns true if the pattern matches a name, which must not end with a dot.
     pub fn matches(&self, name: &str) -> bool {
-        let (name, pattern) = (name.as_bytes(), self.0.as_bytes());
+        let name = name.as_bytes();
+        let pattern = self.0.as_bytes();
         match pattern.strip_prefix(b"*") {
             Some(suffix) => {
                 let end = name.len().checked_sub(suffix.len()).and_then(|at| name.get(at..));

@@ -141,7 +141,8 @@ impl Links {
             for (peer, &Link { distance, .. }) in added {
                 let link = own.entry(peer.clone()).or_default();
                 if link.delivery != Delivery::Drop {
-                    (link.latency, link.distance) = (Span(link.latency.0 + distance.0), distance);
+                    link.latency = Span(link.latency.0 + distance.0);
+                    link.distance = distance;
                 }
             }
         }

@@ -150,7 +150,9 @@ mod tests {
 
     #[test]
     fn fault_toward_a_zone_applies_to_its_nodes() {
-        let (n1, n2, n3): (NodeId, NodeId, NodeId) = ("n1".into(), "n2".into(), "n3".into());
+        let n1: NodeId = "n1".into();
+        let n2: NodeId = "n2".into();
+        let n3: NodeId = "n3".into();
         let guest = Peer::Node("guest".into());
         let faults = links(&[("n1", Link::CUT), ("n2", Link::CUT.join(delayed(5)))]);
         assert_eq!(faults.common_toward(&[&n1, &n2], &guest), links(&[("guest", Link::CUT)]));

@@ -25,9 +25,11 @@ const NUMBER_LENGTH_MIN: usize = 8;
 /// The characters that are encoded in the password of a URL
 /// (https://url.spec.whatwg.org/#userinfo-percent-encode-set).
 const USERINFO: &AsciiSet = &{
-    let (mut set, mut others) = (CONTROLS.add(b' '), b"\"<>`#?{}/:;=@[\\]^|".as_slice());
+    let mut set = CONTROLS.add(b' ');
+    let mut others = b"\"<>`#?{}/:;=@[\\]^|".as_slice();
     while let [first, rest @ ..] = others {
-        (set, others) = (set.add(*first), rest);
+        set = set.add(*first);
+        others = rest;
     }
     set
 };
@@ -196,7 +198,8 @@ pub fn spans(text: &str) -> Vec<Range<usize>> {
     for (form, whole_word) in registry.forms.iter().filter(|(form, _)| form.len() <= text.len()) {
         for (at, _) in text.match_indices(form.as_str()) {
             let end = at + form.len();
-            let (before, after) = (text[..at].chars().next_back(), text[end..].chars().next());
+            let before = text[..at].chars().next_back();
+            let after = text[end..].chars().next();
             let joined = |c: Option<char>| c.is_some_and(char::is_alphanumeric);
             let is_inside_word = *whole_word && (joined(before) || joined(after));
             if !is_inside_word && found.iter().all(|other| other.end <= at || end <= other.start) {
@@ -220,7 +223,8 @@ pub fn scrub(text: &str) -> Cow<'_, str> {
     if spans.is_empty() {
         return Cow::Borrowed(text);
     }
-    let (mut clean, mut done) = (String::with_capacity(text.len()), 0);
+    let mut clean = String::with_capacity(text.len());
+    let mut done = 0;
     for span in spans {
         clean.push_str(&text[done..span.start]);
         clean.push_str(REDACTED);

@@ -32,7 +32,8 @@ pub fn remember_token(token: &str) {
     let mut all = TOKENS.write();
     for form in [token, &utf8_percent_encode(token, IN_URL).to_string()].map(str::as_bytes) {
         let Some(end) = form.last_chunk().filter(|_| all.len() < COUNT_MAX) else { continue };
-        let (known, entry) = (all.entry(*end).or_default(), (form.len(), hash(form)));
+        let known = all.entry(*end).or_default();
+        let entry = (form.len(), hash(form));
         if !known.contains(&entry) {
             known.push(entry);
         }
@@ -45,7 +46,8 @@ pub(super) fn is_any_known() -> bool {
 
 /// Returns the positions of tokens in a text.
 pub(super) fn spans(text: &str) -> Vec<Range<usize>> {
-    let (all, bytes) = (TOKENS.read(), text.as_bytes());
+    let all = TOKENS.read();
+    let bytes = text.as_bytes();
     let ending_at = |end: usize| {
         all.get(bytes[..end].last_chunk::<END_LENGTH>()?)?.iter().find_map(|(length, expected)| {
             let span = end.checked_sub(*length)?..end;

@@ -176,7 +176,8 @@ pub fn load(archive: Vec<u8>, name: &str) -> Result<(), Error> {
 
 /// Loads an image archive. Tries again if the engine refuses, because another run may be deleting the same image.
 async fn load_archive(api: &Api, archive: Vec<u8>, name: &str) -> Result<(), Error> {
-    let (archive, mut attempt) = (Bytes::from(archive), 1);
+    let archive = Bytes::from(archive);
+    let mut attempt = 1;
     loop {
         match import(api, archive.clone(), name).await {
             Err(e) if is_refusal(&e) && attempt < LOAD_ATTEMPTS => attempt += 1,

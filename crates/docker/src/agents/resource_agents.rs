@@ -78,7 +78,8 @@ impl ResourceAgents {
         for (access, measured) in
             [(Access::Cgroups, &measured.load), (Access::Memory, &measured.disk_and_clock)]
         {
-            let (is_planned, slot) = (self.planned.contains(&access), self.slot(access));
+            let is_planned = self.planned.contains(&access);
+            let slot = self.slot(access);
             slot.faults.settle(&measured.faults);
             if !is_planned && slot.faults.is_idle() {
                 slot.agent = None;

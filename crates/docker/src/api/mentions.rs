@@ -20,7 +20,8 @@ pub(crate) struct Mention<'a> {
 /// Splits a text into names and numbers, each with its offset. An IPv6 address must be in brackets.
 pub(crate) fn tokens(text: &str) -> Vec<(usize, &str)> {
     let is_part = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
-    let (mut tokens, mut offset) = (vec![], 0);
+    let mut tokens = vec![];
+    let mut offset = 0;
     while let Some(skipped) = text[offset..].find(|c| is_part(c) || c == '[') {
         let start = offset + skipped;
         let rest = &text[start..];
@@ -55,7 +56,9 @@ pub(crate) fn keyed_ports(text: &str) -> Vec<(String, u16)> {
 
 /// Returns each `HOST:PORT` and `HOST PORT`, each host of an HTTP URL, and each host whose key matches that of a port.
 pub(crate) fn mentions(text: &str) -> Vec<Mention<'_>> {
-    let (tokens, keyed, mut found) = (tokens(text), keyed_ports(text), vec![]);
+    let tokens = tokens(text);
+    let keyed = keyed_ports(text);
+    let mut found = vec![];
     for (index, &(start, host)) in tokens.iter().enumerate() {
         let end = start + host.len();
         let mention = |port, suffix| Mention { host, port, suffix, start };

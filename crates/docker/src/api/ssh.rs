@@ -57,7 +57,8 @@ pub(crate) fn client(
     let remote = Remote::parse(address)?;
     let idle = Arc::new(Idle::new());
     let transport = move |request: BollardRequest| {
-        let (remote, idle) = (remote.clone(), idle.clone());
+        let remote = remote.clone();
+        let idle = idle.clone();
         async move { remote.send(&idle, request).await }
     };
     Api::connect_with_custom_transport(

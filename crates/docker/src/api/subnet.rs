@@ -22,7 +22,8 @@ pub(crate) fn overlap(one: &str, other: &str) -> Option<bool> {
         };
         Some((bits, width, length.parse::<u32>().ok().filter(|length| *length <= width)?))
     };
-    let ((a, width, short), (b, other_width, long)) = (parse(one)?, parse(other)?);
+    let (a, width, short) = parse(one)?;
+    let (b, other_width, long) = parse(other)?;
     let host = width - short.min(long);
     let network = |bits: u128| bits.checked_shr(host).unwrap_or(0);
     Some(width == other_width && network(a) == network(b))

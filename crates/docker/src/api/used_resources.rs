@@ -164,7 +164,8 @@ impl Folder {
 /// Whether anything at or below a path was modified after `started_at`. An entry that cannot be read counts as
 /// modified.
 fn is_modified(path: &Path, started_at: SystemTime) -> bool {
-    let (mut pending, mut visited) = (vec![path.to_path_buf()], 0);
+    let mut pending = vec![path.to_path_buf()];
+    let mut visited = 0;
     while let Some(path) = pending.pop() {
         visited += 1;
         let Ok(found) = fs::symlink_metadata(&path) else { return true };
@@ -187,7 +188,8 @@ mod tests {
 
     #[test]
     fn file_that_is_written_right_after_the_start_counts() {
-        let (folder, started_at) = (tempfile::tempdir().unwrap(), SystemTime::now());
+        let folder = tempfile::tempdir().unwrap();
+        let started_at = SystemTime::now();
         fs::write(folder.path().join("data"), "1").unwrap();
         assert!(is_modified(&folder.path().join("data"), started_at));
         assert!(!is_modified(folder.path(), SystemTime::now() + 2 * FILE_CLOCK_STEP));
@@ -204,12 +206,14 @@ mod tests {
     #[test]
     fn folder_changed_since_container_start_counts_as_written() {
         let folder = tempfile::tempdir().unwrap();
-        let (data, path) = (folder.path().join("data"), folder.path().canonicalize().unwrap());
+        let data = folder.path().join("data");
+        let path = folder.path().canonicalize().unwrap();
         fs::create_dir(&data).unwrap();
         fs::write(data.join("file"), "x").unwrap();
         let day = std::time::Duration::from_secs(86_400);
         let writes = |started_at, mounted: &Path| {
-            let (container, project) = ("db".into(), None);
+            let container = "db".into();
+            let project = None;
             let writer =
                 Writer { path: path.clone(), container, project, started_at: Some(started_at) };
             let used_resources =

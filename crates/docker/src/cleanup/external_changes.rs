@@ -88,7 +88,8 @@ pub(crate) async fn successor(
     for other in other_containers(api, container, false).await? {
         let has_same_name = other.name == name;
         let is_new = left.is_some_and(|left| !left.beside.contains(&other.name));
-        let (name, id) = (other.name, other.id.get(..12).unwrap_or(&other.id).to_string());
+        let name = other.name;
+        let id = other.id.get(..12).unwrap_or(&other.id).to_string();
         if instance.is_some() && compose_instance(&other.labels) == instance {
             return Ok(Some(ExternalChange::SameService { name, id }));
         }
@@ -178,7 +179,8 @@ mod tests {
     use super::*;
 
     fn mount(name: Option<&str>, source: &str, rw: bool) -> MountPoint {
-        let (name, source) = (name.map(String::from), Some(source.to_string()));
+        let name = name.map(String::from);
+        let source = Some(source.to_string());
         MountPoint { name, source, rw: Some(rw), ..MountPoint::default() }
     }
 

@@ -65,7 +65,8 @@ async fn end_planning(api: &bollard::Docker) -> Result<(), Error> {
         let runs = all.filter_map(|container| container.labels?.remove(RUN_LABEL));
         Ok::<_, Error>(BTreeSet::from_iter(runs.filter(|run| is_planning(run))))
     };
-    let (mut runs, deadline) = (list().await?, Instant::now() + PLANNING_TIMEOUT);
+    let mut runs = list().await?;
+    let deadline = Instant::now() + PLANNING_TIMEOUT;
     while !runs.is_empty() && Instant::now() < deadline {
         sleep(Duration::from_millis(200)).await;
         runs = &runs & &list().await?;
@@ -92,7 +93,8 @@ fn is_planning(run: &str) -> bool {
 
 async fn sweep_engine(api: &bollard::Docker) -> Result<Leftover, Error> {
     end_planning(api).await?;
-    let (mut leftover, mut active_runs) = (Leftover::default(), BTreeSet::new());
+    let mut leftover = Leftover::default();
+    let mut active_runs = BTreeSet::new();
     let now = i64::from(engine::now(api).await);
     for label in [RUN_LABEL, PROJECT] {
         let filters = HashMap::from([("label", vec![label])]);

@@ -39,7 +39,8 @@ pub(crate) async fn remove_labelled(
 ) -> Result<usize, Error> {
     let filters = HashMap::from([("label", vec![label])]);
     let options = ListContainersOptionsBuilder::default().all(true).filters(&filters).build();
-    let (started_at, mut removed) = (Instant::now(), BTreeSet::new());
+    let started_at = Instant::now();
+    let mut removed = BTreeSet::new();
     loop {
         let found = engine::containers(api, Some(options.clone())).await?;
         let found: Vec<String> = found.into_iter().filter_map(|summary| summary.id).collect();

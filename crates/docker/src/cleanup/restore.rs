@@ -190,7 +190,8 @@ async fn wait_for_state(
     timeout: Duration,
     is_reached: impl Fn((bool, bool)) -> bool,
 ) -> Result<bool, Error> {
-    let (started_at, mut timeout) = (Instant::now(), timeout);
+    let started_at = Instant::now();
+    let mut timeout = timeout;
     loop {
         let requested_at = Instant::now();
         let current = running_and_paused(api, container).await?;

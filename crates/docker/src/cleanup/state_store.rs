@@ -74,7 +74,8 @@ impl EngineStore {
 
     /// Creates the new volume first, so that the key is never missing.
     async fn set(&self, key: &str, text: Option<&str>) -> Result<(), StoreError> {
-        let (api, old) = (self.api().await?, self.find(|other| other == key).await?);
+        let api = self.api().await?;
+        let old = self.find(|other| other == key).await?;
         if let Some(text) = text {
             let name = Some(format!("firedrill-{key}-{:08x}", rand::random::<u32>()));
             let labels = Some(

@@ -173,8 +173,8 @@ mod tests {
 
     #[tokio::test]
     async fn clients_feel_a_dead_machine_and_its_boot() {
-        let (node, relay) =
-            (TcpListener::bind("127.0.0.1:0").await.unwrap(), Relay::start().unwrap());
+        let node = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let relay = Relay::start().unwrap();
         let open = Mode::Open(node.local_addr().unwrap().to_string());
         relay.set(open.clone()).unwrap();
         let [mut idle, server] = connect(&relay, &node).await;

@@ -228,7 +228,8 @@ mod tests {
         let endpoint = |engine: &str, published: &str| {
             Route::new(Some(engine)).reachable(published.into()).unwrap_or_default()
         };
-        let (local, remote) = ("unix:///run/docker.sock", "tcp://docker:2375");
+        let local = "unix:///run/docker.sock";
+        let remote = "tcp://docker:2375";
         assert_eq!(endpoint(local, "0.0.0.0:7000"), "127.0.0.1:7000");
         assert_eq!(endpoint(local, "127.0.0.2:7000"), "127.0.0.2:7000");
         assert_eq!(endpoint(remote, "0.0.0.0:7000"), "docker:7000");

@@ -404,7 +404,8 @@ mod tests {
                 serde_json::json!({"services": {"a": {}, "b": {"profiles": ["debug"]}}});
             select(&mut model, active, required).map(|()| model["services"].to_string())
         };
-        let (debug, both) = (["debug".to_string()], r#"{"a":{},"b":{}}"#);
+        let debug = ["debug".to_string()];
+        let both = r#"{"a":{},"b":{}}"#;
         assert_eq!(selected(Some(&[]), &[]).unwrap(), r#"{"a":{}}"#);
         assert_eq!(selected(Some(&debug), &debug).unwrap(), both);
         assert_eq!(selected(None, &[]).unwrap(), both);

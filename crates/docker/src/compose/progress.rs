@@ -51,7 +51,8 @@ impl Progress {
         forward_lines(child.stdout.take(), sender.clone());
         forward_lines(child.stderr.take(), sender);
 
-        let (mut text, mut last_line_at) = (String::new(), Instant::now());
+        let mut text = String::new();
+        let mut last_line_at = Instant::now();
         while !self.abandoned.is_cancelled() && last_line_at.elapsed() < self.quiet_limit {
             match lines.recv_timeout(POLL_INTERVAL) {
                 Ok(line) => {

@@ -83,7 +83,8 @@ impl InlineFile {
 async fn download(api: &Api, container: &str, path: &Path) -> io::Result<Vec<u8>> {
     let options = DownloadFromContainerOptionsBuilder::default().path(&path.to_string_lossy());
     let parts = api.download_from_container(container, Some(options.build())).map_ok(Vec::from);
-    let (bytes, mut content) = (parts.try_concat().await.map_err(io::Error::other)?, vec![]);
+    let bytes = parts.try_concat().await.map_err(io::Error::other)?;
+    let mut content = vec![];
     for entry in tar::Archive::new(&bytes[..]).entries()?.take(1) {
         entry?.read_to_end(&mut content)?;
     }
@@ -92,7 +93,8 @@ async fn download(api: &Api, container: &str, path: &Path) -> io::Result<Vec<u8>
 
 fn pack(path: &Path, usage: &Value, content: &[u8]) -> io::Result<Vec<u8>> {
     let number = |key, radix| u32::from_str_radix(&text(&usage[key])?, radix).ok();
-    let (mut header, mut archive) = (tar::Header::new_gnu(), tar::Builder::new(vec![]));
+    let mut header = tar::Header::new_gnu();
+    let mut archive = tar::Builder::new(vec![]);
     // Older versions of Compose print the mode as a number.
     header.set_mode(
         number("mode", if usage["mode"].is_string() { 8 } else { 10 }).unwrap_or(DEFAULT_MODE),

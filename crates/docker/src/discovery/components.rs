@@ -14,7 +14,8 @@ use firedrill_scenario::draft::Component;
 /// Returns the services that would be nodes.
 pub fn components(files: &[PathBuf]) -> Result<Vec<Component>, Error> {
     let compose = Compose::new(files, None, true)?;
-    let (mut all, nodes) = (all_services(&compose)?, compose.node_services()?);
+    let mut all = all_services(&compose)?;
+    let nodes = compose.node_services()?;
     all.retain(|service| nodes.contains(&service.name));
     Ok(all)
 }

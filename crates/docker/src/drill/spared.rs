@@ -155,7 +155,8 @@ mod tests {
             container("queue", "dc2", "10.0.0.5"),
         ];
         all[0].component.command = "serve postgres://db/chat amqp://queue".into();
-        let (conditions, called) = (&BTreeMap::new(), &["10.0.0.3:6379".parse().unwrap()].into());
+        let conditions = &BTreeMap::new();
+        let called = &["10.0.0.3:6379".parse().unwrap()].into();
         let spared = find(&all, "zone", ZoneLoss { zone: "dc1", conditions, called });
         assert_eq!(
             Vec::from_iter(spared.iter().map(|one| &one.name)),

@@ -70,7 +70,8 @@ impl Docker {
     async fn bring_up(&self) -> Result<Inventory, TargetError> {
         let options = &self.options;
         let api = engine::connect(options.engine.as_deref()).await?;
-        let (asked_at, time) = (jiff::Timestamp::now(), engine::time(&api).await);
+        let asked_at = jiff::Timestamp::now();
+        let time = engine::time(&api).await;
         let clock_offset_ms = time.map(|time| time.as_millisecond() - asked_at.as_millisecond());
         let started_at = time.and_then(|time| time.as_second().try_into().ok()).unwrap_or(0);
         let image = agent_image::ensure(&api, &options.binary, &options.run).await?;
@@ -84,8 +85,10 @@ impl Docker {
             let trust = decryption.map(|one| Trust::add_to(&mut isolated.model, one));
             let up = |mode: &[&str]| {
                 let mode = Vec::from_iter(mode.iter().map(ToString::to_string));
-                let (compose, project) = (compose.clone(), project.clone());
-                let (isolated, guard) = (isolated.clone(), options.binary.clone());
+                let compose = compose.clone();
+                let project = project.clone();
+                let isolated = isolated.clone();
+                let guard = options.binary.clone();
                 let subject = format!("Compose to {}", compose.task());
                 Progress::wait_for(subject, options.ready_timeout, move |progress| {
                     let mode = Vec::from_iter(mode.iter().map(String::as_str));
@@ -283,8 +286,10 @@ impl Docker {
 
     /// How to revert a change to the node's life.
     fn life_change(&self, life: Life, state: &NodeState, left: Option<Left>) -> Option<What> {
-        let (observed, since_ms) = (&state.observed, state.paused_at_ms);
-        let (container, name) = (observed.container.clone(), observed.name.clone());
+        let observed = &state.observed;
+        let since_ms = state.paused_at_ms;
+        let container = observed.container.clone();
+        let name = observed.name.clone();
         let grace = match life {
             Life::Running => return None,
             Life::Paused => return Some(What::Unpause { container, name, since_ms }),
@@ -539,7 +544,8 @@ impl Containers for Docker {
         let execution = async move {
             let target = self.handle.up()?;
             let member = target.member(node)?;
-            let (api, container) = (&target.context.api, member.container());
+            let api = &target.context.api;
+            let container = member.container();
 
             crate::nodes::execute::execute(api, &container, Default::default(), command)
                 .await

@@ -64,7 +64,8 @@ async fn folders(
     for container in all {
         mounts.extend(container.mounts.into_iter().flatten().map(|m| (container.id.clone(), m)));
     }
-    let (mut folders, mut shared) = (vec![], None);
+    let mut folders = vec![];
+    let mut shared = None;
     for found in discover::find(api, &options.selector, &options.zones).await? {
         let Some(faults) = options.drives.get(&found.node).copied() else { continue };
         for (container, mount) in &mounts {
@@ -81,7 +82,8 @@ async fn folders(
             if mounts.iter().filter(|(_, other)| other.name == mount.name).count() > 1 {
                 shared = Some((found.node.clone(), name));
             } else if is_own && details.driver == "local" && details.options.is_empty() {
-                let (node, path) = (found.node.clone(), details.mountpoint.into());
+                let node = found.node.clone();
+                let path = details.mountpoint.into();
                 folders.push((volume, Folder { node, name, path, faults }));
             }
         }
@@ -105,7 +107,8 @@ impl Drives {
     ) -> Result<(), TargetError> {
         let (volumes, mut folders): (Vec<_>, Vec<_>) =
             folders(api, options, project).await?.into_iter().unzip();
-        let (mut command, mut host) = (vec!["agent-disks".to_string()], privileged());
+        let mut command = vec!["agent-disks".to_string()];
+        let mut host = privileged();
         if needs_mounts(options) {
             command.push("--in-container".into());
         } else {
@@ -121,7 +124,9 @@ impl Drives {
                 ..AgentSpec::bare()
             };
         }
-        let (run, image, node) = (options.run.clone(), image.into(), "disks".into());
+        let run = options.run.clone();
+        let image = image.into();
+        let node = "disks".into();
         let spec = AgentSpec { run, image, lease: LEASE, node, command, host };
         *self.agent.lock() = Some(Arc::new(agent_container::start(api, &spec).await?));
         self.request(Order::Attach(folders)).await.map(drop)

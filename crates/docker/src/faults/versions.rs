@@ -54,7 +54,8 @@ impl RunningTarget {
             if let (Err(_), Some((compose, _))) =
                 (api.inspect_image(&image).await, options.compose.clone())
             {
-                let (name, guard) = (image.clone(), options.binary.clone());
+                let name = image.clone();
+                let guard = options.binary.clone();
                 let pull = move |progress: &Progress| compose.pull(&name, &guard, progress);
                 let subject = format!("Compose to pull {image}");
                 let reason = match Progress::wait_for(subject, options.ready_timeout, pull).await {
@@ -96,9 +97,12 @@ impl RunningTarget {
         let observed = self.swap(&state.observed, &new).await.map_err(|e| member.error(e))?;
         member.move_to(state, observed);
         let replacement = &mut state.replacement;
-        (replacement.version, replacement.is_incomplete, replacement.is_on_trial) =
-            (version.clone(), false, true);
-        (replacement.recreated, replacement.failed_hook, state.left) = (old.clone(), None, None);
+        replacement.version = version.clone();
+        replacement.is_incomplete = false;
+        replacement.is_on_trial = true;
+        replacement.recreated = old.clone();
+        replacement.failed_hook = None;
+        state.left = None;
         let holders = self.hold_addresses(member, old).await.map_err(|e| member.error(e))?;
         let started = member.set_life(context, state, Life::Running).await;
         drop(holders);
@@ -131,7 +135,8 @@ impl RunningTarget {
         state: &mut NodeState,
         version: &Version,
     ) -> Result<String, Error> {
-        let (context, old) = (&self.context, member.container());
+        let context = &self.context;
+        let old = member.container();
         let original = match state.replacement.original.clone() {
             Some(original) => original,
             None => {
@@ -178,10 +183,8 @@ impl RunningTarget {
         new: &str,
     ) -> Result<discover::ContainerState, NodeError> {
         let api = &self.context.api;
-        let (remove, rename) = (
-            RemoveContainerOptionsBuilder::default().force(true),
-            RenameContainerOptionsBuilder::default(),
-        );
+        let remove = RemoveContainerOptionsBuilder::default().force(true);
+        let rename = RenameContainerOptionsBuilder::default();
         api.remove_container(&old.container, Some(remove.build())).await.map_err(Error::from)?;
         api.rename_container(new, rename.name(&old.name).build()).await.map_err(Error::from)?;
         discover::inspect(api, new).await?.ok_or(NodeError::NoContainer { container: new.into() })
@@ -219,8 +222,8 @@ impl RunningTarget {
 
     pub(crate) async fn version(&self, member: &Member) -> Option<RunningVersion> {
         let Replacement { original, version, .. } = member.state.lock().await.replacement.clone();
-        let (container, release) =
-            (inspect(&self.context, &member.container()).await.ok()?, version.combined());
+        let container = inspect(&self.context, &member.container()).await.ok()?;
+        let release = version.combined();
         let config = &container["Config"];
         let first = original.as_ref().map_or(config, |original| &original.container["Config"]);
         let image = release.image.as_deref().or(first["Image"].as_str())?;
@@ -249,7 +252,8 @@ impl RunningTarget {
         else {
             return vec![];
         };
-        let (name, release) = (&observed.name, replacement.version.combined());
+        let name = &observed.name;
+        let release = replacement.version.combined();
         let expected = match &release.image {
             Some(image) => {
                 self.context.api.inspect_image(image).await.ok().and_then(|image| image.id)
@@ -283,7 +287,8 @@ impl RunningTarget {
     }
 
     pub(crate) async fn failure(&self, member: &Member) -> Option<String> {
-        let (context, mut state) = (&self.context, member.state.lock().await);
+        let context = &self.context;
+        let mut state = member.state.lock().await;
         if let Some(error) = &state.replacement.failed_hook {
             return Some(format!("its post-start hook failed: {error}"));
         }

@@ -40,7 +40,8 @@ pub fn archive(image: &Image, name: &Reference, architecture: &str) -> io::Resul
 
     let docker: Vec<_> = for_docker(image, architecture)
         .map(|part| {
-            let (config, layer) = (path(&part.config), path(&part.layer));
+            let config = path(&part.config);
+            let layer = path(&part.layer);
             json!({"Config": config, "RepoTags": [name.to_string()], "Layers": [layer]})
         })
         .into_iter()

@@ -13,7 +13,8 @@ const CHUNK_SIZE: u64 = 1 << 18;
 /// needs no forged hash. Other versions of the hash function return other values, which is harmless, because they
 /// belong to other binaries.
 pub fn fingerprint(binary: &mut impl Read) -> io::Result<String> {
-    let (mut hasher, mut chunk) = (FixedState::default().build_hasher(), vec![]);
+    let mut hasher = FixedState::default().build_hasher();
+    let mut chunk = vec![];
     loop {
         // The hash depends on the chunk size, so always fill the chunk.
         chunk.clear();

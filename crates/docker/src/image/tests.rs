@@ -69,7 +69,8 @@ fn layout_leads_from_index_to_binary() {
 
 #[test]
 fn two_binaries_are_two_platforms_and_docker_gets_the_matching_one() {
-    let (name, image) = ("agent:1".parse().unwrap(), image(&[62, 183]));
+    let name = "agent:1".parse().unwrap();
+    let image = image(&[62, 183]);
     assert_eq!(image.architectures(), ["amd64", "arm64"]);
     for (machine, expected) in [("arm64", "arm64"), ("amd64", "amd64"), ("riscv64", "amd64")] {
         let files = files(&archive(&image, &name, machine).unwrap());

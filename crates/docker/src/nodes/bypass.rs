@@ -81,8 +81,10 @@ impl Bypasses {
 
     /// Returns the packets to count at a node, and the meaning of each count.
     fn paths(&self, node: &NodeId) -> (Vec<Watched>, Vec<Counter>) {
-        let (host, nodes) = (self.host.lock().clone(), self.nodes.lock());
-        let (mut watched, mut counters) = (vec![], vec![]);
+        let host = self.host.lock().clone();
+        let nodes = self.nodes.lock();
+        let mut watched = vec![];
+        let mut counters = vec![];
         let Some(exposure) = nodes.get(node) else { return (watched, counters) };
         let (gateways, others) =
             host.iter().copied().partition(|ip| exposure.gateways.contains(ip));
@@ -176,7 +178,8 @@ mod tests {
     #[test]
     fn published_port_bypasses_a_cut_unless_the_clients_are_cut_too() {
         let bypasses = |a, b| counters(a, b).iter().map(|c| c.bypasses).collect::<Vec<_>>();
-        let (b, healthy) = (|| Peer::Node("b".into()), Links::default);
+        let b = || Peer::Node("b".into());
+        let healthy = Links::default;
         assert_eq!(bypasses(healthy(), healthy()), [false, false]);
         assert_eq!(bypasses(cut(&[b()]), healthy()), [true, true]);
         assert_eq!(bypasses(cut(&[b()]), cut(&[Peer::Clients])), [false, false]);

@@ -24,11 +24,12 @@ impl Member {
         context: &Context,
         marks: &Marks,
     ) -> Result<Scan, Error> {
-        let (api, container) = (&context.api, self.container());
+        let api = &context.api;
+        let container = self.container();
         let found = api.inspect_container(&container, None).await?;
         let is_for_logs = matches!(marks.goal(), Goal::LogFiles(_));
-        let (mounts, host) =
-            (found.mounts.unwrap_or_default(), found.host_config.unwrap_or_default());
+        let mounts = found.mounts.unwrap_or_default();
+        let host = found.host_config.unwrap_or_default();
         let mut scan = Scan::default();
         if found.state.is_some_and(|state| state.running == Some(true)) {
             let in_memory =
@@ -50,8 +51,8 @@ impl Member {
                 .filter(move |change| change.kind == kind)
                 .map(|change| Path::new(&change.path))
         };
-        let (added, modified) =
-            (BTreeSet::from_iter(of_kind(ChangeType::_1)), of_kind(ChangeType::_0));
+        let added = BTreeSet::from_iter(of_kind(ChangeType::_1));
+        let modified = of_kind(ChangeType::_0);
         let folders: BTreeSet<_> =
             changes.iter().filter_map(|change| Path::new(&change.path).parent()).collect();
         let is_mounted = |path: &Path| {
@@ -71,8 +72,8 @@ impl Member {
             let options = DownloadFromContainerOptionsBuilder::default()
                 .path(&path.to_string_lossy())
                 .build();
-            let (mut parts, mut archive) =
-                (Box::pin(api.download_from_container(&container, Some(options))), vec![]);
+            let mut parts = Box::pin(api.download_from_container(&container, Some(options)));
+            let mut archive = vec![];
             while archive.len() <= DOWNLOAD_MAX {
                 match parts.try_next().await {
                     Ok(Some(part)) => archive.extend_from_slice(&part),

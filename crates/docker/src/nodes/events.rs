@@ -166,12 +166,14 @@ async fn rediscover(target: &Arc<RunningTarget>) {
 }
 
 fn spawn_reconcile(target: &Arc<RunningTarget>, member: &Member, reason: &'static str) {
-    let (target, id) = (target.clone(), member.id.clone());
+    let target = target.clone();
+    let id = member.id.clone();
     runtime::spawn(async move {
         let Some(member) = target.members.get(&id) else { return };
         if let Err(e) = reconcile(&target, member, reason).await {
             tracing::warn!("{e}");
-            let (mut state, reason) = (member.state.lock().await, e.to_string());
+            let mut state = member.state.lock().await;
+            let reason = e.to_string();
             let pid = state.observed.pid;
             if member.has_ended(&target.context, &mut state, pid).await {
                 // The node has ended again. It is reconciled when it starts.
@@ -183,7 +185,8 @@ fn spawn_reconcile(target: &Arc<RunningTarget>, member: &Member, reason: &'stati
 }
 
 fn spawn_follow_networks(target: &Arc<RunningTarget>, member: &Member) {
-    let (target, id) = (target.clone(), member.id.clone());
+    let target = target.clone();
+    let id = member.id.clone();
     runtime::spawn(async move {
         let Some(member) = target.members.get(&id) else { return };
         if let Err(e) = follow_networks(&target, member).await {

@@ -155,7 +155,8 @@ impl NodeState {
     /// Whether this run's pause was replaced by another. A drill can take over only after the lock has expired, so
     /// shorter pauses heal without the delay of asking.
     async fn is_paused_by_others(&self, context: &Context) -> bool {
-        let (container, since) = (&self.observed.container, self.paused_at_ms);
+        let container = &self.observed.container;
+        let since = self.paused_at_ms;
         let is_long =
             since.zip(context.now_ms()).is_some_and(|(since, now)| now - since > LONG_PAUSE_MS);
         is_long
@@ -221,10 +222,12 @@ impl Member {
         ports: Ports,
     ) -> Member {
         let container = parking_lot::Mutex::new(observed.container.clone());
-        let (service, is_auto_removed) = (observed.service.clone(), observed.auto_remove);
+        let service = observed.service.clone();
+        let is_auto_removed = observed.auto_remove;
         let state =
             tokio::sync::Mutex::new(NodeState { observed, ready: true, ..NodeState::default() });
-        let (expects_exit, exit_reported) = (AtomicBool::new(false), AtomicBool::new(false));
+        let expects_exit = AtomicBool::new(false);
+        let exit_reported = AtomicBool::new(false);
         Member {
             id,
             zone,
@@ -386,7 +389,8 @@ impl Member {
         let container = state.observed.container.clone();
         self.refresh(context, state).await?;
         if !state.observed.running {
-            let (name, left) = (&state.observed.name, state.left.as_ref());
+            let name = &state.observed.name;
+            let left = state.left.as_ref();
             let changed = restore::external_change(&context.api, &container, name, left).await;
             if let Some(change) = changed.map_err(|e| self.error(e))? {
                 return Err(self.error(NodeError::ChangedExternally(change)));

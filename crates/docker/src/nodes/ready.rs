@@ -111,7 +111,8 @@ impl Member {
                 if state.has_completed {
                     return Ok(());
                 }
-                let (container, code) = (state.observed.name.clone(), state.observed.exit_code);
+                let container = state.observed.name.clone();
+                let code = state.observed.exit_code;
                 return Err(self.error(NodeError::Exited { container, code }));
             }
             if is_first_start && state.observed.paused {
@@ -137,7 +138,8 @@ impl Member {
                 false => Err(unhealthy(&state.observed)),
             };
             let Err(error) = check_ready_port else {
-                (state.ready, state.replacement.is_on_trial) = (true, false);
+                state.ready = true;
+                state.replacement.is_on_trial = false;
                 self.notice(context, NodeEventKind::Ready);
                 return Ok(());
             };
@@ -161,7 +163,8 @@ impl Member {
         context: &Context,
         state: &mut NodeState,
     ) -> Result<(), NotReady> {
-        let (ports, mut result) = (self.served_ports.lock().clone(), Ok(()));
+        let ports = self.served_ports.lock().clone();
+        let mut result = Ok(());
         for port in ports {
             let agent =
                 self.agent(context, state).await.map_err(|e| NotReady::NoAgent(e.into()))?;
@@ -224,7 +227,8 @@ fn unhealthy(observed: &ContainerState) -> NotReady {
 pub(crate) fn find_fallback_port(target: &Arc<RunningTarget>) {
     for (id, member) in &target.members {
         if member.ready_port(&target.context).is_none() && !member.ports.is_empty() {
-            let (target, id) = (target.clone(), id.clone());
+            let target = target.clone();
+            let id = id.clone();
             runtime::spawn(async move {
                 if let Some(member) = target.members.get(&id) {
                     member.find_fallback_port(&target).await;

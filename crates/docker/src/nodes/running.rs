@@ -61,7 +61,8 @@ impl RunningTarget {
             let mut state = member.state.lock().await;
             let is_down = !state.observed.running && !state.observed.restarting;
             if is_down && self.context.options.may_be_stopped(&member.id) {
-                (state.ready, state.is_found_stopped) = (false, true);
+                state.ready = false;
+                state.is_found_stopped = true;
                 member.exit_reported.store(true, Ordering::Release);
                 return Ok(());
             }
@@ -145,8 +146,8 @@ impl RunningTarget {
 
     fn record_exposure(&self, member: &Member, state: &NodeState) {
         let wiring = self.wiring(member, state);
-        let (bindings, gateways) =
-            (state.observed.bindings.clone(), state.observed.gateways.clone());
+        let bindings = state.observed.bindings.clone();
+        let gateways = state.observed.gateways.clone();
         let spares_multicast = wiring.spares_multicast();
         let exposure = Exposure { bindings, gateways, links: wiring.links, spares_multicast };
         self.bypasses.record(&member.id, exposure);
@@ -182,7 +183,8 @@ impl RunningTarget {
             // calls is in those of all possible callers.
             let (links, calls) = Default::default();
             let node_faults = Condition { links, calls, ..condition.clone() };
-            let (state, options) = (member.state.lock().await, &self.context.options);
+            let state = member.state.lock().await;
+            let options = &self.context.options;
             // The heal would start a container that the drill has found stopped.
             if node_faults.is_healthy() {
                 continue;
@@ -208,7 +210,8 @@ impl RunningTarget {
                 self.book.add_standby(&member.id, member.ports.keys());
             }
             self.locate(member, &state);
-            let (id, zone) = (member.id.clone(), member.zone.clone());
+            let id = member.id.clone();
+            let zone = member.zone.clone();
             nodes.push(Node { id, zone, endpoints });
         }
         Inventory::new(nodes)
@@ -297,14 +300,15 @@ impl RunningTarget {
             Ok((original, set)) => (original, Some(set)),
             Err(_) => (member.original_limits(&self.context, state).await.ok()?, None),
         };
-        let (container, name) = (state.observed.container.clone(), state.observed.name.clone());
+        let container = state.observed.container.clone();
+        let name = state.observed.name.clone();
         Some(What::Limits { container, name, own: original, set })
     }
 
     /// Records the addresses by which servers may announce a node to clients.
     fn locate(&self, member: &Member, state: &NodeState) {
-        let (hosts, published) =
-            (state.observed.addresses.clone(), state.observed.published.clone());
+        let hosts = state.observed.addresses.clone();
+        let published = state.observed.published.clone();
         if state.observed.running {
             let location = Location::new(hosts, member.ports.clone(), published);
             self.book.write_location(&member.id, location);

@@ -108,8 +108,8 @@ impl RunningTarget {
             let own = all.iter().filter(|one| group == ALL_NODES || one.groups.contains(group));
             let mut size = GroupSize::default();
             size.created = own.clone().count() as u32;
-            (size.scheduled, size.ready) =
-                (size.created, own.filter(|one| one.is_ready).count() as u32);
+            size.scheduled = size.created;
+            size.ready = own.filter(|one| one.is_ready).count() as u32;
             size
         };
         Ok(groups.iter().map(size).collect())

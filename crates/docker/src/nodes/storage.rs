@@ -124,7 +124,8 @@ impl Member {
 
     /// Searches the logs in its writable mounts, and in its own file system.
     async fn search_log_files(&self, context: &Context, marks: &Marks) -> Result<Scan, Error> {
-        let (api, container) = (&context.api, self.container());
+        let api = &context.api;
+        let container = self.container();
         let mounts = api.inspect_container(&container, None).await?.mounts.into_iter().flatten();
         let mounts = mounts.filter(|mount| mount.rw == Some(true)).filter_map(|mount| {
             let path = mount.destination.filter(|path| path != BACKUPS)?;
@@ -238,7 +239,8 @@ async fn refuse_foreign(
     context: &Context,
     Volume { name, path }: &Volume,
 ) -> Result<(), NodeError> {
-    let (api, project) = (&context.api, own_project(context)?);
+    let api = &context.api;
+    let project = own_project(context)?;
     let volume = api.inspect_volume(name).await.map_err(Error::from)?;
     let filters = HashMap::from([("volume", vec![name.as_str()])]);
     let options = ListContainersOptionsBuilder::default().all(true).filters(&filters).build();
@@ -302,7 +304,8 @@ impl Storage for Volumes {
     ) -> BoxFuture<'a, Result<Option<String>, TargetError>> {
         Box::pin(async move {
             let target = self.handle.up()?;
-            let (member, context) = (target.member(node)?, &target.context);
+            let member = target.member(node)?;
+            let context = &target.context;
             let value = match (variable, is_inside) {
                 (Variable::Backups, true) => self
                     .options
@@ -372,7 +375,8 @@ impl Storage for Volumes {
 
     fn load_data<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Result<(), TargetError>> {
         Box::pin(async move {
-            let (target, folder) = (self.handle.up()?, self.options.staging(node));
+            let target = self.handle.up()?;
+            let folder = self.options.staging(node);
             let member = target.member(node)?;
             match folder.exists() {
                 true => member

@@ -44,7 +44,8 @@ async fn withdraw(target: &RunningTarget, container: &str) -> Vec<Taken> {
         address.parse().is_ok_and(|address: SocketAddr| other.addresses.contains(&address.ip()))
             || other.published.values().any(|published| published == address)
     };
-    let (mut endpoints, mut taken) = (target.book.read().1, vec![]);
+    let mut endpoints = target.book.read().1;
+    let mut taken = vec![];
     for Member { id, .. } in target.members.values().filter(is_down) {
         for address in endpoints.remove(id).unwrap_or_default().into_values().filter(is_taken) {
             target.book.withdraw(id);
@@ -58,7 +59,8 @@ async fn withdraw(target: &RunningTarget, container: &str) -> Vec<Taken> {
 /// the address of a node that is down, the node's fault is not proven.
 pub(crate) async fn watch(target: &Arc<RunningTarget>, id: &str) {
     for Taken { node, address, container } in withdraw(target, id).await {
-        let (target, id) = (target.clone(), id.to_string());
+        let target = target.clone();
+        let id = id.to_string();
         runtime::spawn(async move {
             let accepts = async {
                 while TcpStream::connect(&address).await.is_err() {

@@ -30,7 +30,8 @@ pub fn cannot(condition: &Condition) -> Option<String> {
 
 /// Returns why no node can have this load, and how to change it.
 fn check_memory_stress(condition: &Condition) -> Option<String> {
-    let (stress, limit) = (condition.load.memory?, condition.load.memory_limit?);
+    let stress = condition.load.memory?;
+    let limit = condition.load.memory_limit?;
     (stress >= limit).then(|| {
         format!(
             "{stress} of memory stress does not fit into the memory limit of {limit}: reduce the \

@@ -169,7 +169,8 @@ impl Container {
                 let volume = other.mounts.iter().find_map(|other| shared_storage(&mount, other))?;
                 Some((volume, other.name.clone()))
             });
-            let (mut volume, mut names) = (None, BTreeSet::new());
+            let mut volume = None;
+            let mut names = BTreeSet::new();
             for (shared, name) in users {
                 volume = Some(shared);
                 names.insert(name);

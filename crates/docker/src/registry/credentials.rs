@@ -83,7 +83,8 @@ fn find(
         };
     }
     from_helper?;
-    let (file, registry) = (file.into(), registry.into());
+    let file = file.into();
+    let registry = registry.into();
     Ok(Credentials::None(match helper {
         Some(helper) => MissingCredentials::NotInHelper { file, helper: helper.into(), registry },
         None => MissingCredentials::NotInFile { file, registry },
@@ -125,7 +126,8 @@ fn run_helper(helper: &str, registry: &str) -> Result<Option<Credentials>, Crede
 /// Parses a helper's answer.
 fn parse_response(stdout: &str) -> Option<Credentials> {
     let stdout: Value = serde_json::from_str(stdout).ok()?;
-    let (user, secret) = (stdout["Username"].as_str()?, stdout["Secret"].as_str()?);
+    let user = stdout["Username"].as_str()?;
+    let secret = stdout["Secret"].as_str()?;
     Some(match user {
         IDENTITY => Credentials::Identity(secret.to_string()),
         _ => Credentials::Basic(BASE64_STANDARD.encode(format!("{user}:{secret}"))),

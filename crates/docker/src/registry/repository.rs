@@ -237,7 +237,8 @@ impl Repository {
         }
         let exchange = async {
             let response = request.send().await?;
-            let (status, headers) = (response.status(), response.headers().clone());
+            let status = response.status();
+            let headers = response.headers().clone();
             let body = body_up_to(response, RESPONSE_MAX).await?;
             Ok(body.map(|body| Response { status, headers, body }))
         };

@@ -24,11 +24,14 @@ pub fn cases(search: &Exploration, folder: &str) -> RunReport {
         .with_target(&search.target);
     report.cases.clear();
     for (index, finding) in search.findings.iter().enumerate() {
-        let (first, faults) = (&finding.failures[0], search.matrix.describe(&finding.schedule));
+        let first = &finding.failures[0];
+        let faults = search.matrix.describe(&finding.schedule);
         let summary = format!("{faults}: {}; {}", first.summary, sentences::recurrence(finding));
         let mut case =
             CaseReport::new(format!("{}: {}", first.check, first.code), Status::Fail, summary);
-        (case.kind, case.code, case.line) = (CaseKind::Check, first.code, first.line);
+        case.kind = CaseKind::Check;
+        case.code = first.code;
+        case.line = first.line;
         case.evidence = finding.failures[1..]
             .iter()
             .map(|other| format!("{}: {}", other.check, other.summary))
@@ -42,10 +45,13 @@ pub fn cases(search: &Exploration, folder: &str) -> RunReport {
         status,
         format!("{} {}", sentences::verdict(search), sentences::coverage(search)),
     );
-    (case.evidence, case.seconds) = (sentences::problems(search), search.seconds);
+    case.evidence = sentences::problems(search);
+    case.seconds = search.seconds;
     report.cases.push(case);
-    (report.verdict, report.seconds) = (search.verdict(), search.seconds);
-    (report.notes, report.left_behind) = (dependencies::notes(search), search.left_behind.clone());
+    report.verdict = search.verdict();
+    report.seconds = search.seconds;
+    report.notes = dependencies::notes(search);
+    report.left_behind = search.left_behind.clone();
     report.page = Some(format!("{folder}/report.html"));
     report
 }

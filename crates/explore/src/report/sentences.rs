@@ -56,7 +56,8 @@ pub(super) fn url(folder: &str) -> String {
 
 /// The rows that have a fault to try. A fault has failed if it ever did on its own, with any duration.
 pub(super) fn matrix(search: &Exploration) -> Vec<(&String, Vec<Entry>)> {
-    let (matrix, searched) = (&search.matrix, search.searched());
+    let matrix = &search.matrix;
+    let searched = search.searched();
     let entry = |row, column| {
         let without =
             |word| Entry { status: Status::Skipped, word, detail: String::new(), url: None };
@@ -125,15 +126,16 @@ pub(super) fn coverage(search: &Exploration) -> String {
     };
     let [singles, pairs, mixes] = [Stage::Single, Stage::Pair, Stage::Mix]
         .map(|stage| count(&|trial| trial.proposal.stage == stage));
-    let (failed, open) =
-        (count(&|trial| !trial.failures().is_empty()), count(&|trial| trial.doubt().is_some()));
+    let failed = count(&|trial| !trial.failures().is_empty());
+    let open = count(&|trial| trial.doubt().is_some());
     let subject = match search.shards[..] {
         [shard] if shard.count > 1 => format!("Shard {}/{} tried", shard.index, shard.count),
         _ => "Tried".into(),
     };
-    let (cells, survived) =
-        (plural(search.matrix.cells.len(), "single fault"), searched.len() - failed - open);
-    let (pairs, ending) = (plural(pairs, "pair"), if mixes == 1 { "" } else { "es" });
+    let cells = plural(search.matrix.cells.len(), "single fault");
+    let survived = searched.len() - failed - open;
+    let pairs = plural(pairs, "pair");
+    let ending = if mixes == 1 { "" } else { "es" };
     let columns = search.matrix.columns.iter().enumerate();
     let spared =
         columns.filter(|(column, _)| search.matrix.cells.iter().all(|cell| cell.column != *column));

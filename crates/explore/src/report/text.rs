@@ -41,7 +41,8 @@ pub fn preview(space: &Space, search: &Exploration, in_full: bool) -> String {
 
 /// The line for a trial that follows those of the search.
 pub fn trial_line(search: &Exploration, trial: &Trial) -> String {
-    let (Entry { word, detail, .. }, number) = (Entry::of(trial), search.trials.len() + 1);
+    let Entry { word, detail, .. } = Entry::of(trial);
+    let number = search.trials.len() + 1;
     let detail = match trial.outcome {
         Outcome::Survived { recovery: Some(_), counts_from_heal, .. } => {
             format!("{} {detail}", if counts_from_heal { "recovery" } else { "outage" })

@@ -90,7 +90,8 @@ fn follow(record: &Record, write: &Operation) -> Option<LostWrite> {
         Call::Enqueue { element, .. } => Some(element),
         _ => None,
     };
-    let (value, acknowledged_at) = (written(write)?, latest_effect(write));
+    let value = written(write)?;
+    let acknowledged_at = latest_effect(write);
     let reads = Vec::from_iter(answers(record, write).filter_map(|(o, reply)| match reply {
         Reply::Value(found) if latest_effect(o) > acknowledged_at => Some((o, *found)),
         _ => None,
@@ -120,7 +121,9 @@ fn drop_of(record: &Record, final_read: &Operation) -> Option<Period> {
         }));
     additions.sort_unstable();
     let mut good_at: Time = additions.first()?.0;
-    let (mut additions, mut sum, mut period) = (additions.into_iter().peekable(), 0, None);
+    let mut additions = additions.into_iter().peekable();
+    let mut sum = 0;
+    let mut period = None;
     for (read, reply) in answers(record, final_read) {
         let Reply::Value(total) = reply else { continue };
         while let Some((_, delta)) = additions.next_if(|(at, _)| *at < read.invoked) {

@@ -82,7 +82,8 @@ impl<'a> Blame<'a> {
         check: Option<&ScopedCheck>,
         finding: &Finding,
     ) -> Blame<'a> {
-        let (record, mut blame) = (&run.record, Blame::default());
+        let record = &run.record;
+        let mut blame = Blame::default();
         let own = record.faults.iter().find(|fault| Some(fault.id) == finding.fault);
         match finding.code {
             code if is_loss(code) => losses::add(&mut blame, run, finding),

@@ -71,7 +71,8 @@ fn a_sighting_rules_the_first_fault_out() {
 
 #[test]
 fn a_write_that_nothing_has_passed_may_wait_in_a_queue_through_a_fault() {
-    let (insert, read) = (|element| Call::Insert { key: 0, element }, || Call::Elements { key: 0 });
+    let insert = |element| Call::Insert { key: 0, element };
+    let read = || Call::Elements { key: 0 };
     let list = |all: &[i64]| Outcome::Ok(Reply::Values(all.into()));
     let all = vec![
         (2_500, insert(1), done()),

@@ -206,7 +206,8 @@ mod tests {
             conditions: [(FAULTS.into(), faults.into())].into(),
             ..KeyFigures::default()
         };
-        let (mut short, mut long) = (run("kill for 1s"), run("kill for 9s"));
+        let mut short = run("kill for 1s");
+        let mut long = run("kill for 9s");
         assert_eq!(short.differences(&long), [["faults", "kill for 1s", "kill for 9s"]]);
         assert!(!KeyFigures::forget_varying_faults(vec![&mut short]));
         assert!(KeyFigures::forget_varying_faults(vec![&mut short, &mut long]));

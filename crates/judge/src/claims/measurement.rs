@@ -60,7 +60,8 @@ impl Measurement {
             figures,
             explanations,
         } = self;
-        let (verdict, code) = (evaluation.rank(), evaluation.code());
+        let verdict = evaluation.rank();
+        let code = evaluation.code();
         Finding {
             verdict,
             code,

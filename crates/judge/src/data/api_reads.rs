@@ -45,7 +45,8 @@ mod tests {
 
     /// An insert that ends at 1 s, a read at 3 s that misses it, and a final read with this outcome.
     fn missed(last: Outcome) -> Record {
-        let (mut record, read) = (record("set"), Call::Elements { key: 0 });
+        let mut record = record("set");
+        let read = Call::Elements { key: 0 };
         add(&mut record, 0, Call::Insert { key: 0, element: 1 }, ms(900.0), ms(1000.0), done());
         add(
             &mut record,
@@ -99,7 +100,8 @@ mod tests {
             let mut record = record("counter");
             add(&mut record, 0, Call::Add { key: 0, delta: 1 }, ms(1.0), ms(2.0), done());
             add(&mut record, 1, Call::Add { key: 0, delta: 1 }, ms(3.0), ms(4.0), unknown());
-            let (read, total) = (Call::Total { key: 0 }, value(Some(total)));
+            let read = Call::Total { key: 0 };
+            let total = value(Some(total));
             put(&mut record, 2, Stage::Final, read, ms(5.0), Some(ms(6.0)), total);
             lost_writes(record)
         };
@@ -109,7 +111,8 @@ mod tests {
     #[test]
     fn register_needs_a_read_of_a_value_from_before_the_fault() {
         let read_at = |at| {
-            let (mut record, read) = (record("register"), Call::Read { key: 0 });
+            let mut record = record("register");
+            let read = Call::Read { key: 0 };
             record.faults.push(kill(1, ms(10.0), ms(20.0)));
             add(&mut record, 0, Call::Write { key: 0, value: 1 }, ms(1.0), ms(2.0), done());
             add(&mut record, 0, read.clone(), ms(at), ms(at + 1.0), value(Some(1)));

@@ -23,7 +23,8 @@ pub(crate) fn explain(record: &Record, mut measured: Measurement) -> Measurement
     let with = |is_so: fn(i64) -> bool| {
         answers.values().filter(|all| all.iter().any(|one| is_so(*one))).count()
     };
-    let (reused, changed) = (with(|element| element < 0), with(|element| element == 0));
+    let reused = with(|element| element < 0);
+    let changed = with(|element| element == 0);
     if measured.evaluation == Code::NotReadAtEnd {
         let writes = record.operations.iter().filter(|o| o.outcome.is_ok());
         let unread = writes

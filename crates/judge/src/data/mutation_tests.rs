@@ -26,7 +26,8 @@ fn run(model: &str, steps: &[Step]) -> Record {
     for (i, (kind, before, after)) in steps.iter().enumerate() {
         let at = 100.0 + i as f64 * 5.0;
         let (from, to) = (ms(at - before), ms(at + after));
-        let (writes, known) = (*kind < 5, *kind != 4);
+        let writes = *kind < 5;
+        let known = *kind != 4;
         let offset = state.len() as u64;
         let taken = (!state.is_empty()).then(|| state[0]);
         if writes && (known || i % 2 == 0) {

@@ -248,9 +248,11 @@ impl Inspection<'_> {
         report: &mut impl FnMut(Problem),
     ) {
         let Some(first) = self.connections.all.first() else { return };
-        let (channel, gaps) = (self.channel(), &self.connections.gaps);
+        let channel = self.channel();
+        let gaps = &self.connections.gaps;
         let explained = (!gaps.is_empty()).then(|| gaps::explained(channel, &arrivals.times, gaps));
-        let (is_newcomer, fills) = (self.connections.is_newcomer, &self.connections.fills);
+        let is_newcomer = self.connections.is_newcomer;
+        let fills = &self.connections.fills;
         // The first read counts.
         let filled =
             fills.iter().rev().flat_map(|(_, at, all)| all.iter().map(move |one| (one, *at)));
@@ -329,7 +331,8 @@ impl Inspection<'_> {
         if first_arrival.is_none_or(|at| first_fault.is_some_and(|fault| at > fault)) {
             return problem(Kind::NeverReceived, first_fault.unwrap_or_default());
         }
-        let (end, within) = (self.facts.subscriptions.drained?, self.spec.within.0);
+        let end = self.facts.subscriptions.drained?;
+        let within = self.spec.within.0;
         // Without messages, the backoff only grows. So a subscriber that has lasted until the last one may stay away.
         let last = self.channel().iter().rposition(|one| one.acknowledged.is_some());
         let has_last = last.is_some_and(|position| arrivals.times[position].is_some());

@@ -37,8 +37,8 @@ pub struct Connections<'a> {
 
 impl<'a> Connections<'a> {
     pub fn of(subscriber: &'a Subscriber) -> Connections<'a> {
-        let (role, is_newcomer) =
-            (subscriber.role, matches!(subscriber.role, Role::Newcomer | Role::LateJoiner));
+        let role = subscriber.role;
+        let is_newcomer = matches!(subscriber.role, Role::Newcomer | Role::LateJoiner);
         let mut found = Connections { role, is_newcomer, ..Connections::default() };
         for (at, event) in &subscriber.events {
             match event {

@@ -24,7 +24,8 @@ pub fn check(facts: &Facts, report: impl FnMut(Problem)) {
         let (_, subscriber) = facts.subscribers().nth(cursor.subscriber as usize)?;
         Some((cursor, facts.publications.get(subscriber.key, cursor.message)?))
     });
-    let (mut by_text, mut by_message) = (HashMap::<_, &Cursor>::default(), HashMap::default());
+    let mut by_text = HashMap::<_, &Cursor>::default();
+    let mut by_message = HashMap::default();
     let mut problems = vec![];
     for (cursor, publication) in all {
         let first = *by_text.entry((publication.key, &cursor.text)).or_insert(cursor);
@@ -39,9 +40,11 @@ pub fn check(facts: &Facts, report: impl FnMut(Problem)) {
             && publication.acknowledged.is_some()
             && injections.any(|at| first.at <= at.effective && at.issued + SAME_TIME <= cursor.at)
         {
-            let (subscriber, message) =
-                (cursor.subscriber as usize, Some((publication.key, cursor.message)));
-            let (kind, at, other) = (Kind::CursorReused, cursor.at, Some(first.message));
+            let subscriber = cursor.subscriber as usize;
+            let message = Some((publication.key, cursor.message));
+            let kind = Kind::CursorReused;
+            let at = cursor.at;
+            let other = Some(first.message);
             problems.push(Problem {
                 kind,
                 subscriber,

@@ -26,7 +26,8 @@ pub fn users(all: &Subscriptions) -> Vec<Subscriber> {
 
 fn merge(devices: &[Subscriber]) -> Subscriber {
     let mut user = Subscriber::default();
-    (user.key, user.role) = (devices[0].key, devices[0].role);
+    user.key = devices[0].key;
+    user.role = devices[0].role;
     user.deliveries = devices.iter().flat_map(|one| one.deliveries.iter().copied()).collect();
     user.deliveries.sort_by_key(|delivery| delivery.at);
     let connections = Vec::from_iter(devices.iter().flat_map(|one| Connections::of(one).all));

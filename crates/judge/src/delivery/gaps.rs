@@ -23,7 +23,8 @@ pub fn explained(
     gaps: &[(Time, &str)],
 ) -> Vec<bool> {
     // For each position: the first arrival of any message at or after it, and of one from the same publisher.
-    let (mut next_of_all, mut next) = (vec![NEVER; channel.len() + 1], vec![NEVER; channel.len()]);
+    let mut next_of_all = vec![NEVER; channel.len() + 1];
+    let mut next = vec![NEVER; channel.len()];
     let mut by_publisher = HashMap::default();
     for (position, publication) in channel.iter().enumerate().rev() {
         let arrival = arrivals[position].unwrap_or(NEVER);
@@ -40,8 +41,8 @@ pub fn explained(
         }
         let settled = publication.acknowledged.unwrap_or(NEVER) + OVERTAKING;
         let much_later = channel.partition_point(|other| other.sent <= settled);
-        let (from, to) =
-            (publication.sent.max(*previous), next[position].min(next_of_all[much_later]));
+        let from = publication.sent.max(*previous);
+        let to = next[position].min(next_of_all[much_later]);
         gaps.get(gaps.partition_point(|(at, _)| *at < from)).is_some_and(|(at, _)| *at <= to)
     };
     channel.iter().enumerate().map(is_in_gap).collect()

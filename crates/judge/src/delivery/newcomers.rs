@@ -33,7 +33,8 @@ impl Inspection<'_> {
 
     /// Reports a newcomer that received nothing, or stopped receiving, while it was subscribed.
     pub fn check_newcomer(&self, arrivals: &Arrivals) -> Option<Problem> {
-        let (end, within) = (self.facts.subscriptions.drained?, self.spec.within.0);
+        let end = self.facts.subscriptions.drained?;
+        let within = self.spec.within.0;
         let newest = arrivals.order.iter().max().map(|position| self.channel()[*position].sent);
         let start = newest.unwrap_or(self.judged_from());
         let later = self.facts.publications.since(self.subscriber.key, start).iter();
@@ -101,7 +102,8 @@ pub fn fail_if_silent(facts: &Facts, spec: &ReconnectCheck, measured: Measuremen
         true => Measurement::new(Code::RunnerBusy, summary + text::MAY_BE_LOCAL),
         false => Measurement::new(Code::NotReconnected, summary),
     };
-    (failed.figures, failed.evidence) = (measured.figures, measured.evidence);
+    failed.figures = measured.figures;
+    failed.evidence = measured.evidence;
     failed.during(text::fault_of(facts, &silent))
 }
 

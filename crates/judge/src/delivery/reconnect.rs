@@ -36,7 +36,8 @@ pub fn judge(facts: &Facts, spec: &ReconnectCheck) -> Measurement {
     let online = facts.online().into_iter();
     let online = &Vec::from_iter(online.map(|(number, one)| (number, one, Connections::of(one))));
     let observer = Observer { facts, spec, online, load_end };
-    let (mut times, mut unmeasured) = (vec![], None);
+    let mut times = vec![];
+    let mut unmeasured = None;
     for window in Window::all(record) {
         match observer.time_until_back(window) {
             Ok(time) => times.push(time),
@@ -55,7 +56,8 @@ pub fn judge(facts: &Facts, spec: &ReconnectCheck) -> Measurement {
     let Some((first_fault, (recovery, longest))) = first_fault.zip(worst) else {
         return unmeasured.unwrap_or_else(|| Measurement::new(Code::NoFault, text::NO_FAULT));
     };
-    let (within, (attempts, peak_at)) = (spec.within.0, peak(facts, first_fault));
+    let within = spec.within.0;
+    let (attempts, peak_at) = peak(facts, first_fault);
     let too_slow = interruptions().filter(|(_, i)| i.least > within);
     let too_slow = too_slow.max_by_key(|(_, i)| (!i.is_local, i.to.is_none(), i.length));
     let has_received = |s: &Subscriber| s.deliveries.first().is_some_and(|d| d.at <= first_fault);

@@ -14,8 +14,8 @@ fn missing<'a>(
     facts: &'a Facts,
     Listing { key, stored, .. }: &Listing,
 ) -> impl Iterator<Item = &'a Publication<'a>> + use<'a> {
-    let (all, channel) =
-        (HashSet::from_iter(stored.messages().iter().copied()), facts.publications.channel(*key));
+    let all = HashSet::from_iter(stored.messages().iter().copied());
+    let channel = facts.publications.channel(*key);
     // Messages that were sent at the same time may be stored in any order.
     let oldest = stored.messages().first().and_then(|first| facts.publications.get(*key, *first));
     let kept_since = oldest.map(|first| first.operation.returned.unwrap_or(first.sent));
@@ -39,7 +39,8 @@ pub fn check(
     let mut report = |kind, (key, message): (Key, Message), other| {
         let sent = facts.publications.get(key, message).map(|publication| publication.sent);
         let at = sent.or(facts.subscriptions.drained).unwrap_or_default();
-        let (message, listing) = (Some((key, message)), Some(position));
+        let message = Some((key, message));
+        let listing = Some(position);
         report(Problem { kind, subscriber, message, at, other, is_local: false, listing });
     };
     if is_complete(facts, listing) {
@@ -50,7 +51,8 @@ pub fn check(
             facts.publications.get(key, message).map_or(Kind::Phantom, |_| Kind::WrongChannel);
         report(kind, (key, message), None);
     }
-    let (channel, mut order) = (facts.publications.channel(*key), vec![]);
+    let channel = facts.publications.channel(*key);
+    let mut order = vec![];
     let mut is_seen = vec![false; channel.len()];
     let mut newest: HashMap<_, &Publication> = HashMap::default();
     for &message in stored.messages() {

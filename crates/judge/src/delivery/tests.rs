@@ -18,7 +18,8 @@ const LOAD_MS: f64 = 8000.0;
 
 /// A run without a problem: each subscriber loses its connection during the fault, and then catches up.
 fn correct_run(random: &mut ChaCha8Rng) -> Run {
-    let (keys, each) = (random.random_range(1..3), random.random_range(2..5));
+    let keys = random.random_range(1..3);
+    let each = random.random_range(2..5);
     let mut record = record(MODEL);
     whole(&mut record, LOAD_MS);
     record.faults.push(kill(0, ms(2000.0), ms(3000.0)));
@@ -37,7 +38,8 @@ fn correct_run(random: &mut ChaCha8Rng) -> Run {
     all.add(Entry::Subscribers { keys, each });
     all.drained = Some(ms(LOAD_MS + 3000.0));
     for subscriber in &mut all.subscribers {
-        let (lost, back) = (ms(2005.0), ms(f64::from(random.random_range(28..45)) * 100.0 + 5.0));
+        let lost = ms(2005.0);
+        let back = ms(f64::from(random.random_range(28..45)) * 100.0 + 5.0);
         let subscribed = SubscriberEvent::Subscribed { node: None };
         let closed = SubscriberEvent::Disconnected { reason: "closed".into(), is_local: false };
         subscriber.events = vec![(ms(1.0), subscribed.clone()), (lost, closed), (back, subscribed)];
@@ -67,7 +69,8 @@ fn plant(run: &mut Run, fault: u8, random: &mut ChaCha8Rng) {
     let number = random.random_range(0..subscribers.len());
     let Subscriber { deliveries, events, .. } = &mut subscribers[number];
     let index = random.random_range(1..deliveries.len() - 4);
-    let (chosen, other) = (deliveries[index], &run.record.operations[random.random_range(0..79)]);
+    let chosen = deliveries[index];
+    let other = &run.record.operations[random.random_range(0..79)];
     match fault {
         0 => subscribers
             .iter_mut()
@@ -112,7 +115,8 @@ fn plant(run: &mut Run, fault: u8, random: &mut ChaCha8Rng) {
 
 /// The codes of all violations, straight from the definitions.
 fn naive(run: &Run, spec: &DeliveryCheck) -> BTreeSet<Code> {
-    let (operations, mut codes) = (&run.record.operations, BTreeSet::new());
+    let operations = &run.record.operations;
+    let mut codes = BTreeSet::new();
     let subscribers = &run.subscriptions.as_ref().unwrap().subscribers;
     let position = |s: &Subscriber, o: &Operation| {
         s.deliveries.iter().position(|d| (d.key, d.message) == published(o) && d.key == s.key)
@@ -212,7 +216,8 @@ proptest! {
             within: Span::secs(1),
             announced_gaps: None,
         };
-        let (expected, found) = (naive(&run, &spec), MessageCheck::Delivery(spec).check(&run));
+        let expected = naive(&run, &spec);
+        let found = MessageCheck::Delivery(spec).check(&run);
         match expected.is_empty() {
             true => prop_assert_eq!(found.verdict, Verdict::Pass, "{:?}", found),
             false => prop_assert!(expected.contains(&found.code), "{:?}: {:?}", expected, found),

@@ -98,7 +98,8 @@ pub fn fault_of<'a>(facts: &Facts<'a>, problem: &Problem) -> Option<&'a FaultSpa
     let sent = problem.message.and_then(|(key, message)| facts.publications.get(key, message));
     let from = sent.map_or(problem.at, |publication| publication.sent);
     let distance = |fault: &'a FaultSpan| {
-        let (start, end) = (fault.injected.as_ref()?.issued, fault.healed.as_ref());
+        let start = fault.injected.as_ref()?.issued;
+        let end = fault.healed.as_ref();
         let after = end.map_or(Duration::ZERO, |end| from.since(end.effective));
         Some((start.since(problem.at) + after, fault))
     };
@@ -121,7 +122,8 @@ fn relative_to(fault: Option<&FaultSpan>, at: Time) -> String {
 
 /// Describes a subscriber at a time: `subscriber 3 (at n1)`.
 fn subscriber(facts: &Facts, number: usize, at: Time) -> String {
-    let (name, connections) = (name(facts, number), Connections::of(facts.subscriber(number)));
+    let name = name(facts, number);
+    let connections = Connections::of(facts.subscriber(number));
     let Some(connection) = connections.latest(at) else { return name };
     let next = connections.all.iter().find(|next| next.from > at);
     let node = |word, node: Option<&str>| node.map(|n| format!(" {word} {n}")).unwrap_or_default();
@@ -130,7 +132,8 @@ fn subscriber(facts: &Facts, number: usize, at: Time) -> String {
         None => format!("{name} (connected{})", node("to", connection.node)),
         Some((end, _)) => {
             let back = next.map(|next| format!(", back{} at {}", node("on", next.node), next.from));
-            let (lost, back) = (node("from", connection.node), back.unwrap_or_default());
+            let lost = node("from", connection.node);
+            let back = back.unwrap_or_default();
             let verb =
                 if connections.departures.contains(&end) { "went away" } else { "disconnected" };
             format!("{name} ({verb}{lost} at {end}{back})")
@@ -151,7 +154,8 @@ pub fn problem(facts: &Facts, spec: &DeliveryCheck, problem: &Problem) -> String
     let subscriber = subscriber(facts, problem.subscriber, at);
     let last_error =
         connections.last_error.map(|e| format!("; last error: {e}")).unwrap_or_default();
-    let (own, is_direct) = (channel(facts, receiver.key), facts.subscriptions.is_direct);
+    let own = channel(facts, receiver.key);
+    let is_direct = facts.subscriptions.is_direct;
     let name = problem.message.map(|(key, id)| message(key, id)).unwrap_or_default();
     let listing = problem.listing.and_then(|position| facts.subscriptions.stored.get(position));
     let other = problem.other.map(|id| message(receiver.key, id)).unwrap_or_default();
@@ -227,7 +231,8 @@ pub fn problem(facts: &Facts, spec: &DeliveryCheck, problem: &Problem) -> String
             (_, Some(at)) => format!("acknowledged at {at}"),
             _ => "outcome unknown".into(),
         };
-        let (publisher, sent) = (publication.message.sender, publication.sent);
+        let publisher = publication.message.sender;
+        let sent = publication.sent;
         format!("; publisher {publisher} sent it{via} at {sent}, {outcome}")
     });
     let when = publication.map_or(at, |publication| publication.sent);
@@ -240,7 +245,8 @@ pub fn problem(facts: &Facts, spec: &DeliveryCheck, problem: &Problem) -> String
 fn tally(facts: &Facts, spec: &DeliveryCheck, kind: Kind, tally: &Tally) -> Option<String> {
     let messages = count(tally.messages.len(), "message");
     let noun = noun(facts, tally.examples.first().map_or(0, |problem| problem.subscriber));
-    let (subscribers, is_direct) = (count(tally.subscribers, noun), facts.subscriptions.is_direct);
+    let subscribers = count(tally.subscribers, noun);
+    let is_direct = facts.subscriptions.is_direct;
     Some(match kind {
         Kind::Phantom if tally.subscribers == 0 => {
             "the history has a text that was never sent".into()
@@ -507,7 +513,8 @@ pub fn recovery(facts: &Facts, recovery: &Recovery) -> Option<String> {
         (None, Some(error)) => format!("did not receive again; last error: {error}"),
         (None, None) => "did not receive again".into(),
     };
-    let (fault, slowest) = (describe::fault(recovery.fault), subscriber(facts, number, from));
+    let fault = describe::fault(recovery.fault);
+    let slowest = subscriber(facts, number, from);
     let all = count(recovery.interruptions.len(), noun(facts, number));
     let disconnected = format!("{} of {all}", recovery.disconnected);
     Some(format!("{fault}: {disconnected} disconnected; {slowest} {result}"))

@@ -28,7 +28,8 @@ impl Graph {
 
     /// Returns a cycle, in which consecutive edges have different subscribers. `length`: the number of messages.
     pub fn cycle(&self, length: usize) -> Option<Vec<Edge>> {
-        let (mut successors, mut waiting) = (vec![vec![]; length], vec![0_usize; length]);
+        let mut successors = vec![vec![]; length];
+        let mut waiting = vec![0_usize; length];
         for (first, second) in self.0.keys() {
             successors[*first].push(*second);
             waiting[*second] += 1;
@@ -45,12 +46,13 @@ impl Graph {
         for (first, second) in self.0.keys().filter(|(first, _)| waiting[*first] > 0) {
             predecessors[*second] = predecessors[*second].max(Some(*first));
         }
-        let (mut second, mut is_visited) =
-            (waiting.iter().position(|n| *n > 0)?, vec![false; length]);
+        let mut second = waiting.iter().position(|n| *n > 0)?;
+        let mut is_visited = vec![false; length];
         while !std::mem::replace(&mut is_visited[second], true) {
             second = predecessors[second]?;
         }
-        let (start, mut cycle) = (second, Vec::<Edge>::new());
+        let start = second;
+        let mut cycle = Vec::<Edge>::new();
         while cycle.is_empty() || second != start {
             let first = predecessors[second]?;
             let subscriber = *self.0.get(&(first, second))?;

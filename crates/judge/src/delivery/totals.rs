@@ -73,7 +73,8 @@ impl Totals {
 
 /// Whether the system has taken this subscriber for a member of its channel. It may know only the regular ones.
 pub fn is_member(facts: &Facts, subscriber: &Subscriber) -> bool {
-    let (first_fault, first) = (first_injection(facts.record), subscriber.deliveries.first());
+    let first_fault = first_injection(facts.record);
+    let first = subscriber.deliveries.first();
     facts.subscriptions.is_direct
         || subscriber.role != Role::Offline
         || first.is_some_and(|first| first_fault.is_none_or(|at| first.at <= at))
@@ -90,7 +91,8 @@ pub fn count(facts: &Facts, timeline: &Timeline, spec: &DeliveryCheck) -> Totals
         let channel = facts.publications.channel(key);
         let phase = |sent| PHASES.iter().position(|phase| *phase == timeline.phase(sent));
         let phases: Vec<_> = channel.iter().map(|p| phase(p.sent).unwrap_or_default()).collect();
-        let (mut received, mut graph) = (vec![None::<Time>; channel.len()], Graph::default());
+        let mut received = vec![None::<Time>; channel.len()];
+        let mut graph = Graph::default();
         for delivery in subscribers.iter().flat_map(|(_, subscriber)| &subscriber.deliveries) {
             if let Some(position) = facts.publications.position(key, delivery.message) {
                 received[position] =
@@ -99,8 +101,8 @@ pub fn count(facts: &Facts, timeline: &Timeline, spec: &DeliveryCheck) -> Totals
         }
         let user = facts.users.get(key as usize).filter(|_| facts.is_any_device(spec));
         if let Some(subscriber) = user {
-            let (number, connections) =
-                (facts.first_user() + key as usize, Connections::of(subscriber));
+            let number = facts.first_user() + key as usize;
+            let connections = Connections::of(subscriber);
             Inspection { facts, spec, number, subscriber, connections }.check(
                 &received,
                 |problem| {

@@ -14,7 +14,8 @@ impl NodeDeaths {
     /// Measures a record.
     pub fn measure(&self, record: &Record) -> Measurement {
         let deaths = deaths(record);
-        let (n, max) = (deaths.len(), self.0.max);
+        let n = deaths.len();
+        let max = self.0.max;
         let evaluation = Claim::exact(n as u64, max).judge(Code::TooManyNodeDeaths);
         let lines = deaths.iter().map(|(event, cause)| text::death(record, event, cause));
         let node = deaths.first().map(|(event, _)| event.node.to_string());

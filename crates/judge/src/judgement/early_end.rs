@@ -19,8 +19,8 @@ pub(crate) fn ended_early(run: &Run, fault: &FaultSpan, checks: &[RunCheck]) -> 
         return Some((Code::FaultExpired, text::expired(fault, action)));
     }
     let action = find(run, ActionKind::Heal { fault: fault.id })?;
-    let (length, loss) =
-        (cut_short(fault, action.at)?, loss_by_heal(run, fault, checks, action.at)?);
+    let length = cut_short(fault, action.at)?;
+    let loss = loss_by_heal(run, fault, checks, action.at)?;
     Some((Code::FaultCutShort, text::cut_short(fault, action, length, &loss)))
 }
 

@@ -114,7 +114,8 @@ fn codes_with_drops(until: f64, saturated: f64) -> [Code; 3] {
     let is_dropped = |at: &Time| (ms(6000.0)..ms(until)).contains(at);
     record.dropped = record.operations.iter().map(|o| o.invoked).filter(is_dropped).collect();
     record.operations.retain(|o| !is_dropped(&o.invoked));
-    let (probe, value) = (Sample::SATURATION.into(), SampleValue::Number(0.02));
+    let probe = Sample::SATURATION.into();
+    let value = SampleValue::Number(0.02);
     record.samples.push(Sample { probe, at: ms(6000.0), returned: ms(saturated), value });
     service_codes(&record)
 }
@@ -139,9 +140,11 @@ fn only_drops_of_a_saturated_runner_are_excused() {
 
 /// Starts the operations from 6 s to `until` (in ms) only then.
 fn codes_with_stall(until: f64) -> [Code; 3] {
-    let (mut record, stall) = (passing_record(), ms(6000.0)..ms(until));
+    let mut record = passing_record();
+    let stall = ms(6000.0)..ms(until);
     for operation in record.operations.iter_mut().filter(|o| stall.contains(&o.invoked)) {
-        (operation.invoked, operation.returned) = (stall.end, Some(ms(until + 2.0)));
+        operation.invoked = stall.end;
+        operation.returned = Some(ms(until + 2.0));
     }
     service_codes(&record)
 }
@@ -156,7 +159,8 @@ fn stall_of_the_runner_may_hide_an_outage() {
 #[test]
 fn stall_leaves_checks_of_data_without_witnesses() {
     let code = |from: f64, until: f64, is_held: bool| {
-        let (mut record, stall) = (passing_record(), ms(from)..ms(until));
+        let mut record = passing_record();
+        let stall = ms(from)..ms(until);
         for operation in
             record.operations.iter_mut().filter(|o| is_held && stall.contains(&o.invoked))
         {
@@ -179,7 +183,8 @@ fn stall_leaves_checks_of_data_without_witnesses() {
 
 /// A record whose operations in `period` (in ms) time out after 1 s, and whose runner is stalled in `stall`.
 fn with_timeouts(period: [f64; 2], stall: [f64; 2]) -> Record {
-    let (mut record, [from, until]) = (passing_record(), stall.map(ms));
+    let mut record = passing_record();
+    let [from, until] = stall.map(ms);
     record.header.workload.timeout = Span::secs(1);
     for o in
         record.operations.iter_mut().filter(|o| (ms(period[0])..ms(period[1])).contains(&o.invoked))
@@ -246,7 +251,8 @@ fn codes_with_slow_client(outage: [f64; 2], slow_until: f64, delay: f64) -> [Cod
     for operation in record.operations.iter_mut().filter(|o| (from..until).contains(&o.invoked)) {
         operation.outcome = Outcome::Unknown("no answer".into());
     }
-    let (probe, value) = (Sample::CLIENT_DELAY.into(), SampleValue::Number(delay));
+    let probe = Sample::CLIENT_DELAY.into();
+    let value = SampleValue::Number(delay);
     record.samples.push(Sample { probe, at: from, returned: ms(slow_until), value });
     service_codes(&record)
 }

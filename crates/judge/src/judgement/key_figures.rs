@@ -72,7 +72,8 @@ impl KeyFigures {
         let record = analysis.record;
         let judged = || checks.iter().zip(cases.iter().filter(|c| c.kind == CaseKind::Check));
         let mut figures = KeyFigures::default();
-        let (header, workload) = (&record.header, &record.header.workload);
+        let header = &record.header;
+        let workload = &record.header.workload;
         figures.set_condition("scenario", header.scenario.clone());
         figures.set_condition("target", header.target.clone());
         figures.set_condition(FAULTS, faults(record, &[]));
@@ -351,7 +352,8 @@ mod tests {
 
     #[test]
     fn unknown_recovery_hides_shorter_ones() {
-        let (fast, slow) = (Figure::new(1.0, 0.0), Figure::new(9.0, 0.0));
+        let fast = Figure::new(1.0, 0.0);
+        let slow = Figure::new(9.0, 0.0);
         let never = Figure { at_least: true, ..fast };
         assert_eq!(slowest([Some(slow), Some(fast)].into_iter()), Some(slow));
         assert_eq!(slowest([Some(slow), None].into_iter()), None);

@@ -251,7 +251,9 @@ fn compare(metric: Metric, tolerance: Ratio, figures: &KeyFigures, baseline: &Ba
         return Outcome::NotInBaseline;
     };
     let Some(figure) = figures.get(metric) else { return Outcome::NotMeasured };
-    let (value, middle, resolution) = (sign * figure.value, middle.value, resolution.value);
+    let value = sign * figure.value;
+    let middle = middle.value;
+    let resolution = resolution.value;
     let tolerated = |value: f64| match metric {
         Metric::Availability => value + 100.0 * tolerance.fraction(),
         _ => value * (1.0 + tolerance.fraction()),

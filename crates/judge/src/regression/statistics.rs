@@ -47,7 +47,8 @@ fn sorted(values: impl IntoIterator<Item = f64>) -> Vec<f64> {
 /// The estimate from sorted values, whose interval leaves out `outside` of them at each end.
 fn estimate(values: &[f64], outside: usize, confidence: f64) -> Option<Estimate> {
     let last = values.len().checked_sub(1)?;
-    let (below, above) = (values[last / 2], values[last.div_ceil(2)]);
+    let below = values[last / 2];
+    let above = values[last.div_ceil(2)];
     let value = if below == -above { 0.0 } else { below.midpoint(above) };
     Some(Estimate { value, low: values[outside], high: values[last - outside], confidence })
 }
@@ -58,13 +59,15 @@ pub fn median(values: &[f64]) -> Option<Estimate> {
     let n = values.len() as f64;
     // The logarithm of the chance that exactly `outside` values are below the true median.
     let mut chance = n * 0.5_f64.ln();
-    let (mut outside, mut tail) = (0, chance.exp());
+    let mut outside = 0;
+    let mut tail = chance.exp();
     while outside < values.len() / 2 {
         chance += ((n - outside as f64) / (outside as f64 + 1.0)).ln();
         if tail + chance.exp() > 0.025 {
             break;
         }
-        (outside, tail) = (outside + 1, tail + chance.exp());
+        outside = outside + 1;
+        tail = tail + chance.exp();
     }
     estimate(&sorted(values.iter().copied()), outside, 1.0 - 2.0 * tail)
 }

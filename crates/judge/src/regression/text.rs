@@ -34,7 +34,8 @@ pub(super) fn summary(all: &[Comparison], run: &KeyFigures) -> String {
     }
     let figures = all.iter().filter_map(|Comparison { metric, outcome, .. }| {
         let Outcome::Measured { figure, median, .. } = outcome else { return None };
-        let (value, median) = (metric.format(figure.value), metric.format(*median));
+        let value = metric.format(figure.value);
+        let median = metric.format(*median);
         Some(format!("{} {value} (baseline {median})", run.label(*metric)))
     });
     format!("none beyond tolerance and noise: {}", figures.collect::<Vec<_>>().join(", "))
@@ -95,6 +96,7 @@ pub(super) fn describe(
         ),
         _ => remedy.into(),
     };
-    let (median, runs) = (metric.format(*median), count(*runs, "run"));
+    let median = metric.format(*median);
+    let runs = count(*runs, "run");
     format!("{label} {value}, {limit}; baseline {median} ({runs}){remedy}")
 }

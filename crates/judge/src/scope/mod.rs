@@ -136,7 +136,8 @@ fn of_group(run: &Run, group: &GroupRecord) -> Record {
     let nodes = record.header.inventory.nodes().iter().filter(|n| group.nodes.contains(&n.id));
     part.header.inventory = Inventory::new(nodes.cloned().collect());
     if let Some(client) = &group.client {
-        (part.header.workload.client, part.header.workload.model) = (client.clone(), "set".into());
+        part.header.workload.client = client.clone();
+        part.header.workload.model = "set".into();
         part.header.workload.workers = 1;
         part.nodes.retain(|event| !matches!(event.kind, NodeEventKind::Stands { .. }));
         part.nodes.extend(group.events.iter().cloned());
@@ -160,8 +161,8 @@ fn of_group(run: &Run, group: &GroupRecord) -> Record {
 
 /// The states of nodes by their shares of the load. They end when the last one that is absent was certainly so.
 fn polls_by_load(run: &Run, group: &GroupRecord) -> Vec<NodeEvent> {
-    let (curve, first_fault) =
-        (run.record.planned_rate(), first_injection(&run.record).unwrap_or_default());
+    let curve = run.record.planned_rate();
+    let first_fault = first_injection(&run.record).unwrap_or_default();
     let end = run.record.load.and_then(|load| load.ended).unwrap_or(first_fault);
     let mut polls = Vec::from_iter(group.nodes.iter().map(|node| {
         let kind = NodeEventKind::Stands {
@@ -185,7 +186,8 @@ fn of_operation(run: &Run, name: &str) -> Record {
     let load = || record.operations.iter().filter(|o| o.stage == Stage::Load);
     let operations: Vec<_> =
         load().filter(|o| run.operation_name(&o.call) == name).cloned().collect();
-    let (count, total) = (operations.len(), load().count().max(1));
+    let count = operations.len();
+    let total = load().count().max(1);
     let is_counted =
         |(i, _): &(usize, _)| (i * count).div_ceil(total) < ((i + 1) * count).div_ceil(total);
     let dropped = record.dropped.iter().copied().enumerate().filter(is_counted);

@@ -19,7 +19,8 @@ fn mixed_run(outage: std::ops::Range<u32>) -> Run {
             true => (Call::Elements { key: 0 }, Outcome::Ok(Reply::Values(vec![]))),
             false => (Call::Insert { key: 0, element: at.into() }, done()),
         };
-        let (invoked, returned) = (ms(at.into()), ms(f64::from(at) + 2.0));
+        let invoked = ms(at.into());
+        let returned = ms(f64::from(at) + 2.0);
         record.operations.push(Operation::new(0, call, invoked, Some(returned), outcome));
     }
     record.faults.push(kill(0, ms(10_000.0), ms(12_000.0)));

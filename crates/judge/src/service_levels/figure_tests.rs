@@ -105,7 +105,10 @@ impl Script {
         record.header.workload.rate = Rate::per_second_of(self.rate).unwrap();
         let interval = 1000.0 / self.rate;
         let mut busy = vec![0.0f64; self.workers];
-        let (mut ok, mut all, mut at, mut warm) = (0, 0, 0.0, false);
+        let mut ok = 0;
+        let mut all = 0;
+        let mut at = 0.0;
+        let mut warm = false;
         let mut random_values = self.random_values.iter().cycle();
         let mut random_values = || *random_values.next().unwrap();
         while at < LOAD {
@@ -151,7 +154,8 @@ fn check_within_resolution(
     expected: f64,
 ) -> Result<(), String> {
     let get = |name: &str| finding.figures.get(name).copied().ok_or(format!("no {name}"));
-    let (figure_ms, margin) = (get(figure)?, get(resolution)?);
+    let figure_ms = get(figure)?;
+    let margin = get(resolution)?;
     match (figure_ms - expected).abs() <= margin + 1e-6 {
         true => Ok(()),
         false => Err(format!("{figure} {figure_ms} \u{b1} {margin} does not hold {expected}")),
@@ -162,7 +166,8 @@ fn check_true_values(script: &Script, finding: &Finding) -> Result<(), String> {
     let down = script.mode.down();
     let back = down.last().map_or(0.0, |d| d.1);
     let lengths = down.iter().map(|d| d.1 - d.0);
-    let (sum, longest) = (lengths.clone().sum::<f64>(), lengths.fold(0.0, f64::max));
+    let sum = lengths.clone().sum::<f64>();
+    let longest = lengths.fold(0.0, f64::max);
     check_within_resolution(finding, "recovery_ms", "recovery_resolution_ms", back)?;
     check_within_resolution(finding, "outage_ms", "outage_resolution_ms", sum)?;
     check_within_resolution(finding, "longest_outage_ms", "outage_resolution_ms", longest)

@@ -14,8 +14,9 @@ const CLOCK_ERROR: Duration = Duration::from_millis(20);
 /// others all that were in flight. `None`: there are none.
 pub fn best_case(errors: &[(Time, ProxyError)], record: &Record) -> Option<Record> {
     errors.first()?;
-    let (mut best, mut errors, timeout) =
-        (record.clone(), errors.to_vec(), record.header.workload.timeout.0);
+    let mut best = record.clone();
+    let mut errors = errors.to_vec();
+    let timeout = record.header.workload.timeout.0;
     let first_between = |errors: &[(Time, _)], from, to| {
         let index = errors.partition_point(|(at, _)| *at < from);
         errors.get(index).filter(|(at, _)| *at <= to).map(|(_, error)| (index, *error))

@@ -23,7 +23,8 @@ pub fn instant_success(due: Time) -> Operation {
 
 /// The time from the planned heal of a fault to the actual one, as far as these stalls can have delayed it.
 pub fn late_heal(fault: &FaultSpan, stalls: &Intervals) -> Option<Range<Time>> {
-    let (injected, healed) = (fault.injected.as_ref()?.effective, fault.healed.as_ref()?.issued);
+    let injected = fault.injected.as_ref()?.effective;
+    let healed = fault.healed.as_ref()?.issued;
     stalls.touching(injected, healed).first()?;
     let longest = stalls.within(injected, healed).total() + INJECTION_WAIT_MAX;
     let planned = (injected + fault.planned_for).max(healed - longest);
@@ -41,7 +42,8 @@ fn with_burst(load: &Load, stall: Range<Time>) -> Range<Time> {
         return stall.start..stall.end + LATE_START;
     }
     let usual = before.iter().filter(|point| !load.has_met_stall(point)).map(latency).max();
-    let (limit, mut end) = (stall.end + length(&stall) * CATCH_UP, stall.end);
+    let limit = stall.end + length(&stall) * CATCH_UP;
+    let mut end = stall.end;
     for point in load.between(stall.end, limit) {
         if point.at() > (end + SHORT_STALL).min(load.next_fault(end + LATE_START))
             && usual.is_some()
@@ -66,7 +68,8 @@ pub fn without_stalls(record: &Record, stalls: &Intervals) -> Option<Record> {
     let mut best = record.clone();
     let operations = best.operations.iter_mut().filter(|o| o.stage == Stage::Load);
     for operation in operations.filter(|o| excused.contains(o.intended)) {
-        (operation.invoked, operation.returned) = (operation.intended, Some(operation.intended));
+        operation.invoked = operation.intended;
+        operation.returned = Some(operation.intended);
         operation.outcome = Outcome::Ok(Reply::Done);
     }
     let dropped = best.dropped.extract_if(.., |due| excused.contains(*due));
@@ -98,7 +101,8 @@ pub fn worst_case(load: &Load, stalls: &Intervals) -> Option<Record> {
 pub fn best_case(load: &Load) -> Option<Record> {
     let record = load.record;
     let runner = Saturation::from_record(record);
-    let (stalls, timeout) = (runner.stalls(), record.header.workload.timeout.0);
+    let stalls = runner.stalls();
+    let timeout = record.header.workload.timeout.0;
     // The operations that have waited in a stall keep their workers after it.
     let is_due_to_runner = |due: &Time| {
         runner.at(*due).is_some()

@@ -79,7 +79,8 @@ pub fn between<'a>(
     mut started: impl Iterator<Item = &'a Operation> + Clone,
 ) -> Intervals {
     let measured = Saturation::from_record(record).stalls();
-    let (mut stalls, mut last) = (vec![], started.next().map_or(Time::ZERO, |first| first.invoked));
+    let mut stalls = vec![];
+    let mut last = started.next().map_or(Time::ZERO, |first| first.invoked);
     loop {
         let burst = started.clone().take(MAX_BURST);
         let Some(next) = started.next().map(|one| one.invoked) else {
@@ -105,7 +106,8 @@ pub fn blind(record: &Record) -> Intervals {
     if !all.clone().any(|(_, is_missed)| is_missed) {
         return Intervals::default();
     }
-    let (mut all, began) = (Vec::from_iter(all), record.load.map_or(Time::ZERO, |load| load.began));
+    let mut all = Vec::from_iter(all);
+    let began = record.load.map_or(Time::ZERO, |load| load.began);
     all.sort_unstable();
     let runs = all.chunk_by(|a, b| a.1 == b.1).filter(|run| run[0].1);
     // The last missed operation was due that long before the end, unless the runner has measured an earlier end.

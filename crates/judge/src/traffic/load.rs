@@ -33,9 +33,11 @@ const CHECK_RATE_MAX: f64 = 100.0;
 /// The routes that carry the load: they have more messages than in the idle second, or larger ones, as when writes
 /// travel with heartbeats. In a drill without a load, all routes with traffic.
 pub(crate) fn busy_routes<'a>(run: &Run, period: Period<'a>) -> Vec<&'a Route> {
-    let (seconds, operations) = (period.length().as_secs_f64(), operations(run, period) as f64);
+    let seconds = period.length().as_secs_f64();
+    let operations = operations(run, period) as f64;
     let idle = Period(run.traffic.idle.as_slice());
-    let (before, idle_seconds) = (idle.flows(), idle.length().as_secs_f64().max(1.0));
+    let before = idle.flows();
+    let idle_seconds = idle.length().as_secs_f64().max(1.0);
     let of_probes = PROBE_MESSAGES * probe_samples(run, period) as f64;
     let is_busy = |(route, volume): &(&Route, Volume)| {
         let usual = before.get(route).copied().unwrap_or_default();
@@ -101,7 +103,8 @@ pub(crate) fn steady(run: &Run) -> Period<'_> {
 /// Whether a load that does not use the nodes' addresses has reached them. Compares the steady state with the second
 /// before the load.
 pub(crate) fn reach(run: &Run, analysis: &Analysis) -> Reach {
-    let (steady, record) = (steady(run), &run.record);
+    let steady = steady(run);
+    let record = &run.record;
     // A command may act on any system.
     let is_command =
         |id| record.faults.iter().any(|fault| fault.id == id && fault.kind().is_command());
@@ -117,9 +120,11 @@ pub(crate) fn reach(run: &Run, analysis: &Analysis) -> Reach {
     };
     let operations = load.between(first.from, last.to).iter().filter(|p| p.is_ok()).count() as f64;
     let idle = Period(std::slice::from_ref(idle));
-    let (before, scale) = (idle.flows(), steady.length().div_duration_f64(idle.length()));
+    let before = idle.flows();
+    let scale = steady.length().div_duration_f64(idle.length());
     let is_external = |route: &Route| route.caller.node().xor(route.server.node()).is_some();
-    let (mut on_new_routes, mut added) = (0.0, 0.0);
+    let mut on_new_routes = 0.0;
+    let mut added = 0.0;
     for (route, volume) in steady.flows().into_iter().filter(|(route, _)| is_external(route)) {
         let usual = before.get(route).map_or(0, |volume| volume.messages);
         let is_new = usual == 0 && is_regular(steady, route, |_| true);

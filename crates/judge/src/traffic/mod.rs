@@ -59,8 +59,9 @@ impl<'a> NetworkFault<'a> {
 
     /// The samples of its time. A fault that is shorter than a sample gets those around it.
     pub fn period(&self) -> Period<'a> {
-        let (traffic, from, to) =
-            (&self.run.traffic, self.window.injected.issued, self.window.end());
+        let traffic = &self.run.traffic;
+        let from = self.window.injected.issued;
+        let to = self.window.end();
         let inside = traffic.within(from, to);
         if inside.0.is_empty() { traffic.around(from, to) } else { inside }
     }
@@ -156,7 +157,8 @@ impl<'a> NetworkFault<'a> {
     /// that node, for a node that called that host, or for a link that did not carry the load, although its other end
     /// had the load, too.
     fn spared_caller(&self) -> Option<&'a Route> {
-        let (busy, is_idle) = (busy_routes(self.run, self.period()), self.is_idle());
+        let busy = busy_routes(self.run, self.period());
+        let is_idle = self.is_idle();
         busy.iter().copied().find(|route| {
             let is_from = |caller: &Party| {
                 self.names(&Route::new(caller.clone(), route.server.clone(), route.port))
@@ -177,7 +179,8 @@ impl<'a> NetworkFault<'a> {
     /// A whole group that it cuts off from another one, and that never had traffic on any of its links. If other links
     /// had traffic, only its victims count: the rest of the system may have a group that never talks to them.
     fn silent_group(&self) -> Option<&'a GroupRecord> {
-        let (groups, flows) = (whole_groups(self.run), self.flows(self.run.traffic.all()));
+        let groups = whole_groups(self.run);
+        let flows = self.flows(self.run.traffic.all());
         let is_linked = |a: &NodeId, b: &NodeId| {
             self.scope.links.iter().any(|link| {
                 let peer = link.peer.as_ref().and_then(Party::node);
@@ -235,7 +238,8 @@ pub(crate) fn whole_groups(run: &Run) -> Vec<&GroupRecord> {
 
 /// Judges the traffic. `None`: it was not measured.
 pub(crate) fn judge(run: &Run, analysis: &Analysis, has_checks: bool) -> Option<Finding> {
-    let (all, faults) = (run.traffic.all(), NetworkFault::all(run));
+    let all = run.traffic.all();
+    let faults = NetworkFault::all(run);
     let unreached = groups::doubt(run, analysis).filter(|_| has_checks);
     if unreached.is_none() {
         run.record.header.inventory.ids().find(|node| all.measures(node))?;
@@ -254,7 +258,8 @@ pub(crate) fn judge(run: &Run, analysis: &Analysis, has_checks: bool) -> Option<
     )
     .during(fault.flatten());
     for fault in faults.filter(|fault| fault.unmeasured().is_empty()) {
-        let (number, matched) = (fault.span().number(), fault.matched());
+        let number = fault.span().number();
+        let matched = fault.matched();
         let figures = match fault.scope.links.is_empty() {
             true => vec![("queries", fault.failed_queries())],
             false => vec![("bytes", matched.bytes()), ("connections", matched.connections)],

@@ -120,7 +120,8 @@ impl<'a> Share<'a> {
 
     /// Its states, as the polls of a member. A period shows a return by its end, and an absence only at its start.
     pub(crate) fn polls(&self) -> Vec<NodeEvent> {
-        let (mut polls, mut previous) = (Vec::<(Time, Time, MemberStatus)>::new(), Time::ZERO);
+        let mut polls = Vec::<(Time, Time, MemberStatus)>::new();
+        let mut previous = Time::ZERO;
         let mut states = self.states().peekable();
         while let Some((from, to, status)) = states.next() {
             let last = polls.last();

@@ -73,7 +73,8 @@ fn assert_outcome(run: &Run, code: &str, part: &str) {
 
 #[test]
 fn fault_needs_traffic_on_its_links() {
-    let (both, load) = (["n2", "n3"], (route("clients", "n1"), 200));
+    let both = ["n2", "n3"];
+    let load = (route("clients", "n1"), 200);
     assert_eq!(outcome(&run(&both, &[load.clone(), (route("n1", "n2"), 50)])), "");
     let direct = [(route("n1", "n2"), 50), (route("n3", "n1").bypassing(), 1)];
     assert_outcome(&run(&both, &direct), "fault-bypassed", "n3 reached n1 directly");
@@ -297,7 +298,8 @@ fn link_is_not_idle_if_operations_failed_during_its_fault() {
     let mut run = run(&["n3"], &[(route("clients", "n1"), 200), (route("n1", "n2"), 50)]);
     assert_outcome(&run, "idle-link", "");
     run.record.faults[0].healed.iter_mut().for_each(|heal| {
-        (heal.issued, heal.effective) = (ms(8000.0), ms(8001.0));
+        heal.issued = ms(8000.0);
+        heal.effective = ms(8001.0);
     });
     for time in [ms(3000.0)..ms(4500.0), ms(5500.0)..ms(7000.0)] {
         let mut run = run.clone();

@@ -56,7 +56,8 @@ pub(crate) async fn check_admission(
         // The drill reports other errors, such as a deleted pod or a webhook that does not support dry runs.
         match pods.patch_ephemeral_containers(&pod.pod, &params, &patch).await {
             Err(e) if is_forbidden(&e) => {
-                let (namespace, message) = (namespace.into(), describe_error(&e));
+                let namespace = namespace.into();
+                let message = describe_error(&e);
                 return Some(SetupError::AgentNotAdmitted { namespace, message });
             }
             Ok(_) | Err(_) => {}
@@ -114,7 +115,8 @@ mod tests {
     #[test]
     fn explains_pod_security_and_webhook_refusals() {
         let refusal = |message: &str, namespace: &str| {
-            let (namespace, message) = (namespace.into(), message.into());
+            let namespace = namespace.into();
+            let message = message.into();
             firedrill_target::Refused::from(SetupError::AgentNotAdmitted { namespace, message })
         };
         let pod_security = "pods \"etcd-0\" is forbidden: violates PodSecurity \"baseline:latest\"";

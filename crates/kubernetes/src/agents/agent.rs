@@ -121,7 +121,8 @@ async fn add_and_attach<S: Protocol>(
     spec: &AgentSpec,
 ) -> Result<AgentConnection<S>, AgentError> {
     let name = format!("{NAME_PREFIX}{:08x}", rand::random::<u32>());
-    let (params, patch) = (PatchParams::default(), spec.patch(name.clone()));
+    let params = PatchParams::default();
+    let patch = spec.patch(name.clone());
     let patched = pods.patch_ephemeral_containers(&spec.pod, &params, &patch).await;
     patched.map_err(|e| AgentError::Rejected(e.into()))?;
     wait_until_running(events, &mut pod, spec, &name).await?;
@@ -129,7 +130,8 @@ async fn add_and_attach<S: Protocol>(
     let params = params.stdout(true).stderr(true).tty(false);
     let attached = pods.attach(&spec.pod, &params).await;
     let mut attached = attached.map_err(|e| AgentError::Attach(e.into()))?;
-    let (input, output) = (attached.stdin(), attached.stdout());
+    let input = attached.stdin();
+    let output = attached.stdout();
     let (Some(input), Some(output)) = (input, output) else {
         return Err(AgentError::NoStreams);
     };

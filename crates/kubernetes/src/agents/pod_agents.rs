@@ -181,8 +181,8 @@ impl Member {
         context: &Context,
         time_limit: Duration,
     ) -> Option<String> {
-        let (mut current, mut watch_interrupted) =
-            (self.current.subscribe(), context.watch_interrupted.subscribe());
+        let mut current = self.current.subscribe();
+        let mut watch_interrupted = context.watch_interrupted.subscribe();
         let run = &context.options.run;
         let has_agent = |current: &PodState| {
             current.agents.iter().any(|(_, agent)| agent.running && agent.run == *run)

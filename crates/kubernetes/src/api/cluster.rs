@@ -177,8 +177,8 @@ pub(crate) async fn connect(which: &Which) -> Result<Cluster, SetupError> {
     let connect = |config| request_timeout::client(config, REQUEST_TIMEOUT);
     let create_client =
         |config| login::client(config, connect).map_err(|e| ConnectError::Client(e.into()));
-    let (client, client_without_retries) =
-        (create_client(config)?, create_client(client_without_retries)?);
+    let client = create_client(config)?;
+    let client_without_retries = create_client(client_without_retries)?;
     let namespace = which.namespace.clone();
     match client.apiserver_version().await {
         Ok(info) => Ok(Cluster {

@@ -102,7 +102,8 @@ mod tests {
                 bound.set_nonblocking(true).unwrap();
                 TcpListener::from_std(bound).unwrap()
             });
-        let (address, proxy_address) = (server.local_addr().unwrap(), proxy.local_addr().unwrap());
+        let address = server.local_addr().unwrap();
+        let proxy_address = proxy.local_addr().unwrap();
         let mut config = Config::new(format!("http://{address}").parse().unwrap());
         config.proxy_url = Some(format!("http://me:p%40ss@{proxy_address}").parse().unwrap());
         let proxied = tokio::spawn(async move {

@@ -252,7 +252,8 @@ pub(crate) fn client(
         || user.password.is_some()
         || user.auth_provider.is_some();
     let Some(exec) = user.exec.take().filter(|_| !has_other) else { return connect(config) };
-    let (plugin, namespace) = (Plugin::shared(exec, &config), config.default_namespace.clone());
+    let plugin = Plugin::shared(exec, &config);
+    let namespace = config.default_namespace.clone();
     let login = Arc::new(Login { plugin, config, connect, current: Mutex::default() });
     let service = tower::service_fn(move |request: Request<Body>| {
         let login = login.clone();
@@ -277,19 +278,22 @@ mod tests {
 
     impl Lab {
         fn new(status: &str) -> Lab {
-            let (folder, oldest) = (tempfile::tempdir().unwrap(), Arc::default());
+            let folder = tempfile::tempdir().unwrap();
+            let oldest = Arc::default();
             Lab { folder, status: status.into(), oldest }
         }
 
         fn client(&self) -> Client {
-            let (runs, status) = (self.folder.path().join("runs"), &self.status);
+            let runs = self.folder.path().join("runs");
+            let status = &self.status;
             let script = format!("echo >>$0; n=$(wc -l <$0); echo \"status: {{{status}}}\"");
             let mut config = Config::new("http://api.invalid".parse().unwrap());
             let exec = json!({"command": "sh", "args": ["-c", script, runs]});
             config.auth_info.exec = Some(serde_json::from_value(exec).unwrap());
             let oldest = self.oldest.clone();
             let connect = move |config: Config| {
-                let (user, oldest) = (json!(config.auth_info), oldest.clone());
+                let user = json!(config.auth_info);
+                let oldest = oldest.clone();
                 let certificate = user["client-certificate-data"].as_str();
                 let certificate = certificate.map(|pem| BASE64_STANDARD.decode(pem).unwrap());
                 let token = || user["token"].as_str().unwrap().into();

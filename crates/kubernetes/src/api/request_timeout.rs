@@ -25,7 +25,9 @@ pub(crate) fn client(mut config: Config, time_limit: Duration) -> Result<Client,
     config.reset_reader_on_write = true;
     let calls = connection::client(&config)?;
     let service = tower::service_fn(move |request: Request<Body>| {
-        let (watches, streams, calls) = (watches.clone(), streams.clone(), calls.clone());
+        let watches = watches.clone();
+        let streams = streams.clone();
+        let calls = calls.clone();
         async move {
             if is_long_running(&request) {
                 return watches.send(request).await;

@@ -108,7 +108,8 @@ impl ControllerChanges {
         self.replicas.observe(read_at, |to| {
             let manager = managers::last_manager(&current.metadata, "replicas");
             let manager = manager.map(|name| format!(" ({name})")).unwrap_or_default();
-            let (to, current) = ((*to)?, current.replicas);
+            let to = (*to)?;
+            let current = current.replicas;
             (i64::from(current) != i64::from(to)).then(|| {
                 format!("an autoscaler or a user had scaled {name} from {to} to {current} replicas")
                     + &manager

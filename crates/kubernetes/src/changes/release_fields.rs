@@ -12,8 +12,8 @@ pub(crate) fn change_container(container: &mut Value, release: &Release) {
         container["image"] = json!(image);
     }
     if let Some(command) = &release.command {
-        (container["command"], container["args"]) =
-            (command.iter().map(literal).collect(), json!([]));
+        container["command"] = command.iter().map(literal).collect();
+        container["args"] = json!([]);
     }
     let mut env = container["env"].as_array().cloned().unwrap_or_default();
     for (name, value) in &release.env {

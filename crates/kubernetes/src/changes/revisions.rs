@@ -149,8 +149,8 @@ impl Template<'_> {
     ) -> Result<Option<[Value; 2]>, ChangeError> {
         for _ in 0..PATCH_ATTEMPTS {
             let controller = self.read().await?;
-            let (mut mark, version) =
-                (self.mark(&controller)?, controller.metadata.resource_version.as_deref());
+            let mut mark = self.mark(&controller)?;
+            let version = controller.metadata.resource_version.as_deref();
             if mark.deployed.is_some() {
                 return Ok(None);
             }
@@ -214,7 +214,8 @@ impl Template<'_> {
             };
             let mut patch =
                 json!({"metadata": mark.metadata(controller.metadata.resource_version.as_deref())});
-            let (history, name) = (self.history(&controller).await?, self.name.to_string());
+            let history = self.history(&controller).await?;
+            let name = self.name.to_string();
             let before = history
                 .iter()
                 .find(|(number, _)| *number == revision)

@@ -75,7 +75,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn first_difference_is_reported_with_its_time() {
-        let (mut setting, lapses) = (Setting::default(), Lapses::default());
+        let mut setting = Setting::default();
+        let lapses = Lapses::default();
         let before = Instant::now();
         tokio::time::sleep(Duration::from_secs(1)).await;
         setting.set(Some(1));

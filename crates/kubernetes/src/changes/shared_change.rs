@@ -168,7 +168,8 @@ mod tests {
 
     #[tokio::test]
     async fn next_change_retries_a_failed_revert() {
-        let (resource, [a, b]) = (Resource::default(), ["a", "b"].map(NodeId::from));
+        let resource = Resource::default();
+        let [a, b] = ["a", "b"].map(NodeId::from);
         apply(&resource, resource.request(&a, true), Ok(())).await.unwrap();
         apply(&resource, resource.request(&a, false), conflict()).await.unwrap_err();
         assert_eq!((resource.request_of(&a), resource.is_requested()), (Some(false), false));
@@ -180,8 +181,10 @@ mod tests {
 
     #[tokio::test]
     async fn simultaneous_requests_share_one_result() {
-        let (resource, [a, b]) = (Resource::default(), ["a", "b"].map(NodeId::from));
-        let (first, second) = (resource.request(&a, true), resource.request(&b, true));
+        let resource = Resource::default();
+        let [a, b] = ["a", "b"].map(NodeId::from);
+        let first = resource.request(&a, true);
+        let second = resource.request(&b, true);
         apply(&resource, first, conflict()).await.unwrap_err();
         let shared = apply(&resource, second, Ok(())).await;
         assert!(matches!(shared, Err(ChangeError::Conflict(_))), "the change is not repeated");
@@ -191,7 +194,8 @@ mod tests {
 
     #[tokio::test]
     async fn withdrawal_does_not_apply_refused_requests_of_other_nodes() {
-        let (resource, [a, b]) = (Resource::default(), ["a", "b"].map(NodeId::from));
+        let resource = Resource::default();
+        let [a, b] = ["a", "b"].map(NodeId::from);
         resource.request(&a, true);
         apply(&resource, resource.request(&b, true), conflict()).await.unwrap_err();
         apply(&resource, resource.request(&a, false), Ok(())).await.unwrap();

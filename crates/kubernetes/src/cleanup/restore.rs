@@ -46,8 +46,8 @@ pub fn revert_all(all: &[&Restore]) -> Vec<Result<Option<String>, RestoreError>>
 async fn restore_one(restore: &Restore, cluster: &Cluster) -> Result<Option<String>, ChangeError> {
     // The runner itself has received all responses to its requests.
     let is_runner = restore.runner == std::process::id();
-    let (started_at, time_limit) =
-        (Instant::now(), if is_runner { Duration::ZERO } else { IN_FLIGHT_TIMEOUT });
+    let started_at = Instant::now();
+    let time_limit = if is_runner { Duration::ZERO } else { IN_FLIGHT_TIMEOUT };
     loop {
         match revert(cluster, &restore.run, &restore.what).await? {
             None if started_at.elapsed() < time_limit => sleep(POLL_INTERVAL).await,
@@ -64,7 +64,8 @@ pub(crate) async fn revert(
 ) -> Result<Option<String>, ChangeError> {
     match what {
         What::Machine(name) => {
-            let (api, healthy) = (cluster.machines(), MachineSettings::default());
+            let api = cluster.machines();
+            let healthy = MachineSettings::default();
             let changed = machines::set(&api, name, run, &healthy, |_| ()).await?;
             Ok(changed.then(|| format!("gave Kubernetes node {name} back")))
         }

@@ -46,7 +46,8 @@ pub async fn running_drills(
     stop: bool,
 ) -> Result<RunningDrills, Refused> {
     let cluster = cluster::connect(which).await?;
-    let (pods, mut found) = (cluster.pods(), RunningDrills::default());
+    let pods = cluster.pods();
+    let mut found = RunningDrills::default();
     let mut running = match agents(&cluster, only).await {
         Ok(running) => running,
         Err(e) => {

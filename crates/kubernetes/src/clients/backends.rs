@@ -154,7 +154,8 @@ impl Backends {
             let endpoints = self.endpoints(&member.id, &state.current);
             self.book.write(&member.id, endpoints.clone());
             self.locate(&member.id, &state.current);
-            let (id, zone) = (member.id.clone(), member.zone());
+            let id = member.id.clone();
+            let zone = member.zone();
             nodes.push(Node { id, zone, endpoints });
         }
         self.publish_backends();
@@ -182,7 +183,8 @@ impl Backends {
         if !self.context.options.ports.groups.is_empty() {
             self.book.write_direct(node, self.endpoints(node, current));
         }
-        let (hosts, ports) = (current.addresses.clone(), self.context.options.ports.of_node(node));
+        let hosts = current.addresses.clone();
+        let ports = self.context.options.ports.of_node(node);
         self.book.write_location(node, Location::new(hosts, ports, BTreeMap::new()));
     }
 
@@ -341,7 +343,8 @@ impl Backends {
     ) -> Option<(Forwards, watch::Sender<PodState>)> {
         let mut state = PodState { pod: pod.clone(), uid: uid.clone(), ..PodState::default() };
         state.container.running = true;
-        let (state, ports) = (watch::Sender::new(state), [(port.into(), address.port())].into());
+        let state = watch::Sender::new(state);
+        let ports = [(port.into(), address.port())].into();
         let forwards =
             Forwards::open(&self.context.pods_at(site), &ports, &state, &self.context.silence);
         let warn = |e: &_| tracing::warn!("cannot open a local port for pod {pod}: {e}");

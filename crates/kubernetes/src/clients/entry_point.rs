@@ -73,8 +73,10 @@ impl EntryRequest {
         &self,
         cluster: &Cluster,
     ) -> Result<(EntryPoint, Vec<SocketAddr>), SetupError> {
-        let (cluster, namespace) = (&cluster.at(&self.site), self.site.namespace.clone());
-        let (name, kind) = (self.name.clone(), if self.is_ingress { "Ingress" } else { "Service" });
+        let cluster = &cluster.at(&self.site);
+        let namespace = self.site.namespace.clone();
+        let name = self.name.clone();
+        let kind = if self.is_ingress { "Ingress" } else { "Service" };
         let unreadable = |e: kube::Error| {
             let roles = is_forbidden(&e)
                 .then(|| roles(&self.permissions(), DISCOVERY_ROLE, cluster.namespace()));
@@ -224,7 +226,8 @@ mod tests {
         };
         let at = || json!([{"ip": "::1"}, {"hostname": "lb"}]);
         assert_eq!(read(None, &["a.test"], at()), r#"[::1]:80 lb:80 Some("a.test") None"#);
-        let (both, own) = (["a.test", "b.secure.test"], Some("b.secure.test"));
+        let both = ["a.test", "b.secure.test"];
+        let own = Some("b.secure.test");
         assert_eq!(read(own, &both, at()), r#"[::1]:443 lb:443 None Some("b.secure.test")"#);
         assert!(read(None, &both, at()).contains("a.test, b.secure.test"));
         assert!(read(None, &[], json!([])).contains("no address"));

@@ -84,7 +84,9 @@ impl Forwards {
             listener.set_nonblocking(true)?;
             let listener = TcpListener::from_std(listener)?;
             forwards.addresses.insert(name.clone(), listener.local_addr()?);
-            let (pods, pod, shutdown) = (pods.clone(), pod.subscribe(), shutdown.clone());
+            let pods = pods.clone();
+            let pod = pod.subscribe();
+            let shutdown = shutdown.clone();
             let silence = silence.subscribe();
             let forwarder =
                 Forwarder { pods, port: *port, pod, silence, queue: Mutex::default(), shutdown };
@@ -273,8 +275,10 @@ impl Forwarder {
     async fn connect(&self) -> Option<Tunnel> {
         let PodState { pod, uid, .. } = self.pod.borrow().clone();
         let mut forward = self.pods.portforward(&pod, &[self.port]).await.ok()?;
-        let (upstream, refusal) = (forward.take_stream(self.port)?, forward.take_error(self.port)?);
-        let (upstream, refusal) = (BufReader::new(upstream), refusal.boxed());
+        let upstream = forward.take_stream(self.port)?;
+        let refusal = forward.take_error(self.port)?;
+        let upstream = BufReader::new(upstream);
+        let refusal = refusal.boxed();
         Some(Tunnel { uid, upstream, refusal, forward, opened_at: Instant::now() })
     }
 }
@@ -283,7 +287,8 @@ impl Forwarder {
 pub(crate) async fn accepts(pods: &Api<Pod>, pod: &str, port: u16) -> bool {
     let Ok(mut forward) = pods.portforward(pod, &[port]).await else { return false };
     // The API server reports a refusal only while the stream is open.
-    let (stream, refusal) = (forward.take_stream(port), forward.take_error(port));
+    let stream = forward.take_stream(port);
+    let refusal = forward.take_error(port);
     let Some(refusal) = refusal else { return false };
     let accepts = !matches!(timeout(REFUSAL_TIMEOUT, refusal).await, Ok(Some(_)));
     drop(stream);

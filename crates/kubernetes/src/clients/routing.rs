@@ -156,8 +156,8 @@ impl Routing {
             slice.ports.is_empty() || slice.ports.iter().any(|port| ports.contains(port))
         };
         let mut routes = self.routes();
-        (routes.serving, routes.pods) =
-            (routed_pods(slices.clone().filter(serves)), routed_pods(slices));
+        routes.serving = routed_pods(slices.clone().filter(serves));
+        routes.pods = routed_pods(slices);
     }
 
     /// Notes the selected pods, by uid. Returns whether Services list some of them, but none forwards to a port of the
@@ -253,7 +253,8 @@ mod tests {
 
     #[test]
     fn clients_follow_ready_endpoints() {
-        let (routing, node) = (Routing::default(), NodeId::new("web-1"));
+        let routing = Routing::default();
+        let node = NodeId::new("web-1");
         let route = |uid: &str, ready| routing.route(&node, &state(uid, ready));
         let [ready, not_ready] = [true, false].map(|ready| json!({"ready": ready}));
         let terminating = json!({"ready": false, "serving": true, "terminating": true});

@@ -89,7 +89,8 @@ async fn pods_of_service(
         selector += &format!(",{key}={value}");
     }
     let Some(pod) = pods.first().filter(|_| !selector.is_empty()) else {
-        let (namespace, selector) = (cluster.namespace.clone(), PodSelector::Labels(selector));
+        let namespace = cluster.namespace.clone();
+        let selector = PodSelector::Labels(selector);
         return Err(SetupError::NoPods { namespace, selector });
     };
     let template = json!({"metadata": pod.metadata, "spec": pod.data["spec"]});
@@ -155,7 +156,8 @@ fn is_role((key, value): (&str, &str), roles: &[&str]) -> bool {
 fn leader_label(service: &Value, template: &Value) -> Option<String> {
     let (roles, others): (Vec<_>, Vec<_>) =
         selected_labels(service).partition(|label| is_role(*label, &LEADER_ROLES));
-    let (metadata, (key, value)) = (&template["metadata"], roles.first()?);
+    let metadata = &template["metadata"];
+    let (key, value) = roles.first()?;
     // If the template of a controller has that label, all its pods do. Only a pod has a uid.
     let is_fixed = metadata["uid"].is_null() && !metadata["labels"][key].is_null();
     let is_selected =
@@ -186,7 +188,8 @@ fn service_ports(name: &str, service: &Value, template: &Value) -> Vec<(String, 
 
 /// Describes the pod's default container, else the first one with a port, else the first.
 fn component(name: &str, spec: &Value, services: &[(String, Value)]) -> Component {
-    let (metadata, pod) = (&spec["template"]["metadata"], &spec["template"]["spec"]);
+    let metadata = &spec["template"]["metadata"];
+    let pod = &spec["template"]["spec"];
     let default = &metadata["annotations"]["kubectl.kubernetes.io/default-container"];
     let container = items(pod, "containers").find(|container| container["name"] == *default);
     let container = container.or_else(|| items(pod, "containers").find(|c| c["ports"].is_array()));

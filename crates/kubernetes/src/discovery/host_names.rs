@@ -45,7 +45,8 @@ pub(crate) fn config_maps(pod: &Pod) -> BTreeSet<&str> {
 
 /// The Services in the variables and the commands of a pod.
 pub(crate) fn of_pod(pod: &Pod) -> BTreeSet<ServiceName> {
-    let (site, mut found) = (Site::of(&pod.metadata), BTreeSet::new());
+    let site = Site::of(&pod.metadata);
+    let mut found = BTreeSet::new();
     for Container { env, command, args, .. } in containers(pod) {
         let variables = Vec::from_iter(items(env).filter_map(|variable| {
             let is_namespace =
@@ -72,7 +73,8 @@ pub(crate) fn of_text(key: &str, text: &str, site: &Site) -> Vec<ServiceName> {
     let is_name = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
     let is_variable =
         !text.contains('\n') && HOST_VARIABLES.iter().any(|part| key.to_uppercase().contains(part));
-    let (mut found, mut start) = (vec![], 0);
+    let mut found = vec![];
+    let mut start = 0;
     for piece in text.split_inclusive(|c| !is_name(c)) {
         let word = piece.trim_end_matches(|c| !is_name(c));
         let (before, after) = (&text[..start], &text[start + word.len()..]);

@@ -24,7 +24,8 @@ use firedrill_record::history::{NodeEventKind, Noticed};
 
 /// The changes between two states of a node's pod.
 pub(crate) fn changes_between(before: &PodState, current: &PodState) -> Vec<Noticed> {
-    let (same, has_pod) = (before.uid == current.uid, !current.uid.is_empty());
+    let same = before.uid == current.uid;
+    let has_pod = !current.uid.is_empty();
     let placed = has_pod && !current.machine.is_empty() && (!same || before.machine.is_empty());
     let placed = placed.then(|| Noticed::Placed(current.machine.clone()));
     let was_serving = before.ready && !before.terminating;
@@ -60,7 +61,8 @@ fn is_watch_forbidden(what: &str, error: &watcher::Error) -> bool {
 
 /// Records when Services remove nodes from their ready endpoints, and when they add them again.
 pub(crate) async fn watch_endpoints(target: Arc<RunningTarget>) {
-    let (cluster, sites) = (&target.context.cluster, target.context.options.pods.sites());
+    let cluster = &target.context.cluster;
+    let sites = target.context.options.pods.sites();
     let mut events = select_all(sites.iter().map(|&site| {
         let events =
             watcher::watcher(cluster.at(site).endpoint_slices(), watcher::Config::default());
@@ -153,7 +155,8 @@ mod tests {
     use super::*;
 
     fn state(uid: &str, machine: &str, ready: bool) -> PodState {
-        let (uid, machine) = (uid.to_string(), machine.to_string());
+        let uid = uid.to_string();
+        let machine = machine.to_string();
         PodState { uid, machine, ready, ..PodState::default() }
     }
 

@@ -96,7 +96,8 @@ impl EventQueue {
         pods: Vec<Object>,
         others: impl FnOnce() -> BTreeSet<Object>,
     ) {
-        let (FaultSpan { id: fault, what, .. }, healed) = (span, span.healed.is_some());
+        let FaultSpan { id: fault, what, .. } = span;
+        let healed = span.healed.is_some();
         let mut all = self.objects_by_fault.lock();
         let others = match healed {
             true => all.remove(fault).unwrap_or_default(),

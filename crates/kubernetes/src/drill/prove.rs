@@ -33,7 +33,8 @@ const DISCARD_PORT: u16 = 9;
 
 /// Measures a node's condition.
 pub(crate) async fn prove(target: &RunningTarget, member: &Member) -> Proof {
-    let (context, services) = (&*target.context, target.network.services());
+    let context = &*target.context;
+    let services = target.network.services();
     let crashed = {
         let state = member.state.lock().await;
         (state.life == Life::Crashed).then(|| state.affected_pod.clone())
@@ -118,7 +119,8 @@ async fn prove_life(context: &Context, member: &Member, state: &NodeState) -> Ve
         }
         Life::Paused => vec![prove_paused(state).await],
         Life::Crashed => {
-            let (before, pod) = (&state.affected_pod.container, &state.affected_pod.pod);
+            let before = &state.affected_pod.container;
+            let pod = &state.affected_pod.pod;
             // Not `known.now`, which does not wait for the cluster's report.
             let gone = state.affected_pod.has_ended(&member.current.borrow());
             let afterwards = match container.running {

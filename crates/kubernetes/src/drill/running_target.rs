@@ -51,8 +51,10 @@ pub(crate) struct RunningTarget {
 impl RunningTarget {
     /// Connects the parts. It starts no task.
     pub fn new(context: Context, runner: RunnerPod, book: AddressBook) -> RunningTarget {
-        let (shared, routes) = (Arc::new(context), Arc::new(Routing::default()));
-        let (context, routing) = (|| shared.clone(), || routes.clone());
+        let shared = Arc::new(context);
+        let routes = Arc::new(Routing::default());
+        let context = || shared.clone();
+        let routing = || routes.clone();
         let (needs_agents, forwards) = Default::default();
         let network = Arc::new(PodNetwork {
             context: context(),
@@ -100,7 +102,8 @@ impl RunningTarget {
         let timeout = self.context.options.ready_timeout;
         let deadline = Instant::now() + timeout;
         let with_port = self.context.members.values().filter(|m| ports.ready.contains_key(&m.id));
-        let (mut closed, mut serving) = (Vec::from_iter(with_port), BTreeSet::new());
+        let mut closed = Vec::from_iter(with_port);
+        let mut serving = BTreeSet::new();
         let container = |member: &Member| member.current.borrow().container.name.clone();
         loop {
             let attempts = closed.drain(..).map(|member| async move {
@@ -118,7 +121,8 @@ impl RunningTarget {
                 is_in_group || serving.is_empty() || serving.contains(&container(m))
             };
             let Some(awaited) = closed.iter().copied().find(is_awaited) else { break };
-            let (pod, port) = (awaited.current.borrow().pod.clone(), ports.ready[&awaited.id]);
+            let pod = awaited.current.borrow().pod.clone();
+            let port = ports.ready[&awaited.id];
             wait::report(format_args!("port {port} of {pod} does not accept connections"));
             if Instant::now() >= deadline {
                 return Err(awaited.failed(NodeError::PortClosed { pod, port, timeout }));
@@ -273,7 +277,9 @@ mod tests {
     #[tokio::test]
     async fn links_heal_even_if_uncordon_fails() {
         let server = fake::Server::new();
-        let (pod, uid, machine) = ("a".into(), "u".into(), "n1".into());
+        let pod = "a".into();
+        let uid = "u".into();
+        let machine = "n1".into();
         let target = fake::running_target(
             &server,
             &[("a", PodState { pod, uid, machine, ..PodState::default() })],
@@ -298,7 +304,8 @@ mod tests {
             let addresses = [[127, 0, 0, host].into()].into();
             let mut pod =
                 PodState { pod: "p".into(), ready: true, addresses, ..PodState::default() };
-            (pod.container.name, pod.container.running) = (container.into(), true);
+            pod.container.name = container.into();
+            pod.container.running = true;
             pod
         };
         let wait_until_ready = async |nodes: &[(&str, PodState)]| {

@@ -211,8 +211,8 @@ impl Search<'_> {
             return vec![];
         }
         let everywhere = self.cluster.everywhere::<Service>().list(&ListParams::default()).await;
-        let (is_complete, mut services) =
-            (everywhere.is_ok(), everywhere.map(|all| all.items).unwrap_or_default());
+        let is_complete = everywhere.is_ok();
+        let mut services = everywhere.map(|all| all.items).unwrap_or_default();
         for site in self.selection.sites().into_iter().filter(|_| !is_complete) {
             services.extend(
                 self.cluster
@@ -285,7 +285,8 @@ impl Search<'_> {
 
     /// Adds a pod, unless it is a node. `listed_zone` is that of its endpoint.
     fn add_pod(&mut self, pod: &Pod, listed_zone: Option<&String>) {
-        let (site, machine) = (Site::of(&pod.metadata), read_state(pod, None).machine);
+        let site = Site::of(&pod.metadata);
+        let machine = read_state(pod, None).machine;
         if self.is_selected(pod) || is_firedrill_pod(pod, None) {
             return;
         }

@@ -111,7 +111,8 @@ impl Kubernetes {
         *target.event_queue.lock() = Some(Arc::new(event_queue));
         self.handle.begin(target.clone());
         pod_watch::watch(target.clone(), losses);
-        let (context, cluster) = (&target.context, &target.context.cluster);
+        let context = &target.context;
+        let cluster = &target.context.cluster;
         context.spawn_watch(detection_times::watch_endpoints(target.clone()));
         context.spawn_watch(target.cluster_faults.clone().check_settings());
         if !context.machine_zones.is_empty() {

@@ -140,7 +140,8 @@ impl AddedPodFaults {
 
     /// Measures the added pods of a node's zone, and returns their lapses. Only the zone's first node reports them.
     pub async fn prove_added_pods(&self, member: &Member) -> (Vec<Measurement>, Vec<String>) {
-        let (mut findings, mut lapses) = (vec![], vec![]);
+        let mut findings = vec![];
+        let mut lapses = vec![];
         if self.context.zone_members(&member.zone()).next().map(|first| &first.id)
             != Some(&member.id)
         {

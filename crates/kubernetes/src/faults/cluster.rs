@@ -61,7 +61,8 @@ pub(crate) struct ClusterFaults {
 
 impl ClusterFaults {
     pub fn new(context: Arc<Context>, runner: RunnerPod) -> ClusterFaults {
-        let (options, members) = (&context.options, context.members.values());
+        let options = &context.options;
+        let members = context.members.values();
         let controllers = members.filter_map(|member| member.origin.controller.clone());
         ClusterFaults {
             pinned: cluster::pinned(&options.cluster),
@@ -74,7 +75,8 @@ impl ClusterFaults {
     }
 
     pub fn rollouts(&self) -> Rollouts<'_> {
-        let (context, lapses) = (&*self.context, &self.machine_faults.lapses);
+        let context = &*self.context;
+        let lapses = &self.machine_faults.lapses;
         Rollouts {
             context,
             controller_changes: &self.controller_changes,
@@ -90,7 +92,8 @@ impl ClusterFaults {
                 What::Machine(_) => self.pinned.clone(),
                 _ => self.pinned.with_namespace(&member.origin.site.namespace),
             };
-            let (run, runner) = (self.context.options.run.clone(), std::process::id());
+            let run = self.context.options.run.clone();
+            let runner = std::process::id();
             target::Restore::from(Restore { cluster, run, runner, what })
         };
         let mut all = vec![];
@@ -174,7 +177,8 @@ impl ClusterFaults {
         let requests = self.machine_requests(member, &requested.machine).await?;
         let before = self.machine_faults.requests_of(&member.id).into_iter().map(|(name, _)| name);
         let released: Vec<String> = before.filter(|name| !requests.contains_key(name)).collect();
-        let (api, run) = (self.context.cluster.machines(), &self.context.options.run);
+        let api = self.context.cluster.machines();
+        let run = &self.context.options.run;
         let machines_changed = self.machine_faults.request(&api, run, &member.id, requests).await;
         let previous = {
             let mut state = member.state.lock().await;
@@ -214,7 +218,8 @@ impl ClusterFaults {
                 if !shared.changes().await.is_scaled() {
                     continue;
                 }
-                let (read_at, cluster) = (Instant::now(), self.context.cluster.at(site));
+                let read_at = Instant::now();
+                let cluster = self.context.cluster.at(site);
                 if let Ok(current) = controller::read_status(&cluster, *kind, name).await {
                     shared.changes().await.observe(read_at, name, &current);
                 }
@@ -264,7 +269,8 @@ impl ClusterFaults {
             Turn::Acquired(mut guard) => {
                 let (requests, changes) = guard.requests();
                 let all = requests.into_iter().fold(Controller::default(), Controller::join);
-                let (cluster, run) = (&self.context.cluster_of(member), &self.context.options.run);
+                let cluster = &self.context.cluster_of(member);
+                let run = &self.context.options.run;
                 let outcome = changes
                     .apply(cluster, kind, name, run, &all, &self.machine_faults.lapses)
                     .await;
@@ -331,7 +337,8 @@ impl ClusterFaults {
     ) -> Vec<Measurement> {
         let mut requests = self.machine_faults.requests_of(&member.id);
         requests.retain(|(_, request)| *request != MachineRequest::default()); // not reverted yet
-        let (api, run) = (self.context.cluster.machines(), &self.context.options.run);
+        let api = self.context.cluster.machines();
+        let run = &self.context.options.run;
         let faulted_machines: Vec<String> = requests.iter().map(|(name, _)| name.clone()).collect();
         let mut findings = vec![];
         for (name, request) in requests {
@@ -381,7 +388,8 @@ impl ClusterFaults {
         let is_replaced =
             state.current.container.running && state.current.uid != state.affected_pod.uid;
         if state.machine.closed != Closed::Open && state.life >= Life::Evicted && is_replaced {
-            let (pod, machine) = (&state.current.pod, &state.current.machine);
+            let pod = &state.current.pod;
+            let machine = &state.current.machine;
             let is_any_zone_allowed = state.machine.closed == Closed::Machine;
             findings.push(match self.context.machine_zones.get(machine) {
                 _ if faulted_machines.contains(machine) => {
@@ -420,7 +428,9 @@ impl ClusterFaults {
                 Ok(current) => current,
                 Err(e) => return Some(refuted(format!("{name}: {}", describe_error(&e)))),
             };
-        let (replicas, updated, ready) = (current.replicas, current.updated, current.ready);
+        let replicas = current.replicas;
+        let updated = current.updated;
+        let ready = current.ready;
         let requested_replicas = requested.replicas.map(|to| i32::try_from(to).unwrap_or(i32::MAX));
         Some(match requested_replicas {
             Some(to) if replicas != to => {
@@ -439,7 +449,8 @@ impl ClusterFaults {
 
 /// Checks whether the node's pod was evicted by a taint.
 async fn prove_taint_eviction(member: &Member, state: &NodeState) -> Measurement {
-    let (pod, uid) = (&state.current.pod, &state.current.uid);
+    let pod = &state.current.pod;
+    let uid = &state.current.uid;
     let mut current = member.current.subscribe();
     let evicted = current.wait_for(|current| current.uid != *uid || current.terminating);
     let is_evicted =

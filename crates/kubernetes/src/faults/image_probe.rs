@@ -54,7 +54,8 @@ pub(crate) async fn missing(cluster: &Cluster, like: &PodState, image: &str) -> 
 }
 
 async fn await_pull(cluster: &Cluster, job: &str) -> Option<String> {
-    let (started_at, mut limit) = (Instant::now(), CREATE_TIMEOUT);
+    let started_at = Instant::now();
+    let mut limit = CREATE_TIMEOUT;
     while started_at.elapsed() < limit {
         sleep(POLL_INTERVAL).await;
         let pods = list_pods(cluster, &format!("{JOB_LABEL}={job}"), |_| true).await.ok()?;

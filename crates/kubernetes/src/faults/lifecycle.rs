@@ -176,7 +176,8 @@ impl Member {
         if !links_healthy {
             return Ok(()); // the proof measures whether it is ready
         }
-        let (pod, container) = (state.current.pod.clone(), &state.current.container);
+        let pod = state.current.pod.clone();
+        let container = &state.current.container;
         Err(self.failed(match context.options.ports.ready.get(&self.id).copied() {
             _ if state.current.uid.is_empty() => NodeError::NoReplacement { timeout: time_limit },
             Some(port) if is_reported_ready => {

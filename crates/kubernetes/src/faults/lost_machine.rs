@@ -180,7 +180,8 @@ impl Member {
         state.kill_result = None;
         state.affected_pod = pod;
 
-        let (shared, id) = (context.clone(), self.id.clone());
+        let shared = context.clone();
+        let id = self.id.clone();
         context.spawn_watch(async move {
             if let Ok(member) = shared.member(&id) {
                 member.follow_timeline(&shared, since).await;

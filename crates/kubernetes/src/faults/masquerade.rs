@@ -25,7 +25,8 @@ pub(crate) async fn find_masquerade(context: &Context, service: &NodeService) ->
     let id = context.members.keys().min_by_key(|id| service.nodes.contains(*id))?;
     service.nodes.iter().find(|node| *node != id)?;
     let caller = context.network_node(id).await?;
-    let (agent, pods) = (caller.agent?, context.agents.addresses.listed());
+    let agent = caller.agent?;
+    let pods = context.agents.addresses.listed();
     let mut foreign = vec![];
     for _ in 0..CALLS {
         let before = callers_of(context, service).await;

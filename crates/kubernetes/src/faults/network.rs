@@ -50,7 +50,8 @@ impl PodNetwork {
         let requested = &state.agents.network.links;
         let links =
             without_covered_cut(requested.clone().join(self.links_to_added_pods(requested)), state);
-        let (place, ports) = (state.location(), &self.context.options.ports.unambiguous);
+        let place = state.location();
+        let ports = &self.context.options.ports.unambiguous;
         let cluster = Some(self.services().cluster_paths(state));
         Wiring { cluster, ..self.context.agents.wiring(&member.id, links, place, ports) }
     }
@@ -78,7 +79,8 @@ impl PodNetwork {
             return Ok(());
         }
         let agent = member.network_agent(&self.context, state).await?;
-        let (zone, added_pods) = (member.zone(), self.context.added_pods.all());
+        let zone = member.zone();
+        let added_pods = self.context.added_pods.all();
         let pods = self.context.members.values().chain(added_pods.iter().map(Arc::as_ref));
         let allowed = confinement::allowed(state, pods.filter(|pod| pod.zone() == zone));
         let confined = state.agents.network.confine(&agent, allowed).await;

@@ -50,7 +50,8 @@ impl Member {
 
     /// Measures the requested faults, and whether earlier ones are healed.
     pub(crate) async fn prove_process_faults(&self, state: &NodeState) -> Vec<Measurement> {
-        let (requested_faults, injected_faults) = (&state.agents.requested, &state.process.faults);
+        let requested_faults = &state.agents.requested;
+        let injected_faults = &state.process.faults;
         if requested_faults.is_healthy() && injected_faults.is_idle()
             || !state.current.container.running
             || state.is_unreachable

@@ -115,7 +115,8 @@ impl Services<'_> {
     }
 
     async fn read_service_traffic(&self) -> ServiceTraffic {
-        let (mut all, own) = (ServiceTraffic::default(), self.context.cluster.site());
+        let mut all = ServiceTraffic::default();
+        let own = self.context.cluster.site();
         for site in self.context.options.pods.sites() {
             let ServiceTraffic { by_name, target_ports } =
                 self.read_site(&self.context.cluster.at(site)).await;
@@ -229,7 +230,8 @@ impl Services<'_> {
         else {
             return None; // the measurement of the link reports the lost agent
         };
-        let (label, took) = (format!("{from} -> {id}:{port}"), Duration::from_nanos(took));
+        let label = format!("{from} -> {id}:{port}");
+        let took = Duration::from_nanos(took);
         Some(match how == Connect::Silent || took >= wait {
             true => confirmed(format!("{label}: no answer within {}", ms(wait))),
             false => refuted(format!(

@@ -237,7 +237,8 @@ impl Member {
                 .note(format!("its callers may have seen their connections close: {error}"));
         }
         state.termination_requested_at = Some(Instant::now());
-        let (uid, pod_grace) = (state.current.uid.clone(), state.current.grace);
+        let uid = state.current.uid.clone();
+        let pod_grace = state.current.grace;
         let time_limit =
             SETTLE_TIMEOUT + grace.map_or(pod_grace, |grace| Duration::from_secs(grace.into()));
         self.wait_until_gone(state, time_limit, &uid).await

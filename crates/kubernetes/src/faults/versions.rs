@@ -66,7 +66,8 @@ pub(crate) struct Rollouts<'a> {
 impl Rollouts<'_> {
     fn template<'a>(&'a self, member: &'a Member) -> Option<Template<'a>> {
         let ControllerId { kind, name, .. } = member.origin.controller.as_ref()?;
-        let (cluster, run) = (self.context.cluster_of(member), &self.context.options.run);
+        let cluster = self.context.cluster_of(member);
+        let run = &self.context.options.run;
         Some(Template { cluster, kind: *kind, name, run })
     }
 
@@ -167,8 +168,8 @@ impl Rollouts<'_> {
             .for_each(|node| node.is_replaced.store(true, Ordering::Release));
         changes.is_version_unknown = true; // a failed request may have had an effect
         if !version.is_original() {
-            let (release, old_image) =
-                (version.combined(), member.current.borrow().version.image.clone());
+            let release = version.combined();
+            let old_image = member.current.borrow().version.image.clone();
             let deploy =
                 Deploy { release: release.clone(), old_image, is_active: false, reversion: None };
             self.deploys.lock().extend(member.origin.controller.clone().map(|id| (id, deploy)));
@@ -187,7 +188,8 @@ impl Rollouts<'_> {
                 (Rollback::NotNeeded | Rollback::Started, None) => {}
             }
         }
-        (changes.version, changes.is_version_unknown) = (version.clone(), false);
+        changes.version = version.clone();
+        changes.is_version_unknown = false;
         Ok(())
     }
 
@@ -204,7 +206,8 @@ impl Rollouts<'_> {
             .filter(has_version)
             .filter_map(|member| member.origin.controller.as_ref());
         let describe = |ControllerId { site, kind, name }: &ControllerId| {
-            let (resource, namespace) = (kind.plural(), &site.namespace);
+            let resource = kind.plural();
+            let namespace = &site.namespace;
             format!(
                 "pods of {name} still run the drill's version; see kubectl --namespace \
                  {namespace} rollout history {resource}/{name}"
@@ -228,7 +231,9 @@ impl Rollouts<'_> {
         let is_new = !self.requested_version(member).await.is_original();
         let labels = selector(&template.read().await.map_err(other)?);
         let timeout = self.context.options.ready_timeout;
-        let (mut progress, mut changed_at, mut waiting) = (vec![], Instant::now(), BTreeMap::new());
+        let mut progress = vec![];
+        let mut changed_at = Instant::now();
+        let mut waiting = BTreeMap::new();
         loop {
             sleep(POLL_INTERVAL).await;
             if let Some(reversion) = self.reversion(member).await {
@@ -297,8 +302,8 @@ impl Rollouts<'_> {
         pod: &PodState,
         waited: Duration,
     ) -> Result<(), RolloutError> {
-        let (mut reason, is_created) =
-            (pod.container.reason.to_string(), !pod.version.digest.is_empty());
+        let mut reason = pod.container.reason.to_string();
+        let is_created = !pod.version.digest.is_empty();
         let is_starting = !is_created
             && ["ContainerCreating", "PodInitializing"].iter().any(|word| reason.contains(word));
         if is_starting {
@@ -332,7 +337,8 @@ impl Rollouts<'_> {
             .as_ref()
             .filter(|_| pod.container.restarts == 0)
             .unwrap_or(&pod.container);
-        let (name, previous) = (&container.name, container.running && container.restarts > 0);
+        let name = &container.name;
+        let previous = container.running && container.restarts > 0;
         let params = LogParams {
             container: Some(name.clone()),
             tail_lines: Some(LOG_LINES),
@@ -378,8 +384,8 @@ impl Rollouts<'_> {
 
     /// Reads the image of a node, in a drill with deploys.
     pub async fn prove_version(&self, member: &Member) -> Option<Measurement> {
-        let (version, pod) =
-            (self.requested_version(member).await, member.current.borrow().clone());
+        let version = self.requested_version(member).await;
+        let pod = member.current.borrow().clone();
         let has_deploys = self.context.options.upcoming.iter().any(|c| !c.version.is_original());
         if !has_deploys
             || member.is_replaced.load(Ordering::Acquire)
@@ -387,7 +393,8 @@ impl Rollouts<'_> {
         {
             return None;
         }
-        let (image, digest) = (&pod.version.image, short_digest(&pod.version.digest));
+        let image = &pod.version.image;
+        let digest = short_digest(&pod.version.digest);
         let text = format!(
             "pod {} runs {}",
             pod.pod,

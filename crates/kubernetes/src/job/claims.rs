@@ -34,7 +34,8 @@ pub async fn claims(which: &Which) -> Result<(Vec<Claim>, Vec<String>), Refused>
     let all = api.list(&ListParams::default()).await.map_err(|error| {
         Refused::because(format!("cannot list the CronJobs: {}", ApiError::from(error)))
     })?;
-    let (mut claims, mut without) = (BTreeMap::new(), vec![]);
+    let mut claims = BTreeMap::new();
+    let mut without = vec![];
     for job in all {
         let template = &job.data["spec"]["jobTemplate"]["spec"]["template"];
         if template["metadata"]["labels"][RUN_LABEL].is_null() {

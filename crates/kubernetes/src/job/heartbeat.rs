@@ -30,7 +30,8 @@ pub(crate) async fn send(pods: Api<Pod>, pod: String) {
 async fn stream(pods: &Api<Pod>, pod: &str) -> Option<()> {
     let params = AttachParams::default().stdin(true).stdout(true).stderr(false);
     let mut process = pods.exec(pod, ["/firedrill", "in-pod-heartbeat"], &params).await.ok()?;
-    let (mut input, mut output) = (process.stdin()?, process.stdout()?);
+    let mut input = process.stdin()?;
+    let mut output = process.stdout()?;
     loop {
         let beat = async {
             input.write_all(b"\n").await?;

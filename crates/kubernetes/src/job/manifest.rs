@@ -335,7 +335,8 @@ mod tests {
     #[test]
     fn only_pods_of_a_schedule_learn_their_time() {
         let variables = |schedule: &str| -> Vec<serde_json::Value> {
-            let (schedule, time_zone) = (schedule.into(), Some("Europe/Berlin".into()));
+            let schedule = schedule.into();
+            let time_zone = Some("Europe/Berlin".into());
             let text = cron_job(&DrillManifest { schedule, time_zone, ..drill("name: x\n") });
             let pod = &objects(&text)[1]["spec"]["jobTemplate"]["spec"]["template"]["spec"];
             let all = pod["containers"][0]["env"].as_array().unwrap();

@@ -80,11 +80,9 @@ pub struct Output<'a> {
 fn required_permissions(secrets: bool) -> Vec<Permission> {
     let permission =
         |verb, group, resource, purpose: &str| Permission::new(verb, group, resource, purpose);
-    let (start, watch, remove) = (
-        "to start the drill",
-        "to watch the drill and bring its record back",
-        "to remove it again",
-    );
+    let start = "to start the drill";
+    let watch = "to watch the drill and bring its record back";
+    let remove = "to remove it again";
     let mut permissions = vec![
         permission("create", "batch", "jobs", start),
         permission("create", "", "configmaps", start),
@@ -118,13 +116,14 @@ impl Job {
         let permissions = required_permissions(!drill.secrets.is_empty());
         let missing = missing_permissions(&cluster, &permissions).await?;
         if !missing.is_empty() {
-            let (roles, namespace) =
-                (roles(&permissions, ROLE, &which.namespace), which.namespace.clone());
+            let roles = roles(&permissions, ROLE, &which.namespace);
+            let namespace = which.namespace.clone();
             return Err(SetupError::MissingJobPermissions { missing, namespace, roles }.into());
         }
         match cluster.accounts().get(account).await {
             Err(e) if is_missing(&e) => {
-                let (account, namespace) = (account.into(), which.namespace.clone());
+                let account = account.into();
+                let namespace = which.namespace.clone();
                 return Err(SetupError::NoServiceAccount { account, namespace }.into());
             }
             // Without the permission to read service accounts, continue. If the account does not exist, the cluster
@@ -136,7 +135,8 @@ impl Job {
             objects(drill, &name, account, limit, lease).map_err(JobStartError::Manifest)?;
         let created = cluster.jobs().create(&PostParams::default(), &job).await;
         let created = created.map_err(|e| not_created("job", &name, e))?;
-        let (pod, deadline) = (String::new(), Instant::now() + limit);
+        let pod = String::new();
+        let deadline = Instant::now() + limit;
         let has_secret = !drill.secrets.is_empty();
         let mut started = Job { cluster, name, pod, deadline, has_secret, created };
         match started.create_objects(scenario, &drill.secrets).await {
@@ -177,7 +177,8 @@ impl Job {
 
     /// Waits until the cluster creates the pods of a Job, and returns their names.
     async fn wait_for_pods(&self, name: &str, count: usize) -> Result<Vec<String>, JobStartError> {
-        let (started_at, api) = (Instant::now(), self.cluster.pods());
+        let started_at = Instant::now();
+        let api = self.cluster.pods();
         let params = ListParams::default().labels(&format!("{JOB_LABEL}={name}"));
         while started_at.elapsed() < POD_CREATION_TIMEOUT {
             let pods = retry_request(JobError::ListPods, started_at + POD_CREATION_TIMEOUT, || {
@@ -238,9 +239,11 @@ impl Job {
             let process =
                 self.cluster.pods().exec(&self.pod, command.iter().copied(), &params).await;
             let mut process = process.map_err(|e| ExecError::Api(e.into()))?;
-            let (mut out, mut error_output) = (vec![], String::new());
+            let mut out = vec![];
+            let mut error_output = String::new();
             let status = process.take_status();
-            let (stdout, stderr) = (process.stdout(), process.stderr());
+            let stdout = process.stdout();
+            let stderr = process.stderr();
             let (Some(mut stdout), Some(mut stderr)) = (stdout, stderr) else {
                 return Err(ExecError::NoStreams);
             };
@@ -292,7 +295,8 @@ impl Job {
 
     /// Removes all objects of the drill.
     pub async fn remove(&self) -> Result<(), JobError> {
-        let (name, deadline) = (&self.name, Instant::now() + REMOVAL_TIMEOUT);
+        let name = &self.name;
+        let deadline = Instant::now() + REMOVAL_TIMEOUT;
         let secrets = self.has_secret.then(|| (self.cluster.secrets(), DeleteParams::default()));
         let others = [
             (self.cluster.jobs(), DeleteParams::background()),
@@ -317,7 +321,8 @@ impl Job {
 
     /// Describes the Job and the commands to inspect and remove it. Returns `None` if its pod is gone.
     pub async fn describe_leftovers(&self) -> Option<String> {
-        let (name, pod) = (&self.name, &self.pod);
+        let name = &self.name;
+        let pod = &self.pod;
         let response = timeout(REQUEST_TIMEOUT, self.cluster.pods().get(pod)).await;
         if matches!(response, Ok(Err(e)) if is_missing(&e)) {
             return None;
@@ -335,7 +340,8 @@ impl Job {
     }
 
     fn removal_command(&self) -> String {
-        let (name, namespace) = (&self.name, self.cluster.namespace());
+        let name = &self.name;
+        let namespace = self.cluster.namespace();
         let secret = if self.has_secret { ",secret" } else { "" };
         format!("kubectl --namespace {namespace} delete job,configmap{secret} {name}")
     }
@@ -356,7 +362,8 @@ impl Output<'_> {
             let stream = timeout(REQUEST_TIMEOUT, api.log_stream(&self.job.pod, &params)).await;
             let is_complete = match stream {
                 Ok(Ok(stream)) => {
-                    let (mut lines, mut number) = (stream.lines(), 0);
+                    let mut lines = stream.lines();
+                    let mut number = 0;
                     loop {
                         match timeout(LOG_IDLE_TIMEOUT, lines.try_next()).await {
                             Ok(Ok(Some(text))) => {

@@ -33,8 +33,8 @@ pub(crate) fn notify(
     runtime::spawn(async move {
         let replicas = autoscalers::replicas(&cluster, &workload).await.ok().flatten();
         if replicas.is_some_and(|replicas| replicas as usize <= remaining) {
-            (notices[death].kind, notices[death].exit) =
-                (NodeEventKind::Ended("scaled down".into()), None);
+            notices[death].kind = NodeEventKind::Ended("scaled down".into());
+            notices[death].exit = None;
         }
         send(notices);
     });
@@ -80,8 +80,9 @@ async fn group_size(
         active().filter(|pod| is_counted(pod)).count() as u32
     };
     let mut size = GroupSize::default();
-    (size.created, size.scheduled, size.ready) =
-        (count(&|_| true), count(&|pod| pod.is_scheduled), count(&|pod| pod.is_ready));
+    size.created = count(&|_| true);
+    size.scheduled = count(&|pod| pod.is_scheduled);
+    size.ready = count(&|pod| pod.is_ready);
     size.terminating = pods.len() as u32 - size.created;
     if !options.scaled_groups.contains(name) {
         return Ok(size);

@@ -356,12 +356,14 @@ mod tests {
     async fn crashed_process_does_not_run_although_the_cluster_still_reports_it() {
         let running_pod = |id: &str| {
             let mut running_pod = PodState { uid: "u".into(), ..PodState::default() };
-            (running_pod.container.id, running_pod.container.running) = (id.into(), true);
+            running_pod.container.id = id.into();
+            running_pod.container.running = true;
             running_pod
         };
         let member = Member::new("a".into(), "z".into(), running_pod("first"));
         let mut state = member.state.lock().await;
-        (state.life, state.affected_pod) = (Life::Crashed, running_pod("first"));
+        state.life = Life::Crashed;
+        state.affected_pod = running_pod("first");
         member.refresh(&mut state);
         assert!(!state.current.container.running);
         member.current.send_replace(running_pod("second"));

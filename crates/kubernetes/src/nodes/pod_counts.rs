@@ -40,7 +40,8 @@ impl PodCounts {
         pod: &Pod,
         state: &PodState,
     ) -> Option<(Workload, usize)> {
-        let (groups, mut all) = (pods.groups_of(pod), self.pods.lock());
+        let groups = pods.groups_of(pod);
+        let mut all = self.pods.lock();
         let before = all.remove(&state.uid);
         let mut owners = pod.metadata.owner_references.iter().flatten();
         let owner =
@@ -55,8 +56,10 @@ impl PodCounts {
         if (!has_ended(pod) || pod.metadata.deletion_timestamp.is_some())
             && (pods.is_member(pod) || !groups.is_empty())
         {
-            let (is_scheduled, is_ready) = (!state.machine.is_empty(), state.ready);
-            let (workload, pending_reason) = (workload(pod), pending_reason(pod));
+            let is_scheduled = !state.machine.is_empty();
+            let is_ready = state.ready;
+            let workload = workload(pod);
+            let pending_reason = pending_reason(pod);
             all.insert(
                 state.uid.clone(),
                 CountedPod {

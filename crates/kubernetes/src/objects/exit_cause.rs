@@ -33,7 +33,8 @@ impl ExitCauses {
 
     /// Call this before pausing a container.
     pub fn record_pause(&mut self, container: &str) {
-        (self.paused_id, self.restart_deadline) = (container.to_string(), None);
+        self.paused_id = container.to_string();
+        self.restart_deadline = None;
     }
 
     /// Call this before continuing the container. `restart_deadline` is when it will have ended if the cluster sent
@@ -92,7 +93,8 @@ mod tests {
 
     #[test]
     fn only_the_killed_process_counts_as_ended() {
-        let (mut causes, died) = (ExitCauses::default(), NodeEventKind::Died("signal 9".into()));
+        let mut causes = ExitCauses::default();
+        let died = NodeEventKind::Died("signal 9".into());
         let [first, second, third] = ["c1", "c2", "c3"].map(|id| state("p1", id));
         assert_eq!(classify_now(&causes, &first, &second), died);
         causes.expect_termination("c1");
@@ -115,7 +117,8 @@ mod tests {
     #[test]
     fn restart_after_a_pause_is_not_a_death() {
         let mut causes = ExitCauses::default();
-        let (paused_id, next) = (state("p1", "c1"), state("p1", "c2"));
+        let paused_id = state("p1", "c1");
+        let next = state("p1", "c2");
         let restarted = NodeEventKind::Noticed(Noticed::Restarted("signal 9".into()));
         causes.record_pause("c1");
         assert_eq!(classify_now(&causes, &paused_id, &next), restarted);

@@ -19,7 +19,8 @@ fn meets(requirement: &str, labels: &BTreeMap<String, String>) -> bool {
     }
     let key_end = requirement.find(|c: char| c.is_whitespace() || "=!<>".contains(c));
     let (key, rest) = requirement.split_at(key_end.unwrap_or(requirement.len()));
-    let (found, rest) = (labels.get(key).cloned(), rest.trim());
+    let found = labels.get(key).cloned();
+    let rest = rest.trim();
     let is_among = |values: &str| {
         let mut values = values.trim().trim_matches(['(', ')']).split(',');
         values.any(|value| Some(value.trim()) == found.as_deref())

@@ -257,8 +257,8 @@ pub(crate) fn pending_reason(pod: &Pod) -> Option<String> {
 
 /// Reads the state of a pod. `container` is the name from the scenario of the container that runs the node's process.
 pub(crate) fn read_state(pod: &Pod, container: Option<&str>) -> PodState {
-    let (spec, status) =
-        (pod.spec.clone().unwrap_or_default(), pod.status.clone().unwrap_or_default());
+    let spec = pod.spec.clone().unwrap_or_default();
+    let status = pod.status.clone().unwrap_or_default();
     let name = main_container(pod, container, &[]).unwrap_or_default();
     let statuses = status.container_statuses.unwrap_or_default();
     let found = statuses.iter().find(|status| status.name == name);

@@ -119,7 +119,8 @@ impl RelayKeeper {
     }
 
     fn register_relay(&self, zone: &str, RelayPod { pod, address, .. }: &RelayPod) {
-        let (pod, address) = (pod.clone(), address.clone());
+        let pod = pod.clone();
+        let address = address.clone();
         let relay = Relay { pod, address, is_responsive: true, alive_at: Instant::now() };
         self.routing.relays.by_zone.lock().insert(zone.into(), relay);
     }
@@ -157,7 +158,8 @@ impl RelayKeeper {
 
     /// Measures the delays of a relay, which also renews its lease. Returns when the relay is lost.
     async fn ping(&self, zone: &str, relay: &mut RelayPod) -> Option<()> {
-        let (relays, mut fastest) = (&self.routing.relays, Duration::MAX);
+        let relays = &self.routing.relays;
+        let mut fastest = Duration::MAX;
         loop {
             let sent_at = Instant::now();
             relay.control.write_u8(0).await.ok()?;
@@ -206,7 +208,8 @@ impl RelayKeeper {
     }
 
     async fn extend_deadlines(self: Arc<Self>) {
-        let (api, params) = (self.context.cluster.jobs(), PatchParams::default());
+        let api = self.context.cluster.jobs();
+        let params = PatchParams::default();
         loop {
             sleep(JOB_LEASE / 6).await;
             let jobs = self.routing.relays.jobs.lock().clone();

@@ -78,12 +78,14 @@ pub(crate) async fn start_relay(
         .map_err(ApiError::from)?;
     let pod = wait_for_relay(context, &job).await?;
     let ports = [("client".into(), CLIENT_PORT), ("control".into(), CONTROL_PORT)].into();
-    let (mut addresses, mut forwards) = (pod_endpoints(&pod, &ports), None);
+    let mut addresses = pod_endpoints(&pod, &ports);
+    let mut forwards = None;
     if context.options.forwarded {
         let state = watch::Sender::new(pod.clone());
         let open = Forwards::open(&context.cluster.pods(), &ports, &state, &context.silence);
         let open = open.map_err(|_| RelayError::Unreachable)?;
-        (addresses, forwards) = (open.endpoints(), Some((open, state)));
+        addresses = open.endpoints();
+        forwards = Some((open, state));
     }
     let [address, control] =
         ["client", "control"].map(|port| addresses.get(port).cloned().unwrap_or_default());
@@ -158,8 +160,8 @@ fn relay_job(
 
 /// Waits until the pod of a Job is ready.
 async fn wait_for_relay(context: &Context, job: &str) -> Result<PodState, RelayError> {
-    let (params, started_at) =
-        (ListParams::default().labels(&format!("{RELAY_LABEL}={job}")), Instant::now());
+    let params = ListParams::default().labels(&format!("{RELAY_LABEL}={job}"));
+    let started_at = Instant::now();
     loop {
         let pods = context.cluster.pods().list(&params).await.map_err(ApiError::from)?;
         if let Some(pod) = pods.items.first() {
@@ -185,7 +187,8 @@ async fn greet(address: &str) -> Option<(BufReader<TcpStream>, Reach)> {
     let attempt = || async {
         let stream = timeout(LISTEN_TIMEOUT, TcpStream::connect(address)).await.ok()?.ok()?;
         stream.set_nodelay(true).ok()?;
-        let (mut stream, mut line) = (BufReader::new(stream), String::new());
+        let mut stream = BufReader::new(stream);
+        let mut line = String::new();
         timeout(GREETING_TIMEOUT, stream.read_line(&mut line)).await.ok()?.ok()?;
         Some((stream, serde_json::from_str::<Reach>(&line).ok()?))
     };

@@ -22,7 +22,8 @@ pub fn first_expiry(
         else {
             break;
         };
-        (first, current) = (first.min((issuer.expires_at, true)), issuer);
+        first = first.min((issuer.expires_at, true));
+        current = issuer;
     }
     Some(first)
 }

@@ -123,8 +123,8 @@ impl Encryption {
 impl Probe for Encryption {
     fn sample(&self) -> BoxFuture<'_, Result<Reading, Error>> {
         Box::pin(async {
-            let (nodes, is_faulted) =
-                (&self.options.nodes, || self.active_faults.load(Relaxed) > 0);
+            let nodes = &self.options.nodes;
+            let is_faulted = || self.active_faults.load(Relaxed) > 0;
             let was_faulted = is_faulted();
             let deadline = Instant::now() + self.options.timeout;
             // A node may accept connections shortly before it answers.

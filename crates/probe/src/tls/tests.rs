@@ -86,7 +86,8 @@ async fn refusal_counts_only_in_the_protocol_of_the_port() {
     const SAME_PAGE: (&[u8], &[u8]) =
         (b"GET", b"HTTP/1.1 308 Moved\r\nLocation: https://shop/firedrill-check\r\n\r\n");
     const REDIRECT: Script = &[SAME_PAGE];
-    let (passes, is_plain) = ("passes None", "fails: accepts clients without TLS");
+    let passes = "passes None";
+    let is_plain = "fails: accepts clients without TLS";
     let rows: [(Option<Script>, Script, &str); 12] = [
         (Some(MONGO), &[BROWSER], passes),
         (Some(MONGO), MONGO, is_plain),

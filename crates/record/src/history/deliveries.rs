@@ -302,7 +302,8 @@ impl Subscriptions {
             }
             Entry::Acknowledged(messages) => self.acknowledged.extend(messages),
             Entry::Newcomer { key, server } => {
-                let (role, server) = (Role::Newcomer, Some(server));
+                let role = Role::Newcomer;
+                let server = Some(server);
                 self.additional.push(Subscriber { key, role, server, ..Subscriber::default() });
             }
             Entry::Additional { key, role } => {
@@ -367,7 +368,8 @@ mod tests {
     #[test]
     fn file_without_one_of_its_lines_is_not_drained() {
         let folder = tempfile::tempdir().unwrap();
-        let (history, path) = (folder.path().join("h"), folder.path().join(DELIVERIES_FILE));
+        let history = folder.path().join("h");
+        let path = folder.path().join(DELIVERIES_FILE);
         assert_eq!(Subscriptions::read(&history).unwrap(), None);
         let mut writer = Writer::new(folder.path());
         for entry in [

@@ -211,8 +211,8 @@ impl Record {
     pub fn probe_samples(&self) -> impl Iterator<Item = &Sample> + Clone {
         use Detail::{Age, Diagnosis, Lag, MinLag, Refresh, Stall, Unguarded};
         let details = [Lag, MinLag, Refresh, Age, Diagnosis, Unguarded, Stall];
-        let (delays, rates) =
-            ([Sample::SATURATION, Sample::CLIENT_DELAY], [RateCurve::CORNER, RateCurve::FACTOR]);
+        let delays = [Sample::SATURATION, Sample::CLIENT_DELAY];
+        let rates = [RateCurve::CORNER, RateCurve::FACTOR];
         let marks = [END_OF_PLAN, KEPT_DOWN, NEW_USER, WATCH];
         self.samples.iter().filter(move |Sample { probe, .. }| {
             delays.iter().chain(&rates).chain(&marks).all(|name| name != probe)

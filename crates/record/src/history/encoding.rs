@@ -72,7 +72,8 @@ mod tests {
             "\u{feff}".encode_utf16().chain(text.encode_utf16()).flat_map(unit).collect()
         };
         let marked = ["\u{feff}", text].concat().into_bytes();
-        let (little, big) = (utf16(u16::to_le_bytes), utf16(u16::to_be_bytes));
+        let little = utf16(u16::to_le_bytes);
+        let big = utf16(u16::to_be_bytes);
         for bytes in [text.as_bytes(), &marked, &little, &big, &little[2..], &big[2..]] {
             assert_eq!(read_bytes(bytes).unwrap(), text, "{bytes:?}");
         }

@@ -360,7 +360,8 @@ fn parse_rest(
         why: message::sanitize(&why),
     };
     let mut shared = Shared::default();
-    let (mut text, mut number) = (vec![], 0);
+    let mut text = vec![];
+    let mut number = 0;
     loop {
         text.clear();
         let n = input
@@ -511,7 +512,8 @@ fn returns(record: &mut Record, shared: &mut Shared, line: Return) -> Result<(),
         return Err(format!("operation {id} returns twice"));
     }
     if t < operation.invoked {
-        let (end, begun) = (t.0, operation.invoked.0);
+        let end = t.0;
+        let begun = operation.invoked.0;
         return Err(format!("operation {id} returns at {end}, before its call at {begun}"));
     }
     operation.returned = Some(t);

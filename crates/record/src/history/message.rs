@@ -33,7 +33,8 @@ const NUMBER_TYPES: [(&str, &str); 3] = [
 
 /// Formats a JSON error without its line number, which the caller adds.
 pub(super) fn from_json(e: &serde_json::Error) -> String {
-    let (message, column) = (e.to_string(), e.column());
+    let message = e.to_string();
+    let column = e.column();
     let place = format!(" at line {} column {column}", e.line());
     let message = match message.strip_suffix(&place) {
         Some(bare) => format!("{bare}, at column {column}"),

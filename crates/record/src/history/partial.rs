@@ -13,7 +13,8 @@ pub(super) fn read(path: &Path, error: &HistoryError) -> Option<Record> {
         HistoryError::Format { line, .. } => line.saturating_sub(1),
         _ => usize::MAX,
     };
-    let (mut input, mut text) = (open(path).ok()?, vec![]);
+    let mut input = open(path).ok()?;
+    let mut text = vec![];
     for _ in 0..intact {
         if !matches!(input.read_until(b'\n', &mut text), Ok(1..)) {
             break;

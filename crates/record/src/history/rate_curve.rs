@@ -61,7 +61,8 @@ impl RateCurve {
 
     /// The same curve, with its rate multiplied from this time on. `None`: the factor is not positive.
     pub fn multiplied(&self, from: Time, factor: f64) -> Option<RateCurve> {
-        let (rate, before) = (self.at(from), self.corners().take_while(|(at, _)| *at <= from));
+        let rate = self.at(from);
+        let before = self.corners().take_while(|(at, _)| *at <= from);
         let after =
             self.corners().skip_while(|(at, _)| *at <= from).map(|(at, rate)| (at, rate * factor));
         RateCurve::new(before.chain([(from, rate), (from, rate * factor)]).chain(after))

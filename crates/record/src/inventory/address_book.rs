@@ -376,7 +376,8 @@ mod tests {
 
     #[test]
     fn clones_see_the_new_address_of_a_node() {
-        let (book, n1) = (book(), NodeId::new("n1"));
+        let book = book();
+        let n1 = NodeId::new("n1");
         let reader = book.clone();
         assert!(book.write(&n1, at("c:1")));
         assert_eq!(reader.endpoint(&n1, "client").as_deref(), Some("c:1"));
@@ -389,7 +390,8 @@ mod tests {
 
     #[test]
     fn withdrawn_node_has_no_address_until_it_is_written_again() {
-        let (book, n1) = (book(), NodeId::new("n1"));
+        let book = book();
+        let n1 = NodeId::new("n1");
         book.withdraw(&n1);
         assert_eq!((book.endpoint(&n1, "client"), book.endpoints(&n1)), (None, Endpoints::new()));
         assert_eq!(book.owner("client", "a:1"), Some(n1.clone()));
@@ -399,7 +401,8 @@ mod tests {
 
     #[test]
     fn direct_client_reaches_a_node_without_a_route() {
-        let (book, n1) = (book(), NodeId::new("n1"));
+        let book = book();
+        let n1 = NodeId::new("n1");
         let direct = book.direct().view(None, "client");
         book.withdraw(&n1);
         assert_eq!(direct.endpoint(&n1, "client"), None, "the target has no other address");
@@ -409,7 +412,9 @@ mod tests {
 
     #[test]
     fn address_belongs_to_the_last_node_that_received_it() {
-        let (book, n1, n2) = (book(), NodeId::new("n1"), NodeId::new("n2"));
+        let book = book();
+        let n1 = NodeId::new("n1");
+        let n2 = NodeId::new("n2");
         // n2 returns first and receives the former address of n1.
         book.write(&n2, at("a:1"));
         assert_eq!(book.endpoint(&n1, "client"), None);
@@ -421,7 +426,8 @@ mod tests {
 
     #[test]
     fn internal_address_identifies_its_node() {
-        let (book, n1) = (book(), NodeId::new("n1"));
+        let book = book();
+        let n1 = NodeId::new("n1");
         book.write_inner(&n1, "client", "inner:1".into());
         assert_eq!(book.owner("client", "inner:1"), Some(n1.clone()));
         assert_eq!(book.endpoint(&n1, "client").as_deref(), Some("a:1"), "clients use theirs");
@@ -429,7 +435,9 @@ mod tests {
 
     #[test]
     fn location_identifies_its_node_until_the_node_moves() {
-        let (book, n1, n2) = (book(), NodeId::new("n1"), NodeId::new("n2"));
+        let book = book();
+        let n1 = NodeId::new("n1");
+        let n2 = NodeId::new("n2");
         let at = |host: u8| {
             let published = [(1, format!("host:{host}"))].into();
             Location::new(

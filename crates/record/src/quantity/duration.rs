@@ -40,7 +40,8 @@ pub fn parse_duration(text: &str) -> Option<Duration> {
         total = total.checked_add(amount(number, unit(name)?)?)?;
         rest = after.trim_start();
     }
-    let (seconds, nanoseconds) = (total / u128::from(SECOND), total % u128::from(SECOND));
+    let seconds = total / u128::from(SECOND);
+    let nanoseconds = total % u128::from(SECOND);
     let parsed = Duration::new(u64::try_from(seconds).ok()?, u32::try_from(nanoseconds).ok()?);
     (!text.trim().is_empty()).then_some(parsed)
 }

@@ -48,7 +48,8 @@ impl Rate {
         let per = text.split_once('/').or_else(|| text.split_once(" per "));
         let (number, seconds) = match per {
             Some((number, interval)) => {
-                let (number, interval) = (number.trim_end(), interval.trim());
+                let number = number.trim_end();
+                let interval = interval.trim();
                 let counted = COUNTED.iter().find_map(|name| number.strip_suffix(name));
                 let (_, seconds) = INTERVALS.iter().find(|(names, _)| names.contains(&interval))?;
                 (counted.unwrap_or(number), *seconds)
@@ -77,10 +78,12 @@ impl fmt::Display for Rate {
 
 static RATE_PATTERN: LazyLock<String> = LazyLock::new(|| {
     let up_to = |seconds: u32| notation::up_to(u128::from(RATE_MAX) * u128::from(seconds), 1);
-    let (counted, per) = (notation::any_case_of(COUNTED), notation::any_case_of(&["per"]));
+    let counted = notation::any_case_of(COUNTED);
+    let per = notation::any_case_of(&["per"]);
     let mut all = vec![format!("{}\\s*{}?", up_to(1), notation::any_case_of(PER_SECOND))];
     all.extend(INTERVALS.iter().map(|(names, seconds)| {
-        let (number, interval) = (up_to(*seconds), notation::any_case_of(names));
+        let number = up_to(*seconds);
+        let interval = notation::any_case_of(names);
         format!("{number}\\s*{counted}?\\s*(/| {per} )\\s*{interval}")
     }));
     all.join("|")

@@ -45,7 +45,8 @@ fn parse(result: &'static str, section: &'static str) -> Option<Entry> {
     let (meaning, rest) = rest.split_once("\nCauses:")?;
     let (causes, next) = rest.split_once("\nNext:")?;
     let join = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
-    let (code, meaning) = (code.trim(), meaning.trim());
+    let code = code.trim();
+    let meaning = meaning.trim();
     Some(Entry { code, result, meaning, causes: join(causes), next: join(next) })
 }
 

@@ -78,7 +78,8 @@ fn fault(page: Page, fault: &FaultReport) -> Value {
     };
     let changes = page.run.iter().flat_map(|run| &run.changes).filter(|c| c.fault == fault.id);
     let planned = if page.report.load_began_s.is_some() { instant } else { length };
-    let (at, length) = (planned(fault.planned_at_s), length(fault.planned_for_s));
+    let at = planned(fault.planned_at_s);
+    let length = length(fault.planned_for_s);
     json!({
         "number": fault.id + 1,
         "what": fault.what,

@@ -147,7 +147,8 @@ fn ticks(values: impl Iterator<Item = f64> + Clone, style: Style) -> Vec<f64> {
 
 /// Steps at these depths. A missing value interrupts the line.
 fn path(depths: impl Iterator<Item = Option<f64>>, is_area: bool) -> String {
-    let (mut path, mut last) = (String::new(), None);
+    let mut path = String::new();
+    let mut last = None;
     for (x, depth) in depths.chain([None]).enumerate() {
         let _ = match (last, depth) {
             _ if last == depth => Ok(()),

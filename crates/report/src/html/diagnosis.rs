@@ -122,7 +122,8 @@ pub(super) fn marks(axis: &Axis, diagnosis: &Diagnosis) -> Vec<Bar> {
             Some(Severity::Warning) => "logged orange",
             _ => "logged grey",
         };
-        let (at, text) = (first.at.as_secs_f64(), shorten::text(title, 160));
+        let at = first.at.as_secs_f64();
+        let text = shorten::text(title, 160);
         Bar {
             text: String::new(),
             ..Bar::new(axis, (at, at), kind, &format!("{}: {text}", first.node))

@@ -41,7 +41,8 @@ pub(super) struct Caption {
 
 impl Bar {
     pub fn new(axis: &Axis, (from, to): (f64, f64), kind: &'static str, text: &str) -> Bar {
-        let (left, to) = (axis.position(from), to.min(axis.end()));
+        let left = axis.position(from);
+        let to = to.min(axis.end());
         let width = ((axis.position(to) - left).max(0.0) * 1e4).round() / 1e4;
         let title = match to > from {
             true => format!("{text}: {} to {}", instant(from.max(axis.from)), instant(to)),
@@ -54,8 +55,10 @@ impl Bar {
 impl Lane {
     pub fn new(label: impl Into<String>, mut bars: Vec<Bar>) -> Lane {
         if let Some(first) = bars.get(BARS_MAX) {
-            let (left, text) = (first.left, "too many changes to draw".to_string());
-            let (width, title) = (100.0 - left, text.clone());
+            let left = first.left;
+            let text = "too many changes to draw".to_string();
+            let width = 100.0 - left;
+            let title = text.clone();
             bars.truncate(BARS_MAX);
             bars.push(Bar { left, width, kind: "unknown", text, title, caption: None });
         }

@@ -97,7 +97,8 @@ pub struct Page<'a> {
 /// Renders the page of a run.
 pub fn page(page: Page) -> Result<String, ReportError> {
     let _clock = page.report.clock();
-    let (mut text, diagnosed) = (String::new(), page.run.zip(page.diagnosis));
+    let mut text = String::new();
+    let diagnosed = page.run.zip(page.diagnosis);
     for limit in LIST_LIMITS {
         let context = json!({
             "report": page.report,

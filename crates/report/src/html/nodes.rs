@@ -91,7 +91,8 @@ fn lane(axis: &Axis, run: &Run, node: &NodeId) -> Lane {
 
 /// A bar for each version of a node that a deploy has replaced.
 fn versions(axis: &Axis, run: &Run, node: &NodeId) -> Vec<Bar> {
-    let (mut starts, mut deployed) = (vec![], 0);
+    let mut starts = vec![];
+    let mut deployed = 0;
     for step in run.deploys.iter().filter(|step| step.node() == Some(node)) {
         deployed += if step.is_rollback { -1 } else { 1 };
         let name = match &step.fact {

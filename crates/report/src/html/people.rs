@@ -16,9 +16,10 @@ pub(super) fn responses(run: &Run) -> Vec<Value> {
     let seconds = |time: Option<Duration>| time.map(|time| format!("{:.1} s", time.as_secs_f64()));
     let rows =
         run.record.faults.iter().filter(|fault| fault.injected.is_some()).filter_map(|fault| {
-            let (times, expected) = (response(run, fault), run.hypotheses.get(&fault.id));
-            let (detect, mitigate) =
-                (seconds(times.time_to_detect), seconds(times.time_to_mitigate));
+            let times = response(run, fault);
+            let expected = run.hypotheses.get(&fault.id);
+            let detect = seconds(times.time_to_detect);
+            let mitigate = seconds(times.time_to_mitigate);
             let confirmed = hypothesis_mark(run, fault.id).map(|(_, confirmed)| confirmed);
             expected.or(detect.as_ref()).or(mitigate.as_ref())?;
             Some(json!({

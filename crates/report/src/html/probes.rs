@@ -36,7 +36,8 @@ pub(super) fn rows(axis: &Axis, page: Page, run: &Run, limit: usize) -> Vec<Row>
         by_name.entry(&sample.probe).or_default().push(sample);
     }
     let hidden = by_name.len().saturating_sub(limit);
-    let (mut charts, mut lanes) = (vec![], vec![]);
+    let mut charts = vec![];
+    let mut lanes = vec![];
     for (name, samples) in by_name.into_iter().take(limit) {
         let is_alert = ALERTS.iter().any(|prefix| name.starts_with(prefix));
         let has_figures = samples.iter().any(|s| matches!(s.value, SampleValue::Number(_)));

@@ -14,7 +14,8 @@ use firedrill_record::history::runbook::{Phase, StepRecord, StepState};
 /// A lane for each step that has started.
 pub(super) fn lanes(axis: &Axis, run: &Run) -> impl Iterator<Item = Lane> {
     let lane = |step: &StepRecord| {
-        let (from, to) = (step.from?.as_secs_f64(), step.to.map_or(axis.end(), Time::as_secs_f64));
+        let from = step.from?.as_secs_f64();
+        let to = step.to.map_or(axis.end(), Time::as_secs_f64);
         let (class, remark) = match step.state {
             StepState::Failed(_) => ("problem", ", failed"),
             StepState::Done => ("teal", ""),
@@ -43,7 +44,8 @@ pub(super) fn tables(run: &Run) -> Vec<Value> {
             StepState::Failed(_) => "fail",
             _ => "skipped",
         };
-        let (from, result) = (utc(step.from), describe_state(step));
+        let from = utc(step.from);
+        let result = describe_state(step);
         json!({"step": step, "from": from, "status": status, "result": result})
     };
     let all = run.record.faults.iter().filter_map(|fault| {
@@ -54,7 +56,8 @@ pub(super) fn tables(run: &Run) -> Vec<Value> {
         let rows = Some(Vec::from_iter(steps.map(row))).filter(|rows| !rows.is_empty())?;
         let [injected, healed] = [&fault.injected, &fault.healed]
             .map(|change| utc(change.as_ref().map(|c| c.effective)));
-        let (number, what) = (fault.number(), &fault.what);
+        let number = fault.number();
+        let what = &fault.what;
         Some(json!({
             "number": number, "what": what, "from": injected, "to": healed, "rows": rows,
             "has_fence": has_fence, "has_open_way": has_open_way,

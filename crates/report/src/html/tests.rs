@@ -17,19 +17,19 @@ fn texts_of_users_and_servers_stay_text() {
     let mut record = fixtures::record();
     record.operations[2].outcome = Outcome::Fail(text.into());
     record.faults[0].what = text.into();
-    let (at, value) = (Time(3_000_000_000), SampleValue::Fails(text.into()));
+    let at = Time(3_000_000_000);
+    let value = SampleValue::Fails(text.into());
     record.samples.push(Sample { probe: text.into(), at, returned: at, value });
     let mut report = RunReport { description: text.into(), ..fixtures::failed() };
     report.cases.iter_mut().for_each(|case| case.summary = text.into());
-    let (run, mut found) = (Run::from(record), Diagnosis::default());
+    let run = Run::from(record);
+    let mut found = Diagnosis::default();
     let lines = [text, "login with p<a>ss&word-1"]
         .map(|text| Line { at: Time(11_000_000_000), text: text.as_bytes() });
     found.logs.add(text, &lines, &Search::new(&run, vec![]));
     let [value, request, answer, trace] = [text; 4].map(String::from);
-    (found.exchanges, found.trace_url) = (
-        [(2, Exchange { value, request, answer, trace })].into(),
-        Some("https://t/{trace}".into()),
-    );
+    found.exchanges = [(2, Exchange { value, request, answer, trace })].into();
+    found.trace_url = Some("https://t/{trace}".into());
     let page = render_run(&report, &run, Some(&found));
     for forbidden in ["<img src=x", "onerror=\"", "\u{1b}", "word-1"] {
         assert!(!page.contains(forbidden), "{forbidden}");
@@ -43,8 +43,8 @@ fn large_run_fits_the_limit() {
     let mut record = fixtures::record();
     let first = record.operations[2].clone();
     let operation = |id: u64| {
-        let (at, outcome) =
-            (Time(2_000_000_000 + id * 90_000_000), Outcome::Fail(format!("error {id}").into()));
+        let at = Time(2_000_000_000 + id * 90_000_000);
+        let outcome = Outcome::Fail(format!("error {id}").into());
         Operation { id, intended: at, invoked: at, outcome, ..first.clone() }
     };
     record.operations = (0..20_000).map(operation).collect();
@@ -75,19 +75,23 @@ fn frozen_run() -> Run {
     let operation = |id: u64| {
         let ms = 2_100 + id * 20;
         let returned = if (6_000..9_000).contains(&ms) { 9_001 } else { ms + 1 };
-        let (at, returned) = (Time(ms * 1_000_000), Some(Time(returned * 1_000_000)));
+        let at = Time(ms * 1_000_000);
+        let returned = Some(Time(returned * 1_000_000));
         Operation { id, intended: at, invoked: at, returned, stage: Stage::Load, ..first.clone() }
     };
     record.operations = (0..=520).map(operation).collect();
     record.header.workload.rate = "50/s".parse().unwrap();
     record.load = Some(LoadSpan { began: Time(2_100_000_000), ended: Some(Time(12_500_000_000)) });
-    (record.faults, record.dropped, record.steady) = (vec![], vec![], None);
+    record.faults = vec![];
+    record.dropped = vec![];
+    record.steady = None;
     record.into()
 }
 
 #[test]
 fn chart_shows_a_known_outage_and_no_other_drop() {
-    let (report, run) = (fixtures::passed(), frozen_run());
+    let report = fixtures::passed();
+    let run = frozen_run();
     let page =
         Page { report: &report, run: Some(&run), thresholds: &[], diagnosis: None, warnings: &[] };
     let timeline = json!(timeline::timeline(page, &run, 9, false));
@@ -136,7 +140,8 @@ fn first_screen_says_when_the_service_was_bad() {
     let mut run = frozen_run();
     run.record.dropped = vec![Time(7_000_000_000), Time(8_500_000_000)];
     let finding = firedrill_judge::Finding::new(firedrill_judge::Code::AvailabilityTooLow, "bad");
-    let (name, kind) = ("service".into(), firedrill_judge::CaseKind::Check);
+    let name = "service".into();
+    let kind = firedrill_judge::CaseKind::Check;
     let case = firedrill_judge::Case { name, kind, line: None, finding, seconds: 0.0 };
     let report =
         RunReport::judged(&run, &[], &[], None, |_| firedrill_judge::Judgement::of(vec![case]));

@@ -57,8 +57,8 @@ pub(super) fn timeline(page: Page, run: &Run, limit: usize, is_live: bool) -> Op
     rows.extend(super::sizes::rows(&axis, run, limit));
     rows.extend(probes::rows(&axis, page, run, limit));
     rows.extend(nodes::rows(&axis, run, limit));
-    let (from, origin) =
-        (LoadClock::seconds(axis.from), LoadClock::origin().map_or("drill", |_| "load"));
+    let from = LoadClock::seconds(axis.from);
+    let origin = LoadClock::origin().map_or("drill", |_| "load");
     Some(Timeline { axis, from, origin, ticks: axis.ticks(), bands, outages, rows })
 }
 

@@ -37,7 +37,8 @@ pub(super) fn split<'a>(mut lines: &'a [Line<'a>]) -> impl Iterator<Item = Entry
         let mut length = 1 + (1..lines.len()).take_while(continues).count();
         let mut title = first;
         if let Some(last) = lines.get(length).filter(|_| first.starts_with(TRACEBACK)) {
-            (title, length) = (last.text, length + 1);
+            title = last.text;
+            length = length + 1;
         }
         let (own, rest) = lines.split_at(length);
         lines = rest;

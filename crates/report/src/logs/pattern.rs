@@ -98,7 +98,8 @@ fn next_name<'a>(name: &'a [u8], word: &'a [u8]) -> &'a [u8] {
 /// A hash of the pattern of a line (FNV-1a).
 pub(super) fn hash(line: &[u8]) -> u64 {
     let add = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
-    let (mut hash, mut name) = (0xcbf2_9ce4_8422_2325, &b""[..]);
+    let mut hash = 0xcbf2_9ce4_8422_2325;
+    let mut name = &b""[..];
     for word in words(line) {
         if !is_variable(word) {
             hash = word.iter().chain(b" ").fold(hash, add);
@@ -189,12 +190,15 @@ fn is_logger(word: &str) -> bool {
 /// The level and the message of a line of log4j, Logback or Spring. The thread, the class and the context before the
 /// message would fill a line of the summary. `None`: the line has another format.
 pub(super) fn java_title(line: &str) -> Option<String> {
-    let (mut level, mut has_logger, mut rest) = (None, false, line.trim());
+    let mut level = None;
+    let mut has_logger = false;
+    let mut rest = line.trim();
     // Kafka's own format has the class at the end.
     if let Some((start, end)) = rest.rsplit_once(" (")
         && end.strip_suffix(')').is_some_and(is_logger)
     {
-        (rest, has_logger) = (start, true);
+        rest = start;
+        has_logger = true;
     }
     loop {
         let is_bracket = rest.starts_with('[');

@@ -90,8 +90,10 @@ impl Confluence {
         };
         body["title"] = json!(title);
         if let Some(page) = page {
-            let (id, version) = (id_of(&page)?, page["version"]["number"].as_u64().unwrap_or(0));
-            (body["id"], body["version"]) = (json!(id), json!({"number": version + 1}));
+            let id = id_of(&page)?;
+            let version = page["version"]["number"].as_u64().unwrap_or(0);
+            body["id"] = json!(id);
+            body["version"] = json!({"number": version + 1});
             let request = Request::json(format!("{path}/{id}"), body.to_string());
             let request = Request { method: Method::Put, ..request };
             return space.session.call("update the page", request, false).await.map(|_| id);

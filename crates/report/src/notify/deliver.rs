@@ -39,7 +39,8 @@ struct Task {
 impl Outbox {
     /// Starts a task for each receiver.
     pub fn start(deliveries: Vec<Delivery>) -> Outbox {
-        let (mut queues, mut tasks) = (vec![], vec![]);
+        let mut queues = vec![];
+        let mut tasks = vec![];
         let published = Arc::<Mutex<Vec<Link>>>::default();
         for delivery in deliveries {
             let (sender, queue) = unbounded_channel();
@@ -102,7 +103,8 @@ async fn wait_for_deadline(
 }
 
 async fn deliver(session: Session, mut queue: UnboundedReceiver<Option<Notice>>) -> Vec<String> {
-    let (mut failed, Delivery { name, receiver, .. }) = (vec![], &session.delivery);
+    let mut failed = vec![];
+    let Delivery { name, receiver, .. } = &session.delivery;
     while let Some(Some(notice)) = queue.recv().await {
         let mut results = vec![];
         for request in receiver.requests(&notice) {
@@ -136,7 +138,8 @@ mod tests {
         for (pause, is_interrupted, waited) in
             [(0, false, 20), (30, false, 40), (900, false, 80), (30, true, 20)]
         {
-            let (start, interrupt) = (Instant::now(), CancellationToken::new());
+            let start = Instant::now();
+            let interrupt = CancellationToken::new();
             if is_interrupted {
                 interrupt.cancel();
             }

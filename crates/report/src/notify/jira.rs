@@ -65,7 +65,8 @@ impl Jira {
             Some(key) => {
                 let body =
                     format!("{}\n{}", if has_failed { FAILED } else { PASSED }, details(report));
-                let (path, body) = (format!("{ISSUE}/{key}/comment"), json!({ "body": body }));
+                let path = format!("{ISSUE}/{key}/comment");
+                let body = json!({ "body": body });
                 let request = Request::json(path, body.to_string());
                 match session.call(&format!("comment on {key}"), request, false).await {
                     Err(error) if error.status() == Some(404) => None, // it was deleted

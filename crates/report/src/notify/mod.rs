@@ -141,10 +141,12 @@ impl Notice {
     /// A notification that tests the receivers.
     pub fn for_test(time_ms: i64) -> Notice {
         let about = About { scenario: TEST_SCENARIO.into(), ..About::default() };
-        let (what, healed_ms) = (TEST_TEXT.into(), Some(time_ms));
+        let what = TEST_TEXT.into();
+        let healed_ms = Some(time_ms);
         let report = RunReport::skipped(TEST_SCENARIO, "", TEST_TEXT);
         let began = jiff::Timestamp::from_millisecond(time_ms).ok().map(|time| time.to_string());
-        let (report, page) = (RunReport { began, ..report }, Some(TEST_TEXT.into()));
+        let report = RunReport { began, ..report };
+        let page = Some(TEST_TEXT.into());
         let publication = Publication { report, page, location: String::new(), recent: vec![] };
         Notice {
             fault: Some(Fault { number: 0, what, injected_ms: time_ms, healed_ms }),

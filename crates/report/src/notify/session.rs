@@ -256,7 +256,8 @@ mod tests {
     /// Delivers two requests to a receiver that first asks for this pause. Returns the seconds of the attempts, and
     /// whether each request was delivered.
     async fn after_a_pause_of(seconds: u64) -> (Vec<u64>, [bool; 2]) {
-        let (start, attempts) = (Instant::now(), RefCell::new(vec![]));
+        let start = Instant::now();
+        let attempts = RefCell::new(vec![]);
         let (resume_at, _) = watch::channel(start);
         let attempt = || {
             attempts.borrow_mut().push(start.elapsed().as_secs());
@@ -285,7 +286,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn only_transient_errors_are_retried() {
         for (status, expected) in [(503, &[0, 500, 1_500, 3_500, 7_500][..]), (404, &[0])] {
-            let (start, attempts) = (Instant::now(), RefCell::new(vec![]));
+            let start = Instant::now();
+            let attempts = RefCell::new(vec![]);
             let attempt = || {
                 attempts.borrow_mut().push(start.elapsed().as_millis());
                 std::future::ready(Err(DeliveryError::Status {

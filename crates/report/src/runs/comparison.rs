@@ -254,7 +254,8 @@ mod tests {
             };
             (0..5).map(run).collect()
         };
-        let (a, b) = (runs([500.0, 98.0, 2.0], true), runs([900.0, 99.0, 2.4], false));
+        let a = runs([500.0, 98.0, 2.0], true);
+        let b = runs([900.0, 99.0, 2.4], false);
         let all = compare(&Vec::from_iter(&a), &Vec::from_iter(&b));
         insta::assert_snapshot!(text([("old", 5), ("new", 5)], &all, &[]), @r"
         A  old: 5 runs

@@ -145,7 +145,8 @@ fn trend(metric: Metric, runs: &[&RunSummary]) -> Option<Trend> {
     };
     let bar =
         |(value, status): &(f64, Status)| (((value - low) / (high - low)).clamp(0.0, 1.0), *status);
-    let (label, bars) = (runs.last()?.label(metric), values.iter().map(bar).collect());
+    let label = runs.last()?.label(metric);
+    let bars = values.iter().map(bar).collect();
     Some(Trend { figure: metric.name(), trend, label, bars })
 }
 
@@ -266,8 +267,8 @@ pub fn page(
         let figures = TRENDS.iter().zip(values).map(|(metric, latest)| {
             let trend = overview.trends.iter().find(|trend| trend.figure == metric.name());
             let text = trend.map(|Trend { label, trend, .. }| format!("{label}: {trend}"));
-            let (is_worse, bars) =
-                (trend.is_some_and(|t| t.trend == "worse"), trend.map(|t| &t.bars));
+            let is_worse = trend.is_some_and(|t| t.trend == "worse");
+            let bars = trend.map(|t| &t.bars);
             serde_json::json!({"latest": latest, "trend": text, "is_worse": is_worse, "bars": bars})
         });
         serde_json::json!({
@@ -301,8 +302,10 @@ mod tests {
     fn slower_runs_are_a_trend_and_old_ones_are_stale() {
         let ms = |day| if day > 7 { 2_000.0 + day as f64 } else { 500.0 };
         let mut runs: Vec<_> = (1..=12).map(|day| summary(day, ms(day))).collect();
-        (runs[11].verdict, runs[11].reason) = (Status::Fail, Some("recovery: too slow".into()));
-        let (verdict, reason) = (Status::Inconclusive, Some("not run: blackout".into()));
+        runs[11].verdict = Status::Fail;
+        runs[11].reason = Some("recovery: too slow".into());
+        let verdict = Status::Inconclusive;
+        let reason = Some("not run: blackout".into());
         runs.push(RunSummary {
             refused: true,
             verdict,
@@ -330,7 +333,8 @@ mod tests {
 
     #[test]
     fn inconclusive_run_has_its_reason_while_it_is_the_latest() {
-        let (verdict, reason) = (Status::Inconclusive, Some("interrupted".into()));
+        let verdict = Status::Inconclusive;
+        let reason = Some("interrupted".into());
         let runs = [RunSummary { verdict, reason, ..summary(1, 1.0) }, summary(2, 1.0)];
         let has_reason = |runs| text(runs, &options()).contains("03:00:00): interrupted");
         assert!(has_reason(&runs[..1]) && !has_reason(&runs));

@@ -42,8 +42,10 @@ pub(crate) fn summarize(reports: &[RunReport]) -> Vec<Repetitions> {
         let spread = |&metric: &Metric| {
             let figures = comparable.iter().filter_map(|figures| figures.get(metric));
             let values: Vec<f64> = figures.map(|figure| figure.ranked()).collect();
-            let (sample, median) = (Sample::of(metric, &values)?, median(&values)?);
-            let (interval, confidence) = ([median.low, median.high], median.confidence);
+            let sample = Sample::of(metric, &values)?;
+            let median = median(&values)?;
+            let interval = [median.low, median.high];
+            let confidence = median.confidence;
             let label = comparable.last()?.label(metric);
             Some(Spread { metric, label, figure: metric.name(), sample, interval, confidence })
         };
@@ -74,7 +76,8 @@ pub(crate) fn text(reports: &[RunReport]) -> String {
             0 => String::new(),
             count => format!(", without {count} whose drill was inconclusive"),
         };
-        let (name, runs) = (one_line(&all.scenario), plural(all.runs, "run"));
+        let name = one_line(&all.scenario);
+        let runs = plural(all.runs, "run");
         format!("\n{name}: {runs}{left_out}\n{}", table(&rows))
     };
     summarize(reports).into_iter().map(render).collect()

@@ -41,8 +41,10 @@ fn sample_names(scenario: &Scenario, spec: &spec::Alert) -> [String; 3] {
         source(spec).is_some()
             && same.any(|other| source(other).is_some() && source(other) != source(spec))
     };
-    let (server, receiver) = (differs(|spec| &spec.prometheus), differs(|spec| &spec.receiver));
-    let (short, long) = (spec.samples(), spec.samples_by_source());
+    let server = differs(|spec| &spec.prometheus);
+    let receiver = differs(|spec| &spec.receiver);
+    let short = spec.samples();
+    let long = spec.samples_by_source();
     let choose = |at: usize, is_long| if is_long { &long[at] } else { &short[at] }.clone();
     [choose(0, server), choose(1, server), choose(2, receiver)]
 }

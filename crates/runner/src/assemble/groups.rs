@@ -43,7 +43,8 @@ pub(super) fn options(prepared: &Prepared, run: &str) -> Vec<Arc<Group>> {
 }
 
 fn client(spec: ClientSpec, run: String) -> GroupClient {
-    let (name, key) = (spec.name(), if spec == ClientSpec::Store { STORE_KEY } else { 0 });
+    let name = spec.name();
+    let key = if spec == ClientSpec::Store { STORE_KEY } else { 0 };
     let prepare_writes = !matches!(
         spec,
         ClientSpec::Store | ClientSpec::Etcd(_) | ClientSpec::Redis(_) | ClientSpec::Exec(_)

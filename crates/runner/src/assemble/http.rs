@@ -153,7 +153,8 @@ impl Converter<'_> {
     }
 
     fn operations(&self, model: Model) -> Result<Option<Operations>, Error> {
-        let (client, names) = (self.client, scenario::operation_names(model));
+        let client = self.client;
+        let names = scenario::operation_names(model);
         let convert = |index: usize| {
             let found = names.get(index).and_then(|name| client.operations.get_key_value(*name));
             found.map(|(name, request)| self.operation(name, request)).transpose()
@@ -220,7 +221,8 @@ impl Converter<'_> {
 
     fn request(&self, request: &HttpRequest) -> Result<Request, Error> {
         let (method, path) = request.target();
-        let (templates, mut headers) = (&self.templates, self.headers(request)?);
+        let templates = &self.templates;
+        let mut headers = self.headers(request)?;
         let body = match (&request.json, &request.form, &request.body) {
             (Some(json), ..) => {
                 default_header(&mut headers, "content-type", "application/json");

@@ -80,7 +80,9 @@ pub fn scenario_driver(
         || scenario.has_check("no-plaintext");
     let name =
         if is_marked { format!("{run}-{}", drill::protection::mark(run)) } else { run.into() };
-    let (model, timeout, run) = (workload.model, workload.timeout.0, run.to_string());
+    let model = workload.model;
+    let timeout = workload.timeout.0;
+    let run = run.to_string();
     let inner = workload_driver(scenario, workload, renewal, &name, has_labels);
     match model {
         Model::Access => {
@@ -98,17 +100,23 @@ fn workload_driver(
     run: &str,
     has_labels: bool,
 ) -> MakeDriver {
-    let (model, keys, timeout) = (workload.model, workload.keys.value, workload.timeout.0);
+    let model = workload.model;
+    let keys = workload.keys.value;
+    let timeout = workload.timeout.0;
     #[cfg(feature = "http")]
     if let Some(client) = workload.http().cloned() {
-        let (groups, has_traces) = (http::groups(scenario), scenario.traces.is_some());
+        let groups = http::groups(scenario);
+        let has_traces = scenario.traces.is_some();
         return Box::new(move |book| {
             let (options, mut api) = http::options(&client, &workload, &groups)?;
-            (api.has_labels, api.has_traces) = (has_labels, has_traces);
+            api.has_labels = has_labels;
+            api.has_traces = has_traces;
             Ok(Arc::new(Http::with_api(book, options, api)?.with_renewal(renewal)))
         });
     }
-    let (resends, users, run) = (workload.resends(), messages::users(&workload), run.into());
+    let resends = workload.resends();
+    let users = messages::users(&workload);
+    let run = run.into();
     make_driver(
         workload.client.value,
         DriverOptions { model, keys, timeout, resends, users, has_labels, run },
@@ -119,7 +127,8 @@ fn workload_driver(
 fn postgres_login(client: scenario::PostgresClient) -> postgres::Login {
     let sslmode = client.mode();
     let scenario::PostgresClient { user, password, database, sslmode: _, tls } = client;
-    let (password, tls) = (password.map(|password| password.value), tls.map(tls_config));
+    let password = password.map(|password| password.value);
+    let tls = tls.map(tls_config);
     postgres::Login { user, password, database, sslmode, tls: tls.unwrap_or_default() }
 }
 
@@ -177,7 +186,8 @@ fn make_driver(client: ClientSpec, options: DriverOptions) -> MakeDriver {
                     let scenario::SentinelLogin { username, password } = login;
                     redis::Login { username, password: Some(password.value) }
                 });
-                let (sentinel, tls) = (sentinel.unwrap_or_default(), tls.map(tls_config));
+                let sentinel = sentinel.unwrap_or_default();
+                let tls = tls.map(tls_config);
                 let access = redis::Options { master, login, sentinel, tls };
                 Arc::new(
                     redis::Redis::new(book, access, timeout, &run)?.with_labels(options.has_labels),
@@ -405,7 +415,8 @@ fn pace(workload: &scenario::Workload, has_surge: bool) -> Option<drill::pace::O
 fn mix(workload: &scenario::Workload) -> Mix {
     let mut mix = Mix { backlog: workload.backlog(), ..Mix::for_model(workload.model) };
     if let Some(client) = workload.http() {
-        let (takes_amount, takes_offset) = (client.sends_amount(), client.reads_from_offset());
+        let takes_amount = client.sends_amount();
+        let takes_offset = client.reads_from_offset();
         mix.application =
             Some(Application { takes_amount, takes_offset, reads_by_id: client.reads_by_id() });
         if !client.operations.contains_key("cas") {

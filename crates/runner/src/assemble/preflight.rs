@@ -23,8 +23,9 @@ const QUOTE_MAX: usize = 200;
 pub(crate) async fn ask(prepared: &Prepared, binary: &Path) -> Result<(), String> {
     let ask_one = async |question: &Preflight| match (&question.probe, &question.webhook) {
         (Some(name), _) => {
-            let (name, at_most, at_least) =
-                (name.value.clone(), question.at_most, question.at_least);
+            let name = name.value.clone();
+            let at_most = question.at_most;
+            let at_least = question.at_least;
             let limits = spec::Probe { name, at_most, at_least, ..spec::Probe::default() };
             ask_probe(prepared, binary, &limits)
                 .await
@@ -65,7 +66,8 @@ async fn ask_probe(prepared: &Prepared, binary: &Path, limits: &spec::Probe) -> 
 async fn ask_webhook(prepared: &Prepared, webhook: &PreflightWebhook) -> Result<(), Cause> {
     let PreflightWebhook { url, headers, auth, tls, timeout } = webhook;
     let access = assemble::access(auth, headers, tls, &None, timeout.unwrap_or(TIMEOUT));
-    let (scenario, plan) = (&prepared.scenario, &prepared.plan);
+    let scenario = &prepared.scenario;
+    let plan = &prepared.plan;
     let question = json!({
         "scenario": scenario.name,
         "target": plan.target,

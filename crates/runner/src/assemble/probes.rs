@@ -136,12 +136,14 @@ fn over_http(spec: &ProbeSpec) -> Result<Option<Arc<dyn Probe>>, Cause> {
     if let Some(source) = &spec.prometheus {
         let access =
             access(&source.auth, &source.headers, &source.tls, &source.proxy, source.timeout);
-        let (url, query) = (source.url.value.clone(), source.query.clone());
+        let url = source.url.value.clone();
+        let query = source.query.clone();
         return Ok(Some(Arc::new(prometheus::Query::new(&access, url, query)?)));
     }
     let Some(source) = &spec.http else { return Ok(None) };
     let access = access(&source.auth, &source.headers, &source.tls, &source.proxy, source.timeout);
-    let (status, contains) = (source.status.0.clone(), source.contains.clone());
+    let status = source.status.0.clone();
+    let contains = source.contains.clone();
     let expected = page::Expected { status, contains, follow_redirects: source.follow_redirects };
     Ok(Some(Arc::new(page::Page::new(&access, source.url.value.clone(), expected)?)))
 }
@@ -151,7 +153,8 @@ pub(super) fn guards(scenario: &Scenario) -> Vec<ProbeGuard> {
     let guards = scenario.guards.iter().filter_map(|guard| {
         let ignores_no_data = guard.on_no_data() == Some(OnNoData::Continue);
         let guard = &guard.abort_when;
-        let (at_most, at_least) = (guard.above, guard.below);
+        let at_most = guard.above;
+        let at_least = guard.below;
         let name = guard.probe.as_ref()?.value.clone();
         let limits = spec::Probe { name, at_most, at_least, ..spec::Probe::default() };
         Some(ProbeGuard { limits, length: guard.length.0, ignores_no_data })

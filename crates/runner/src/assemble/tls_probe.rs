@@ -22,8 +22,9 @@ pub(super) fn create(
     spec: &TlsProbe,
     book: &AddressBook,
 ) -> Result<Arc<dyn Probe>, Cause> {
-    let (groups, leaders, draw) =
-        (&scenario.members, &Leaders::new(), SeededRng::new(plan.seed, "tls"));
+    let groups = &scenario.members;
+    let leaders = &Leaders::new();
+    let draw = SeededRng::new(plan.seed, "tls");
     let nodes = Selector {
         inventory: &plan.inventory,
         dependencies: &Default::default(),
@@ -68,7 +69,8 @@ pub(super) fn create(
     if let Some(client) =
         spec.client(scenario).and_then(ClientSpec::tls).filter(|_| options.cert.is_none())
     {
-        (options.cert, options.key) = (client.cert.clone(), client.key.clone());
+        options.cert = client.cert.clone();
+        options.key = client.key.clone();
     }
     let tls = super::tls_config(options);
     let trust = match (&tls.ca, &tls.server_name) {

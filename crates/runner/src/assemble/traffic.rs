@@ -87,7 +87,8 @@ fn read(prepared: &Prepared) -> Option<Call> {
 /// A gateway may forward only some requests, so this one has the headers and the path of the workload.
 fn url(http: &HttpClient, base: &str) -> Option<Url> {
     let (scheme, host, prefix) = split_url(base)?;
-    let (host, is_tls) = (host.rsplit('@').next()?, matches!(scheme, "https" | "wss"));
+    let host = host.rsplit('@').next()?;
+    let is_tls = matches!(scheme, "https" | "wss");
     let port = match (host.rsplit(']').next()?.contains(':'), is_tls) {
         (true, _) => "",
         (false, true) => ":443",
@@ -111,7 +112,8 @@ fn url(http: &HttpClient, base: &str) -> Option<Url> {
         timeout: TIMEOUT,
         ..Access::default()
     };
-    let (scheme, address) = (if is_tls { "https" } else { "http" }, format!("{host}{port}"));
+    let scheme = if is_tls { "https" } else { "http" };
+    let address = format!("{host}{port}");
     let url = format!("{scheme}://{address}{}", String::from_iter(path));
     let client = access
         .client_with(&Secret::literal(&url), |builder| builder.no_proxy().redirect(Policy::none()));

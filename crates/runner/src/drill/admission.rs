@@ -49,7 +49,8 @@ impl Admission<'_> {
         id: u32,
     ) -> (Injection, Result<(), Rejection>) {
         let prepared = self.prepared.cloned();
-        let (spec, length) = (injection.fault.clone(), injection.length);
+        let spec = injection.fault.clone();
+        let length = injection.length;
         let check = move || {
             let prepared = prepared.ok_or(Rejection::PlanEnded)?;
             let fault = Unplanned { spec: &spec, id, at: Duration::ZERO, length };
@@ -80,7 +81,8 @@ impl Admission<'_> {
     ) -> Result<u32, Rejection> {
         let now = self.context.now();
         let due = self.earliest_start(timeline, now)?;
-        let (id, at) = (timeline.count(), timeline.elapsed(now) + due.since(now));
+        let id = timeline.count();
+        let at = timeline.elapsed(now) + due.since(now);
         let prepared = self.prepared.ok_or(Rejection::PlanEnded)?;
         let others = match demand {
             None => timeline.remaining(now),
@@ -142,7 +144,8 @@ impl Admission<'_> {
     ) -> Option<PlanError> {
         let prepared =
             self.prepared.filter(|all| all.scenario.blast_radius != Default::default())?;
-        let (active, at) = (Vec::from_iter(timeline.active()), timeline.elapsed(now));
+        let active = Vec::from_iter(timeline.active());
+        let at = timeline.elapsed(now);
         plan::exceeds_blast_radius(
             &prepared.scenario,
             &prepared.plan.inventory,

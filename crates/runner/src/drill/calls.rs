@@ -155,7 +155,8 @@ impl<'a> Calls<'a> {
         let ended = self.context.now();
         let values = self.monitor.take_values();
         let is_open = |(position, check): (usize, &CallsCheck)| {
-            let (now, mut accepted) = (self.context.now(), self.accepted.lock());
+            let now = self.context.now();
+            let mut accepted = self.accepted.lock();
             let accepted = accepted.entry(position).or_default();
             let has_all = values.iter().all(|value| accepted.contains_key(value));
             let after_heal = check.observation(accepted.values().any(|is_lost| *is_lost));
@@ -193,8 +194,10 @@ mod tests {
         let mut calls = Calls::new(&fixture.context, None, &fixture.monitor, None);
         calls.guarantees.push(&check);
         let mut call = DependencyCall::default();
-        (call.to, call.values) = ("push".into(), vec![vec![0, 1]]);
-        (call.acceptance, call.answer) = (Acceptance::Yes, answer);
+        call.to = "push".into();
+        call.values = vec![vec![0, 1]];
+        call.acceptance = Acceptance::Yes;
+        call.answer = answer;
         calls.note_call(&call);
         calls.end(true, Some(Time::ZERO)).await;
         fixture.context.now().since(Time::ZERO).as_secs()

@@ -88,7 +88,8 @@ fn watch(context: &Context, system: &System, workload: &WorkloadFacts) -> Watch 
     if nodes.values().any(|endpoints| !endpoints.is_empty()) {
         nodes.retain(|_, endpoints| !endpoints.is_empty());
     }
-    let (roster, driver) = (system.roster.clone(), system.driver.clone());
+    let roster = system.roster.clone();
+    let driver = system.driver.clone();
     let reads = match (&system.group, workload.model.as_str()) {
         (Some(_), _) => Vec::from_iter(system.marker_key().map(|key| Call::Elements { key })),
         (None, "set") => (0..workload.keys).map(|key| Call::Elements { key }).collect(),
@@ -98,6 +99,7 @@ fn watch(context: &Context, system: &System, workload: &WorkloadFacts) -> Watch 
         (None, "bank") => vec![Call::Balances],
         _ => vec![],
     };
-    let (nodes, group) = (nodes.into_keys().collect(), system.name().map(String::from));
+    let nodes = nodes.into_keys().collect();
+    let group = system.name().map(String::from);
     Watch::start(nodes, roster, driver, context.bus.clone(), group, reads)
 }

@@ -172,7 +172,8 @@ impl CommandRunner<'_> {
 
     /// Replaces the placeholders in the commands of a fault `command`. Those without a value are text.
     pub async fn fill_custom_fault(&self, mut effect: Effect) -> Result<Effect, GroupError> {
-        let (placeholders, mut leaders) = (&self.systems.placeholders, Leaders::new());
+        let placeholders = &self.systems.placeholders;
+        let mut leaders = Leaders::new();
         for (node, condition) in &mut effect.conditions {
             let node = Some(node).filter(|node| effect.victims.contains(node));
             for mut command in std::mem::take(&mut condition.commands) {
@@ -264,8 +265,8 @@ impl CommandRunner<'_> {
         leaders: &Leaders,
         lost: &[NodeId],
     ) -> Result<Vec<NodeId>, GroupError> {
-        let (inventory, groups) =
-            (&self.systems.placeholders.inventory, self.systems.placeholders.groups.iter());
+        let inventory = &self.systems.placeholders.inventory;
+        let groups = self.systems.placeholders.groups.iter();
         let groups = &groups.map(|group| (group.name.clone(), group.nodes.clone())).collect();
         let draw = SeededRng::new(self.seed, "initialize");
         let mut selector = Selector {

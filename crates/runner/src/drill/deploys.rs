@@ -72,7 +72,9 @@ impl<'a> Deploys<'a> {
         traffic: &'a TrafficRecorder<'a>,
         audience: &'a Audience<'a>,
     ) -> Deploys<'a> {
-        let (context, target, nodes) = (commands.context, commands.target, &*reconciler.states);
+        let context = commands.context;
+        let target = commands.target;
+        let nodes = &*reconciler.states;
         let (ending, active, started) = Default::default();
         Deploys {
             context,
@@ -112,10 +114,12 @@ impl<'a> Deploys<'a> {
     }
 
     pub async fn inject(&self, id: u32, spec: Deploy, mut effect: Effect) -> Change {
-        let (nodes, mut planned) = (effect.victims.clone(), std::mem::take(&mut effect.conditions));
+        let nodes = effect.victims.clone();
+        let mut planned = std::mem::take(&mut effect.conditions);
         let version = Version([(self.await_turn(id, &nodes).await, spec.release())].into());
         planned.values_mut().for_each(|condition| condition.version = version.clone());
-        let (issued, batches) = (self.context.now(), self.batches(&spec, nodes));
+        let issued = self.context.now();
+        let batches = self.batches(&spec, nodes);
         let (is_rollback, has_stopped, evidence, unproven) = Default::default();
         let mut rollout =
             Rollout { id, spec, effect, is_rollback, has_stopped, evidence, unproven };
@@ -188,8 +192,9 @@ impl<'a> Deploys<'a> {
         self.nodes.replaced.lock().retain(|node, _| !nodes.contains(node));
         let before = join_all(nodes.iter().map(|node| self.version(node))).await;
         let mut before = BTreeMap::from_iter(nodes.iter().zip(before));
-        let (from, effect, is_new) =
-            (self.context.now(), rollout.effect.clone(), !rollout.is_rollback);
+        let from = self.context.now();
+        let effect = rollout.effect.clone();
+        let is_new = !rollout.is_rollback;
         let mut change = self.reconciler.update(rollout.id, effect.clone(), nodes, is_new).await;
         // A rollback is not proven after a change by another manager, but its controller still replaces the pods.
         let is_proven = change.unproven.is_none();
@@ -232,7 +237,8 @@ impl<'a> Deploys<'a> {
         self.nodes.replaced.lock().insert(node.clone(), rollout.replacement());
         self.audience.test_restored(std::slice::from_ref(node));
         let is_same = before.as_ref().is_some_and(|old| old.fingerprint == after.fingerprint);
-        let (node, before) = (node.clone(), before.map(|old| old.name));
+        let node = node.clone();
+        let before = before.map(|old| old.name);
         DeployFact::Replaced { node, before, after: after.name, is_same }
     }
 
@@ -285,7 +291,8 @@ impl<'a> Deploys<'a> {
 
     /// Waits after a replacement. A node that dies meanwhile stops the rollout. `is_mixed`: other nodes follow.
     async fn pause(&self, rollout: &mut Rollout, is_mixed: bool) {
-        let (from, pause) = (self.context.now(), rollout.spec.pause());
+        let from = self.context.now();
+        let pause = rollout.spec.pause();
         self.traffic.end_sample().await;
         let has_died = || {
             let dead = self.nodes.dead.lock().clone();
@@ -296,7 +303,8 @@ impl<'a> Deploys<'a> {
         while self.context.now() < from + pause && !is_over() {
             sleep(POLL_INTERVAL.min((from + pause).since(self.context.now()))).await;
         }
-        let (has_died, is_complete) = (has_died(), !is_over());
+        let has_died = has_died();
+        let is_complete = !is_over();
         rollout.has_stopped |= has_died;
         if is_mixed && is_complete && !pause.is_zero() {
             self.traffic.end_sample().await;
@@ -333,8 +341,11 @@ impl<'a> Deploys<'a> {
     /// Heals a fault, if it is a deploy.
     pub async fn heal(&self, id: u32) -> Option<Change> {
         let mut rollout = self.active.lock().remove(&id)?;
-        let (issued, has_failed) = (self.context.now(), rollout.has_stopped);
-        (rollout.is_rollback, rollout.has_stopped, rollout.unproven) = (true, false, None);
+        let issued = self.context.now();
+        let has_failed = rollout.has_stopped;
+        rollout.is_rollback = true;
+        rollout.has_stopped = false;
+        rollout.unproven = None;
         let mut nodes = rollout.effect.victims.clone();
         nodes.retain(|node| {
             (rollout.spec.rollback || has_failed) && rollout.effect.conditions.contains_key(node)
@@ -363,7 +374,8 @@ impl<'a> Deploys<'a> {
                 .reconciler
                 .update(id, rollout.effect.clone(), &rollout.effect.victims, false)
                 .await;
-            (rollout.evidence, rollout.unproven) = (proof.evidence, proof.unproven);
+            rollout.evidence = proof.evidence;
+            rollout.unproven = proof.unproven;
         }
         let change = rollout.change([issued, effective, self.context.now()]);
         self.reconciler.keep(id);
@@ -382,7 +394,8 @@ impl Rollout {
     }
 
     fn change(&mut self, [issued, effective, measured]: [Time; 3]) -> Change {
-        let (evidence, unproven) = (std::mem::take(&mut self.evidence), self.unproven.clone());
+        let evidence = std::mem::take(&mut self.evidence);
+        let unproven = self.unproven.clone();
         Change { issued, effective, measured, evidence, unproven }
     }
 }

@@ -170,7 +170,8 @@ impl<'a> DiskFaults<'a> {
             self.active.lock().insert(id, active);
         }
         change.unwrap_or_else(|error| {
-            let (effective, unproven) = (self.context.now(), Some(error.to_string()));
+            let effective = self.context.now();
+            let unproven = Some(error.to_string());
             Change { issued, effective, measured: effective, evidence: vec![], unproven }
         })
     }
@@ -180,8 +181,8 @@ impl<'a> DiskFaults<'a> {
         let client = self.writes.workload.client.as_str();
         let has_texts = self.writes.exist && !matches!(client, "store" | "exec");
         for node in nodes {
-            let (processes, marks) =
-                (self.disks()?.processes(node)?, has_texts.then(|| self.writes.marks.clone()));
+            let processes = self.disks()?.processes(node)?;
+            let marks = has_texts.then(|| self.writes.marks.clone());
             let order = Order::Survey(node.clone(), processes, marks);
             if let Done::Fact(fact) = self.order_at(node, order).await? {
                 self.record(id, node, fact);
@@ -262,7 +263,8 @@ impl<'a> DiskFaults<'a> {
             .await;
             // The kernel of a stopped node would still acknowledge requests.
             self.reconciler.set_silent(nodes, true).await;
-            let (now, order) = (self.context.now(), Order::Cut(nodes.to_vec(), writes));
+            let now = self.context.now();
+            let order = Order::Cut(nodes.to_vec(), writes);
             if let Done::Cut { after } = self.order(order).await? {
                 let has_other_syncs = needs_silence && !is_strict;
                 return Ok(Cut { issued, effective: now + after, follows_write, has_other_syncs });
@@ -303,7 +305,8 @@ impl<'a> DiskFaults<'a> {
         let workload = self.writes.exist.then_some(self.writes.workload)?;
         let [shortest, longest] = WRITE_TIMEOUT.map(|limit| limit.as_secs_f64());
         let limit = (10.0 / workload.rate.per_second()).clamp(shortest, longest);
-        let (limit, after) = (Duration::from_secs_f64(limit), self.context.now());
+        let limit = Duration::from_secs_f64(limit);
+        let after = self.context.now();
         let write = async {
             timeout(limit, self.writes.monitor.await_sent_write(after)).await?;
             timeout(answer_timeout, self.writes.monitor.await_write(after)).await
@@ -317,7 +320,8 @@ impl<'a> DiskFaults<'a> {
         &self,
         nodes: &[NodeId],
     ) -> Result<(Option<Duration>, bool), DiskError> {
-        let (end, mut longest) = (self.context.now() + SEARCH_TIME, None);
+        let end = self.context.now() + SEARCH_TIME;
+        let mut longest = None;
         let count = || self.order(Order::CountWrites(nodes.to_vec()));
         loop {
             let before = count().await?;
@@ -384,7 +388,8 @@ impl<'a> DiskFaults<'a> {
         let mut change = self.reconciler.inject(id, effect).await;
         for node in nodes.iter().filter(|_| change.unproven.is_none()).collect::<Vec<_>>() {
             let seed = SeededRng::new(seed, &format!("damage/{node}")).seed();
-            let (files, how) = (damage.files.clone(), damage.how);
+            let files = damage.files.clone();
+            let how = damage.how;
             let order = DamageOrder { files, marks: self.writes.marks.clone(), how, seed };
             match self.order_at(node, Order::Damage(node.clone(), order)).await {
                 Ok(Done::Fact(fact)) => {
@@ -407,7 +412,8 @@ impl<'a> DiskFaults<'a> {
         }
         if drive.stall.fails {
             let (ended, healed) = self.end_failures(id, nodes.keys()).await;
-            (restarted, change) = (ended, Some(healed));
+            restarted = ended;
+            change = Some(healed);
         }
         let mut healed = self.reconciler.heal(id).await;
         if let Some(first) = change {

@@ -45,8 +45,8 @@ pub(super) struct Entries<'a> {
 
 impl<'a> Entries<'a> {
     pub fn new(options: Option<Options>, system: &'a System, inventory: &Inventory) -> Entries<'a> {
-        let (regions, nodes) =
-            (system.book.regions(), inventory.only(&system.book.serving("client")));
+        let regions = system.book.regions();
+        let nodes = inventory.only(&system.book.serving("client"));
         let mut all = match regions {
             [] => Vec::from_iter(
                 nodes
@@ -144,7 +144,8 @@ fn split<'a>(entry: &EntryPoint, writes: &'a [Write]) -> [Vec<&'a Write>; 2] {
 
 /// The reads of the first keys that the other entries have written.
 fn foreign_reads(entry: &EntryPoint, writes: &[Write]) -> Vec<Call> {
-    let ([_, foreign], mut reads) = (split(entry, writes), BTreeMap::new());
+    let [_, foreign] = split(entry, writes);
+    let mut reads = BTreeMap::new();
     for (_, write) in foreign.into_iter().take(KEYS * 2) {
         reads.extend(read_of(write).filter(|_| reads.len() < KEYS));
     }

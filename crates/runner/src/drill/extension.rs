@@ -117,7 +117,8 @@ impl Extension<'_> {
 
     /// Whether the system has not recovered yet, or the subscribers are not back.
     fn waits_for_recovery(&mut self, timeline: &Timeline) -> bool {
-        let (faults, now) = (timeline.spans_to_recover(), self.context.now());
+        let faults = timeline.spans_to_recover();
+        let now = self.context.now();
         let left = self.readiness.time_to_recover(&faults, Some(timeline.end()), now);
         let left =
             left.max(timeline.last_heal().and_then(|at| self.audience.time_to_reconnect(at)));
@@ -133,7 +134,8 @@ impl Extension<'_> {
 
     /// Whether the checks of probes, alerts, scaling or shares lack samples.
     fn waits_for_samples(&self, timeline: &mut Timeline) -> bool {
-        let (faults, curve) = (timeline.all_spans(), self.readiness.rate.curve());
+        let faults = timeline.all_spans();
+        let curve = self.readiness.rate.curve();
         let end = timeline.end_of_plan().unwrap_or(self.context.now());
         let left = (self.probes.time_to_observe(&faults, end))
             .max(self.sizes.time_to_scale(&faults, curve.as_ref()))

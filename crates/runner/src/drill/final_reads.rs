@@ -107,7 +107,8 @@ impl FinalReads<'_> {
                 self.context.now() + if is_down { LEADER_LIMIT } else { FINAL_READS_LIMIT };
             let reads = options.calls.len() * (1 + options.nodes.len());
             self.context.emit(EventKind::FinalReads { reads });
-            let (missing, is_short) = (|| self.missing_writes().boxed(), AtomicBool::new(false));
+            let missing = || self.missing_writes().boxed();
+            let is_short = AtomicBool::new(false);
             let late = self.options.late_writes.as_ref().map(|(wait, _)| final_reads::LateWrites {
                 until: healed + *wait,
                 missing: &missing,
@@ -175,7 +176,8 @@ impl FinalReads<'_> {
     }
 
     async fn judge(&self, checks: &[RunCheck]) -> Vec<Case> {
-        let (history, checks) = (self.context.history(), checks.to_vec());
+        let history = self.context.history();
+        let checks = checks.to_vec();
         let judge = move || {
             Some(judge_all(&Run::read(&history).ok()?, &checks, Budget::default(), &|_| None).cases)
         };

@@ -44,13 +44,16 @@ pub(super) struct Fixture {
 
 impl Fixture {
     pub fn new() -> Fixture {
-        let (folder, events) = (tempfile::tempdir().unwrap(), Arc::new(Mutex::new(vec![])));
+        let folder = tempfile::tempdir().unwrap();
+        let events = Arc::new(Mutex::new(vec![]));
         let all = events.clone();
         let subscriber = Box::new(move |event: &Event| all.lock().push(event.kind.clone()));
         let bus = Arc::new(crate::events::tests::bus(folder.path(), vec![subscriber]));
-        let (monitor, clock) = (Arc::new(Monitor::new(bus.clone(), None)), bus.clock);
+        let monitor = Arc::new(Monitor::new(bus.clone(), None));
+        let clock = bus.clock;
         let (stop, journal, guard, target, traffic) = Default::default();
-        let (run, path) = ("r".into(), folder.path().into());
+        let run = "r".into();
+        let path = folder.path().into();
         let context = Context {
             run,
             folder: path,
@@ -80,8 +83,8 @@ impl Fixture {
     }
 
     pub fn systems(&self, groups: &groups::Options) -> Systems {
-        let (target, driver): (Arc<dyn Target>, MakeDriver) =
-            (self.target.clone(), Box::new(|_| Ok(Arc::new(NoClients))));
+        let target: Arc<dyn Target> = self.target.clone();
+        let driver: MakeDriver = Box::new(|_| Ok(Arc::new(NoClients)));
         Systems::new(&self.context, groups, (&target, &target.inventory(), &self.book), &driver)
             .unwrap()
     }

@@ -22,7 +22,8 @@ pub(super) struct Gates<'a> {
 impl Gates<'_> {
     /// Whether a fault that is due may start. If not, it is due again after a tick. `Err`: its wait has timed out.
     pub fn pass(&self, timeline: &mut Timeline, fault: &PlannedFault) -> Result<bool, Abort> {
-        let (id, now) = (fault.id, self.context.now());
+        let id = fault.id;
+        let now = self.context.now();
         let earlier = timeline.blocked(id).map(|blocked| blocked.waited);
         let mut waited = earlier.unwrap_or_default();
         let is_before =
@@ -36,7 +37,8 @@ impl Gates<'_> {
             (Some(gate), None) => {
                 let why = self.unmet(&gate.condition, timeline, now);
                 if why.is_none() || waited >= gate.timeout {
-                    let (is_met, text) = (why.is_none(), why.clone().unwrap_or_default());
+                    let is_met = why.is_none();
+                    let text = why.clone().unwrap_or_default();
                     self.context.record_action(
                         None,
                         ActionKind::WaitEnded { fault: id, is_met, why: text },

@@ -145,7 +145,9 @@ impl System {
 
     /// Records every change of the leader, until the result is dropped.
     pub fn watch_leader(&self, context: &Context) -> Option<AbortOnDropHandle<()>> {
-        let (period, system, context) = (self.leader_period()?, self.clone(), context.clone());
+        let period = self.leader_period()?;
+        let system = self.clone();
+        let context = context.clone();
         Some(AbortOnDropHandle::new(runtime::spawn(async move {
             let mut known = None;
             loop {
@@ -304,7 +306,8 @@ impl Systems {
             .filter(|all| (1..inventory.nodes().len()).contains(&all.len()));
         let workload_book =
             used.map_or_else(|| book.view(inner.as_deref(), "client"), |group| view(group));
-        let (mut regions, serving) = (options.regions.clone(), workload_book.serving("client"));
+        let mut regions = options.regions.clone();
+        let serving = workload_book.serving("client");
         for entry in regions.iter_mut().flat_map(|region| &mut region.entries) {
             entry.servers.retain(|id| serving.contains(id) || EntryPoint::is_url(id.as_str()));
             entry.servers.first().ok_or_else(|| Abort::EmptyEntry(entry.name.clone()))?;

@@ -85,9 +85,10 @@ async fn test(
     commands: &CommandRunner<'_>,
     Invariant { name, command, within }: &Invariant,
 ) -> InvariantResult {
-    let (context, nodes) =
-        (commands.context, if command.uses_data() { commands.nodes() } else { vec![] });
-    let (from, mut attempts) = (context.now(), 0);
+    let context = commands.context;
+    let nodes = if command.uses_data() { commands.nodes() } else { vec![] };
+    let from = context.now();
+    let mut attempts = 0;
     loop {
         attempts += 1;
         let error =

@@ -96,7 +96,8 @@ impl<'a> Load<'a> {
             let fill = engine::fill_queues(workload, driver.clone(), &**monitor, context.clock);
             context.unless_stopped(fill).await?;
         }
-        let (mut source, mut workers) = (Source::Local(Arc::default()), vec![]);
+        let mut source = Source::Local(Arc::default());
+        let mut workers = vec![];
         // Publishers stay in the runner.
         match (generators.clone().filter(|_| options.messaging.is_none()), &options.workload) {
             (Some(remote), Some(workload)) => {

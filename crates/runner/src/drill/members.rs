@@ -82,8 +82,8 @@ impl Watch {
         group: Option<String>,
         calls: Vec<Call>,
     ) -> Watch {
-        let (reads, has_load) =
-            (watch::Sender::new(Reads { calls, is_quiet: false }), group.is_none());
+        let reads = watch::Sender::new(Reads { calls, is_quiet: false });
+        let has_load = group.is_none();
         let mut current = reads.subscribe();
         let (sender, summary) = watch::channel(PollSummary::default());
         let stop = CancellationToken::new();

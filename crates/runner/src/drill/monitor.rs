@@ -235,7 +235,8 @@ impl Monitor {
 
     /// The current statistics.
     pub fn progress(&self, elapsed: Duration) -> Progress {
-        let (now, lag) = (self.clock.now(), self.lag());
+        let now = self.clock.now();
+        let lag = self.lag();
         let of = |figures: &Mutex<Figures>| figures.lock().progress(elapsed, now, lag);
         let regions = self.regions.iter().map(|(name, own)| (name.clone(), of(own))).collect();
         Progress { regions, ..of(&self.figures) }
@@ -339,7 +340,9 @@ impl Sink for Monitor {
             self.sent_write.send_replace(start.intended);
         }
         let missed = Some(start.invoked).filter(|at| at.since(start.intended) > MISSED_START);
-        let (process, node, invoked) = (start.process, start.node.clone(), start.invoked);
+        let process = start.process;
+        let node = start.node.clone();
+        let invoked = start.invoked;
         let id = self.bus.emit_invocation(start);
         if let Some((sender, process, at, call)) = copy {
             sender.invoked(id, process, at, call);
@@ -468,7 +471,8 @@ pub(super) mod tests {
 
     fn invoke(monitor: &Monitor, due: Time, stage: Stage) -> u64 {
         let call = Call::Read { key: 1 };
-        let (intended, invoked) = (due, due);
+        let intended = due;
+        let invoked = due;
         monitor.invoked(Invocation { process: 0, node: None, intended, invoked, stage, call })
     }
 
@@ -513,8 +517,11 @@ pub(super) mod tests {
     async fn each_kind_must_succeed_again() {
         let (_folder, monitor) = monitor();
         let send = |request, at, outcome| {
-            let (due, call) = (second(at), Call::Read { key: 1 }.for_request(request));
-            let (process, node, stage) = (0, None, Stage::Load);
+            let due = second(at);
+            let call = Call::Read { key: 1 }.for_request(request);
+            let process = 0;
+            let node = None;
+            let stage = Stage::Load;
             let start = Invocation { process, node, intended: due, invoked: due, stage, call };
             monitor.returned(monitor.invoked(start), due, due, outcome);
         };

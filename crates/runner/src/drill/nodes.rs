@@ -87,9 +87,12 @@ impl NodeStates {
 
     /// Records the events of the nodes' processes until the target stops sending them.
     pub fn watch(self: &Arc<Self>, context: &Context, target: &dyn Target) {
-        let (states, own) = (self.clone(), context.clone());
+        let states = self.clone();
+        let own = context.clone();
         target.observe_sites(Box::new(move |event| states.record_site(&own, event)));
-        let (states, context, mut notices) = (self.clone(), context.clone(), target.notices());
+        let states = self.clone();
+        let context = context.clone();
+        let mut notices = target.notices();
         runtime::spawn(async move {
             while let Some(notice) = notices.recv().await {
                 states.record(&context, notice);
@@ -174,7 +177,8 @@ fn looks_requested(exit: Exit, is_named: bool) -> bool {
 pub(super) fn watch_client_path(context: &Context, target: &dyn Target) {
     let notices = target.orchestrator().and_then(|platform| platform.client_notices());
     let Some(mut notices) = notices else { return };
-    let (bus, clock) = (context.bus.clone(), context.clock);
+    let bus = context.bus.clone();
+    let clock = context.clock;
     runtime::spawn(async move {
         while let Some(notice) = notices.recv().await {
             bus.emit(match notice {
@@ -196,11 +200,13 @@ mod tests {
 
     #[tokio::test]
     async fn only_an_end_that_no_fault_explains_is_a_death() {
-        let (fixture, states) = (Fixture::new(), NodeStates::default());
+        let fixture = Fixture::new();
+        let states = NodeStates::default();
         states.command_targets.lock().insert(0, vec!["a".into()]);
         states.excused.lock().insert(("c".into(), 1));
         let end = |node: &str, signal| {
-            let (at, kind) = (tokio::time::Instant::now(), NodeEventKind::Died("so".into()));
+            let at = tokio::time::Instant::now();
+            let kind = NodeEventKind::Died("so".into());
             let exit = Some(Exit::Signal(signal));
             states.record(&fixture.context, Notice { at, node: node.into(), kind, exit });
             let Some(EventKind::Node(event)) = fixture.events().pop() else { panic!() };

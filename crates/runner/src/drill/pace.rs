@@ -73,7 +73,8 @@ impl<'a> LoadRate<'a> {
     }
 
     fn record(&self, name: &str, at: Time, value: f64) {
-        let (probe, value) = (name.into(), SampleValue::Number(value));
+        let probe = name.into();
+        let value = SampleValue::Number(value);
         self.context.emit(EventKind::Sample(Sample { probe, at, returned: at, value }));
     }
 
@@ -137,13 +138,15 @@ impl<'a> LoadRate<'a> {
         self.record(RateCurve::FACTOR, effective, factor);
         // Generators report their starts later.
         self.context.clock.sleep_until(effective + self.monitor.lag()).await;
-        let (from, before) = (self.context.now(), pace.started());
+        let from = self.context.now();
+        let before = pace.started();
         let deadline = effective + limit;
         let (measured, is_proven, is_empty) = loop {
             let pause =
                 self.context.clock.sleep_until(deadline.min(self.context.now() + PROOF_WINDOW));
             let is_stopped = self.context.unless_stopped(pause).await.is_err();
-            let (now, started) = (self.context.now(), (pace.started() - before) as f64);
+            let now = self.context.now();
+            let started = (pace.started() - before) as f64;
             let planned = pace.mean(from, now) * now.since(from).as_secs_f64();
             // After a surge, workers may still be busy, so fewer operations also show that it has ended.
             let excess = if factor > 1.0 { planned - started } else { started - planned };

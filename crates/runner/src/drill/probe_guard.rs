@@ -29,13 +29,15 @@ impl ProbeGuard {
         let counted =
             since_good.filter(|(_, value)| !self.ignores_no_data || is_good(value).is_some());
         let counted: Vec<_> = counted.collect();
-        let ((_, latest), (since, _)) = (counted.first()?, counted.last()?);
+        let (_, latest) = counted.first()?;
+        let (since, _) = counted.last()?;
         let had_result = all.clone().any(|(_, value)| is_good(value).is_some());
         let length = if had_result { self.length } else { self.length.max(startup) };
         if now.since(*since) < length {
             return None;
         }
-        let (name, length) = (&self.limits.name, format_duration(length));
+        let name = &self.limits.name;
+        let length = format_duration(length);
         let value = describe(&self.limits, latest);
         let unknown = counted.iter().filter(|(_, value)| is_good(value).is_none()).count();
         Some(match unknown {

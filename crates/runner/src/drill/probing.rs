@@ -178,7 +178,8 @@ impl Sampler {
 
 /// Returns the output of a future, and the longest time for which the runner stalled meanwhile.
 async fn with_longest_stall<T>(future: impl Future<Output = T>) -> (T, Duration) {
-    let (mut future, mut longest) = (std::pin::pin!(future), Duration::ZERO);
+    let mut future = std::pin::pin!(future);
+    let mut longest = Duration::ZERO;
     loop {
         let due = Instant::now() + STALL_RESOLUTION;
         let output = timeout_at(due, &mut future).await;

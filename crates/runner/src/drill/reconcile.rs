@@ -306,7 +306,9 @@ impl Reconciler {
         let mut failed: Vec<String> =
             applied.into_iter().filter_map(Result::err).map(|e| e.to_string()).collect();
         failed.dedup(); // a site fails for all its nodes
-        let (mut evidence, mut unproven, mut lapses) = (vec![], None, vec![]);
+        let mut evidence = vec![];
+        let mut unproven = None;
+        let mut lapses = vec![];
         for _ in 0..PROOFS_MAX {
             let before = self.generation.load(Ordering::SeqCst);
             (evidence, unproven) = self.prove(nodes, &mut lapses).await;
@@ -424,7 +426,8 @@ impl Reconciler {
         lapses: &mut Vec<String>,
     ) -> (Vec<Evidence>, Option<String>) {
         let proofs = join_all(nodes.iter().map(|node| self.prove_one(node))).await;
-        let (mut evidence, mut unproven) = (vec![], vec![]);
+        let mut evidence = vec![];
+        let mut unproven = vec![];
         for (node, Proof { measured, unproven: why, lapses: new_lapses }) in
             nodes.iter().zip(proofs)
         {

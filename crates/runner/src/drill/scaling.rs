@@ -52,14 +52,16 @@ impl<'a> Sizes<'a> {
 
     /// Counts the nodes once, and records the changes. `is_last`: also records sizes that have not changed.
     pub async fn count(&self, is_last: bool) -> Result<(), String> {
-        let (groups, started_at) = (&self.options.groups, self.context.now());
+        let groups = &self.options.groups;
+        let started_at = self.context.now();
         let Some(containers) = self.containers.filter(|_| !groups.is_empty()) else {
             return Ok(());
         };
         let sizes = tokio::time::timeout(COUNT_LIMIT, containers.group_sizes(groups)).await;
         let sizes = sizes.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
         let previous_at = self.counted_at.lock().replace(started_at).unwrap_or(started_at);
-        let (at, mut samples) = (self.context.now(), self.samples.lock());
+        let at = self.context.now();
+        let mut samples = self.samples.lock();
         for (group, size) in groups.iter().zip(sizes) {
             let last = samples.iter().rfind(|sample| sample.group == *group);
             if !is_last
@@ -100,7 +102,8 @@ impl<'a> Sizes<'a> {
         curve: Option<&RateCurve>,
     ) -> Option<Duration> {
         let demand = Demand::find(curve, faults.iter().copied())?;
-        let (samples, checks) = (self.samples.lock(), self.options.checks.iter());
+        let samples = self.samples.lock();
+        let checks = self.options.checks.iter();
         let until = checks.filter_map(|check| check.needs_load_until(&samples, demand)).max()?;
         Some(until.since(self.context.now())).filter(|left| !left.is_zero())
     }

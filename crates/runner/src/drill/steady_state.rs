@@ -62,7 +62,8 @@ impl SteadyGate<'_> {
     /// postponed. Afterwards the plan's time starts again, as if the load had just begun. `Err`: the maximum waiting
     /// time has passed.
     pub fn check(&self, timeline: &mut Timeline, state: &mut Wait, id: u32) -> Result<bool, Abort> {
-        let (now, wait) = (self.context.now(), self.readiness.options.steady.wait);
+        let now = self.context.now();
+        let wait = self.readiness.options.steady.wait;
         let mut steady = self.readiness.steady_load(now);
         let silent = self.audience.without_messages();
         let waiting = silent.as_ref().map(|_| "some subscribers are not ready".into());
@@ -119,7 +120,8 @@ impl SteadyGate<'_> {
     ) -> Result<(), Abort> {
         let started_at = self.context.now();
         let mut timeline = Timeline::new(plan, started_at);
-        let (mut state, mut loaded_at) = (Wait::default(), None);
+        let mut state = Wait::default();
+        let mut loaded_at = None;
         loop {
             sleep(TICK).await;
             self.readiness.check_guards(started_at, self.context.now())?;

@@ -42,7 +42,8 @@ impl<'a> RunningStep<'a> {
     pub fn finish(self, error: Option<String>) {
         let RunningStep { context, mut step, entry, .. } = self;
         context.close_entry(entry);
-        (step.ended_at, step.error) = (Some(context.now()), error);
+        step.ended_at = Some(context.now());
+        step.error = error;
         context.emit(EventKind::Step(step));
     }
 

@@ -56,7 +56,8 @@ impl Messaging {
         let limit = open_files::maximum();
         if needed > limit {
             // Only a privileged process may raise the hard limit.
-            let (subscribers, maximum) = (subscribers.subscribers(), Some(needed * 2));
+            let subscribers = subscribers.subscribers();
+            let maximum = Some(needed * 2);
             setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })
                 .map_err(|_| Abort::TooFewFiles { subscribers, needed, limit })?;
         }

@@ -178,7 +178,8 @@ impl<'a> TrafficRecorder<'a> {
         loop {
             let from = self.context.now();
             sleep(PERIOD).await;
-            let (to, reading) = (self.context.now(), self.read().await?);
+            let to = self.context.now();
+            let reading = self.read().await?;
             let of_clients =
                 reading.flows.iter().filter(|(route, _)| route.caller == Party::Clients);
             let opened: u64 = of_clients.map(|(_, volume)| volume.connections).sum();
@@ -242,7 +243,8 @@ impl<'a> TrafficRecorder<'a> {
         let first =
             faults.iter().filter_map(|fault| Some(fault.injected.as_ref()?.issued)).min()?;
         let heals = faults.iter().filter_map(|fault| Some(fault.healed.as_ref()?.effective));
-        let (healed, traffic) = (heals.max()?, self.so_far.lock());
+        let healed = heals.max()?;
+        let traffic = self.so_far.lock();
         let ends = self.options.awaited.iter().filter_map(|(node, within)| {
             let share = Share::of(node, &traffic, curve, [first, self.context.now()])?;
             (!share.is_back_since(healed)).then(|| healed + *within + share.resolution() + PERIOD)
@@ -253,7 +255,8 @@ impl<'a> TrafficRecorder<'a> {
     /// Records on which traffic a fault with these conditions acts.
     pub fn record_scope(&self, fault: u32, conditions: &BTreeMap<NodeId, Condition>) {
         let mut scope = FaultScope::default();
-        (scope.fault, scope.is_from_search) = (fault, self.options.is_trial);
+        scope.fault = fault;
+        scope.is_from_search = self.options.is_trial;
         for (node, Condition { links, dns, .. }) in conditions {
             scope.links.extend(self.faulted_links(node, links));
             scope.dns.extend((!dns.is_healthy()).then(|| node.clone()));
@@ -318,7 +321,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn samples_follow_each_other_and_can_end_early() {
-        let (fixture, end) = (Fixture::new(), CancellationToken::new());
+        let fixture = Fixture::new();
+        let end = CancellationToken::new();
         let traffic = fixture.traffic();
         let steps = async {
             sleep(Duration::from_millis(1500)).await;

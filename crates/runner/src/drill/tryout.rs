@@ -81,7 +81,8 @@ impl Host<'_> {
         let safety = Safety { journal: journal.clone(), guard: guard.clone(), ..Safety::default() };
         let drill = Drill::new(options, target.clone(), safety, commands.stop.clone(), subscribers);
         let mut drill = drill.map_err(Abort::failed)?;
-        (drill.nodes, drill.is_tryout) = (nodes.clone(), true);
+        drill.nodes = nodes.clone();
+        drill.is_tryout = true;
         drill.context.journal([Undo::ReapProcesses { run: drill.context.run.clone() }]).await?;
         drill.reserve_files()?;
         let systems = drill.connect(&make_driver).await?;

@@ -204,7 +204,8 @@ impl Journal {
         let pid = std::process::id();
         let started = start_time(pid).unwrap_or(0);
         let started_in = std::env::current_dir().ok();
-        let (run, host) = (run.to_string(), host());
+        let run = run.to_string();
+        let host = host();
         let first = Line::Began { run, pid, started, started_in, host, origin: Origin::here() };
         state.put(&first).map_err(fail)?;
         Ok(Journal { path, state: Mutex::new(state), mirror: None })

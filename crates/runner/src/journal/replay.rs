@@ -149,7 +149,8 @@ pub fn replay_with_retries(
         }
     }
     let env = CommandEnv { folder: found.started_in, ..Default::default() };
-    let (mut open, mut undone) = (found.open, vec![]);
+    let mut open = found.open;
+    let mut undone = vec![];
     loop {
         let mut replayed = journal.undo_all(providers, open, &env, limit, &|| false);
         undone.append(&mut replayed.undone);

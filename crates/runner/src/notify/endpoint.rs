@@ -60,7 +60,8 @@ impl Endpoint {
             }
         };
         headers.extend(login.map(|value| ("Authorization".to_string(), value)));
-        let (name, url) = (spec.name().to_string(), text(url).to_string());
+        let name = spec.name().to_string();
+        let url = text(url).to_string();
         Endpoint { name, url, headers, tls: tls.cloned(), receiver }
     }
 

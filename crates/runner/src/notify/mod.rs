@@ -78,7 +78,8 @@ pub(crate) struct Notifier {
 impl Notifier {
     /// Starts the deliveries. Must be called within a runtime.
     pub fn start(about: About, endpoints: Vec<Endpoint>) -> Notifier {
-        let (mut deliveries, mut unusable) = (vec![], vec![]);
+        let mut deliveries = vec![];
+        let mut unusable = vec![];
         for endpoint in &endpoints {
             match endpoint.delivery() {
                 Ok(delivery) => deliveries.push(delivery),
@@ -87,7 +88,8 @@ impl Notifier {
         }
         let outbox = Arc::new(Outbox::start(deliveries));
         let (location, page, recent) = Default::default();
-        let (watchdog, translator) = (None, None);
+        let watchdog = None;
+        let translator = None;
         Notifier {
             outbox,
             about,
@@ -135,7 +137,8 @@ impl Notifier {
     /// Returns a subscriber that sends notifications about the events of a drill.
     pub fn subscribe(&mut self) -> Subscriber {
         let (subscriber, events) = events::subscribe(|kind| !kind.is_measurement());
-        let (outbox, watchdog) = (self.outbox.clone(), self.watchdog.clone());
+        let outbox = self.outbox.clone();
+        let watchdog = self.watchdog.clone();
         self.translator =
             Some(runtime::spawn(translate(events, outbox, watchdog, self.about.clone())));
         subscriber
@@ -154,13 +157,14 @@ impl Notifier {
         report.began.get_or_insert_with(|| Timestamp::now().to_string());
         self.watchdog.iter().for_each(|notes| notes.send(&Note::Verdict(report.verdict)));
         let publication = self.publishes().then(|| {
-            let (page, recent) = (self.page.take(), std::mem::take(&mut self.recent));
-            let (report, location) =
-                (report.clone().without_diagnosis().scrubbed(), self.location.clone());
+            let page = self.page.take();
+            let recent = std::mem::take(&mut self.recent);
+            let report = report.clone().without_diagnosis().scrubbed();
+            let location = self.location.clone();
             Arc::new(Publication { report, page, location, recent })
         });
-        let (notice, outbox) =
-            (Notice { publication, ..finished(&self.about, &report) }, self.outbox.clone());
+        let notice = Notice { publication, ..finished(&self.about, &report) };
+        let outbox = self.outbox.clone();
         report.undelivered = self.finish_with(vec![notice], stop_now).await;
         report.published = outbox.published();
         report

@@ -40,7 +40,8 @@ async fn notify_one(mut report: RunReport, overrides: &Overrides) -> RunReport {
         named => config::find(named, file).ok().flatten(),
     };
     let mut outline = Outline::read(&source, config.as_ref(), &overrides.set);
-    let (mut endpoints, mut unusable) = (vec![], vec![]);
+    let mut endpoints = vec![];
+    let mut unusable = vec![];
     for receiver in &mut outline.notify {
         match secrets::resolve_receiver(&mut receiver.value, &outline.sources, file) {
             Ok(()) => endpoints.push(Endpoint::of(&receiver.value)),

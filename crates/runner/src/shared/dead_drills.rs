@@ -56,7 +56,8 @@ pub struct Healed {
 impl Healer {
     /// Creates a healer.
     pub fn new(providers: &Providers) -> Healer {
-        let (providers, first_seen) = (providers.clone(), BTreeMap::new());
+        let providers = providers.clone();
+        let first_seen = BTreeMap::new();
         Healer { providers, first_seen, runs_commands: true, has_reader: true }
     }
 
@@ -163,7 +164,8 @@ impl Healer {
     }
 
     async fn heal_entry(&self, store: &Store, listed: &DrillEntry) -> Healed {
-        let (mut healed, mut entry) = (Healed::default(), listed.clone());
+        let mut healed = Healed::default();
+        let mut entry = listed.clone();
         if store.scope == Scope::Machine {
             let Some(own) = store.own_entry(&entry.id) else {
                 // Writing the entry would make it this user's own.
@@ -261,8 +263,9 @@ impl Healer {
         if let Some(entries) = RunEntries::find(&self.providers, &folder) {
             entries.follow_journal(&folder).await;
         }
-        (healed.undone, healed.left, healed.replayed) =
-            (replayed.undone, replayed.left, Some(folder));
+        healed.undone = replayed.undone;
+        healed.left = replayed.left;
+        healed.replayed = Some(folder);
     }
 
     /// Reverts a change of an entry in this scope. Returns it if the entry has to keep it.
@@ -329,7 +332,8 @@ impl Healer {
                 return Some(whole);
             }
         }
-        let (mut remaining, known) = (vec![], healed.absent.len());
+        let mut remaining = vec![];
+        let known = healed.absent.len();
         for change in copy {
             remaining.extend(self.revert(scope, entry, change, healed).await);
         }
@@ -365,7 +369,8 @@ impl Healer {
 impl RunEntries {
     /// Heals a run whose folder is gone, for its watchdog. Returns what remains.
     pub(crate) async fn heal(&self, providers: &Providers) -> Vec<String> {
-        let (healer, mut left) = (Healer { has_reader: false, ..Healer::new(providers) }, vec![]);
+        let healer = Healer { has_reader: false, ..Healer::new(providers) };
+        let mut left = vec![];
         for store in &self.stores {
             match store.entry(&self.id).await {
                 Ok(None) => {}

@@ -255,7 +255,8 @@ impl Change {
             )
         });
         let all = all.chain(data.iter().map(|text| (0, Change::ClientData(scrub(text).into()))));
-        let (mut local, mut shared) = (vec![], vec![vec![]; targets.len()]);
+        let mut local = vec![];
+        let mut shared = vec![vec![]; targets.len()];
         for (at, change) in all {
             let is_local = matches!(change, Change::Folder(_) | Change::Processes(_));
             let list = shared.get_mut(at).filter(|_| !is_local).unwrap_or(&mut local);

@@ -47,7 +47,8 @@ pub(super) struct Handover {
 
 impl Handover {
     pub fn new(providers: &Providers, scenario: &str, members: BTreeSet<String>) -> Handover {
-        let (healer, scenario) = (Healer::new(providers), scenario.into());
+        let healer = Healer::new(providers);
+        let scenario = scenario.into();
         Handover { healer, scenario, members, tried: BTreeSet::new() }
     }
 
@@ -105,7 +106,8 @@ impl Handover {
                 continue;
             }
             let Healed { left, blocks_drills, .. } = self.heal(store, entry).await;
-            let (run, left) = (plain(entry.run()), plain(&left.join("; ")));
+            let run = plain(entry.run());
+            let left = plain(&left.join("; "));
             if blocks_drills && self.overlaps(entry) {
                 return Err(Refusal::LeftBehind { run, left, option: store.option() });
             } else if !left.is_empty() {
@@ -116,7 +118,8 @@ impl Handover {
     }
 
     async fn heal(&self, store: &Store, entry: &DrillEntry) -> Healed {
-        let (healed, run) = (self.healer.heal(store, entry).await, plain(entry.run()));
+        let healed = self.healer.heal(store, entry).await;
+        let run = plain(entry.run());
         for what in &healed.undone {
             tracing::warn!("healing the dead drill {run}: {}", plain(what));
         }
@@ -148,7 +151,8 @@ impl Handover {
         store: &Store,
         rules: HandoverRules,
     ) -> Result<bool, Refusal> {
-        let (deadline, mut is_announced) = (Instant::now() + rules.wait, false);
+        let deadline = Instant::now() + rules.wait;
+        let mut is_announced = false;
         loop {
             let mut all = self.entries(store).await?;
             all.retain(|(entry, _)| entry.changes.iter().any(Change::removes_nodes));

@@ -38,7 +38,8 @@ impl MachineStore {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             opened => File::from(opened?),
         };
-        let (mut bytes, owner) = (vec![], file.metadata()?.uid());
+        let mut bytes = vec![];
+        let owner = file.metadata()?.uid();
         file.take(FILE_MAX).read_to_end(&mut bytes)?;
         Ok(Some((String::from_utf8_lossy(&bytes).into_owned(), owner)))
     }

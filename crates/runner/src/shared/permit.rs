@@ -85,9 +85,10 @@ impl Permit {
         prepared: &Prepared,
         rules: Rules<'_>,
     ) -> Result<Permit, Refusal> {
-        let (scenario, pid) = (&prepared.scenario, std::process::id());
-        let (scopes, locked) =
-            (prepared.platform.scopes(), locked_nodes(prepared, rules.takes_any_fault));
+        let scenario = &prepared.scenario;
+        let pid = std::process::id();
+        let scopes = prepared.platform.scopes();
+        let locked = locked_nodes(prepared, rules.takes_any_fault);
         let claim = |scope: &Scope| {
             // The entry on this machine has the nodes of all scopes.
             let scopes = scopes.iter().filter(|other| *scope == Scope::Machine || *other == scope);
@@ -188,7 +189,8 @@ impl Applicant {
         prepared: &Prepared,
         rules: Rules<'_>,
     ) -> Result<(), Refusal> {
-        let (began, mut is_announced) = (Instant::now(), false);
+        let began = Instant::now();
+        let mut is_announced = false;
         let Some(machine) = self.claims.first().map(|claim| claim.store.clone()) else {
             return Ok(());
         };

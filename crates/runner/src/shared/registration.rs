@@ -138,8 +138,10 @@ impl Registration {
     /// Writes an entry if its lock is due or it has changed. `is_urgent`: only if it lacks a change.
     async fn write(&self, slot: &Slot, is_urgent: bool) -> Result<(), StoreError> {
         let (written, has_failed) = &mut *slot.written.lock().await;
-        let (now, validity) = (Timestamp::now().as_second(), self.validity.as_secs() as i64);
-        let (revision, expires) = (written.revision, written.expires);
+        let now = Timestamp::now().as_second();
+        let validity = self.validity.as_secs() as i64;
+        let revision = written.revision;
+        let expires = written.expires;
         let entry = DrillEntry { revision, expires, ..self.entry(slot) };
         let is_needed = match is_urgent {
             true => entry.changes.iter().any(|change| !written.changes.contains(change)),
@@ -154,9 +156,11 @@ impl Registration {
                 .fetch_or(found.is_none_or(|found| found.expires == 0), Ordering::Relaxed);
         }
         let entry = DrillEntry { revision: revision + 1, expires: now + validity, ..entry };
-        (written.revision, *has_failed) = (entry.revision, true);
+        written.revision = entry.revision;
+        *has_failed = true;
         slot.store.put(&entry).await?;
-        (*written, *has_failed) = (entry, false);
+        *written = entry;
+        *has_failed = false;
         Ok(())
     }
 
@@ -311,7 +315,8 @@ impl RunEntries {
         let (local, shared) = Change::split(&open, &BTreeSet::new(), &targets(self.stores.iter()));
         let at_targets = shared.concat();
         let has_links = at_targets.iter().any(|change| !change.is_link());
-        let (mut is_any_left, mut is_updated) = (false, true);
+        let mut is_any_left = false;
+        let mut is_updated = true;
         for (at, store) in self.stores.iter().enumerate() {
             let open = shared.get(at).unwrap_or(&local);
             // This process may not know the run's secrets, so the texts of commands may differ.

@@ -61,7 +61,8 @@ impl DatacenterLoss {
 
     pub(super) fn effect(&self, selector: &mut Selector) -> Result<Effect, FaultError> {
         let (zone, victims) = selector.zone(&self.zone)?;
-        let (how, inventory) = (self.how.unwrap_or_default(), selector.inventory);
+        let how = self.how.unwrap_or_default();
+        let inventory = selector.inventory;
         let is_cut = |node: &NodeId| match inventory.kind_of_site(node) {
             "external" => true,
             "kubernetes" if self.how.is_none() => true,

@@ -88,7 +88,8 @@ impl GrpcStatus {
     }
 
     fn code(&self) -> Result<u8, Invalid> {
-        let (text, mut all) = (self.text(), (1..).zip(GRPC_CODES.split_whitespace()));
+        let text = self.text();
+        let mut all = (1..).zip(GRPC_CODES.split_whitespace());
         let found = all.find(|(code, name): &(u8, _)| text == *name || text == code.to_string());
         found.map(|(code, _)| code).ok_or(Invalid::InvalidGrpcStatus(text))
     }
@@ -102,7 +103,8 @@ fn is_token(text: &str) -> bool {
 impl DependencyFault {
     fn action(&self) -> Result<CallAction, Invalid> {
         let response = |status, grpc_status| {
-            let (headers, body) = (self.headers.clone(), self.body.clone().unwrap_or_default());
+            let headers = self.headers.clone();
+            let body = self.body.clone().unwrap_or_default();
             CallAction::Answer(Response { status, grpc_status, headers, body })
         };
         let grpc = self.grpc_status.as_ref().map(GrpcStatus::code).transpose()?;
@@ -177,7 +179,8 @@ impl DependencyFault {
         let action =
             self.error().map_or_else(|| self.action(), Err).map_err(FaultError::Dependency)?;
         let (to, has_tls, mut callers) = selector.dependency(&self.to)?;
-        let (method, path) = (self.method.clone(), self.path.clone());
+        let method = self.method.clone();
+        let path = self.path.clone();
         let share = self.share.filter(|share| share.fraction() < 1.0);
         let fault = CallFault { to, method, path, share, latency: self.latency, action };
         if has_tls && fault.needs_http() {

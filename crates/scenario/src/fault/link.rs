@@ -223,7 +223,8 @@ impl LinkEnds {
                 let [a, b] = selector.choose_sides(sides)?;
                 let mut link_faults = LinkFaults::default();
                 link_faults.between(&a, &b, direction, link);
-                let (one, other) = (names(selector.inventory, &a), names(selector.inventory, &b));
+                let one = names(selector.inventory, &a);
+                let other = names(selector.inventory, &b);
                 let what = format!("{what} {one} | {other}{suffix}");
                 let victims = if b.len() < a.len() { b } else { a };
                 Ok(Effect { what, victims, conditions: link_faults.conditions() })
@@ -352,7 +353,8 @@ fn outside_links(
     link: Link,
     what: impl Fn(&str) -> String,
 ) -> Result<Effect, FaultError> {
-    let (victims, mut link_faults) = (selector.choose(nodes)?, LinkFaults::default());
+    let victims = selector.choose(nodes)?;
+    let mut link_faults = LinkFaults::default();
     for host in hosts {
         link_faults.with_peer(&Peer::Outside(host.clone()), &victims, direction, link.into());
     }

@@ -327,7 +327,8 @@ impl<'de> Visitor<'de> for NodesVisitor {
         }
     }
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Nodes, A::Error> {
-        let (mut group, mut selection) = (None, None);
+        let mut group = None;
+        let mut selection = None;
         while let Some(key) = map.next_key::<Key>()? {
             let nodes = match key {
                 Key::Zone => Nodes::Zone(map.next_value()?),
@@ -404,8 +405,8 @@ impl JsonSchema for Nodes {
         "Nodes".into()
     }
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
-        let (zone, percent) =
-            (generator.subschema_for::<Zone>(), generator.subschema_for::<Ratio>());
+        let zone = generator.subschema_for::<Zone>();
+        let percent = generator.subschema_for::<Ratio>();
         let only = |key: &str, schema: serde_json::Value| {
             serde_json::json!({ "type": "object", "additionalProperties": false,
                 "required": [key], "properties": { "group": { "type": "string" }, key: schema } })

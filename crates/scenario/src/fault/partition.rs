@@ -165,7 +165,8 @@ impl From<Partition> for RawPartition {
             Shape::Halves(sides) => raw.halves = Some(sides),
             Shape::Isolate(nodes) => raw.isolate = Some(nodes),
             Shape::Outside(nodes, outside) => {
-                (raw.isolate, raw.outside) = (Some(nodes), outside);
+                raw.isolate = Some(nodes);
+                raw.outside = outside;
             }
             Shape::Clients(nodes) => {
                 raw.isolate = Some(nodes);
@@ -253,7 +254,8 @@ impl Partition {
                     let peer = Peer::Outside(host.clone());
                     link_faults.with_peer(&peer, &victims, self.direction, self.link_fault());
                 }
-                let (nodes, hosts) = (names(selector.inventory, &victims), hosts.join(", "));
+                let nodes = names(selector.inventory, &victims);
+                let hosts = hosts.join(", ");
                 let what = format!("isolate {nodes} from {hosts}{}", self.describe_options());
                 Ok(Effect { what, victims, conditions: link_faults.conditions() })
             }
@@ -298,7 +300,8 @@ impl Partition {
     ) -> Effect {
         let mut link_faults = LinkFaults::default();
         link_faults.between(&a, &b, self.direction, self.link_fault());
-        let (one, other) = (names(selector.inventory, &a), names(selector.inventory, &b));
+        let one = names(selector.inventory, &a);
+        let other = names(selector.inventory, &b);
         let what = format!("{verb} {one} | {other}{}", self.describe_options());
         let victims = victims.unwrap_or(if b.len() < a.len() { b } else { a });
         if self.clients {

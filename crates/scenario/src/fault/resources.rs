@@ -258,7 +258,8 @@ impl PerNodeFault for CpuStress {
         format!("stress {nodes} with {} {threads} at {}", self.workers, self.load)
     }
     fn condition(&self) -> Condition {
-        let (cpu_workers, cpu_share) = (self.workers, self.load);
+        let cpu_workers = self.workers;
+        let cpu_share = self.load;
         resource_condition(Resources { cpu_workers, cpu_share, ..Resources::default() })
     }
 }

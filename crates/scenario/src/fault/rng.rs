@@ -57,7 +57,8 @@ impl SeededRng {
         if range.low == range.high {
             return range.low;
         }
-        let (low, high) = (range.low.0.as_millis() as u64, range.high.0.as_millis() as u64);
+        let low = range.low.0.as_millis() as u64;
+        let high = range.high.0.as_millis() as u64;
         Span::millis(low + self.below(high - low + 1)).clamp(range.low, range.high)
     }
 }

@@ -122,7 +122,9 @@ impl Selector<'_> {
             Nodes::Percent(part) => share(*part, total),
         };
         if count == 0 || pool.len() < count {
-            let (selection, needed, available) = (nodes.to_string(), count.max(1), pool.len());
+            let selection = nodes.to_string();
+            let needed = count.max(1);
+            let available = pool.len();
             return Err(FaultError::TooFewNodes { selection, needed, available, total });
         }
         let mut selected = pool.to_vec();
@@ -184,7 +186,8 @@ impl Selector<'_> {
             match self.inventory.get(name.as_str()) {
                 Some(node) => chosen.push(node.id.clone()),
                 None if self.groups.contains_key(name.as_str()) => {
-                    let (name, place) = (name.value.clone(), name.place);
+                    let place = name.place;
+                    let name = name.value.clone();
                     return Err(FaultError::GroupAsNode { name, place });
                 }
                 None => {

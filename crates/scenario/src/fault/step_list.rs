@@ -16,7 +16,8 @@ pub(super) fn read<'de, D: Deserializer<'de>>(
     may_be_empty: bool,
 ) -> Result<Vec<At<CommandStep>>, D::Error> {
     let At { value: items, place } = At::<Vec<At<Item>>>::deserialize(deserializer)?;
-    let (mut arguments, mut steps) = (vec![], vec![]);
+    let mut arguments = vec![];
+    let mut steps = vec![];
     for At { value, place } in items {
         match value {
             Item::Argument(argument) => arguments.push(argument),
@@ -36,8 +37,8 @@ pub(super) fn read<'de, D: Deserializer<'de>>(
 }
 
 pub(super) fn schema(generator: &mut SchemaGenerator, least: u32) -> Schema {
-    let (argv, step) =
-        (generator.subschema_for::<Argv>(), generator.subschema_for::<CommandStep>());
+    let argv = generator.subschema_for::<Argv>();
+    let step = generator.subschema_for::<CommandStep>();
     json_schema!({"anyOf": [argv, {"type": "array", "minItems": least, "items": step}]})
 }
 

@@ -23,7 +23,8 @@ fn effect_of(
     leader: Option<&str>,
     seed: u64,
 ) -> Result<Effect, FaultError> {
-    let (inventory, leader) = (five_nodes(), leader.map(NodeId::from));
+    let inventory = five_nodes();
+    let leader = leader.map(NodeId::from);
     let draw = SeededRng::new(seed, "test");
     spec(json).effect(&mut Selector {
         inventory: &inventory,
@@ -256,7 +257,9 @@ fn reset_and_bandwidth_apply_to_all_links() {
 fn command_placeholders_are_replaced_for_each_node() {
     let argv = |word: &str| serde_json::json!([word, "{name}", "{zone}"]);
     let fault = |nodes: serde_json::Value| {
-        let (inject, prove, heal) = (argv("inject"), argv("prove"), argv("heal"));
+        let inject = argv("inject");
+        let prove = argv("prove");
+        let heal = argv("heal");
         serde_json::json!({"command":
             {"inject": inject, "prove": prove, "heal": heal, "nodes": nodes}})
     };
@@ -357,7 +360,8 @@ fn port_partition_keeps_other_traffic() {
     assert_eq!(spec(serde_json::to_value(spec(fault.clone())).unwrap()), spec(fault.clone()));
     let effect = effect_of(fault, None, 1).unwrap();
     assert_eq!(effect.what, "isolate n1 (dc1) | n2, n3, n4, n5 (only ports 2380, client)");
-    let (n1, n5) = (&effect.conditions["n1"].links, &effect.conditions["n5"].links);
+    let n1 = &effect.conditions["n1"].links;
+    let n5 = &effect.conditions["n5"].links;
     let [one, five] = ["n1", "n5"].map(|n| Peer::Node(n.into()));
     assert!(n1.from.is_empty() && n1.to.is_empty(), "the rest of the links is whole");
     assert_eq!(n1.ports_to[&five], n5.ports_from[&one]);
@@ -534,7 +538,8 @@ fn scaling_down_removes_highest_numbers() {
     let inventory = Inventory::new((0..11).map(node).collect());
     let scaled = |to: u32| {
         let draw = SeededRng::new(1, "test");
-        let (inventory, (groups, dependencies, leaders)) = (&inventory, &Default::default());
+        let inventory = &inventory;
+        let (groups, dependencies, leaders) = &Default::default();
         let mut selector =
             Selector { inventory, groups, dependencies, leaders, clients_in: None, draw };
         spec(serde_json::json!({"scale": {"to": to}})).effect(&mut selector).unwrap()

@@ -45,7 +45,8 @@ fn heal_counts_only_if_its_nodes_run() {
         let cut = format!("{{at: 5s, for: {length}, inject: {{partition: {{isolate: leader}}}}}}");
         messages("50/s", &format!("{cut}, {{at: 9s, for: 25s, inject: {{{second}}}}}"), check, "")
     };
-    let (all, second) = ("recovery: {within: 24s}", "recovery: {within: 24s, fault: 2}");
+    let all = "recovery: {within: 24s}";
+    let second = "recovery: {within: 24s, fault: 2}";
     for fault in ["kill: {nodes: leader}", "pause: {nodes: leader}"] {
         assert_eq!([of("6s", fault, all), of("6s", fault, second)], ["", ""]);
     }
@@ -65,7 +66,8 @@ fn latency_limit_must_not_exceed_the_timeout() {
 
 #[test]
 fn fault_must_meet_operations() {
-    let (fault, check) = (KILL.replace("for: 5s", "for: 500ms"), "availability: {at_least: 50%}");
+    let fault = KILL.replace("for: 5s", "for: 500ms");
+    let check = "availability: {at_least: 50%}";
     let message = messages("2/s", &fault, check, "");
     assert!(message.contains("1.0 operations") && message.contains("`rate: 4/s`"), "{message}");
     assert_eq!(messages("4/s", &fault, check, ""), "");

@@ -66,7 +66,8 @@ pub fn admit(
         add_fault(scenario, inventory, seed, unsupported, others, (spec, id, at, length))
             .map_err(NotAdmitted::Plan)?;
     for (number, fault) in (id..).zip(&mut faults) {
-        (fault.id, fault.after) = (number, (number > id).then(|| number - 1));
+        fault.id = number;
+        fault.after = (number > id).then(|| number - 1);
     }
     Ok(faults)
 }

@@ -121,7 +121,8 @@ pub(super) fn add_fault(
     for other in others {
         let effects = other.possible_effects(inventory);
         builder.footprints.push(footprint(other, &effects));
-        let (fault, conditions) = (other.clone(), combine_conditions(&effects));
+        let fault = other.clone();
+        let conditions = combine_conditions(&effects);
         builder.planned.push(Planned {
             order: (0, 0),
             fault,
@@ -129,7 +130,8 @@ pub(super) fn add_fault(
             conditions,
         });
     }
-    let (spec, order) = (&At::without_place(spec.clone()), (scenario.faults.len(), id as usize));
+    let spec = &At::without_place(spec.clone());
+    let order = (scenario.faults.len(), id as usize);
     builder.check_leaders(spec);
     builder.occurrence(Occurrence { order, at, length, spec, line: 0, is_random: false });
     match builder.errors.into_iter().next() {
@@ -418,7 +420,10 @@ impl<'a> Builder<'a> {
             }
             _ => None,
         };
-        let (id, after, gate, expect) = (0, None, None, None);
+        let id = 0;
+        let after = None;
+        let gate = None;
+        let expect = None;
         let planned = PlannedFault {
             id,
             fault,
@@ -476,7 +481,8 @@ impl<'a> Builder<'a> {
         }
         let fault = serde_json::to_value(fault)
             .map_err(|error| FaultError::Serialize(error.to_string()))?;
-        let (named, mut groups) = (spec.groups(), self.scenario.members.clone());
+        let named = spec.groups();
+        let mut groups = self.scenario.members.clone();
         let has_dependency = matches!(spec.value, Spec::Dependency(_));
         groups.retain(|name, _| has_dependency || named.contains(name));
         let dependencies =
@@ -505,7 +511,8 @@ impl<'a> Builder<'a> {
                     others.iter().filter(active).filter_map(|p| p.conditions.get(node));
                 let all = other_conditions.cloned().fold(condition.clone(), Condition::join);
                 if let Some(reason) = (self.unsupported)(node, &all) {
-                    let (target, at) = (self.scenario.target.kind().to_string(), Span(instant));
+                    let target = self.scenario.target.kind().to_string();
+                    let at = Span(instant);
                     return Some(PlanError::UnsupportedCombination {
                         node: node.clone(),
                         at,

@@ -34,7 +34,8 @@ impl Scenario {
 
     /// The faults for which the drive of each node must be prepared before the node starts.
     pub fn drives(&self, plan: &Plan) -> BTreeMap<NodeId, Drive> {
-        let (upcoming, on_demand) = (plan.upcoming(), self.drive_on_demand());
+        let upcoming = plan.upcoming();
+        let on_demand = self.drive_on_demand();
         let planned = |node| upcoming.get(node).map(|all| all.drive).unwrap_or_default();
         let prepared = |node| self.preparation(planned(node).join(on_demand));
         let all = plan.inventory.ids().map(|node| (node.clone(), prepared(node)));

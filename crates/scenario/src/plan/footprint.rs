@@ -37,7 +37,8 @@ pub(super) fn footprint(fault: &PlannedFault, effects: &[Effect]) -> Footprint {
         None => format!("{} (unplanned)", fault.what()),
         Some(line) => format!("{} (line {line})", fault.what()),
     };
-    let (victims, sides) = (victims.into_iter().collect(), sides.collect());
+    let victims = victims.into_iter().collect();
+    let sides = sides.collect();
     // A disaster has no planned length.
     let end = end.max(fault.at + std::time::Duration::from_nanos(1));
     Footprint { at: fault.at, end, victims, sides, what }

@@ -22,7 +22,8 @@ pub(super) fn missing_leader_query(
         return None;
     }
     let known = scenario.groups.keys().filter(|name| scenario.can_find_leader(Some(name)));
-    let (group, known) = (group.map(String::from), known.cloned().collect());
+    let group = group.map(String::from);
+    let known = known.cloned().collect();
     Some(GroupError::NoLeaderQuery { fault: user, group, known })
 }
 

@@ -113,7 +113,8 @@ impl Scenario {
         leaders: &'a Leaders,
         draw: SeededRng,
     ) -> Selector<'a> {
-        let (groups, dependencies) = (&self.members, &self.dependencies);
+        let groups = &self.members;
+        let dependencies = &self.dependencies;
         let clients_in = self.clients_in().map(|zone| zone.value.as_str());
         Selector { inventory, groups, dependencies, leaders, clients_in, draw }
     }

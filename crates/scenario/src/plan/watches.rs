@@ -18,7 +18,8 @@ pub(super) fn of(
     inventory: &Inventory,
     (place, check): (Place, &CallsCheck),
 ) -> Result<Conditions, FaultError> {
-    let (leaders, name) = (Leaders::new(), At { value: check.to.clone(), place });
+    let leaders = Leaders::new();
+    let name = At { value: check.to.clone(), place };
     let (to, _, callers) =
         scenario.selector(inventory, &leaders, SeededRng::new(0, "")).dependency(&name)?;
     let same =

@@ -263,8 +263,8 @@ mod tests {
     use super::*;
 
     fn admit(windows: &str, blackouts: &str, now: &str, minutes: u64) -> String {
-        let (windows, blackouts) =
-            (serde_yaml::from_str(windows).unwrap(), serde_yaml::from_str(blackouts).unwrap());
+        let windows = serde_yaml::from_str(windows).unwrap();
+        let blackouts = serde_yaml::from_str(blackouts).unwrap();
         match (Calendar { windows, blackouts })
             .admit(now.parse().unwrap(), Duration::from_secs(60 * minutes))
         {

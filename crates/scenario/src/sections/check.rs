@@ -29,9 +29,10 @@ impl Scenario {
             self.scope_places.push(options.scope.place);
             if let RunCheck::Record(check) = &mut check.value {
                 check.region = options.region;
-                (check.scope, check.timeouts) = (options.scope.value, options.timeouts);
-                (check.wait, check.until_heal) =
-                    (options.wait.map(|wait| wait.0), options.until_heal);
+                check.scope = options.scope.value;
+                check.timeouts = options.timeouts;
+                check.wait = options.wait.map(|wait| wait.0);
+                check.until_heal = options.until_heal;
             }
         }
     }

@@ -167,7 +167,8 @@ impl Scenario {
                 [(group.port.as_deref(), self.group_port(name)), (leader, self.leader_port(name))];
             for (port, port_name) in ports {
                 if let Some(Port::Number(number)) = port {
-                    let (group, number) = (name.clone(), number.get());
+                    let group = name.clone();
+                    let number = number.get();
                     found.push(GroupPort { group, name: port_name, number });
                 }
             }

@@ -48,10 +48,11 @@ impl Scenario {
             _ => None,
         });
         for (check, node) in checks.zip(nodes) {
-            let (name, place) = (check.label().to_string(), node.place);
+            let name = check.label().to_string();
+            let place = node.place;
             if self.invariants.iter().any(|other| other.name == name) {
-                let (message, help) =
-                    (format!("two invariants have the name `{name}`"), "give each its own `name`");
+                let message = format!("two invariants have the name `{name}`");
+                let help = "give each its own `name`";
                 return Err(vec![self.sources.diagnose(place, message, Some(help.into()))]);
             }
             let command =

@@ -111,8 +111,8 @@ pub struct SteadyState {
 
 impl Default for SteadyState {
     fn default() -> Self {
-        let (success, rate) =
-            (At::without_place(Ratio::new(0.99)), At::without_place(Ratio::new(0.9)));
+        let success = At::without_place(Ratio::new(0.99));
+        let rate = At::without_place(Ratio::new(0.9));
         let window = At::without_place(Span::secs(3));
         SteadyState {
             window,

@@ -52,7 +52,8 @@ impl Scenario {
             nodes.is_fixed()
                 || matches!(&nodes.value, Nodes::InGroup(_, all) if **all == Nodes::All)
         };
-        let (mut standbys, mut stopped) = (BTreeSet::new(), BTreeSet::new());
+        let mut standbys = BTreeSet::new();
+        let mut stopped = BTreeSet::new();
         for (fault, phase, step) in self.runbook_steps() {
             if matches!(fault, Spec::Crash(_) | Spec::Command(_) | Spec::Kill(_) | Spec::Stop(_)) {
                 stopped.extend(

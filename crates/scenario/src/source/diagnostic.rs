@@ -118,13 +118,16 @@ struct RedactedSpan {
 
 impl Source {
     fn new(name: &str, text: &str, redactions: &[Range<usize>]) -> Source {
-        let (mut output, mut redacted_spans, mut copied) = (String::new(), vec![], 0);
+        let mut output = String::new();
+        let mut redacted_spans = vec![];
+        let mut copied = 0;
         let column = |before: &str| {
             let line = before.rsplit(['\n', '\r']).next().unwrap_or_default();
             line.chars().count() as u32 + 1
         };
         for span in redactions {
-            let (before, secret) = (&text[..span.start], &text[span.clone()]);
+            let before = &text[..span.start];
+            let secret = &text[span.clone()];
             output.push_str(&text[copied..span.start]);
             let first = secret.split(['\n', '\r']).next().unwrap_or_default();
             redacted_spans.push(RedactedSpan {
@@ -144,7 +147,8 @@ impl Source {
 
     /// Converts a position to the column and width in the redacted text.
     fn redacted_position(&self, place: Place) -> (u32, u32) {
-        let (column, length) = (place.column.max(1), REDACTED.len() as u32);
+        let column = place.column.max(1);
+        let length = REDACTED.len() as u32;
         let before =
             |redacted: &&RedactedSpan| redacted.line == place.line && redacted.column <= column;
         match self.redacted_spans.iter().rfind(before) {

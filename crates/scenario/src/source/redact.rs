@@ -66,7 +66,8 @@ pub fn find(root: &Node, text: &str, path: &str, is_override: bool) -> Redaction
 
 /// Finds secrets in text that is not valid YAML. Hides the rest of every line that contains a secret's name.
 pub fn guess(text: &str) -> Redactions {
-    let (mut spans, mut at) = (vec![], 0);
+    let mut spans = vec![];
+    let mut at = 0;
     for line in text.split_inclusive(['\n', '\r']) {
         let is_separator = |c: char| !c.is_alphanumeric() && c != '_' && c != '-';
         let named = line.match_indices([':', '=']).find(|(colon, _)| {
@@ -214,7 +215,8 @@ impl<'a> Search<'a> {
     /// password.
     fn arguments(&mut self, node: &Node) -> bool {
         let raw = self.text.get(node.bytes.clone()).unwrap_or_default();
-        let (mut expects_secret, mut at) = (false, 0);
+        let mut expects_secret = false;
+        let mut at = 0;
         for word in raw.split_inclusive(char::is_whitespace) {
             let token = word.trim_end().trim_matches(['"', '\'']);
             let start = at + word.find(token).unwrap_or_default();

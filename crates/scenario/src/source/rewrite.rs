@@ -23,7 +23,8 @@ pub struct Rewrite<'a> {
 impl Rewrite<'_> {
     /// Returns the new text. `None`: the text or an override is invalid.
     pub fn apply(&self, source: &str) -> Option<String> {
-        let (mut ids, mut sources) = (Ids::default(), Sources::default());
+        let mut ids = Ids::default();
+        let mut sources = Sources::default();
         let mut root = tree::read(source, 0, &mut ids).ok()?;
         for (path, value) in self.set {
             overrides::apply(&mut root, path, value, &mut sources, &mut ids).ok()?;

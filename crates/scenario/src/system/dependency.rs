@@ -76,8 +76,8 @@ impl Dependency {
     /// Reads `HOST:PORT`. `is_group` says whether a name is that of a group.
     pub(crate) fn from_address(text: &str, is_group: impl Fn(&str) -> bool) -> Option<Dependency> {
         let (name, port) = text.rsplit_once(':')?;
-        let (name, port) =
-            (name.trim_matches(['[', ']']).to_string(), Some(Port::Number(port.parse().ok()?)));
+        let name = name.trim_matches(['[', ']']).to_string();
+        let port = Some(Port::Number(port.parse().ok()?));
         let (host, group) = if is_group(&name) {
             (None, Some(At::without_place(name)))
         } else {

@@ -17,8 +17,8 @@ fn client(text: &str) -> Result<ClientSpec, String> {
 #[test]
 fn database_client_options_are_optional() {
     let redis = |master: &str, password: Option<&str>| {
-        let (master, password) =
-            (master.to_string(), password.map(|p| At::without_place(Secret::literal(p))));
+        let master = master.to_string();
+        let password = password.map(|p| At::without_place(Secret::literal(p)));
         let (username, sentinel, tls) = Default::default();
         ClientSpec::Redis(RedisClient { master, username, password, sentinel, tls })
     };
@@ -26,9 +26,11 @@ fn database_client_options_are_optional() {
     assert_eq!(client("{redis: {master: im, password: 123}}"), Ok(redis("im", Some("123"))));
 
     let postgres = |user: &str, password: Option<&str>, database: &str| {
-        let (user, password) =
-            (user.to_string(), password.map(|p| At::without_place(Secret::literal(p))));
-        let (database, sslmode, tls) = (database.into(), None, None);
+        let user = user.to_string();
+        let password = password.map(|p| At::without_place(Secret::literal(p)));
+        let database = database.into();
+        let sslmode = None;
+        let tls = None;
         ClientSpec::Postgres(PostgresClient { user, password, database, sslmode, tls })
     };
     assert_eq!(client("postgres"), Ok(postgres("postgres", None, "postgres")));

@@ -21,7 +21,8 @@ fn errors(text: &str) -> Vec<String> {
 #[test]
 fn each_mistake_has_one_error() {
     let http = format!("http: {{publish: {{{REQUEST}}}, subscribe: {{get: '/e/{{key}}'}}}}");
-    let (mqtt, nats) = ("mqtt: {version: 5}", "nats: {jetstream: {}}");
+    let mqtt = "mqtt: {version: 5}";
+    let nats = "nats: {jetstream: {}}";
     for (client, right, wrong, message) in [
         (WEBSOCKET, "ws://", "http://", "starts with `ws://`"),
         (WEBSOCKET, "{cursor}", "{cursor}&{name}", "unknown placeholder `{name}`"),

@@ -66,7 +66,8 @@ fn messages_name_only_fields_that_exist() {
     let field = Regex::new(r"^([a-z][a-z_-]*)(: .*)?$").unwrap();
     let snake_case = Regex::new(r"\b[a-z]+_[a-z_]+\b").unwrap();
     let placeholder = Regex::new(r"\{[^{}]*\}").unwrap();
-    let (mut checked, mut unknown) = (0, vec![]);
+    let mut checked = 0;
+    let mut unknown = vec![];
     for folder in [
         "scenario/src",
         "core/src/condition",

@@ -414,7 +414,8 @@ fn render_line(line: &str, column: u32, width: u32) -> String {
 
 #[test]
 fn long_line_is_cut_with_the_caret_in_view() {
-    let (line, visible) = ("x".repeat(5_000), "x".repeat(160));
+    let line = "x".repeat(5_000);
+    let visible = "x".repeat(160);
     for (column, indent, carets) in [(1, 0, 10), (159, 158, 2), (4_000, 160, 1)] {
         let underline = " ".repeat(indent) + &"^".repeat(carets);
         let expected = format!("f:1:{column}: m\n  |\n1 | {visible}\n  | {underline}");

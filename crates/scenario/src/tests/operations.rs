@@ -46,8 +46,8 @@ fn each_mistake_in_a_mapping_has_one_error() {
 
 #[test]
 fn checks_that_cannot_work_are_refused() {
-    let (stale, pages) =
-        (format!("visible_within: 1s, {SET}"), SET.replace("[*]'", "', next: $.n"));
+    let stale = format!("visible_within: 1s, {SET}");
+    let pages = SET.replace("[*]'", "', next: $.n");
     for (options, check, message) in [
         (SET, "convergence", "convergence"),
         (&stale, "linearizable", "forbids the stale reads"),

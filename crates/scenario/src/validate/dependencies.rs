@@ -27,7 +27,8 @@ impl Rules<'_> {
     }
 
     fn call_check(&self, check: &CallsCheck) -> Option<Invalid> {
-        let (scenario, name) = (self.scenario, check.to.clone());
+        let scenario = self.scenario;
+        let name = check.to.clone();
         let Some(dependency) = scenario.dependencies.get(&name) else {
             return Some(Invalid::Unknown(name));
         };

@@ -57,7 +57,8 @@ impl Rules<'_> {
 
     fn regions(&mut self, workload: &Workload, place: Place) {
         self.names(place, "region", workload.regions.keys());
-        let (client, count) = (&workload.client.value, workload.regions.len());
+        let client = &workload.client.value;
+        let count = workload.regions.len();
         if client.knows_members() && !matches!(client, ClientSpec::Exec(_)) {
             self.refuse_place(place, Invalid::Client(client.name()));
         } else if workload.model == Model::Access {

@@ -36,7 +36,8 @@ impl Rules<'_> {
                 self.refuse_group(place, GroupError::FieldWithGroups(field));
             }
         }
-        let (mut nodes, mut is_too_large) = (BTreeSet::new(), false);
+        let mut nodes = BTreeSet::new();
+        let mut is_too_large = false;
         for (name, members) in local.members() {
             let group = &local.groups[&name];
             let sizes = [
@@ -126,7 +127,8 @@ impl Rules<'_> {
                 match parts.find(|part| part.inventory().get(node).is_some()) {
                     Some(part) if part.ports.contains(port) => return,
                     Some(part) => {
-                        let (port, known) = (port.clone(), part.ports.value);
+                        let port = port.clone();
+                        let known = part.ports.value;
                         RuleError::UnknownTemplatePort { port, template, known }
                     }
                     None => {

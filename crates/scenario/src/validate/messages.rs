@@ -167,7 +167,8 @@ impl Rules<'_> {
         self.name(field, pattern, forbidden);
         let mut names = pattern.split('{').skip(1).filter_map(|rest| Some(rest.split_once('}')?.0));
         if let Some(name) = names.find(|name| !["key", "run"].contains(name)) {
-            let (name, known) = (name.into(), vec!["key".into(), "run".into()]);
+            let name = name.into();
+            let known = vec!["key".into(), "run".into()];
             self.refuse(
                 pattern.place,
                 RuleError::from(OperationError::UnknownPlaceholder { name, known }),

@@ -216,7 +216,8 @@ impl Rules<'_> {
         let needs_port =
             !local.ports.is_empty() || local.command.is_none() || local.ready.port.place.is_known();
         if needs_port && !local.ports.contains(&local.ready.port.value) {
-            let (port, known) = (local.ready.port.value.clone(), local.ports.value.clone());
+            let port = local.ready.port.value.clone();
+            let known = local.ports.value.clone();
             let place = local.ready.port.place.or(local.ports.place);
             self.refuse(place, RuleError::UnknownLocalPort { port, known });
         }
@@ -290,7 +291,8 @@ impl Rules<'_> {
 
     fn keys(&mut self) {
         let Some(workload) = &self.scenario.workload else { return };
-        let (model, keys) = (workload.model, workload.keys.value);
+        let model = workload.model;
+        let keys = workload.keys.value;
         let min = model.min_keys();
         if keys < min {
             self.refuse(workload.keys.place, RuleError::TooFewKeys { model, min, found: keys });
@@ -299,8 +301,9 @@ impl Rules<'_> {
 
     fn model_support(&mut self) {
         let Some(workload) = &self.scenario.workload else { return };
-        let (client, model, supported) =
-            (workload.client.name(), workload.model, workload.client.models());
+        let client = workload.client.name();
+        let model = workload.model;
+        let supported = workload.client.models();
         if !supported.contains(&model) {
             self.refuse(
                 workload.client.place,

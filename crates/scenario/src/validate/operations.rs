@@ -9,7 +9,8 @@ impl Rules<'_> {
         let scenario = self.scenario;
         let Some(workload) = &scenario.workload else { return };
         let Some(client) = workload.http() else { return };
-        let (model, keys) = (workload.model, workload.keys.value);
+        let model = workload.model;
+        let keys = workload.keys.value;
         for (place, error) in client.validate_model(workload.client.place, model, keys) {
             self.refuse(place, error);
         }

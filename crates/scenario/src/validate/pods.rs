@@ -110,7 +110,8 @@ impl Rules<'_> {
             let group = group.as_deref();
             let sets = sets.iter().filter(|(name, _)| group.is_none() || *name == group);
             let describe = |set: &PodSet| {
-                let ((kind, name), namespace) = (set.controller()?, pods.namespace_of(set));
+                let (kind, name) = set.controller()?;
+                let namespace = pods.namespace_of(set);
                 let prefix = (namespace != pods.namespace).then(|| format!("{namespace}/"));
                 Some(format!("{}{kind}/{name}", prefix.unwrap_or_default()))
             };

@@ -46,7 +46,8 @@ impl Rules<'_> {
         }
         for guard in &scenario.guards {
             let on_no_data = guard.on_no_data();
-            let (place, guard) = (guard.abort_when.place, &guard.abort_when.value);
+            let place = guard.abort_when.place;
+            let guard = &guard.abort_when.value;
             match (&guard.availability, &guard.probe) {
                 (Some(_), None) if guard.above.is_some() || guard.below.is_some() => {
                     self.refuse(place, RuleError::LimitsWithoutProbe);

@@ -143,7 +143,8 @@ impl Rules<'_> {
     }
 
     fn copy(&mut self, place: Place, copy: &RestoreCopy) {
-        let (scenario, target) = (self.scenario, copy.into.target());
+        let scenario = self.scenario;
+        let target = copy.into.target();
         self.require_model(place, "restore-copy", OF_COPIES);
         if !scenario.has_check("data-loss") {
             self.refuse_protection(place, Invalid::CopyWithoutCheck);

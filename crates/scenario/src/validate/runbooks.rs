@@ -7,7 +7,8 @@ use firedrill_record::history::runbook::Phase;
 
 impl Rules<'_> {
     pub(super) fn runbooks(&mut self) {
-        let (scenario, target) = (self.scenario, &self.scenario.target.value);
+        let scenario = self.scenario;
+        let target = &self.scenario.target.value;
         for (_, phase, step) in scenario.runbook_steps() {
             let has_nodes = phase != Phase::Switchover || step.nodes.is_some();
             for command in step.commands() {

@@ -110,7 +110,8 @@ pub fn is_websocket(url: &str) -> bool {
 
 /// The number of elements that wait in queues.
 pub fn backlog<'de, D: Deserializer<'de>>(d: D) -> Result<Option<At<u32>>, D::Error> {
-    let (count, high) = (At::<u32>::deserialize(d)?, 10_000);
+    let count = At::<u32>::deserialize(d)?;
+    let high = 10_000;
     if count.value > high {
         return Err(Error::custom(ValueError::NumberOutOfRange {
             low: 0,
@@ -123,7 +124,8 @@ pub fn backlog<'de, D: Deserializer<'de>>(d: D) -> Result<Option<At<u32>>, D::Er
 
 /// The number of subscribers of a channel.
 pub fn subscribers<'de, D: Deserializer<'de>>(d: D) -> Result<Option<At<u32>>, D::Error> {
-    let (count, high) = (At::<u32>::deserialize(d)?, MAX_SUBSCRIBERS);
+    let count = At::<u32>::deserialize(d)?;
+    let high = MAX_SUBSCRIBERS;
     match (1..=high).contains(&count.value) {
         true => Ok(Some(count)),
         false => {

@@ -260,7 +260,8 @@ impl FromStr for Template {
     type Err = TemplateError;
     fn from_str(text: &str) -> Result<Self, TemplateError> {
         let unpaired = || TemplateError::Brace(text.to_string());
-        let (mut pieces, mut plain) = (vec![], String::new());
+        let mut pieces = vec![];
+        let mut plain = String::new();
         let mut rest = text;
         while let Some(place) = rest.find(['{', '}']) {
             plain.push_str(&rest[..place]);

@@ -32,7 +32,8 @@ fn range(text: &str) -> Option<RangeInclusive<u16>> {
             (first.trim().to_string(), last.trim().to_string())
         }
     };
-    let (first, last) = (first.parse::<u16>().ok()?, last.parse::<u16>().ok()?);
+    let first = first.parse::<u16>().ok()?;
+    let last = last.parse::<u16>().ok()?;
     (100 <= first && first <= last && last <= 599).then_some(first..=last)
 }
 

@@ -280,7 +280,8 @@ impl<'a> Reader<'a> {
 
     /// The parser may report a position after the end of the text. It is moved to the beginning of the last line.
     fn clamp_to_text(&self, mark: &Marker, width: u32) -> Place {
-        let (source, line) = (self.source, mark.line() as u32);
+        let source = self.source;
+        let line = mark.line() as u32;
         match line > self.lines {
             true => Place { source, line: self.lines, column: 1, width: 1 },
             false => Place { source, line: line.max(1), column: mark.col() as u32 + 1, width },

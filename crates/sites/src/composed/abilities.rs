@@ -167,8 +167,8 @@ impl Containers for Sites {
             .filter(move |(_, site)| site.zone == loss.zone);
         Box::pin(async move {
             let of_site = async |site: &RunningSite| {
-                let (inventory, conditions) =
-                    (site.target.inventory(), &self.shares(site, loss.conditions));
+                let inventory = site.target.inventory();
+                let conditions = &self.shares(site, loss.conditions);
                 let own = ZoneLoss { zone: inventory.zones().pop_first()?, conditions, ..loss };
                 site.unless_gone(site.target.containers()?.spared(own)).await.ok()
             };

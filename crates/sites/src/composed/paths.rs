@@ -114,7 +114,8 @@ fn judge(label: &str, links: [Link; 2], how: Connect, took: Duration) -> Measure
         Connect::Refused => format!("{label}: refused after {}", ms(took)),
         Connect::Silent => format!("{label}: no answer within {}", ms(took)),
     };
-    let (delivery, (least, _)) = (links[0].delivery.max(links[1].delivery), delay(links));
+    let delivery = links[0].delivery.max(links[1].delivery);
+    let (least, _) = delay(links);
     let expected = match (delivery, how) {
         (Delivery::Drop, Connect::Accepted | Connect::Refused) => "no answer".into(),
         (Delivery::Reset | Delivery::Reject, Connect::Accepted | Connect::Silent) => {
@@ -165,8 +166,8 @@ mod tests {
     fn connect_must_show_the_fault_of_both_directions() {
         let is_proven =
             |links, how, ms| judge("", links, how, Duration::from_millis(ms)).is_confirmed;
-        let (far, one_way) =
-            ([Link::of_distance(Span::millis(20)); 2], [Link::default(), Link::CUT]);
+        let far = [Link::of_distance(Span::millis(20)); 2];
+        let one_way = [Link::default(), Link::CUT];
         assert!(is_proven(far, Connect::Accepted, 41) && !is_proven(far, Connect::Accepted, 21));
         assert!(is_proven(far, Connect::Refused, 21));
         assert!(

@@ -64,8 +64,10 @@ impl Provider for SitesProvider {
         })?;
         let nodes = found.iter().map(|part| part.inspection.inventory.ids().cloned().collect());
         let layout = Arc::new(Layout::new(&request.scenario.target, nodes));
-        let (mut nodes, mut aliases, mut groups, mut notes) =
-            (vec![], BTreeMap::new(), Groups::new(), vec![]);
+        let mut nodes = vec![];
+        let mut aliases = BTreeMap::new();
+        let mut groups = Groups::new();
+        let mut notes = vec![];
         for (site, Part { inspection: own, .. }) in layout.sites.iter().zip(&found) {
             let qualify = |node: &NodeId| node.qualified(&site.name);
             nodes.extend(site.nodes.iter().map(|id| Node {
@@ -188,7 +190,8 @@ impl SitesPlatform {
             firedrill_scenario::Target::Kubernetes(pods) => !pods.ports.is_empty(),
             _ => false,
         };
-        let (own, all) = (&self.layout.sites[site], scenario.target.platforms());
+        let own = &self.layout.sites[site];
+        let all = scenario.target.platforms();
         match scenario
             .workload
             .as_ref()
@@ -301,7 +304,8 @@ impl Platform for SitesPlatform {
             let share = |node, condition| Some(self.share(at, &node, &condition)?.1);
             let mut faults = plan::possible_faults_in(whole, &plan.inventory, &share);
             faults.iter_mut().for_each(|fault| fault.nodes = fault.nodes.take().map(own));
-            let (standbys, plan) = (own(whole.standbys(&plan.inventory)), self.plan(at, plan));
+            let standbys = own(whole.standbys(&plan.inventory));
+            let plan = self.plan(at, plan);
             let mut fences = plan::possible_fences(whole, &prepared.plan.inventory);
             fences.iter_mut().for_each(|fence| fence.nodes = own(fence.nodes.clone()));
             let share = plan::SiteShare {

@@ -71,7 +71,8 @@ impl RunningSite {
 
     /// Waits until the site is gone. Returns why, and when it answered last.
     pub async fn await_silence(&self) -> (String, Instant) {
-        let (mut answered_at, mut has_failed) = (Instant::now(), false);
+        let mut answered_at = Instant::now();
+        let mut has_failed = false;
         loop {
             sleep(POLL_INTERVAL).await;
             match self.failure().await {

@@ -147,8 +147,8 @@ impl Sites {
     }
 
     async fn apply_to(&self, node: &NodeId, condition: &Condition) -> Result<(), TargetError> {
-        let ((at, name), Split { mut local, remote }) =
-            (self.position(node)?, self.split(node, condition)?);
+        let (at, name) = self.position(node)?;
+        let Split { mut local, remote } = self.split(node, condition)?;
         let site = &self.sites()[at];
         for fault in &condition.calls.faults {
             let alone = firedrill_core::condition::Calls {
@@ -310,7 +310,8 @@ async fn watch(
     at: usize,
     conditions: Arc<Mutex<BTreeMap<NodeId, Condition>>>,
 ) {
-    let (site, nodes) = (&between.sites[at], &between.layout.sites[at].nodes);
+    let site = &between.sites[at];
+    let nodes = &between.layout.sites[at].nodes;
     loop {
         let (reason, since) = site.await_silence().await;
         between.report(SiteEvent::Gone { reason: reason.clone(), since, nodes: nodes.clone() });
@@ -400,8 +401,9 @@ impl Target for Sites {
     fn notices(&self) -> mpsc::UnboundedReceiver<Notice> {
         let (sender, receiver) = mpsc::unbounded_channel();
         for site in self.sites() {
-            let (name, mut own, sender) =
-                (site.name.clone(), site.target.notices(), sender.clone());
+            let name = site.name.clone();
+            let mut own = site.target.notices();
+            let sender = sender.clone();
             runtime::spawn(async move {
                 while let Some(notice) = own.recv().await {
                     let _ = sender.send(Notice { node: notice.node.qualified(&name), ..notice });

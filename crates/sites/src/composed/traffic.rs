@@ -50,8 +50,8 @@ impl Servers {
         locations: &BTreeMap<NodeId, Location>,
         mut behind: impl FnMut(&NodeId, SocketAddr, Volume) -> Option<&'a [NodeId]>,
     ) {
-        let (mut arrived, mut called) =
-            (BTreeMap::<_, Volume>::new(), BTreeMap::<_, Volume>::new());
+        let mut arrived = BTreeMap::<_, Volume>::new();
+        let mut called = BTreeMap::<_, Volume>::new();
         for (route, volume) in &reading.flows {
             if let (None, Some(server)) = (route.caller.node(), route.server.node()) {
                 *arrived.entry((server.clone(), route.port)).or_default() += *volume;
@@ -65,7 +65,8 @@ impl Servers {
                 continue;
             };
             *called.entry(server.clone()).or_default() += *volume;
-            (route.server, route.port) = (Party::Node(server.0), server.1);
+            route.server = Party::Node(server.0);
+            route.port = server.1;
         }
         let mut flows = BTreeMap::<Route, Volume>::new();
         for (route, volume) in reading.flows.drain(..) {
@@ -88,7 +89,9 @@ impl Servers {
         locations: &BTreeMap<NodeId, Location>,
         arrived: &BTreeMap<(NodeId, u16), Volume>,
     ) -> Option<(NodeId, u16)> {
-        let (suffix, mut published, mut declared) = (format!(":{}", to.port()), vec![], vec![]);
+        let suffix = format!(":{}", to.port());
+        let mut published = vec![];
+        let mut declared = vec![];
         for (node, location) in locations.iter().filter(|(node, _)| nodes.contains(node)) {
             let ports = location.published.iter().filter(|(_, address)| address.ends_with(&suffix));
             published.extend(ports.map(|(port, _)| (node.clone(), *port)));
@@ -127,8 +130,8 @@ mod tests {
 
     #[test]
     fn two_views_of_a_connection_become_one_route() {
-        let (node, outside) =
-            (|name: &str| Party::Node(name.into()), |host: &str| Party::Outside(host.into()));
+        let node = |name: &str| Party::Node(name.into());
+        let outside = |host: &str| Party::Outside(host.into());
         let flow = |caller, server, port, n| {
             (Route::new(caller, server, port), Volume::new(0, n, 100 * n, 100 * n))
         };

@@ -54,7 +54,9 @@ pub(super) fn open(path: &Path) -> Result<(Vec<LogEntry>, File), DiskError> {
     let io = |source| DiskError::Io { path: path.to_path_buf(), source };
     let file = File::options().read(true).append(true).create(true).open(path).map_err(io)?;
     let mut input = BufReader::new(&file);
-    let (mut entries, mut line, mut offset) = (vec![], vec![], 0_u64);
+    let mut entries = vec![];
+    let mut line = vec![];
+    let mut offset = 0_u64;
     loop {
         line.clear();
         let length = input.read_until(b'\n', &mut line).map_err(io)? as u64;
@@ -78,7 +80,8 @@ fn replay(entries: &mut Vec<LogEntry>, record: Record) -> Result<(), Corruption>
     match record {
         Record::Entry(entry) if entry.log_id.index == entries.len() as u64 => entries.push(entry),
         Record::Entry(entry) => {
-            let (index, expected) = (entry.log_id.index, entries.len());
+            let index = entry.log_id.index;
+            let expected = entries.len();
             return Err(Corruption::UnexpectedIndex { index, expected });
         }
         Record::Truncate(index) => entries.truncate(usize::try_from(index).unwrap_or(usize::MAX)),
@@ -100,7 +103,8 @@ const fn table() -> [u32; 256] {
     let mut table = [0; 256];
     let mut i = 0;
     while i < 256 {
-        let (mut value, mut bit) = (i as u32, 0);
+        let mut value = i as u32;
+        let mut bit = 0;
         while bit < 8 {
             value = if value & 1 == 1 { 0xedb8_8320 ^ (value >> 1) } else { value >> 1 };
             bit += 1;

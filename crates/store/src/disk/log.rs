@@ -183,7 +183,9 @@ impl RaftLogStorage<TypeConfig> for DiskLog {
         I::IntoIter: OptionalSend,
     {
         let failed = |e: AnyError| StorageError::from(StorageIOError::write_logs(e));
-        let (mut lines, mut urgent, mut added) = (vec![], false, vec![]);
+        let mut lines = vec![];
+        let mut urgent = false;
+        let mut added = vec![];
         for entry in entries {
             urgent |= matches!(entry.payload, EntryPayload::Membership(_));
             let record = Record::Entry(entry);

@@ -75,7 +75,9 @@ impl Writer {
     fn run(mut self, jobs: &mpsc::Receiver<Job>) {
         let mut failure = None;
         while let Ok(first) = jobs.recv() {
-            let (mut lines, mut waiting, mut next) = (vec![], vec![], Some(first));
+            let mut lines = vec![];
+            let mut waiting = vec![];
+            let mut next = Some(first);
             let mut pending_vote = None;
             while let Some(job) = next.take() {
                 match job {
@@ -98,7 +100,9 @@ impl Writer {
 
     /// The bug `lost-fsync`: reports success while the data is only in memory.
     fn run_deferred(mut self, jobs: &mpsc::Receiver<Job>) {
-        let (mut lines, mut failure, mut flushed) = (vec![], None, Instant::now());
+        let mut lines = vec![];
+        let mut failure = None;
+        let mut flushed = Instant::now();
         loop {
             let wait = DEFERRED_SYNC_INTERVAL.saturating_sub(flushed.elapsed());
             match jobs.recv_timeout(wait) {

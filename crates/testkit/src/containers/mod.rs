@@ -128,8 +128,8 @@ pub fn free_prefix() -> String {
 /// The address and the command of node `n`.
 fn store(network: &str, n: usize) -> (String, Vec<String>) {
     let address = |n: usize| format!("{network}.{}", 10 + n);
-    let (node_address, members) =
-        (address(n), [1, 2, 3].map(|n| format!("n{n}={}:7001", address(n))).join(","));
+    let node_address = address(n);
+    let members = [1, 2, 3].map(|n| format!("n{n}={}:7001", address(n))).join(",");
     let command = format!(
         "store --name n{n} --listen-client {node_address}:7000 --listen-peer {node_address}:7001 --member {members} --data /data"
     );
@@ -160,15 +160,16 @@ impl Nodes {
     pub fn with_ipv6() -> Nodes {
         let nodes = Nodes::planned("");
         let part = || rand::random_range(0x1000..=0xffff_u16);
-        let (net, text) =
-            (format!("fd0f:{:x}:{:x}:1", part(), part()), nodes.home.read("compose.yaml"));
-        let (v4, text) =
-            (text.split("subnet: ").nth(1).unwrap().split(".0/24").next().unwrap(), &text);
+        let net = format!("fd0f:{:x}:{:x}:1", part(), part());
+        let text = nodes.home.read("compose.yaml");
+        let v4 = text.split("subnet: ").nth(1).unwrap().split(".0/24").next().unwrap();
+        let text = &text;
         let mut text =
             text.replace("members:\n    ipam", "members:\n    enable_ipv6: true\n    ipam");
         text = text.replace(".0/24}", &format!(".0/24}}, {{subnet: '{net}::/64'}}"));
         for n in 1..=3 {
-            let (node_address, new) = (format!("{v4}.{}", 10 + n), format!("[{net}::1{n}]"));
+            let node_address = format!("{v4}.{}", 10 + n);
+            let new = format!("[{net}::1{n}]");
             text = text.replace(&format!("n{n}={node_address}:7001"), &format!("n{n}={new}:7001"));
             text = text.replace(&format!("'{node_address}:700"), "'[::]:700");
             let v6 = format!("ipv4_address: {node_address}, ipv6_address: '{net}::1{n}'}}");
@@ -196,7 +197,8 @@ impl Nodes {
     /// Starts the nodes before the drill, with additional options for `docker run`. Sets the labels of a Compose
     /// project, but saves the second of CPU time that Compose takes.
     pub fn running(options: &str) -> Nodes {
-        let (network, project) = (free_network(), format!("tested-{:08x}", rand::random::<u32>()));
+        let network = free_network();
+        let project = format!("tested-{:08x}", rand::random::<u32>());
         let nodes = Nodes { home: Home::new(), project: Some(project.clone()) };
         let project_label = format!("--label com.docker.compose.project={project}");
         docker(&format!(

@@ -30,7 +30,8 @@ impl SingleNode {
 
     /// Starts another container with the same command on the node's network.
     pub fn run(&self, container: &str, options: &str) {
-        let (name, options) = (&self.name, options.replace("NAME", &self.name));
+        let name = &self.name;
+        let options = options.replace("NAME", &self.name);
         docker(&format!(
             "run --detach --name {container} --network {name} {options} {IMAGE} store --name n1 \
              --listen-client 0.0.0.0:7000 --listen-peer 127.0.0.1:7001 --member n1=127.0.0.1:7001 \

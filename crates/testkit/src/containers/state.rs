@@ -9,11 +9,9 @@ pub(super) fn node_state(pid: &str, state: &str) -> String {
         let out = Command::new("nsenter").args(argv.split_whitespace()).output().unwrap();
         String::from_utf8(out.stdout).unwrap()
     };
-    let (rules, queues, links) = (
-        inside("nft --stateless list ruleset"),
-        inside("tc qdisc show"),
-        inside("ip -o link show"),
-    );
+    let rules = inside("nft --stateless list ruleset");
+    let queues = inside("tc qdisc show");
+    let links = inside("ip -o link show");
     // The numbers of interfaces change with each start.
     let names: Vec<&str> = links.lines().filter_map(|l| l.split(": ").nth(1)).collect();
     let names: Vec<&str> = names.iter().filter_map(|n| n.split('@').next()).collect();

@@ -144,7 +144,8 @@ impl Cluster {
 
     /// Like `members`, with a separate file system of limited size at /full.
     pub fn members_with_disks(&'static self) -> Members {
-        let (mounts, volumes) = ("          volumeMounts:\n", "      volumes:\n");
+        let mounts = "          volumeMounts:\n";
+        let volumes = "      volumes:\n";
         assert!(ETCD.contains(mounts) && ETCD.contains(volumes));
         let mount = format!("{mounts}            - {{name: full, mountPath: /full}}\n");
         let volume = format!(
@@ -325,7 +326,8 @@ impl Members {
     /// `scenario`: its file name and further options.
     pub fn account(&self, scenario: &str) -> Option<PathBuf> {
         let file = scenario.split(' ').next().unwrap();
-        let (kubeconfig, text) = (self.home.path("drill.kubeconfig"), self.home.read(file));
+        let kubeconfig = self.home.path("drill.kubeconfig");
+        let text = self.home.read(file);
         let mut allowed = self.allowed.lock().unwrap();
         if *allowed == text {
             return Some(kubeconfig);
@@ -360,7 +362,8 @@ impl Members {
 
     /// Writes a scenario with these faults.
     pub fn scenario(&self, faults: &str) {
-        let (namespace, image) = (&self.namespace, &self.cluster.image);
+        let namespace = &self.namespace;
+        let image = &self.cluster.image;
         self.home.write(
             "s.yaml",
             &format!(

@@ -129,8 +129,12 @@ impl WithAccess {
         run: &str,
         timeout: Duration,
     ) -> WithAccess {
-        let (nodes, accounts, valid) = (book.serving("client"), inner.accounts(), Mutex::default());
-        let (prefix, seed, turn) = (prefix(run), rand::random(), AtomicUsize::new(0));
+        let nodes = book.serving("client");
+        let accounts = inner.accounts();
+        let valid = Mutex::default();
+        let prefix = prefix(run);
+        let seed = rand::random();
+        let turn = AtomicUsize::new(0);
         let shared = Arc::new(Shared { prefix, seed, accounts, nodes, timeout, turn, valid });
         let probed = shared.clone();
         let probe = move |index: usize| -> BoxFuture<'static, bool> {
@@ -144,13 +148,15 @@ impl WithAccess {
     }
 
     fn user(&self, inner: Option<Box<dyn Client>>) -> User {
-        let (shared, health) = (self.shared.clone(), self.health.clone());
+        let shared = self.shared.clone();
+        let health = self.health.clone();
         User { inner, shared, health, chosen: Mutex::default() }
     }
 
     /// Grants a credential and uses it, so that a wrong setting is not taken for lost access.
     async fn try_credential(&self) -> Result<(), Error> {
-        let (deadline, mut is_granted) = (Instant::now() + TRIAL_LIMIT, false);
+        let deadline = Instant::now() + TRIAL_LIMIT;
+        let mut is_granted = false;
         loop {
             let call = if is_granted { AccessCall::Use(TRIAL) } else { AccessCall::Grant(TRIAL) };
             let why = match self.client(0).map_err(|e| e.error)?.invoke(&call.into()).await {
@@ -207,7 +213,8 @@ impl Driver for WithAccess {
             valid
                 .lock()
                 .extend(others.into_iter().flat_map(|others| others.into_iter().chain([TRIAL])));
-            let (mut client, all) = (self.client(0).map_err(|e| e.error)?, valid.lock().clone());
+            let mut client = self.client(0).map_err(|e| e.error)?;
+            let all = valid.lock().clone();
             for key in all {
                 let (Outcome::Fail(why) | Outcome::Unknown(why)) =
                     client.invoke(&AccessCall::Revoke(key).into()).await
@@ -279,7 +286,8 @@ impl User {
     }
 
     async fn send(&mut self, call: AccessCall) -> Option<Outcome> {
-        let (shared, user) = (self.shared.clone(), self.shared.credential(call.credential()));
+        let shared = self.shared.clone();
+        let user = self.shared.credential(call.credential());
         let change = match (call, &mut self.inner, &shared.accounts) {
             (_, Some(client), _) => {
                 let user = Some(&user).filter(|_| call.credential() != AccessCall::ANONYMOUS);
@@ -288,8 +296,8 @@ impl User {
             (AccessCall::Grant(_), _, accounts) => accounts.as_ref()?.grant(&user),
             (AccessCall::Revoke(_), _, accounts) => accounts.as_ref()?.revoke(&user),
             _ => {
-                let (index, is_ok) =
-                    (self.choose(), |outcome: &Option<Outcome>| outcome.iter().all(Outcome::is_ok));
+                let index = self.choose();
+                let is_ok = |outcome: &Option<Outcome>| outcome.iter().all(Outcome::is_ok);
                 *self.chosen.lock() = None;
                 return self
                     .health
@@ -317,7 +325,8 @@ impl Client for User {
             };
             let outcome =
                 self.send(call).await.unwrap_or_else(|| Outcome::Fail(Error::NoNodes.into()));
-            let (mut valid, key) = (self.shared.valid.lock(), call.credential());
+            let mut valid = self.shared.valid.lock();
+            let key = call.credential();
             match (call, &outcome) {
                 (AccessCall::Grant(_), Outcome::Ok(_) | Outcome::Unknown(_)) => {
                     _ = valid.insert(key)

@@ -61,7 +61,8 @@ pub async fn resolve_announced(book: &AddressBook, host: &str, port: u16) -> Opt
 /// Whether a container or pod at `from` refers a client to a port of this machine that belongs to no node. A server
 /// that does not know its published port names its own, where the user's project may listen.
 pub fn leaves_nodes(book: &AddressBook, from: SocketAddr, to: SocketAddr) -> bool {
-    let (locations, (_, endpoints)) = (book.locations(), book.read());
+    let locations = book.locations();
+    let (_, endpoints) = book.read();
     let is_node = |address: SocketAddr| {
         let published = locations.values().flat_map(|location| location.published.values());
         let all = published.chain(endpoints.values().flat_map(|ports| ports.values()));
@@ -76,7 +77,8 @@ pub fn leaves_nodes(book: &AddressBook, from: SocketAddr, to: SocketAddr) -> boo
 
 /// Returns the nodes whose address for clients has a host name of their own. That of a container names its engine.
 pub(crate) fn named_hosts(book: &AddressBook) -> Vec<NodeId> {
-    let (locations, mut nodes) = (book.locations(), book.nodes());
+    let locations = book.locations();
+    let mut nodes = book.nodes();
     nodes.retain(|node| {
         let address = book.endpoint(node, CLIENT);
         let is_named = address.is_some_and(|address| address.parse::<SocketAddr>().is_err());

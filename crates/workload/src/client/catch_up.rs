@@ -26,7 +26,8 @@ pub(super) async fn await_catch_up<'a>(
     unit: &str,
     mut fetch_position: impl FnMut() -> BoxFuture<'a, Result<u64, MemberStatus>>,
 ) -> MemberStatus {
-    let (deadline, mut position) = (Instant::now() + MAX_LAG, first);
+    let deadline = Instant::now() + MAX_LAG;
+    let mut position = first;
     while position < leader_position {
         if Instant::now() >= deadline {
             let missing = leader_position - position;

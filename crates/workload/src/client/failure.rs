@@ -59,7 +59,8 @@ pub(super) async fn retry<F: Future<Output = Result<(), Failure>>>(
     state: Unready,
     attempt: impl Fn() -> F,
 ) -> Result<(), Error> {
-    let (started_at, limit) = (Instant::now(), wait::ready_timeout(limit));
+    let started_at = Instant::now();
+    let limit = wait::ready_timeout(limit);
     let mut rejected_since: Option<Instant> = None;
     loop {
         let Err(Failure { error, cause }) = attempt().await else { return Ok(()) };

@@ -128,7 +128,8 @@ impl Health {
                 request.await
             }
         };
-        let (node, now) = (&self.nodes[index], self.now());
+        let node = &self.nodes[index];
+        let now = self.now();
         let until = now + SHEDDING_WINDOW.as_micros() as u64;
         let result = classify(&response).into();
         node.has_failed.store(result != Response::Served, Ordering::Relaxed);

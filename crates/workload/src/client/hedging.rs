@@ -16,7 +16,8 @@ pub(super) async fn first_success<T, E>(
     attempts: impl Iterator<Item = impl Future<Output = Result<T, E>>>,
     no_attempts: E,
 ) -> Result<T, E> {
-    let (mut attempts, mut error) = (attempts.fuse(), no_attempts);
+    let mut attempts = attempts.fuse();
+    let mut error = no_attempts;
     let mut running = FuturesUnordered::new();
     let mut next = attempts.next();
     loop {

@@ -229,7 +229,8 @@ impl Http {
             // A platform's backends need not be nodes.
             if let Some(node) = nodes.iter().find(lacks_port).filter(|_| book.backends().is_none())
             {
-                let (node, port) = (node.clone(), port.clone());
+                let node = node.clone();
+                let port = port.clone();
                 return Err(client_error(HttpError::MissingPort { node, port }));
             }
         }
@@ -301,8 +302,8 @@ impl Http {
             tls_without_sessions: Arc::new(tls_without_sessions),
             name,
         });
-        let (balancer, steps) =
-            (OnceLock::new(), Steps::new(prepare, cleanup, users.map(|users| users.count)));
+        let balancer = OnceLock::new();
+        let steps = Steps::new(prepare, cleanup, users.map(|users| users.count));
         let pinned = (0..service.nodes.len()).map(|at| Arc::new(Session::pinned(at))).collect();
         let (idle, sessions, avoided) = Default::default();
         Ok(Http {
@@ -381,7 +382,8 @@ impl Service {
     /// The placeholders of a new operation.
     fn placeholders(&self, key: u32) -> Placeholders<'_> {
         let id = self.requests.next_id();
-        let (user, variables) = (self.users.map(|_| 0), &self.variables);
+        let user = self.users.map(|_| 0);
+        let variables = &self.variables;
         Placeholders { id, attempt: id, key, user, arguments: &[], variables, session: None }
     }
 

@@ -63,7 +63,8 @@ mod tests {
     #[test]
     fn all_clients_get_turns_but_none_after_whole_seconds() {
         for (rate, timeout) in [(2, 5), (10, 1), (50, 5), (1000, 2)] {
-            let (mut turns, count) = (Turns::new(), rate * timeout);
+            let mut turns = Turns::new();
+            let count = rate * timeout;
             (0..count).for_each(|number| turns.push((number, None), Time::ZERO));
             let mut uses = vec![0; count];
             for start in 0..count * 20 {

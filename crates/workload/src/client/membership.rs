@@ -21,7 +21,8 @@ pub(super) fn members(
     identities: &[(NodeId, Identity)],
     size: Option<usize>,
 ) -> Members {
-    let (mut members, mut unknown) = (Members::new(), vec![]);
+    let mut members = Members::new();
+    let mut unknown = vec![];
     for (node, identity) in identities {
         match identity {
             Identity::Server(server) => {

@@ -251,8 +251,8 @@ impl Subscriptions for StoreDriver {
     }
 
     fn subscriber(&self, number: u32, key: Key) -> Result<Box<dyn Subscriber>, Error> {
-        let (route, client) =
-            (Route::new(&self.cluster.book, None, number), u64::from(self.run) << 32);
+        let route = Route::new(&self.cluster.book, None, number);
+        let client = u64::from(self.run) << 32;
         let subscription = Subscription { key, from: None };
         Ok(Box::new(subscriber::Listener { route, client, subscription }))
     }
@@ -370,8 +370,9 @@ impl StoreClient {
 
     async fn send_with_retries(&mut self, route: usize, mut request: Request) -> Outcome {
         let deadline = Instant::now() + self.timeout;
-        let (mut sent, mut last, mut failed) =
-            (BTreeSet::new(), String::from("no node answered"), None);
+        let mut sent = BTreeSet::new();
+        let mut last = String::from("no node answered");
+        let mut failed = None;
         let mut backoff = Backoff { deadline, next: BACKOFF };
         loop {
             let remaining = deadline.saturating_duration_since(Instant::now());
@@ -433,12 +434,14 @@ impl StoreClient {
                 }
                 Attempt::Answered(Response::Unknown(reason)) | Attempt::Lost(reason) => {
                     sent.insert(target);
-                    (last, failed) = (reason, Some(target));
+                    last = reason;
+                    failed = Some(target);
                     self.switch_route(route, target + 1);
                     backoff.wait().await;
                 }
                 Attempt::Unsent(reason) => {
-                    (last, failed) = (reason, Some(target));
+                    last = reason;
+                    failed = Some(target);
                     self.switch_route(route, target + 1);
                     backoff.wait().await;
                 }
@@ -448,7 +451,8 @@ impl StoreClient {
 
     async fn attempt(&self, index: usize, request: &[u8], limit: Duration) -> Attempt {
         let mut sent = false;
-        let (name, pool) = (&self.cluster.nodes[index], &self.cluster.pools[index]);
+        let name = &self.cluster.nodes[index];
+        let pool = &self.cluster.pools[index];
         let work = async {
             let mut connection = match pool.take() {
                 Some(connection) => connection,
@@ -470,7 +474,8 @@ impl StoreClient {
 
     /// Returns the node to use: the one that the route names, or else the next one that can be used now.
     fn available(&self, route: usize) -> Option<usize> {
-        let (index, nodes) = (self.routes[route], self.cluster.nodes.len());
+        let index = self.routes[route];
+        let nodes = self.cluster.nodes.len();
         (index..index + nodes)
             .map(|index| index % nodes)
             .find(|index| self.cluster.pools[*index].admits(route))

@@ -42,7 +42,8 @@ impl Pace {
 
     /// Multiplies the rate as soon as possible, and returns from when.
     pub fn multiply(&self, now: Time, factor: f64) -> Time {
-        let (from, mut curve) = (now + Pace::LEAD, self.curve.lock());
+        let from = now + Pace::LEAD;
+        let mut curve = self.curve.lock();
         curve.multiplied(from, factor).into_iter().for_each(|new| *curve = new);
         from
     }

@@ -148,7 +148,8 @@ mod tests {
 
     #[tokio::test]
     async fn latest_writes_are_reserved_until_a_read_after_the_injection() {
-        let (reserve, ok) = (Reserve::default(), Outcome::Ok(Reply::Done));
+        let reserve = Reserve::default();
+        let ok = Outcome::Ok(Reply::Done);
         let start = |call: Call| reserve.start(|_| call);
         let finish = |(call, number), outcome| reserve.finish(&call, number, outcome);
         (0..3).for_each(|key| finish(start(Call::Write { key, value: 1 }), &ok));

@@ -58,8 +58,9 @@ pub(super) async fn watch(shared: Arc<Shared>, workers: u32) {
         shared.sink.saturated(from.max(reported_until), to, delay);
         reported_until = to;
     };
-    let (mut from, mut started_before, mut interval) =
-        (clock.now(), started(), Interval::default());
+    let mut from = clock.now();
+    let mut started_before = started();
+    let mut interval = Interval::default();
     loop {
         let due = clock.now() + PERIOD;
         tokio::select! {
@@ -94,7 +95,9 @@ pub(super) async fn watch(shared: Arc<Shared>, workers: u32) {
         if is_over {
             return;
         }
-        (from, started_before, interval) = (now, started(), Interval::default());
+        from = now;
+        started_before = started();
+        interval = Interval::default();
     }
 }
 

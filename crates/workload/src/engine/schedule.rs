@@ -249,7 +249,8 @@ mod tests {
 
     #[test]
     fn backlog_is_dropped_in_batches() {
-        let (mut schedule, mut dropped) = (schedule("100/s", 1), vec![]);
+        let mut schedule = schedule("100/s", 1);
+        let mut dropped = vec![];
         assert_eq!(schedule.claim(Time(5 * SECOND), &mut dropped), Claim::Behind);
         assert_eq!(dropped.len(), BATCH);
         assert_eq!(schedule.claim(Time(5 * SECOND), &mut dropped), Claim::Over);

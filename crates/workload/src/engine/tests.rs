@@ -52,7 +52,8 @@ struct Scripted {
 
 impl Scripted {
     fn new(script: fn(u64) -> Behavior) -> Scripted {
-        let (calls, creates_clients) = (Arc::default(), AtomicBool::new(true));
+        let calls = Arc::default();
+        let creates_clients = AtomicBool::new(true);
         Scripted { script, calls, creates_clients, start: Duration::ZERO }
     }
 }
@@ -155,7 +156,8 @@ async fn drill_with_driver(
 ) -> (Summary, Events) {
     let recorder = Arc::new(Recorder::default());
     let workers = Workers::start(&options, Arc::new(driver)).await;
-    let (clock, stop) = (Clock::start(), CancellationToken::new());
+    let clock = Clock::start();
+    let stop = CancellationToken::new();
     if let Some(at) = stop_at {
         let stop = stop.clone();
         tokio::spawn(async move {
@@ -218,7 +220,8 @@ async fn starts_are_dropped_while_all_workers_are_busy() {
 async fn drops_are_reported_while_workers_hang() {
     let recorder = Arc::new(Recorder::default());
     let driver = Scripted::new(|_| Behavior::Hang);
-    let (clock, sink) = (Clock::start(), recorder.clone());
+    let clock = Clock::start();
+    let sink = recorder.clone();
     let run = run(options("100/s", 1, ms(900)), Arc::new(driver), sink, clock, Default::default());
     tokio::select! {
         _ = run => panic!("the worker hangs for 1.25 s"),
@@ -330,7 +333,9 @@ async fn same_seed_generates_the_same_calls() {
     let (_, two) = drill(options("100/s", 3, ms(1_000)), |_| after(3), None).await;
     let other = Options { seed: 2, ..options("100/s", 3, ms(1_000)) };
     let (_, three) = drill(other, |_| after(3), None).await;
-    let (one, two, three) = (calls(one), calls(two), calls(three));
+    let one = calls(one);
+    let two = calls(two);
+    let three = calls(three);
     assert_eq!(one, two);
     assert_ne!(one, three);
 }
@@ -370,7 +375,8 @@ async fn queues_keep_their_backlog_and_dequeues_their_rate() {
     let filled = Recorder::default();
     fill_queues(&options, Arc::new(Scripted::new(|_| after(1))), &filled, Clock::start()).await;
     let (_, load) = drill(options, |_| after(1), None).await;
-    let (mut elements, mut taken) = (HashSet::new(), 0);
+    let mut elements = HashSet::new();
+    let mut taken = 0;
     for start in filled.0.lock().started.iter().chain(&load.started) {
         if let Call::Enqueue { element, .. } = start.call {
             assert!(elements.insert(element));

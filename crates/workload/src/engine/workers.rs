@@ -53,7 +53,8 @@ impl Workers {
             return vec![Workers::start(options, driver).await];
         }
         let start = async |index| {
-            let (share, workers) = (Share { index, count }, options.workers.div_ceil(count));
+            let share = Share { index, count };
+            let workers = options.workers.div_ceil(count);
             let sessions = Sessions::new(driver.clone(), options.timeout, 0).in_region(share);
             Workers {
                 is_region: true,
@@ -69,7 +70,8 @@ impl Workers {
         share: Share,
         workers: u32,
     ) -> Workers {
-        let (sessions, workers) = (Arc::new(sessions), workers.max(1) as usize);
+        let sessions = Arc::new(sessions);
+        let workers = workers.max(1) as usize;
         // The first client starts alone, as a replacement does, to measure how long that takes.
         let started_at = Instant::now();
         let mut ready = vec![Session::open(&sessions)];

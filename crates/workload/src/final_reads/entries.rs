@@ -40,7 +40,8 @@ impl Reader {
         let results = self.results.lock().clone().into_iter().enumerate();
         let mut open =
             Vec::from_iter(results.filter_map(|(at, (call, outcome))| outcome.map(|_| (at, call))));
-        let (until, mut pause) = (until.max(self.clock.now() + CATCH_UP_TIMEOUT), BACKLOG_PAUSE);
+        let until = until.max(self.clock.now() + CATCH_UP_TIMEOUT);
+        let mut pause = BACKLOG_PAUSE;
         while !entries.is_empty() {
             *self.deadline.lock() = self.clock.now() + BACKLOG_TIMEOUT * 2;
             let answers = join_all(entries.iter().map(|entry| self.read_entry(entry, &open))).await;
@@ -87,10 +88,8 @@ impl Reader {
         entry: &EntryPoint,
         (position, call): &(usize, Call),
     ) -> Option<Outcome> {
-        let (process, limit) = (
-            Session::without_client(&self.sessions).process(),
-            self.clock.now() + CATCH_UP_TIMEOUT,
-        );
+        let process = Session::without_client(&self.sessions).process();
+        let limit = self.clock.now() + CATCH_UP_TIMEOUT;
         let mut pause = Duration::ZERO;
         while self.clock.now() < limit && self.wait_for_turn(!pause.is_zero()).await {
             tokio::time::sleep(std::mem::replace(&mut pause, BACKLOG_PAUSE)).await;

@@ -55,7 +55,8 @@ impl Client for FakeClient {
 
 impl Driver for System {
     fn client(&self, _: Process) -> Result<Box<dyn Client>, ClientError> {
-        let (refusals, hangs) = (Arc::clone(&self.refusals), Arc::clone(&self.hangs));
+        let refusals = Arc::clone(&self.refusals);
+        let hangs = Arc::clone(&self.hangs);
         Ok(Box::new(FakeClient { queue: Arc::clone(&self.queue), refusals, hangs }))
     }
 
@@ -237,10 +238,12 @@ async fn incomplete_read_is_repeated_while_it_gains_values() {
     for (elements, size, seconds) in
         [(0..10, 10, 0), (0..15, 10, 2), (0..15, 15, 7), (12..15, 15, 7), (0..99, 99, 30)]
     {
-        let (clock, mut acknowledged) = (Clock::start(), Acknowledged::default());
+        let clock = Clock::start();
+        let mut acknowledged = Acknowledged::default();
         elements
             .for_each(|element| acknowledged.add(&Call::Insert { key: 0, element }, Time::ZERO));
-        let (calls, timeout) = (vec![Call::Elements { key: 0 }], Duration::from_secs(1));
+        let calls = vec![Call::Elements { key: 0 }];
+        let timeout = Duration::from_secs(1);
         let options = Options {
             interval: Duration::ZERO,
             nodes: vec![],
@@ -249,7 +252,8 @@ async fn incomplete_read_is_repeated_while_it_gains_values() {
             timeout,
             deadline: ms(60_000),
         };
-        let (system, history) = (Arc::new(Draining(clock, size)), Arc::new(Recorder::default()));
+        let system = Arc::new(Draining(clock, size));
+        let history = Arc::new(Recorder::default());
         let summary =
             run_expecting(options, &acknowledged, None, None, system, history.clone(), clock).await;
         let reads = history.0.lock().len();
@@ -264,7 +268,8 @@ async fn incomplete_read_is_repeated_while_it_gains_values() {
 async fn refused_reads_keep_to_the_rate() {
     let system = System { refusals: Arc::new(u32::MAX.into()), ..System::default() };
     let calls = Vec::from_iter((0..20).map(|key| Call::Read { key }));
-    let (interval, timeout) = (Duration::from_millis(100), Duration::from_secs(1));
+    let interval = Duration::from_millis(100);
+    let timeout = Duration::from_secs(1);
     let options =
         Options { interval, nodes: vec![], calls, process: 0, timeout, deadline: ms(30_000) };
     let history = Arc::new(Recorder::default());
@@ -278,8 +283,10 @@ async fn late_writes_are_awaited_while_they_are_missing_and_until_the_limit() {
     for (arrival, short, end) in
         [(0, None, 0), (40, None, 42), (200, None, 90), (40, Some(ms(5_000)), 5)]
     {
-        let (clock, second) = (Clock::start(), Duration::from_secs(1));
-        let (calls, deadline) = (vec![Call::Elements { key: 0 }], ms(60_000));
+        let clock = Clock::start();
+        let second = Duration::from_secs(1);
+        let calls = vec![Call::Elements { key: 0 }];
+        let deadline = ms(60_000);
         let options = Options {
             interval: Duration::ZERO,
             nodes: vec![],
@@ -293,7 +300,8 @@ async fn late_writes_are_awaited_while_they_are_missing_and_until_the_limit() {
         };
         let shorten = Box::pin(async move { short });
         let late = Some(LateWrites { until: ms(90_000), missing: &missing, shorten });
-        let (system, history) = (Arc::new(Draining(clock, 999)), Arc::new(Recorder::default()));
+        let system = Arc::new(Draining(clock, 999));
+        let history = Arc::new(Recorder::default());
         run_expecting(options, &Acknowledged::default(), late, None, system, history, clock).await;
         assert_eq!(clock.now().as_secs_f64() as u64, end);
     }

@@ -89,7 +89,8 @@ mod tests {
     fn lists_keep_their_keys_and_reads_get_rarer() {
         let mix = Mix { application: Some(Application::default()), ..Mix::for_model(Model::Set) };
         let mut generator = Generator::new(Model::Set, 3, 1, mix);
-        let (mut lengths, mut read) = ([0_u64; 3], 0_u64);
+        let mut lengths = [0_u64; 3];
+        let mut read = 0_u64;
         for _ in 0..100_000 {
             match generator.next(0) {
                 Call::Insert { key, .. } => lengths[key as usize] += 1,

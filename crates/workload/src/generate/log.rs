@@ -24,7 +24,8 @@ pub(super) struct Logs {
 
 impl Logs {
     pub(super) fn new(keys: u32) -> Self {
-        let (tails, unread) = (vec![0; keys as usize], vec![vec![]; keys as usize]);
+        let tails = vec![0; keys as usize];
+        let unread = vec![vec![]; keys as usize];
         Logs { tails, unread, sequences: BTreeMap::new() }
     }
 }

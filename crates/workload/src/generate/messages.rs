@@ -49,7 +49,8 @@ impl ModelGenerator for Messages {
         {
             return Call::Append { key, message };
         }
-        let (key, keys) = (self.next_key, self.channels.len() as u32);
+        let key = self.next_key;
+        let keys = self.channels.len() as u32;
         self.next_key = (key + 1) % keys;
         let channel = &mut self.channels[key as usize];
         let has_enough =

@@ -23,7 +23,8 @@ impl Queues {
         if let Some(second) = self.second.take() {
             return second;
         }
-        let (key, is_dequeue) = (random.below(self.keys), random.with_probability(Ratio::new(0.5)));
+        let key = random.below(self.keys);
+        let is_dequeue = random.with_probability(Ratio::new(0.5));
         if random.mix.backlog > 0 {
             self.second = Some((key, !is_dequeue));
         }

@@ -125,7 +125,8 @@ fn full_sets_and_lists_are_replaced() {
 fn compare_and_set_mostly_succeeds() {
     let mut generator = Generator::new(Model::Register, 3, 1, Mix::for_model(Model::Register));
     let mut stored = BTreeMap::<Key, i64>::new();
-    let (mut swapped, mut refused) = (0, 0);
+    let mut swapped = 0;
+    let mut refused = 0;
     for _ in 0..5_000 {
         let call = generator.next(0);
         let reply = match call {
@@ -170,7 +171,9 @@ fn messages_are_numbered_without_gaps() {
 fn log_readers_follow_the_tail_and_sometimes_go_back() {
     let mut generator = Generator::new(Model::Log, 1, 1, Mix::for_model(Model::Log));
     let mut log = vec![];
-    let (mut longest, mut rereads, mut from_zero) = (0, 0, 0);
+    let mut longest = 0;
+    let mut rereads = 0;
+    let mut from_zero = 0;
     for i in 0..60_000 {
         let call = generator.next(i % 5);
         let reply = match &call {

@@ -26,10 +26,12 @@ const CONCURRENCY: usize = 4;
 pub(super) fn fill_gaps(member: &mut Member, key: Key) -> Option<impl Future<Output = ()> + use<>> {
     let mut history = member.subscriber.history()?;
     let gaps = Arc::clone(member.inbox.gaps.insert(Arc::new(Notify::new())));
-    let (number, recording) = (member.number, Arc::clone(&member.recording));
+    let number = member.number;
+    let recording = Arc::clone(&member.recording);
     Some(async move {
         loop {
-            let (from, count) = (recording.clock.now(), recording.status(number).open_gaps);
+            let from = recording.clock.now();
+            let count = recording.status(number).open_gaps;
             if count == 0 {
                 gaps.notified().await;
                 continue;

@@ -95,7 +95,8 @@ impl Newcomers {
     /// Replaces the late joiners of these channels.
     pub fn add_late_joiners(&self, keys: impl Iterator<Item = Key>, is_for_cursors: bool) {
         let new = keys.map(|key| (Arc::new(Trial { is_for_cursors, ..self.new_trial(None) }), key));
-        let (new, mut late) = (Vec::from_iter(new), self.late.lock());
+        let new = Vec::from_iter(new);
+        let mut late = self.late.lock();
         late.drain(..).for_each(|trial| trial.end.cancel());
         late.extend(new.iter().map(|(trial, _)| Arc::clone(trial)));
         *self.waiting.lock() = new;
@@ -160,7 +161,8 @@ impl Newcomers {
 
     /// Follows the servers, and runs their trials until it is cancelled.
     pub async fn run(self: Arc<Self>) {
-        let (mut known, mut running) = (self.driver.servers(), FuturesUnordered::new());
+        let mut known = self.driver.servers();
+        let mut running = FuturesUnordered::new();
         let mut tick = interval(PERIOD);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {

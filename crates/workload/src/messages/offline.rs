@@ -109,8 +109,10 @@ pub(super) async fn come_and_go(
     mut absences: watch::Receiver<Absence>,
     publishers: Publishers,
 ) {
-    let (number, recording) = (member.number, member.recording.clone());
-    let (is_orderly, mut last) = (member.subscriber.leaves_by_itself(), 0);
+    let number = member.number;
+    let recording = member.recording.clone();
+    let is_orderly = member.subscriber.leaves_by_itself();
+    let mut last = 0;
     loop {
         let leaving = member.inbox.leaving();
         let until_leaving = async {

@@ -104,7 +104,8 @@ impl Client for Worker {
             let Call::Append { key, message } = *call else {
                 return Outcome::Fail(format!("not a message: {call:?}").into());
             };
-            (self.last_sender, self.retired) = (message.sender, None);
+            self.last_sender = message.sender;
+            self.retired = None;
             let mut client = match self.publishers.take(message.sender) {
                 Ok(client) => client,
                 Err(error) => return Outcome::Fail(error.to_string().into()),

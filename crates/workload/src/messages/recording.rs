@@ -43,7 +43,8 @@ impl Recording {
     pub fn flush(&self, last: impl FnOnce(u64) -> Option<Entry>) {
         let mut lines = self.lines.lock();
         let mut all = self.observations.lock();
-        let (events, rows) = (std::mem::take(&mut all.events), std::mem::take(&mut all.deliveries));
+        let events = std::mem::take(&mut all.events);
+        let rows = std::mem::take(&mut all.deliveries);
         let cursors = std::mem::take(&mut all.cursors);
         drop(all);
         let cursors = (!cursors.is_empty()).then_some(Entry::Cursors(cursors));
@@ -88,7 +89,8 @@ impl Recording {
 
     /// Records batches until it is cancelled.
     pub async fn run(self: Arc<Self>) {
-        let (mut window, mut reported) = ((self.clock.now(), busy_time()), 0);
+        let mut window = (self.clock.now(), busy_time());
+        let mut reported = 0;
         loop {
             let due = self.clock.now() + PERIOD;
             self.clock.sleep_until(due).await;

@@ -59,7 +59,8 @@ impl SubscriberShare {
         clock: Clock,
     ) -> Result<SubscriberShare, Error> {
         let recording = Arc::new(Recording::new(options.keys, options.each, sink, clock));
-        let (mut tasks, mut reported) = (JoinSet::new(), vec![]);
+        let mut tasks = JoinSet::new();
+        let mut reported = vec![];
         tasks.spawn(Arc::clone(&recording).run());
         for number in (0..options.online()).filter(|number| share.has(*number)) {
             let key = number / options.each;
@@ -118,7 +119,8 @@ impl Collector {
             match entry {
                 Entry::Events(events) => {
                     for (number, at, mut event) in events {
-                        let (at, status) = (convert(at), &mut all.statuses[number as usize]);
+                        let at = convert(at);
+                        let status = &mut all.statuses[number as usize];
                         match &mut event {
                             SubscriberEvent::Subscribed { .. } => status.subscribed_at = Some(at),
                             SubscriberEvent::Filled { from, .. } => *from = convert(*from),
@@ -151,7 +153,8 @@ impl Collector {
         }
         for (number, Details { ignored, mistake, open_gaps }) in details {
             let status = &mut all.statuses[number as usize];
-            (status.ignored, status.open_gaps) = (ignored, open_gaps);
+            status.ignored = ignored;
+            status.open_gaps = open_gaps;
             status.mistake = mistake.map(Error::InGenerator);
         }
         drop(all);

@@ -97,13 +97,15 @@ impl Subscribers {
             let offline_from = options.keys - options.offline.users;
             recording.flush(|_| Some(Entry::Direct { offline_from }));
         }
-        let (mut tasks, restored) = (JoinSet::new(), Arc::default());
+        let mut tasks = JoinSet::new();
+        let restored = Arc::default();
         tasks.spawn(Arc::clone(&recording).run());
-        let (publishers, absences) =
-            (Publishers::new(Arc::clone(driver), clock), watch::Sender::default());
+        let publishers = Publishers::new(Arc::clone(driver), clock);
+        let absences = watch::Sender::default();
         let regular = (first..options.subscribers()).map(|number| (number, number / options.each));
         let offline = (0..options.keys * options.offline.each).map(|index| {
-            let (key, role) = (index / options.offline.each, Role::Offline);
+            let key = index / options.offline.each;
+            let role = Role::Offline;
             (recording.add_subscriber(Entry::Additional { key, role }), key)
         });
         for (number, key) in regular.chain(offline) {
@@ -131,7 +133,9 @@ impl Subscribers {
             tasks.spawn(Arc::clone(&newcomers).run());
         }
         let reaches_all = (!options.is_direct).into();
-        let (options, driver, has_joiner) = (options.clone(), Arc::clone(driver), false.into());
+        let options = options.clone();
+        let driver = Arc::clone(driver);
+        let has_joiner = false.into();
         Ok(Subscribers {
             options,
             recording,
@@ -150,7 +154,8 @@ impl Subscribers {
     /// Lets the offline subscribers leave and return, and sends the late joiners. Call it several times a second.
     pub fn follow(&self, faults: Faults) {
         self.compare_devices();
-        let (before, lead) = (*self.absences.borrow(), self.options.offline.lead);
+        let before = *self.absences.borrow();
+        let lead = self.options.offline.lead;
         let now = before.after(faults, self.recording.clock.now(), lead, |at| self.are_back(at));
         self.absences.send_if_modified(|absence| std::mem::replace(absence, now) != now);
         // A system may know only the numbers of the regular subscribers.
@@ -231,12 +236,14 @@ impl Subscribers {
 
     /// Returns when all are subscribed, or when no more subscriptions are confirmed. Returns whether any is.
     pub async fn wait_until_subscribed(&self) -> bool {
-        let (mut most, mut progress_at) = (0, Instant::now());
+        let mut most = 0;
+        let mut progress_at = Instant::now();
         while most < self.options.subscribers() as usize && progress_at.elapsed() < QUIET {
             sleep(POLL).await;
             let subscribed = self.recording.subscribed();
             if subscribed > most {
-                (most, progress_at) = (subscribed, Instant::now());
+                most = subscribed;
+                progress_at = Instant::now();
             }
         }
         sleep(SETTLE).await;
@@ -250,7 +257,8 @@ impl Subscribers {
             Some(index) => index / self.options.offline.each,
             None => number / self.options.each,
         };
-        let (size, all) = (self.group_size(), self.recording.observations.lock());
+        let size = self.group_size();
+        let all = self.recording.observations.lock();
         numbers.step_by(size).all(|first| {
             all.statuses[first as usize..][..size].iter().any(|status| holds(key(first), status))
         })
@@ -274,7 +282,8 @@ impl Subscribers {
     /// Describes why some subscribers cannot show how the system delivers: they have no message, or cannot resume.
     pub fn without_messages(&self) -> Option<Error> {
         self.compare_devices();
-        let (size, all) = (self.group_size(), self.recording.observations.lock());
+        let size = self.group_size();
+        let all = self.recording.observations.lock();
         let statuses = &all.statuses[..self.recording.subscribers];
         let is_silent = |number: u32| {
             let group = &statuses[number as usize / size * size..][..size];
@@ -296,7 +305,8 @@ impl Subscribers {
                 status.mistake.clone().unwrap_or_else(nothing)
             }
         };
-        let (count, total) = (silent().count(), statuses.len());
+        let count = silent().count();
+        let total = statuses.len();
         Some(MessagingError::Silent { count, total, number, key, cause: cause.into() }.into())
     }
 

@@ -128,8 +128,8 @@ impl Server {
             offline: Offline::default(),
             is_direct: false,
         };
-        let (driver, sink): (Arc<dyn Driver>, _) =
-            (Arc::new(server.clone()), Arc::new(server.clone()));
+        let driver: Arc<dyn Driver> = Arc::new(server.clone());
+        let sink = Arc::new(server.clone());
         (server, Subscribers::start(&options, &driver, sink, Clock::start()).unwrap())
     }
 

@@ -43,7 +43,8 @@ impl Backlog {
     /// Returns all batches, each with the latest time at which it can have been sent.
     pub fn take(&mut self) -> Vec<(Batch, Time)> {
         for next in (1..self.0.len()).rev() {
-            let (sent_at, bound) = (self.0[next].0.sent_at, self.0[next].1);
+            let sent_at = self.0[next].0.sent_at;
+            let bound = self.0[next].1;
             let (batch, arrival) = &mut self.0[next - 1];
             *arrival = latest(batch.sent_at, sent_at, bound).min(*arrival);
         }

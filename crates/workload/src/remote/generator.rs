@@ -67,7 +67,8 @@ pub async fn serve(
     let (mut orders, sender) = protocol::split(stream);
     sender.send(&name);
     // The tasks end with their drill.
-    let (mut part, mut tasks) = (None, vec![]);
+    let mut part = None;
+    let mut tasks = vec![];
     loop {
         let order = match orders.next().await {
             Err(GeneratorError::Closed) => return Ok(()),
@@ -101,7 +102,8 @@ pub async fn serve(
             }
             (Order::EndInjection, Some(part)) => part.reserve.end_injection(),
             (Order::Subscribe { id, options }, Some(part)) => {
-                let (sink, clock) = (part.outbox.clone(), part.outbox.clock);
+                let sink = part.outbox.clone();
+                let clock = part.outbox.clock;
                 let started =
                     SubscriberShare::start(&options, part.share, &*part.driver, sink, clock);
                 answer(id, result(started.as_ref()));
@@ -146,12 +148,14 @@ async fn connect(address: &str) -> Result<TcpStream, GeneratorError> {
 impl Part {
     fn new(start: Start, sender: Sender, factory: DriverFactory) -> Result<Part, String> {
         let Start { run, now, share, book, state } = start;
-        let (outbox, book) = (Arc::new(Outbox::new(now, sender)), AddressBook::from(book));
+        let outbox = Arc::new(Outbox::new(now, sender));
+        let book = AddressBook::from(book);
         let driver = factory(&run, &book)?;
         let resumed = driver.run_state().and_then(|own| own.resume(state));
         let driver = resumed.unwrap_or(Ok(driver)).map_err(|e| e.to_string())?;
-        let (reserve, stop, work) =
-            (Arc::new(Reserve::new(share)), CancellationToken::new(), Mutex::default());
+        let reserve = Arc::new(Reserve::new(share));
+        let stop = CancellationToken::new();
+        let work = Mutex::default();
         Ok(Part { share, book, driver, outbox, reserve, stop, work })
     }
 
@@ -186,7 +190,8 @@ impl Part {
         work.pace = RateCurve::new(corners).map(|curve| Arc::new(Pace::new(curve, retries)));
         let workers = workers.with_pace(work.pace.clone()).with_reserve(self.reserve.clone());
         let options = engine::Options { from, until: Time(u64::MAX), ..options };
-        let (sink, clock) = (self.outbox.clone(), self.outbox.clock);
+        let sink = self.outbox.clone();
+        let clock = self.outbox.clock;
         let load = engine::run_with(workers, options, sink, clock, self.stop.clone());
         work.load = Some(AbortOnDropHandle::new(runtime::spawn(load)));
     }

@@ -56,7 +56,8 @@ impl Link {
 
     /// Sends an order at once. Its answer never comes if the generator is lost.
     pub fn ask(&self, order: impl FnOnce(u64) -> Order) -> oneshot::Receiver<Answer> {
-        let ((sender, answer), mut state) = (oneshot::channel(), self.state.lock());
+        let (sender, answer) = oneshot::channel();
+        let mut state = self.state.lock();
         if state.loss.is_none() {
             state.next_id += 1;
             let id = state.next_id;
@@ -92,7 +93,8 @@ impl Link {
 
     async fn ping(&self) {
         loop {
-            let (started_at, own_time) = (Instant::now(), SystemTime::now());
+            let started_at = Instant::now();
+            let own_time = SystemTime::now();
             let mut answer = self.ask(|id| Order::Ping { id });
             let answer = match timeout(LATE, &mut answer).await {
                 Ok(answer) => answer,

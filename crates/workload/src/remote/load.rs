@@ -87,8 +87,8 @@ impl State {
         let before =
             std::mem::replace(&mut self.latest[generator], Receipt { sent_at, arrival, started });
         let width = arrival.since(batch.earliest);
-        (self.width, self.delay) =
-            (self.width.max(width), self.delay.max(width + batch.client_delay));
+        self.width = self.width.max(width);
+        self.delay = self.delay.max(width + batch.client_delay);
         self.delayed_since =
             Some(self.delayed_since.map_or(before.arrival, |at| at.min(before.arrival)));
         self.pace.iter().for_each(|pace| pace.add_started(started.saturating_sub(before.started)));
@@ -125,13 +125,12 @@ impl RemoteLoad {
         run: &str,
         clock: Clock,
     ) -> Result<Arc<RemoteLoad>, GeneratorError> {
-        let (mut known, driver, count) = (
-            book.snapshot(),
-            local.run_state().map(|own| own.state()).unwrap_or_default(),
-            generators.links().count(),
-        );
+        let mut known = book.snapshot();
+        let driver = local.run_state().map(|own| own.state()).unwrap_or_default();
+        let count = generators.links().count();
         let order = |index, id| {
-            let (share, run) = (Share { index, count: count as u32 }, run.into());
+            let share = Share { index, count: count as u32 };
+            let run = run.into();
             let start =
                 Start { run, now: clock.now(), share, book: known.clone(), state: driver.clone() };
             Order::Start { id, start: Box::new(start) }
@@ -153,7 +152,8 @@ impl RemoteLoad {
                 state.upgrade().map_or(Ok(()), |state| state.lock().receive(index, batch, arrival))
             }));
         }
-        let (all, shared) = (generators.clone(), state.clone());
+        let all = generators.clone();
+        let shared = state.clone();
         let updates = runtime::spawn(async move {
             loop {
                 let from = clock.now();
@@ -200,7 +200,8 @@ impl RemoteLoad {
         let count = self.generators.links().count();
         {
             let mut state = self.state.lock();
-            (state.merge, state.pace) = (Some(Merge::new(sink.clone(), count)), pace.clone());
+            state.merge = Some(Merge::new(sink.clone(), count));
+            state.pace = pace.clone();
             (state.delay, state.delayed_since, state.width) = Default::default();
         }
         let corners = pace.iter().flat_map(|pace| Vec::from_iter(pace.curve().corners())).collect();
@@ -220,7 +221,8 @@ impl RemoteLoad {
                 break result;
             }
         };
-        let (loss, now) = (self.generators.check().err(), self.clock.now());
+        let loss = self.generators.check().err();
+        let now = self.clock.now();
         if let Some(mut merge) = self.state.lock().merge.take() {
             merge.finish(loss.as_ref().map(|loss| loss.to_string().into()), now);
             if loss.is_some() {
@@ -240,8 +242,10 @@ impl RemoteLoad {
 
     /// Records the delays since `from`, and returns the end of that interval.
     fn record_delays(&self, sink: &dyn Sink, from: Time) -> Time {
-        let (now, mut state) = (self.clock.now(), self.state.lock());
-        let (delay, width) = (std::mem::take(&mut state.delay), std::mem::take(&mut state.width));
+        let now = self.clock.now();
+        let mut state = self.state.lock();
+        let delay = std::mem::take(&mut state.delay);
+        let width = std::mem::take(&mut state.width);
         state.widths.push(width);
         let since = state.delayed_since.take().map_or(from, |since| since.min(from));
         sink.client_delayed(since - delay, now, delay);

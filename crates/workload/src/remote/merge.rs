@@ -65,7 +65,8 @@ impl Merge {
 
     /// Records the answers until this time, and the starts that no later answer of their process precedes.
     fn release(&mut self, until: Time) {
-        let (sink, mut held) = (self.sink.clone(), std::mem::take(&mut self.held));
+        let sink = self.sink.clone();
+        let mut held = std::mem::take(&mut self.held);
         sink.batch(until, &mut || {
             // Starts come first, so that a live check knows each write before a read of it.
             for until in [None, Some(until)] {

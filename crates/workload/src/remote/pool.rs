@@ -36,7 +36,8 @@ impl Generators {
         expected: usize,
         token: &str,
     ) -> Result<Generators, GeneratorError> {
-        let (mut links, mut greetings) = (vec![], FuturesUnordered::new());
+        let mut links = vec![];
+        let mut greetings = FuturesUnordered::new();
         let mut limit = std::pin::pin!(sleep(CONNECT_LIMIT));
         while links.len() < expected {
             tokio::select! {
@@ -46,7 +47,8 @@ impl Generators {
                 Some(link) = greetings.next() => links.extend(link),
                 () = &mut limit => {
                     let port = listener.local_addr().map_or(0, |address| address.port());
-                    let (connected, limit) = (links.len(), CONNECT_LIMIT);
+                    let connected = links.len();
+                    let limit = CONNECT_LIMIT;
                     return Err(GeneratorError::TooFew { connected, expected, limit, port });
                 }
             }
@@ -78,7 +80,8 @@ impl Generators {
             match all.max() {
                 Some((round_trip, name)) if round_trip > ROUND_TRIP_MAX => {
                     if started_at.elapsed() > MEASURING_TIME && round_trip < Duration::MAX {
-                        let (name, limit) = (name.clone(), ROUND_TRIP_MAX);
+                        let name = name.clone();
+                        let limit = ROUND_TRIP_MAX;
                         return Err(GeneratorError::TooFar { name, round_trip, limit });
                     }
                     sleep(ROUND_TRIP_MAX).await;

@@ -169,8 +169,8 @@ pub(super) fn split(stream: TlsStream<TcpStream>) -> (Receiver, Sender) {
     let (read, write) = tokio::io::split(stream);
     let mut codec = LengthDelimitedCodec::builder();
     codec.max_frame_length(u32::MAX as usize);
-    let (mut frames, (sender, mut messages)) =
-        (codec.new_write(write), mpsc::unbounded_channel::<Vec<u8>>());
+    let mut frames = codec.new_write(write);
+    let (sender, mut messages) = mpsc::unbounded_channel::<Vec<u8>>();
     runtime::spawn(async move {
         let mut compressor = Compressor::new(1)?;
         while let Some(json) = messages.recv().await {

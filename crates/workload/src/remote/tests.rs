@@ -28,7 +28,8 @@ async fn only_the_token_admits_a_generator_and_its_errors_reach_the_runner() {
         let refused = serve(&address, "guess", "stranger", &factory).await;
         assert!(matches!(refused, Err(GeneratorError::Handshake(_))), "{refused:?}");
         // A connection without TLS gets at most an alert.
-        let (mut plain, mut answer) = (TcpStream::connect(&address).await.unwrap(), vec![]);
+        let mut plain = TcpStream::connect(&address).await.unwrap();
+        let mut answer = vec![];
         plain.write_all(b"{\"token\": \"token\"}\n").await.unwrap();
         let _ = plain.read_to_end(&mut answer).await;
         assert!(answer.len() <= 7, "{answer:?}");
@@ -36,7 +37,8 @@ async fn only_the_token_admits_a_generator_and_its_errors_reach_the_runner() {
     };
     let runner = async {
         let all = Arc::new(Generators::accept(listener, 1, "token").await.unwrap());
-        let (driver, book) = (Arc::new(NoClients), AddressBook::default());
+        let driver = Arc::new(NoClients);
+        let book = AddressBook::default();
         RemoteLoad::start(all, driver, book, "r1", Clock::start()).await.unwrap_err()
     };
     // The generator ends because the runner's pool is dropped.
@@ -60,7 +62,8 @@ impl Sink for Lines {
 
 /// Process 0 of the first generator reads a value. Its clock is 5 s ahead, and its batch takes 1,000 ns.
 fn merge_with_read() -> (Merge, Arc<Lines>) {
-    let (lines, ahead) = (Arc::new(Lines::default()), 5_000_000_000);
+    let lines = Arc::new(Lines::default());
+    let ahead = 5_000_000_000;
     let mut merge = Merge::new(lines.clone(), 2);
     let events = vec![
         Event::Invoked(0, None, Time(100), Time(100), Call::Read { key: 0 }),
@@ -100,11 +103,14 @@ fn answer_that_may_show_a_lost_generators_write_is_unknown() {
 #[tokio::test]
 async fn distant_generator_is_refused() {
     let [runner, relay] = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0"));
-    let (runner, relay) = (runner.await.unwrap(), relay.await.unwrap());
+    let runner = runner.await.unwrap();
+    let relay = relay.await.unwrap();
     let [to, address] = [&runner, &relay].map(|one| one.local_addr().unwrap().to_string());
     tokio::spawn(async move {
-        let (mut a, mut b) = (relay.accept().await?.0, TcpStream::connect(to).await?);
-        let ((mut from_a, mut to_a), (mut from_b, mut to_b)) = (a.split(), b.split());
+        let mut a = relay.accept().await?.0;
+        let mut b = TcpStream::connect(to).await?;
+        let (mut from_a, mut to_a) = a.split();
+        let (mut from_b, mut to_b) = b.split();
         let slowly = async {
             let mut bytes = vec![];
             while from_a.read_buf(&mut bytes).await? > 0 {

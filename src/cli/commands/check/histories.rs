@@ -175,7 +175,8 @@ fn object(
     let mut read = read.map_err(|e| unreadable(path, &e))?;
     for one in &mut read {
         if one.history.kind() != kind {
-            let (found, required) = (one.history.name(), kind.name());
+            let found = one.history.name();
+            let required = kind.name();
             let why = format!(
                 "{}: this is a history of a {found}, expected a {required}",
                 path.display()

@@ -27,7 +27,9 @@ pub fn check(mut args: CheckArgs, verbosity: Verbosity) -> Result<Exit, CliError
     outputs.check_distinct()?;
     let is_input = |path: &&mut PathBuf| path.as_os_str() == "-";
     args.records.iter_mut().filter(is_input).for_each(|path| *path = "/dev/stdin".into());
-    let (mut reports, mut printed, mut is_invalid) = (vec![], Ok(()), false);
+    let mut reports = vec![];
+    let mut printed = Ok(());
+    let mut is_invalid = false;
     let with_text = move |report: RunReport| (output::text(&report, verbosity), report);
     let options = args.clone();
     let judge = move |path: &PathBuf| check_one(path, &options).map(with_text);
@@ -63,7 +65,8 @@ fn check_one(path: &Path, args: &CheckArgs) -> Result<RunReport, InvalidScenario
     match args.model {
         Some(model) => histories::check(path, model, args),
         None => {
-            let (budget, refuse_commands) = (args.budget(), false);
+            let budget = args.budget();
+            let refuse_commands = false;
             recorded_run(path, &CheckOptions { scenario, allow_commands, refuse_commands, budget })
         }
     }

@@ -18,7 +18,8 @@ pub fn from_args(
     args: &CheckArgs,
 ) -> Result<Option<Vec<IsolationRequirement>>, InvalidScenario> {
     let refused = |why: String| Err(InvalidScenario::new(path, &why));
-    let (named, anomalies) = (args.consistency_model.as_slice(), args.anomaly.as_slice());
+    let named = args.consistency_model.as_slice();
+    let anomalies = args.anomaly.as_slice();
     let workload = match model {
         HistoryModel::ListAppend => Workload::ListAppend,
         HistoryModel::RwRegister => Workload::RwRegister,
@@ -54,7 +55,8 @@ pub fn from_args(
     let unknown = |what: &str, name: &str, known: Vec<&str>| {
         refused(format!("--{what}: unknown name `{name}`; expected one of {}", known.join(", ")))
     };
-    let (mut models, mut unwanted) = (Models::default(), Anomalies::default());
+    let mut models = Models::default();
+    let mut unwanted = Anomalies::default();
     let mut all = vec![];
     for name in named {
         // `causal` means the same as for `txn`. Elle's causal-cerone is a different model, which ignores sessions.

@@ -27,7 +27,8 @@ impl Capacity {
         };
         let times = numbers(stat, "cpu ")?;
         let now = Capacity(times.get(3)? + times.get(4)?, times.iter().sum());
-        let (idle, total) = (now.0 - self.0, now.1 - self.1);
+        let idle = now.0 - self.0;
+        let total = now.1 - self.1;
         *self = now;
         let free =
             numbers(memory, "MemAvailable:")?.first()? / numbers(memory, "MemTotal:")?.first()?;
@@ -41,8 +42,8 @@ mod tests {
 
     #[test]
     fn busy_processors_or_little_memory_leave_no_room() {
-        let (mut capacity, memory) =
-            (Capacity::default(), |free| format!("MemTotal: 100 kB\nMemAvailable: {free} kB"));
+        let mut capacity = Capacity::default();
+        let memory = |free| format!("MemTotal: 100 kB\nMemAvailable: {free} kB");
         assert_eq!(capacity.update("cpu  100 0 0 900 0", &memory(50)), Some(true));
         assert_eq!(capacity.update("cpu  280 0 0 920 0", &memory(50)), Some(false));
         assert_eq!(capacity.update("cpu  280 0 0 1120 0", &memory(5)), Some(false));

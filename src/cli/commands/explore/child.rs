@@ -65,7 +65,9 @@ pub async fn supervise<T>(
     starting: T,
 ) -> Result<Answer, Stop> {
     let mut child = command.spawn().map_err(|error| Stop::NoResult(error.to_string()))?;
-    let (input, output, mut starting) = (child.stdin.take(), child.stdout.take(), Some(starting));
+    let input = child.stdin.take();
+    let output = child.stdout.take();
+    let mut starting = Some(starting);
     let forward = async {
         let mut input = input?;
         commands.stopped().await;

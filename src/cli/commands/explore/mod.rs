@@ -65,7 +65,8 @@ fn base_overrides(args: &ExploreArgs) -> Overrides {
 }
 
 fn prepare(args: &ExploreArgs, file: &Path) -> Result<Prepared, InvalidScenario> {
-    let (overrides, programs) = (base_overrides(args), confirm::programs(args.yes));
+    let overrides = base_overrides(args);
+    let programs = confirm::programs(args.yes);
     if !args.dry_run {
         confirm::restore_nodes(file, &overrides, &programs, &args.permit, args.yes)?;
     }
@@ -88,8 +89,8 @@ fn search(
         Support { is_fresh: !base.keeps_data, cannot: &cannot, accept: &|plan| accept(base, plan) };
     let space =
         &Space::new(&base.scenario, &base.plan.inventory, support).map_err(UsageError::Scenario)?;
-    let (shard, seed) =
-        (args.shard.unwrap_or_default(), args.variation.seed.or(base.scenario.seed));
+    let shard = args.shard.unwrap_or_default();
+    let seed = args.variation.seed.or(base.scenario.seed);
     let mut state = Exploration::new(
         space,
         seed.or(args.shard.map(|_| 0)).unwrap_or(base.plan.seed),
@@ -103,7 +104,8 @@ fn search(
         state
             .matches(&saved)
             .map_err(|error| ExploreError::NotResumable(found.path.clone(), error))?;
-        (folder, state) = (Some(found), saved);
+        folder = Some(found);
+        state = saved;
     } else if args.dry_run {
         terminal::data(&(report::preview(space, &state, true) + "\n"))?;
         return Ok(None);
@@ -118,7 +120,8 @@ fn search(
         return Ok(None);
     }
     let folder = folder.map_or_else(|| Folder::create(&args.out, &state.scenario), Ok)?;
-    let (runtime, (controller, commands)) = (Runtime::multi_thread()?, firedrill_runner::channel());
+    let runtime = Runtime::multi_thread()?;
+    let (controller, commands) = firedrill_runner::channel();
     runtime.block_on(async { signals::forward_to(controller.clone(), false) })?;
     let mut trials = Trials {
         args,

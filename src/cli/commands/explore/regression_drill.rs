@@ -33,7 +33,8 @@ pub fn text(base: &Prepared, space: &Space, finding: &Weakness) -> String {
             _ => Some(display_path(&found)),
         }
     };
-    let (target, mut text) = (base.scenario.target.kind(), base.source.clone());
+    let target = base.scenario.target.kind();
+    let mut text = base.source.clone();
     let apply = |set: &[(String, String)], text: &str| {
         Rewrite { set, target, relocate: &relocate }.apply(text)
     };

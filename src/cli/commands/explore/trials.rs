@@ -52,16 +52,23 @@ impl Trials<'_> {
         controller: &Controller,
         commands: &Commands,
     ) -> Result<(), CliError> {
-        let (started_at, budget, bar) = (Instant::now(), self.args.budget.0, self.progress_bar());
-        let (earlier_seconds, earlier_trials) = (self.state.seconds, self.state.trials.len());
-        let (mut children, mut running) = (FuturesUnordered::new(), Vec::<Proposal>::new());
-        let (mut jobs, mut remaining) =
-            (self.args.jobs as usize, self.args.trials.unwrap_or(u32::MAX));
+        let started_at = Instant::now();
+        let budget = self.args.budget.0;
+        let bar = self.progress_bar();
+        let earlier_seconds = self.state.seconds;
+        let earlier_trials = self.state.trials.len();
+        let mut children = FuturesUnordered::new();
+        let mut running = Vec::<Proposal>::new();
+        let mut jobs = self.args.jobs as usize;
+        let mut remaining = self.args.trials.unwrap_or(u32::MAX);
         // Systems start one at a time, so that each sees which ports the others have.
-        let (mut capacity, starting) = (Capacity::default(), Rc::new(()));
+        let mut capacity = Capacity::default();
+        let starting = Rc::new(());
         // The shortest time that a trial took in addition to its load.
-        let (mut stop, mut overhead) = (None, None::<Duration>);
-        (self.state.stopped, self.state.left_behind) = (Some(Stop::Unfinished.to_string()), vec![]);
+        let mut stop = None;
+        let mut overhead = None::<Duration>;
+        self.state.stopped = Some(Stop::Unfinished.to_string());
+        self.state.left_behind = vec![];
         self.save()?;
         loop {
             stop = stop.or(controller.is_stopped().then_some(Stop::Interrupted));
@@ -76,13 +83,11 @@ impl Trials<'_> {
                 if started_at.elapsed() + load + overhead.unwrap_or_default() <= budget
                     && self.confirm_unchanged(&next).map_err(|reason| stop = Some(reason)).is_ok()
                 {
-                    let (set, out) =
-                        (self.space.overrides(&next.schedule), self.folder.path.join(TRIALS));
+                    let set = self.space.overrides(&next.schedule);
+                    let out = self.folder.path.join(TRIALS);
                     let command = child::command(self.args, &set, next.schedule.seed, &out);
-                    let (answer, planned_end) = (
-                        child::supervise(command, commands, starting.clone()),
-                        Instant::now() + load,
-                    );
+                    let answer = child::supervise(command, commands, starting.clone());
+                    let planned_end = Instant::now() + load;
                     running.push(next.clone());
                     children.push(async move { (next, answer.await, planned_end.elapsed()) });
                     remaining -= 1;
@@ -114,7 +119,8 @@ impl Trials<'_> {
 
     /// Fails if the scenario's file, or the nodes of a running system, no longer allow a trial.
     fn confirm_unchanged(&self, next: &Proposal) -> Result<(), Stop> {
-        let (file, overrides) = (Path::new(&self.base.file), super::base_overrides(self.args));
+        let file = Path::new(&self.base.file);
+        let overrides = super::base_overrides(self.args);
         let refused =
             |invalid: firedrill_runner::InvalidScenario| Stop::Refused(invalid.to_string());
         let scenario =
@@ -206,10 +212,8 @@ impl Trials<'_> {
 
     fn show_progress(&self, bar: &ProgressBar, elapsed: Duration, running: usize) {
         let left = Span::secs(self.args.budget.0.saturating_sub(elapsed).as_secs());
-        let (trials, findings) = (
-            plural(self.state.trials.len(), "trial"),
-            plural(self.state.findings.len(), "finding"),
-        );
+        let trials = plural(self.state.trials.len(), "trial");
+        let findings = plural(self.state.findings.len(), "finding");
         bar.set_position(elapsed.as_secs());
         bar.set_message(format!("{trials}, {running} running, {findings}, {left} left"));
     }

@@ -40,7 +40,8 @@ pub struct Entries {
 impl Entries {
     /// Reads the entries. Waits until it is certain which drills are dead.
     pub fn read(scopes: Scopes, only: Option<(String, bool)>) -> Result<Entries, CliError> {
-        let (healer, runtime) = (Healer::new(&crate::providers()), Runtime::current_thread()?);
+        let healer = Healer::new(&crate::providers());
+        let runtime = Runtime::current_thread()?;
         let mut entries = Entries { scopes, only, healer, runtime, found: vec![], errors: vec![] };
         entries.refresh();
         Ok(entries)
@@ -48,7 +49,8 @@ impl Entries {
 
     /// Reads them again. An entry on this machine and its counterpart at a target go together.
     pub fn refresh(&mut self) {
-        (self.found, self.errors) = (vec![], vec![]);
+        self.found = vec![];
+        self.errors = vec![];
         let (machine, targets): (Vec<_>, Vec<_>) =
             self.scopes.stores.iter().cloned().partition(|store| store.scope == Scope::Machine);
         let pinned = Vec::from_iter(targets.iter().map(Store::pinned));
@@ -110,10 +112,12 @@ impl Entries {
         except: &BTreeSet<String>,
         replayed: &mut BTreeSet<PathBuf>,
     ) -> Result<[BTreeSet<String>; 2], CliError> {
-        let (mut healed, mut failed) = (BTreeSet::new(), BTreeSet::new());
+        let mut healed = BTreeSet::new();
+        let mut failed = BTreeSet::new();
         let mut retried = BTreeSet::new();
         for Found { store, entry, .. } in self.found.iter().filter(|found| !found.is_running) {
-            let (run, name) = (entry.run().to_string(), printable(entry.run()));
+            let run = entry.run().to_string();
+            let name = printable(entry.run());
             // A replay has already tried all changes of the run.
             if except.contains(&run) || failed.contains(&run) && retried.contains(&run) {
                 continue;
@@ -214,7 +218,8 @@ impl Entries {
         let running = self.found.iter().find(|found| found.is_running);
         running
             .inspect(|Found { entry, .. }| {
-                let (name, drill) = (printable(entry.run()), printable(&entry.to_string()));
+                let name = printable(entry.run());
+                let drill = printable(&entry.to_string());
                 terminal::say(&format!(
                     "{name}: the drill is still running ({drill}); stop it with Ctrl-C first"
                 ));
@@ -229,8 +234,9 @@ impl Entries {
         });
         let mut exit = Exit::Pass;
         for Found { store, entry, .. } in silent {
-            let (name, option, seconds) =
-                (printable(entry.run()), store.option(), entry.seconds_left());
+            let name = printable(entry.run());
+            let option = store.option();
+            let seconds = entry.seconds_left();
             terminal::say(&format!(
                 "{name}: not healed: it has not renewed its lock, which lasts for {seconds} s \
                  more. Heal again then, or if it has certainly ended: \

@@ -89,13 +89,15 @@ impl Cluster {
         }
         let is_running = |run: &str| drills.running.contains_key(run) && !args.force;
         let option = format!(" --cluster-of {}", shell_quote(&file.to_string()));
-        let (mut count, mut exit) = (0, Exit::Pass);
+        let mut count = 0;
+        let mut exit = Exit::Pass;
         for (at, which) in namespaces.iter().enumerate() {
             let is_first = namespaces[..at]
                 .iter()
                 .all(|other| other.with_namespace(&which.namespace) != *which);
             let (restored, left) = sweep(which, is_first, &option, &is_running, folders, args)?;
-            (count, exit) = (count + restored, exit.max(left));
+            count = count + restored;
+            exit = exit.max(left);
         }
         let is_idle = drills.running.is_empty() && drills.errors.is_empty();
         Ok((count + drills.stopped.len(), if is_idle { exit } else { Exit::NotRestored }))
@@ -108,7 +110,8 @@ pub fn heal_namespaces(
     folders: &[PathBuf],
     args: &HealArgs,
 ) -> Result<(usize, Exit), CliError> {
-    let (mut count, mut exit) = (0, Exit::Pass);
+    let mut count = 0;
+    let mut exit = Exit::Pass;
     let has_entry = |run: &str| entries.found.iter().any(|found| found.entry.run() == run);
     for store in entries.stores() {
         let is_unreachable = entries
@@ -117,7 +120,8 @@ pub fn heal_namespaces(
             .any(|(scope, error)| *scope == store.scope && matches!(error, StoreError::Failed(_)));
         if let (Scope::Namespace(which), false) = (&store.scope, is_unreachable) {
             let (restored, left) = sweep(which, false, &store.option(), &has_entry, folders, args)?;
-            (count, exit) = (count + restored, exit.max(left));
+            count = count + restored;
+            exit = exit.max(left);
         }
     }
     Ok((count, exit))

@@ -122,7 +122,8 @@ pub fn heal(args: HealArgs) -> Result<Exit, CliError> {
             Ok(Some(None)) => Ok((0, Exit::Invalid)),
             Err(error) => Err(error),
         }?;
-        (healed, exit) = (healed + count, exit.max(left));
+        healed = healed + count;
+        exit = exit.max(left);
     }
     write_reports(&replayed, "`firedrill heal`");
     let has_fences = entries.report_fences();
@@ -148,8 +149,10 @@ fn heal_runs(
 ) -> Result<(usize, Exit), CliError> {
     let named = args.run.is_some();
     let consent = Consent { named, is_over: args.force && named, commands: args.allow_commands };
-    let (mut finished, mut unfinished) = (BTreeSet::new(), BTreeSet::new());
-    let (mut exit, mut foreign) = (Exit::Pass, vec![]);
+    let mut finished = BTreeSet::new();
+    let mut unfinished = BTreeSet::new();
+    let mut exit = Exit::Pass;
+    let mut foreign = vec![];
     for folder in folders {
         let state = |found: &Contents| (found.closed, found.open.len());
         let before = journal::find(folder).ok();

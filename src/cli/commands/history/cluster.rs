@@ -29,7 +29,9 @@ pub fn list(place: &ClusterArgs) -> Result<Vec<RunSummary>, CliError> {
 
 /// Copies the finished runs that are not here yet. Changes nothing in the claims.
 pub fn fetch(args: FetchArgs) -> Result<Exit, CliError> {
-    let (mut unmatched, mut copied, mut present) = (args.names.clone(), 0, 0);
+    let mut unmatched = args.names.clone();
+    let mut copied = 0;
+    let mut present = 0;
     for_each_claim(&args.place, async |reader, runs| {
         for RunSummary { run, scenario, unfinished, .. } in
             runs.into_iter().filter(|run| !run.refused)

@@ -82,8 +82,8 @@ pub fn of_scenario(
 pub fn relative(file: &Path, from: &Path) -> Option<PathBuf> {
     let from = std::path::absolute(from).ok()?;
     let folder = from.parent()?;
-    let (file, folder) =
-        (file.canonicalize().ok()?, folder.canonicalize().unwrap_or(folder.into()));
+    let file = file.canonicalize().ok()?;
+    let folder = folder.canonicalize().unwrap_or(folder.into());
     let shared = file.components().zip(folder.components()).take_while(|(a, b)| a == b).count();
     let up = folder.components().skip(shared).map(|_| Component::ParentDir);
     Some(up.chain(file.components().skip(shared)).collect())

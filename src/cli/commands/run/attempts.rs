@@ -18,7 +18,8 @@ pub async fn run<'a>(
     let mut notes = vec![];
     loop {
         let attempt = launch(notes.clone());
-        let (controller, scenario) = (attempt.controller, &attempt.drill.scenario);
+        let controller = attempt.controller;
+        let scenario = &attempt.drill.scenario;
         let (report, ()) = attempt.run(commands, vec![], async |_, _| ()).await?;
         let may_repeat = notes.len() < retries as usize && !controller.is_stopped();
         let Some(trouble) = report.own_trouble().filter(|_| may_repeat) else { return Ok(report) };
@@ -28,7 +29,8 @@ pub async fn run<'a>(
             return Ok(report);
         }
         terminal::data(&output::text_after_events(&report, verbosity))?;
-        let (number, run) = (notes.len() + 1, report.run.as_deref().unwrap_or_default());
+        let number = notes.len() + 1;
+        let run = report.run.as_deref().unwrap_or_default();
         notes.push(format!(
             "attempt {number} was inconclusive, and has the run {run}: {}: {}",
             trouble.name, trouble.summary

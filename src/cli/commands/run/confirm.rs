@@ -155,8 +155,8 @@ fn summary(prepared: &Prepared, until: Option<&str>) -> Impact {
 /// Describes each fault on demand.
 pub fn on_demand(scenario: &Scenario) -> impl Iterator<Item = String> {
     scenario.on_demand.iter().map(|fault| {
-        let (what, length) =
-            (plan::describe(&fault.inject.value), fault.length.unwrap_or(scenario.max_hold));
+        let what = plan::describe(&fault.inject.value);
+        let length = fault.length.unwrap_or(scenario.max_hold);
         format!("{what}: on demand as {}, for at most {length}", fault.name)
     })
 }

@@ -31,7 +31,8 @@ fn refusal_at(job: &str, zone: &TimeZone, now: Timestamp) -> Option<String> {
     if is_repeated(zone, scheduled) {
         Some(format!("daylight saving time repeats {time}, and only the first time counts"))
     } else if delay > START_DEADLINE {
-        let (delay, limit) = (Span::secs(delay.as_secs()), Span(START_DEADLINE));
+        let delay = Span::secs(delay.as_secs());
+        let limit = Span(START_DEADLINE);
         Some(format!("the pod started {delay} after its scheduled time {time}, limit {limit}"))
     } else {
         None

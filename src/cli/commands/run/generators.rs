@@ -52,7 +52,8 @@ pub async fn accept(
 
 /// Runs the clients of a drill for the runner at this address.
 pub fn serve(args: &RunArgs, address: &str) -> Result<Exit, CliError> {
-    let (overrides, programs) = (args.variation.overrides(), confirm::programs(args.yes));
+    let overrides = args.variation.overrides();
+    let programs = confirm::programs(args.yes);
     let seed = overrides.seed.unwrap_or_default();
     let prepared =
         crate::cli::runner().prepare_repetition(&args.scenarios[0], &overrides, &programs, seed);

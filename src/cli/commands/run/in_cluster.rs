@@ -79,7 +79,8 @@ fn run_job(
         }
     };
     let Target::Kubernetes(spec) = &prepared.scenario.target.value else {
-        let (file, found) = (prepared.file, prepared.scenario.target.kind());
+        let file = prepared.file;
+        let found = prepared.scenario.target.kind();
         let requirement = "--in-cluster requires";
         return Err(UsageError::NotKubernetes { file, requirement, found }.into());
     };
@@ -98,7 +99,8 @@ fn run_job(
     drill.arguments.extend((args.retries > 0).then(|| format!("--retries={}", args.retries)));
     confirm::needs_nobody(&prepared)?;
     let generators = args.load.generators.map(|count| {
-        let (name, field) = (generators::TOKEN_VARIABLE.into(), "--generators".into());
+        let name = generators::TOKEN_VARIABLE.into();
+        let field = "--generators".into();
         let value = Secret::literal(format!("{:032x}", rand::random::<u128>()));
         drill.secrets.push(SecretKey { name, field, value });
         drill.arguments.push(format!("--await-generators={count}"));

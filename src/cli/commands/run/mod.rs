@@ -42,7 +42,8 @@ pub fn run(args: RunArgs, verbosity: Verbosity, logs: &Logs) -> Result<Exit, Cli
     let not_due = cron_job::refusal();
     #[cfg(not(feature = "kubernetes"))]
     let not_due: Option<String> = None;
-    let (runner, outputs) = (crate::cli::runner(), outputs(&args));
+    let runner = crate::cli::runner();
+    let outputs = outputs(&args);
     // Detect unwritable paths before the long run.
     let usage_error = |e: CliError| not_started::report_error(CliError::invalid(e), &args);
     outputs.check_distinct().map_err(usage_error)?;
@@ -196,8 +197,10 @@ fn prepare_all(
     runner: &Runner,
     args: &RunArgs,
 ) -> Result<(Vec<Prepared>, Vec<InvalidScenario>), CliError> {
-    let (mut drills, mut invalid) = (vec![], vec![]);
-    let (overrides, programs) = (args.variation.overrides(), confirm::programs(args.yes));
+    let mut drills = vec![];
+    let mut invalid = vec![];
+    let overrides = args.variation.overrides();
+    let programs = confirm::programs(args.yes);
     for path in scenario_files(&args.scenarios, args.recursive)? {
         let first = prepare(&path, &overrides, &programs, &args.permit, args.yes);
         let seed = first.as_ref().map(|drill| drill.plan.seed).ok();

@@ -123,7 +123,8 @@ fn variables(args: &ScheduleArgs, scenarios: &[Scenario]) -> Result<Variables, C
 
 /// The folders in which this shell finds programs, each once, because cron limits a line to 1,000 characters.
 fn search_path() -> Option<OsString> {
-    let (mut seen, path) = (BTreeSet::new(), std::env::var_os("PATH")?);
+    let mut seen = BTreeSet::new();
+    let path = std::env::var_os("PATH")?;
     let folders = std::env::split_paths(&path)
         .filter(|folder| folder.is_dir() && seen.insert(folder.clone()));
     std::env::join_paths(folders).ok().filter(|path| !path.is_empty())

@@ -18,7 +18,8 @@ pub fn warnings(args: &ScheduleArgs, scenarios: &[Scenario], now: Timestamp) -> 
     }
     let mut warnings = vec![];
     for scenario in scenarios {
-        let (open, length) = (scenario.calendar.open_times(now), estimate_length(scenario));
+        let open = scenario.calendar.open_times(now);
+        let length = estimate_length(scenario);
         let mut runs = false;
         for start in &mut starts {
             let end = start.checked_add(length).unwrap_or(Timestamp::MAX);
@@ -31,7 +32,9 @@ pub fn warnings(args: &ScheduleArgs, scenarios: &[Scenario], now: Timestamp) -> 
         if let Some(first) = starts.first().filter(|_| !runs)
             && let Err(closed) = scenario.calendar.admit(*first, length)
         {
-            let (name, cron, zone) = (&scenario.name, &args.times.cron, super::zone(&args.times));
+            let name = &scenario.name;
+            let cron = &args.times.cron;
+            let zone = super::zone(&args.times);
             warnings.push(format!(
                 "{name} would never run: it takes about {}, and no time of `{cron}` in {zone} \
                  lets it start and end in a window. At the next time: {closed}",

@@ -75,8 +75,9 @@ impl Session<'_> {
     /// Reads the scenario, and tries it and its later versions until they need another system.
     async fn start_system(&mut self) -> Result<Next, CliError> {
         let TryArgs { scenario: file, variation, permit, yes, out, .. } = self.args;
-        (self.scenario, self.system, self.exit) =
-            (self.scenario.now(), self.system.now(), Exit::Invalid);
+        self.scenario = self.scenario.now();
+        self.system = self.system.now();
+        self.exit = Exit::Invalid;
         let prepared = block_in_place(|| {
             run::prepare(
                 file,
@@ -101,7 +102,8 @@ impl Session<'_> {
             wait: permit.wait.unwrap_or_default(),
             ..RunOptions::new(out).with_subscriber(text::progress(self.verbosity))
         };
-        let (mut next, commands) = (Next::WaitForChange, self.commands);
+        let mut next = Next::WaitForChange;
+        let commands = self.commands;
         let work = async |tryout: Tryout<'_>| next = self.try_versions(&tryout, &prepared).await;
         let end = runner().try_out(&prepared, options, commands, work).await;
         end.error.iter().for_each(|error| self.fail(error));
@@ -113,14 +115,17 @@ impl Session<'_> {
             terminal::say(&format!(
                 "NOT RESTORED: run `firedrill heal`, or restore by hand:\n  {left}"
             ));
-            (self.exit, next) = (Exit::NotRestored, Next::End);
+            self.exit = Exit::NotRestored;
+            next = Next::End;
         }
         Ok(next)
     }
 
     /// Asks as `run` does, for a drill without faults.
     async fn confirm(&self, prepared: &Prepared) -> Result<bool, CliError> {
-        let (mut drill, yes, verbosity) = (prepared.clone(), self.args.yes, self.verbosity);
+        let mut drill = prepared.clone();
+        let yes = self.args.yes;
+        let verbosity = self.verbosity;
         (drill.plan.faults, drill.scenario.on_demand) = Default::default();
         let until = if self.args.watch { "Ctrl-C" } else { "a short load has run" };
         let ask = move || confirm::to_drill(&[&drill], Some(until), yes, verbosity, || Ok(()));
@@ -140,7 +145,8 @@ impl Session<'_> {
         self.attempt(tryout, running).await;
         while self.wait_for_change().await {
             self.scenario = self.scenario.now();
-            let (file, overrides) = (&self.args.scenario, self.args.variation.overrides());
+            let file = &self.args.scenario;
+            let overrides = self.args.variation.overrides();
             let is_outdated = self.system.is_outdated();
             match block_in_place(|| {
                 runner().prepare_again(file, &overrides, &self.programs, running)

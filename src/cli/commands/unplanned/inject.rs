@@ -32,8 +32,8 @@ pub fn inject(args: InjectArgs, verbosity: Verbosity, logs: &Logs) -> Result<Exi
         )
         .into());
     };
-    let (length, fault) =
-        (Span(args.length.unwrap_or(LENGTH_MAX)), serde_json::to_string(&fault.value));
+    let length = Span(args.length.unwrap_or(LENGTH_MAX));
+    let fault = serde_json::to_string(&fault.value);
     // With a scenario, the fault waits for its steady state.
     let start = if args.drill.nodes.scenario.is_some() { "after: previous" } else { "at: 0s" };
     let step =

@@ -67,7 +67,8 @@ async fn run_command(
 ) -> Result<Option<i32>, CliError> {
     let cannot =
         |source| UsageError::CannotRun { program: program.to_string_lossy().into(), source };
-    let (binary, name) = (crate::cli::current_binary(), program.to_string_lossy());
+    let binary = crate::cli::current_binary();
+    let name = program.to_string_lossy();
     let guarded = firedrill_agent::process::guarded_in_terminal(&binary, &name);
     let mut command =
         Command::from(guarded.map_err(|e| cannot(std::io::Error::other(e.to_string())))?);

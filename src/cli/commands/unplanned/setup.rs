@@ -128,8 +128,8 @@ impl Drill<'_> {
         if !confirm::to_drill(&[&drill], until, args.yes, verbosity, || Ok(()))? {
             return Ok(None);
         }
-        let (runtime, (controller, mut commands)) =
-            (Runtime::multi_thread()?, firedrill_runner::channel());
+        let runtime = Runtime::multi_thread()?;
+        let (controller, mut commands) = firedrill_runner::channel();
         commands.has_program = listen.is_some() && !ends_by_signal;
         let launch = Launch {
             runner: &runner(),

@@ -81,7 +81,8 @@ impl Behavior for Application {
     }
 
     fn serves(&self, now: Millis) -> bool {
-        let (setup, state) = (&self.0, &mut *self.1.lock().unwrap());
+        let setup = &self.0;
+        let state = &mut *self.1.lock().unwrap();
         let to_database = Route::new(node("api"), node("db"), 5432);
         let routes = match setup.defect {
             Some(Defect::LoadMissesNodes) => {
@@ -150,7 +151,8 @@ impl Simulation for Setup {
             [Defect::BypassesProxy, Defect::HiddenPath, Defect::UsesRelay, Defect::LoadMissesNodes];
         let defect = dice.chance(0.4).then(|| dice.pick(&defects));
         let can_kill = defect.is_none_or(|defect| defect == Defect::LoadMissesNodes);
-        let (within, fails_over) = (dice.between(2_000.0, 5_000.0), dice.chance(0.4));
+        let within = dice.between(2_000.0, 5_000.0);
+        let fails_over = dice.chance(0.4);
         let length = within + dice.between(2_500.0, 5_000.0);
         let has_cache = !fails_over && dice.chance(0.5);
         Setup {
@@ -233,7 +235,8 @@ impl Simulation for Setup {
         if untested.iter().any(|entry| entry.code.name() == "idle-link") {
             assert!(self.defect.is_some(), "a link in use is called idle: {self:?}");
             if self.defect == Some(Defect::HiddenPath) {
-                (truth.best, truth.worst) = (0.0, NEVER);
+                truth.best = 0.0;
+                truth.worst = NEVER;
             }
         }
         let outlasts_limit = self.from_heal || self.length > self.grace + self.within + 1_000.0;
@@ -241,7 +244,8 @@ impl Simulation for Setup {
             truth.margin = NEVER;
         }
         // Its defects are those of the drill.
-        let (description, is_well_designed) = (format!("{self:?}"), self.defect.is_none());
+        let description = format!("{self:?}");
+        let is_well_designed = self.defect.is_none();
         (drill, Reality { truths: vec![("recovery", truth)], is_well_designed, description })
     }
 

@@ -60,8 +60,11 @@ impl Behavior for Setup {
             true => 4,
             false => 2,
         };
-        let (created, mut size) = (count(self.created), GroupSize::default());
-        (size.desired, size.created, size.scheduled) = (Some(created), created, created);
+        let created = count(self.created);
+        let mut size = GroupSize::default();
+        size.desired = Some(created);
+        size.created = created;
+        size.scheduled = created;
         size.ready = count(self.ready);
         Some(size)
     }
@@ -132,7 +135,8 @@ impl Simulation for Setup {
     }
 
     fn stricter(&self) -> Setup {
-        let (within, back_within) = (stricter(self.within), stricter(self.back_within));
+        let within = stricter(self.within);
+        let back_within = stricter(self.back_within);
         Setup { within, back_within, ..self.clone() }
     }
 

@@ -122,7 +122,8 @@ impl Behavior for Database {
     }
 
     fn finish_command(&self, name: &str, started_at: Millis) {
-        let (setup, data) = (&self.0, &mut *self.1.lock().unwrap());
+        let setup = &self.0;
+        let data = &mut *self.1.lock().unwrap();
         if name == "backup" {
             if data.backups.is_multiple_of(setup.copies) {
                 data.backup = Some(started_at - setup.lag);
@@ -207,7 +208,8 @@ impl Setup {
                 let loss =
                     intervals * self.every.max(self.backup_time) + self.backup_time + self.lag;
                 let best = intervals * self.every + self.lag;
-                let (worst, limit) = (loss + 10.0, self.at_most);
+                let worst = loss + 10.0;
+                let limit = self.at_most;
                 let is_interrupted = data.backup > Some(self.disaster_at - 2.0 * self.backup_time);
                 let is_clear = worst + gap <= limit && !(self.saves_at_once && is_interrupted);
                 // Only one backup is restored, so the others can only be doubted.
@@ -244,7 +246,8 @@ impl Simulation for Setup {
             (Check::Erasure, 2) => (Check::Remains("backups"), Defect::SoftDeletes),
             _ => (check, defect),
         };
-        let (defect, every) = (dice.chance(0.5).then_some(defect), dice.between(2_000.0, 8_000.0));
+        let defect = dice.chance(0.5).then_some(defect);
+        let every = dice.between(2_000.0, 8_000.0);
         let lag = match defect {
             Some(Defect::LaggingBackup) => dice.between(500.0, 6_000.0),
             _ => 0.0,
@@ -307,8 +310,8 @@ impl Simulation for Setup {
         };
         let (drill, ()) = drill::run(&self.yaml(), None, start, |_| ());
         let data = database.1.lock().unwrap();
-        let (truth, description) =
-            (self.truth(&data), format!("{self:?}, backup {:?}", data.backup));
+        let truth = self.truth(&data);
+        let description = format!("{self:?}, backup {:?}", data.backup);
         (drill, Reality { truths: vec![truth], is_well_designed: true, description })
     }
 

@@ -149,9 +149,10 @@ struct Connection {
 impl Behavior for Broker {
     fn execute(&self, platform: &Platform, call: &Call, sent_at: Millis) -> Reply {
         let Call::Append { key, message } = *call else { panic!("not a message: {call:?}") };
-        let (faults, mut log) = (platform.faults(), self.log.lock().unwrap());
-        let (epoch, is_in_fault) =
-            (faults.len(), faults.last().is_some_and(|fault| fault.end == NEVER));
+        let faults = platform.faults();
+        let mut log = self.log.lock().unwrap();
+        let epoch = faults.len();
+        let is_in_fault = faults.last().is_some_and(|fault| fault.end == NEVER);
         let is_split = is_in_fault && self.has(Defect::SplitsRoom);
         self.damage.lock().unwrap().partial += usize::from(is_split);
         if log.iter().any(|entry| entry.message == message) {
@@ -165,7 +166,8 @@ impl Behavior for Broker {
         let is_counted = |entry: &&Entry| {
             entry.key == key && (entry.epoch == epoch || !self.has(Defect::ReusesIds))
         };
-        let (id, acknowledged_at) = (log.iter().filter(is_counted).count() + 1, platform.now());
+        let id = log.iter().filter(is_counted).count() + 1;
+        let acknowledged_at = platform.now();
         log.push(Entry { id, epoch, is_in_fault, key, message, sent_at, acknowledged_at });
         Reply::Done
     }
@@ -175,8 +177,8 @@ impl Behavior for Broker {
     }
 
     fn subscriber(self: Arc<Self>, platform: &Platform, key: Key) -> Box<dyn Subscriber> {
-        let (platform, is_odd) =
-            (platform.clone(), self.connections.fetch_add(1, Ordering::Relaxed) % 2 == 1);
+        let platform = platform.clone();
+        let is_odd = self.connections.fetch_add(1, Ordering::Relaxed) % 2 == 1;
         let cursor = self.log.lock().unwrap().len();
         Box::new(Connection { broker: self, platform, key, cursor, last: None, is_odd })
     }
@@ -253,7 +255,8 @@ impl Connection {
 impl Subscriber for Connection {
     fn listen<'a>(&'a mut self, inbox: &'a mut Inbox) -> BoxFuture<'a, Result<Infallible, Error>> {
         Box::pin(async move {
-            let (faults, now) = (self.platform.faults(), self.platform.now());
+            let faults = self.platform.faults();
+            let now = self.platform.now();
             let failover = self.broker.setup.failover;
             if faults.last().is_some_and(|fault| now < fault.end.min(fault.start + failover)) {
                 return Err(Error::NoNodes);
@@ -271,7 +274,8 @@ impl Subscriber for Connection {
             inbox.confirm();
             let is_deaf = self.broker.setup.defect == Some(Defect::DeafAfterRestart)
                 && inbox.only_server().is_some();
-            let (mut entries, mut count) = (self.resume(), 0);
+            let mut entries = self.resume();
+            let mut count = 0;
             if self.broker.setup.announces_gaps && entries.len() > 1 {
                 entries.clear();
                 inbox.announce_gap("trimmed");
@@ -279,7 +283,8 @@ impl Subscriber for Connection {
             loop {
                 for entry in entries {
                     inbox.deliver(entry.key, entry.message);
-                    (self.last, count) = (Some(entry), count + 1);
+                    self.last = Some(entry);
+                    count = count + 1;
                     let cursor = |kind| if kind == Cursors::OfChannel { entry.id } else { count };
                     inbox.end_batch(
                         self.broker.setup.cursors.map(|kind| cursor(kind).to_string()).as_deref(),

@@ -109,9 +109,11 @@ impl State {
                 _ => Some(write),
             };
             let mut call = DependencyCall::default();
-            (call.to, call.at, call.key) =
-                ("push".into(), Time(at * 1_000_000), key.filter(|_| setup.has_values));
-            (call.ended, call.rules) = (call.at, self.fault.iter().map(CallFault::id).collect());
+            call.to = "push".into();
+            call.at = Time(at * 1_000_000);
+            call.key = key.filter(|_| setup.has_values);
+            call.ended = call.at;
+            call.rules = self.fault.iter().map(CallFault::id).collect();
             call.values.extend(setup.has_values.then(|| value.clone()));
             let is_retry = !self.sent.insert(write);
             let copies = 1 + u32::from(
@@ -120,8 +122,11 @@ impl State {
             call.marks = copies;
             if setup.has_values && setup.defect == Some(Defect::NoRetryAfterValidation) {
                 let mut validation = call.clone();
-                (validation.hash, validation.key, validation.rules) = (1, None, vec![]);
-                (validation.acceptance, validation.answer) = (Acceptance::Yes, Answer::Status(200));
+                validation.hash = 1;
+                validation.key = None;
+                validation.rules = vec![];
+                validation.acceptance = Acceptance::Yes;
+                validation.answer = Answer::Status(200);
                 self.facts.push(CallFact::Call(validation));
             }
             if setup.has_values
@@ -130,9 +135,11 @@ impl State {
                 && write % 8 == 0
             {
                 let mut second = call.clone();
-                (second.hash, second.key) = (1, Some(u64::MAX - write));
+                second.hash = 1;
+                second.key = Some(u64::MAX - write);
                 if self.fault.is_none() {
-                    (second.acceptance, second.answer) = (Acceptance::Yes, Answer::Status(200));
+                    second.acceptance = Acceptance::Yes;
+                    second.answer = Answer::Status(200);
                 }
                 self.lost_recipients += usize::from(self.fault.is_some());
                 self.during[0] += f64::from(self.fault.is_some());
@@ -268,11 +275,9 @@ impl Simulation for Setup {
         };
         // The writes just before the fault count, too, and the retries after the heal add one call for each write.
         let factor = state.during[0] / state.during[1];
-        let (best, worst, limit) = (
-            state.during[0] / (state.during[1] + 0.1 * self.rate + 2.0),
-            factor + 1.2,
-            self.at_most,
-        );
+        let best = state.during[0] / (state.during[1] + 0.1 * self.rate + 2.0);
+        let worst = factor + 1.2;
+        let limit = self.at_most;
         let wrong =
             state.counts.iter().filter(|count| **count != 1).count() + state.lost_recipients;
         let truths = [

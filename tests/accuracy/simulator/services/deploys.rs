@@ -81,7 +81,8 @@ impl Behavior for Service {
         let state = &mut *self.1.lock().unwrap();
         let server = state.servers.get_mut(node).unwrap();
         if server.is_new == condition.version.is_original() {
-            (server.is_new, server.ready_at) = (!server.is_new, now + self.0.start_time);
+            server.is_new = !server.is_new;
+            server.ready_at = now + self.0.start_time;
             server.replacements += 1;
             state.down_until = now + self.0.outage;
         }
@@ -165,8 +166,8 @@ impl Simulation for Setup {
 
     fn yaml(&self) -> String {
         let Setup { seed, rate, pause, .. } = self;
-        let (nodes, share) =
-            (if self.is_canary { "n1" } else { "all" }, if self.outage > 0.0 { 90 } else { 100 });
+        let nodes = if self.is_canary { "n1" } else { "all" };
+        let share = if self.outage > 0.0 { 90 } else { 100 };
         let rollback = self.defect != Some(Defect::FailsLater);
         format!(
             "name: simulated\nseed: {seed}\ntarget: {{local: {{zones: {{dc1: 3}}}}}}\n\

@@ -117,7 +117,8 @@ impl Server {
 impl Behavior for Server {
     fn execute(&self, platform: &Platform, call: &Call, _: Millis) -> Reply {
         let Call::Append { key, message } = *call else { panic!("not a message: {call:?}") };
-        let (faults, state) = (platform.faults(), &mut *self.state.lock().unwrap());
+        let faults = platform.faults();
+        let state = &mut *self.state.lock().unwrap();
         state.sent += 1;
         self.route(key, (key, message, faults.len()), state);
         if self.has(Defect::Leaks) && faults.last().is_some_and(|fault| fault.end == NEVER) {
@@ -130,7 +131,8 @@ impl Behavior for Server {
     fn subscriber(self: Arc<Self>, platform: &Platform, user: Key) -> Box<dyn Subscriber> {
         let mut state = self.state.lock().unwrap();
         state.devices.push(Device { user, ..Device::default() });
-        let (index, platform) = (state.devices.len() - 1, platform.clone());
+        let index = state.devices.len() - 1;
+        let platform = platform.clone();
         Box::new(App { server: self.clone(), platform, index })
     }
 }
@@ -165,7 +167,8 @@ impl App {
 impl Subscriber for App {
     fn listen<'a>(&'a mut self, inbox: &'a mut Inbox) -> BoxFuture<'a, Result<Infallible, Error>> {
         Box::pin(async move {
-            let (faults, now) = (self.platform.faults(), self.platform.now());
+            let faults = self.platform.faults();
+            let now = self.platform.now();
             let failover = self.server.setup.failover;
             if faults.last().is_some_and(|fault| now < fault.end.min(fault.start + failover)) {
                 return Err(Error::NoNodes);

@@ -106,7 +106,8 @@ impl Behavior for Database {
     fn change(&self, _: &NodeId, condition: &Condition, _: Millis) {
         if condition.life == Life::Running {
             let state = &mut *self.1.lock().unwrap();
-            (state.stopped_at, state.held_at) = (None, None);
+            state.stopped_at = None;
+            state.held_at = None;
         }
     }
 
@@ -128,7 +129,8 @@ impl Behavior for Database {
     }
 
     fn order_disks(&self, order: Order, now: Millis) -> Done {
-        let (setup, state) = (&self.0, &mut *self.1.lock().unwrap());
+        let setup = &self.0;
+        let state = &mut *self.1.lock().unwrap();
         let has_written = setup.defect != Some(Defect::WritesElsewhere);
         match order {
             Order::Survey(..) => Done::Fact(DiskFact::Usage { has_written, elsewhere: vec![] }),
@@ -207,7 +209,8 @@ impl Simulation for Setup {
         // A plain power loss does not reach these writes, and can only say so.
         let is_hidden =
             matches!(self.defect, Some(Defect::WritesElsewhere | Defect::SubmitsSyncsAfterAnswer));
-        let (is_well_designed, description) = (!is_hidden, format!("{self:?}"));
+        let is_well_designed = !is_hidden;
+        let description = format!("{self:?}");
         (drill, Reality { truths, is_well_designed, description })
     }
 

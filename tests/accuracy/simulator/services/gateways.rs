@@ -126,7 +126,8 @@ impl Simulation for Setup {
     }
 
     fn yaml(&self) -> String {
-        let (Setup { seed, pause, .. }, nodes) = (self, if self.is_canary { "n1" } else { "all" });
+        let Setup { seed, pause, .. } = self;
+        let nodes = if self.is_canary { "n1" } else { "all" };
         format!(
             "name: simulated\nseed: {seed}\ntarget: {{local: {{zones: {{dc1: 3}}}}}}\nrecover: 6s\n\
              workload: {{client: store, model: messages, rate: 10/s, keys: 1, subscribers: 3, \

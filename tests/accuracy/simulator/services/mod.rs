@@ -45,7 +45,8 @@ struct Schedule {
 impl Schedule {
     /// Draws up to `faults_max` faults. Half of them outlast `limit`.
     fn draw(dice: &mut Dice, seed: u64, faults_max: usize, limit: Millis) -> Schedule {
-        let (mut faults, mut at) = (vec![], 3_500.0 + dice.between(1.0, 1_000.0));
+        let mut faults = vec![];
+        let mut at = 3_500.0 + dice.between(1.0, 1_000.0);
         for _ in 0..=dice.index(faults_max) {
             let length = match dice.chance(0.5) {
                 true => limit + dice.between(500.0, 4_000.0),

@@ -78,7 +78,8 @@ impl fmt::Debug for Monitor {
 impl Probe for Monitor {
     fn sample(&self) -> BoxFuture<'_, Result<Reading, probe::Error>> {
         let Setup { times, lag, defect, .. } = self.setup;
-        let (now, faults) = (self.platform.now(), self.platform.faults());
+        let now = self.platform.now();
+        let faults = self.platform.faults();
         let is_shown = |fault: &&Range<Millis>| match self.is_alert {
             true => {
                 let fires_at = fault.start + times.fires;
@@ -104,7 +105,8 @@ impl Setup {
         options.probes.all.sort_by_key(|probing| probing.name.len());
         options.probes.all.truncate(2);
         for probing in &mut options.probes.all {
-            let (setup, is_alert) = (self.clone(), probing.name != METRIC);
+            let setup = self.clone();
+            let is_alert = probing.name != METRIC;
             probing.probe = Arc::new(Monitor { setup, platform: platform.clone(), is_alert });
         }
         platform
@@ -116,11 +118,13 @@ impl Setup {
         let mut fires = truth_of_time(times.fires, limits.fires, ALERT_INTERVAL);
         let mut resolves = truth_of_time(times.resolves, limits.resolves, ALERT_INTERVAL);
         if self.defect == Some(Defect::ErrorsAfterHeal) {
-            (errors.best, errors.worst) = (NEVER, NEVER);
+            errors.best = NEVER;
+            errors.worst = NEVER;
         }
         let fired = faults.iter().filter(|fault| fault.start + times.fires < fault.end).count();
         if fired == 0 {
-            (resolves.best, resolves.worst) = (0.0, NEVER);
+            resolves.best = 0.0;
+            resolves.worst = NEVER;
         }
         let shortest = schedule.shortest_fault();
         errors.is_clear &= shortest >= limits.errors + lag + every;

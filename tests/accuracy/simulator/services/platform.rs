@@ -164,7 +164,8 @@ pub struct Platform {
 impl Platform {
     /// Its clock starts now, as that of the drill must.
     pub fn new(options: &Options, behavior: Arc<dyn Behavior>) -> Platform {
-        let (started_at, inventory) = (Instant::now(), Arc::new(options.plan.inventory.clone()));
+        let started_at = Instant::now();
+        let inventory = Arc::new(options.plan.inventory.clone());
         Platform {
             started_at,
             inventory,
@@ -299,7 +300,9 @@ impl Containers for Platform {
             self.behavior.start_command(&argv[1], started_at);
             sleep(duration(self.behavior.command_time())).await;
             self.behavior.finish_command(&argv[1], started_at);
-            let (node, why, output) = (node.clone(), "it failed".into(), String::new());
+            let node = node.clone();
+            let why = "it failed".into();
+            let output = String::new();
             match self.behavior.exit_code(self.now()) {
                 0 => Ok(Output::default()),
                 code => Err(TargetError::Exited { node, why, code, output }),

@@ -119,7 +119,8 @@ impl Behavior for Database {
     }
 
     fn start_command(&self, name: &str, now: Millis) {
-        let (setup, state) = (&self.0, &mut *self.1.lock().unwrap());
+        let setup = &self.0;
+        let state = &mut *self.1.lock().unwrap();
         match (name, setup.defect) {
             ("promote", Some(ForgetsApi)) => {}
             ("promote", _) | ("rewind", Some(ForgetsApi)) => state.outages[0][1] = now,
@@ -134,7 +135,8 @@ impl Behavior for Database {
             state.late_outage = now + delay..now + delay + setup.interruption;
         }
         if name == "rewind" {
-            (state.is_split, state.is_rewound) = (false, true);
+            state.is_split = false;
+            state.is_rewound = true;
             let since =
                 state.lost_at.filter(|_| setup.defect == Some(CopiesOldData)).unwrap_or(NEVER);
             state.lost += state.items.extract_if(.., |item| item.0 > since).count();

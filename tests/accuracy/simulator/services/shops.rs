@@ -60,7 +60,8 @@ struct Shop(Setup, Mutex<State>);
 
 impl Behavior for Shop {
     fn change(&self, node: &NodeId, condition: &Condition, now: Millis) {
-        let (state, is_down) = (&mut *self.1.lock().unwrap(), condition.life != Life::Running);
+        let state = &mut *self.1.lock().unwrap();
+        let is_down = condition.life != Life::Running;
         if !node.as_str().starts_with("db") || std::mem::replace(&mut state.is_down, is_down) {
             return;
         }

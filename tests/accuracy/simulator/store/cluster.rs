@@ -204,9 +204,11 @@ impl Cluster {
 
     fn track_absence(&mut self, index: usize, now: Millis) {
         let has_majority = self.has_majority(index);
-        let (member, system) = (&mut self.members[index], &self.system);
+        let member = &mut self.members[index];
+        let system = &self.system;
         if !has_majority && member.away_since.is_none() {
-            (member.away_since, member.caught_up_at) = (Some(now), None);
+            member.away_since = Some(now);
+            member.caught_up_at = None;
             member.gaps.push(now..NEVER);
             if system.has(Defect::Stalls) {
                 self.stalled_until = Some(now + system.defect_size);

@@ -85,7 +85,8 @@ impl Data {
             }
             Call::Append { key, message } => {
                 let offset = self.values(key, |change| !change.is_lost()).len();
-                let (sender, sequence) = (i64::from(message.sender), i64::from(message.sequence));
+                let sender = i64::from(message.sender);
+                let sequence = i64::from(message.sequence);
                 self.write(key, sender << 32 | sequence, access);
                 Reply::Offset(offset as u64)
             }

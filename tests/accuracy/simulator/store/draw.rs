@@ -66,7 +66,8 @@ pub fn setup(seed: u64) -> Setup {
         scenario.checks.push(Check::NodeDeaths { max: dice.pick(&[0, 0, 1]) });
     }
     if dice.chance(0.4) {
-        let (percent, limit) = (dice.pick(&[30.0, 60.0, 90.0, 99.0]), dice.between(50.0, 1_000.0));
+        let percent = dice.pick(&[30.0, 60.0, 90.0, 99.0]);
+        let limit = dice.between(50.0, 1_000.0);
         scenario
             .checks
             .extend([Check::FaultedAvailability { percent }, Check::FaultedLatency { limit }]);
@@ -89,10 +90,13 @@ pub fn setup(seed: u64) -> Setup {
 
 /// The runner stalls during a failover. Its workers wait for their starts, and make them afterwards.
 fn with_hidden_outage(dice: &mut Dice, Setup { system, scenario, .. }: Setup) -> Setup {
-    let (nodes, gateway, failover) = (3, Gateway::Refuses, dice.between(1_500.0, 2_000.0));
+    let nodes = 3;
+    let gateway = Gateway::Refuses;
+    let failover = dice.between(1_500.0, 2_000.0);
     let system = System { nodes, gateway, failover, cache: None, defect: None, ..system };
     let faults = vec![Fault { kind: "kill", nodes: "leader", at: FIRST_FAULT, length: 5_000.0 }];
-    let (checks, recover) = (vec![Check::Availability { percent: 95.0 }], 10_000.0);
+    let checks = vec![Check::Availability { percent: 95.0 }];
+    let recover = 10_000.0;
     let scenario = Scenario {
         nodes,
         rate: 40.0,
@@ -111,18 +115,23 @@ fn with_hidden_outage(dice: &mut Dice, Setup { system, scenario, .. }: Setup) ->
 /// The runner stalls for more than a fifth of the fault, just while a new leader has old data.
 fn with_hidden_stale_reads(dice: &mut Dice, setup: Setup) -> Setup {
     let Setup { system, scenario, .. } = with_hidden_outage(dice, setup);
-    let (defect, defect_size) = (Some(Defect::StaleAfterFailover), 300.0);
+    let defect = Some(Defect::StaleAfterFailover);
+    let defect_size = 300.0;
     let system = System { defect, defect_size, apply_time: 0.0, refusal_time: 0.0, ..system };
     let checks = vec![Check::Model(Model::Set)];
     let scenario = Scenario { model: Model::Set, rate: 100.0, checks, ..scenario };
-    let (at, length) = (FIRST_FAULT + system.failover - 150.0, dice.between(1_400.0, 1_800.0));
+    let at = FIRST_FAULT + system.failover - 150.0;
+    let length = dice.between(1_400.0, 1_800.0);
     Setup { system, scenario, interference: Some(Interference::RunnerStall { at, length }) }
 }
 
 /// Loses only writes that were acknowledged during a slow kill. Later writes wait, and overwrite the registers.
 fn with_small_loss(dice: &mut Dice, Setup { system, scenario, .. }: Setup) -> Setup {
-    let (kill_time, defect_size) = (Some(250.0), dice.between(30.0, 100.0));
-    let (nodes, gateway, latency) = (3, Gateway::Queues, dice.between(1.0, 5.0));
+    let kill_time = Some(250.0);
+    let defect_size = dice.between(30.0, 100.0);
+    let nodes = 3;
+    let gateway = Gateway::Queues;
+    let latency = dice.between(1.0, 5.0);
     let system = System {
         nodes,
         kill_time,
@@ -134,7 +143,8 @@ fn with_small_loss(dice: &mut Dice, Setup { system, scenario, .. }: Setup) -> Se
         ..system
     };
     let faults = vec![Fault { kind: "kill", nodes: "leader", at: FIRST_FAULT, length: 3_000.0 }];
-    let (rate, checks) = (dice.between(30.0, 60.0), vec![Check::LostWrites { max: 0 }]);
+    let rate = dice.between(30.0, 60.0);
+    let checks = vec![Check::LostWrites { max: 0 }];
     let scenario =
         Scenario { nodes, rate, timeout: 3_000.0, workers: None, faults, checks, ..scenario };
     Setup { system, scenario, interference: None }
@@ -209,7 +219,8 @@ fn fault(dice: &mut Dice, system: &System, at: Millis, length: Millis) -> Fault 
 fn careful_scenario(dice: &mut Dice, system: &System, model: Model, seed: u64) -> Scenario {
     let within = system.failover.min(2_000.0) + dice.between(2_400.0, 3_000.0);
     let after_heal = within + system.startup;
-    let (mut faults, mut at) = (vec![], FIRST_FAULT + dice.between(1.0, 1_000.0));
+    let mut faults = vec![];
+    let mut at = FIRST_FAULT + dice.between(1.0, 1_000.0);
     for _ in 0..dice.pick(&[1, 1, 2]) {
         let length = within + dice.between(500.0, 2_000.0);
         faults.push(fault(dice, system, at, length));
@@ -242,7 +253,8 @@ fn careful_scenario(dice: &mut Dice, system: &System, model: Model, seed: u64) -
 }
 
 fn arbitrary_scenario(dice: &mut Dice, system: &System, model: Model, seed: u64) -> Scenario {
-    let (mut faults, mut at) = (vec![], FIRST_FAULT + dice.between(1.0, 1_000.0));
+    let mut faults = vec![];
+    let mut at = FIRST_FAULT + dice.between(1.0, 1_000.0);
     for _ in 0..dice.pick(&[1, 1, 2, 2, 3]) {
         let length = dice.between(200.0, 10_000.0);
         faults.push(fault(dice, system, at, length));
@@ -296,7 +308,8 @@ fn sparse_scenario(dice: &mut Dice, system: &System, base: Scenario) -> Scenario
 /// majority until the heal of the follower, which comes well within the limit.
 fn overlapping_scenario(dice: &mut Dice, system: &System, base: Scenario) -> Scenario {
     let at = FIRST_FAULT + dice.between(1.0, 1_000.0);
-    let (lead, overlap) = (dice.between(300.0, 2_000.0), dice.between(300.0, 2_000.0));
+    let lead = dice.between(300.0, 2_000.0);
+    let overlap = dice.between(300.0, 2_000.0);
     let back = overlap + system.startup + system.failover.min(2_000.0);
     let within = back + dice.between(1_000.0, 2_000.0);
     let length = within + dice.between(500.0, 2_000.0);
@@ -309,15 +322,18 @@ fn overlapping_scenario(dice: &mut Dice, system: &System, base: Scenario) -> Sce
         Check::Recovery { within, from_heal: true, fault: Some(dice.pick(&[1, 2])) },
         Check::LostWrites { max: 0 },
     ];
-    let (rate, recover) = (dice.between(20.0, 50.0), system.startup + 3_000.0);
+    let rate = dice.between(20.0, 50.0);
+    let recover = system.startup + 3_000.0;
     Scenario { rate, workers: None, recover, faults, checks, ..base }
 }
 
 /// Draws the faults of the manual's first drill: the leader is cut off and then killed, and its links are healed during
 /// the failover.
 fn first_drill(dice: &mut Dice, system: &System, base: Scenario) -> Scenario {
-    let (at, failover) = (FIRST_FAULT + dice.between(1.0, 1_000.0), system.failover.min(2_000.0));
-    let (lead, within) = ((failover * 0.4).round(), failover + dice.between(2_400.0, 3_000.0));
+    let at = FIRST_FAULT + dice.between(1.0, 1_000.0);
+    let failover = system.failover.min(2_000.0);
+    let lead = (failover * 0.4).round();
+    let within = failover + dice.between(2_400.0, 3_000.0);
     let faults = vec![
         Fault { kind: "partition", nodes: "n1", at, length: 2.0 * lead },
         Fault { kind: "kill", nodes: "n1", at: at + lead, length: within + 2_000.0 },
@@ -326,7 +342,9 @@ fn first_drill(dice: &mut Dice, system: &System, base: Scenario) -> Scenario {
         Check::Recovery { within, from_heal: false, fault: Some(2) },
         Check::LostWrites { max: 0 },
     ];
-    let (rate, timeout, recover) = (50.0, 1_000.0, system.startup + 3_000.0);
+    let rate = 50.0;
+    let timeout = 1_000.0;
+    let recover = system.startup + 3_000.0;
     Scenario { rate, timeout, workers: None, recover, faults, checks, ..base }
 }
 

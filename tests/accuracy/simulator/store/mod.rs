@@ -98,7 +98,9 @@ fn injection_waits_for_the_load_after_a_stall_and_keeps_its_overlap() {
     let mut setup = draw::setup(0);
     let fault = |kind, at| scenario::Fault { kind, nodes: "n2", at, length: 4_000.0 };
     setup.scenario.faults = vec![fault("partition", 5_000.0), fault("kill", 8_800.0)];
-    (setup.system.nodes, setup.scenario.nodes, setup.scenario.rate) = (3, 3, 50.0);
+    setup.system.nodes = 3;
+    setup.scenario.nodes = 3;
+    setup.scenario.rate = 50.0;
     setup.interference = Some(drill::Interference::RunnerStall { at: 8_500.0, length: 600.0 });
     let faults = setup.run().0.run.record.faults;
     let times = [&faults[1].injected, &faults[0].healed, &faults[1].healed];

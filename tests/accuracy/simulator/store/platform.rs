@@ -210,7 +210,8 @@ impl Target for Platform {
         condition: &'a Condition,
     ) -> BoxFuture<'a, Result<(), TargetError>> {
         Box::pin(async move {
-            let (index, life) = (node_index(node), condition.life);
+            let index = node_index(node);
+            let life = condition.life;
             let before =
                 std::mem::replace(&mut self.0.conditions.lock().unwrap()[index], condition.clone());
             let links = &condition.links.to;
@@ -267,16 +268,17 @@ impl Client for Connection {
     fn invoke<'a>(&'a mut self, call: &'a Call) -> BoxFuture<'a, Outcome> {
         Box::pin(async move {
             let Connection(platform, process) = self;
-            let (sent_at, System { latency, tail, .. }) =
-                (platform.now(), platform.cluster().system.clone());
+            let sent_at = platform.now();
+            let System { latency, tail, .. } = platform.cluster().system.clone();
             // Varies the duration without a random generator, so that the order of tasks does not matter.
             let service_time = latency
                 + (sent_at * 7.0) % (latency + 1.0)
                 + if (sent_at * 37.0) % 101.0 < 2.0 { tail } else { 0.0 };
-            let (result, is_write) = (RequestResult::Abandoned, !call.is_read());
+            let result = RequestResult::Abandoned;
+            let is_write = !call.is_read();
             let mut request = Request { sent_at, service_time, result, is_write };
-            let (limit, response) =
-                (platform.0.timeout, platform.serve(*process, call, &mut request));
+            let limit = platform.0.timeout;
+            let response = platform.serve(*process, call, &mut request);
             let outcome = timeout(duration(limit), response).await;
             platform.0.requests.lock().unwrap().push(request);
             outcome.unwrap_or_else(|_| timed_out(limit))

@@ -45,7 +45,8 @@ async fn members_of_galera_are_judged() {
     let writers = servers.ports.iter().map(|port| {
         let driver = servers::driver(&[*port], user("drill"), Model::Counter, 20 * SECOND);
         tokio::spawn(async move {
-            let (mut client, mut outcomes) = (driver.client(0).unwrap(), vec![]);
+            let mut client = driver.client(0).unwrap();
+            let mut outcomes = vec![];
             for _ in 0..200 {
                 outcomes.push(client.invoke(&Call::Add { key: 0, delta: 1 }).await);
             }

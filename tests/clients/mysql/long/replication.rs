@@ -109,7 +109,8 @@ async fn write_that_waits_for_a_semi_synchronous_replica_is_unknown() {
 async fn proxy_is_not_taken_for_its_server() {
     let Some(mut servers) = Servers::new(Product::Mariadb, 1) else { return };
     servers.start(0, &[]);
-    let (front, back) = (ports::one(), servers.ports[0]);
+    let front = ports::one();
+    let back = servers.ports[0];
     let listener = tokio::net::TcpListener::bind(("127.0.0.1", front)).await.unwrap();
     tokio::spawn(async move {
         while let Ok((mut client, _)) = listener.accept().await {

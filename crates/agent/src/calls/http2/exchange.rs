@@ -87,7 +87,8 @@ impl<'c> Exchange<'c> {
         };
         let (is_sent, is_answered, is_reset, has_answer) = Default::default();
         let (server_id, outcome, body) = Default::default();
-        let (call, end) = (Arc::new(call), CancellationToken::new().drop_guard());
+        let call = Arc::new(call);
+        let end = CancellationToken::new().drop_guard();
         Exchange {
             call,
             id,

@@ -107,7 +107,8 @@ impl FrameReader {
             if matches!(frame.kind, DATA | HEADERS | PUSH_PROMISE) && frame.flags & PADDED != 0 {
                 let length = usize::from(frame.payload.try_get_u8().map_err(|_| invalid)?);
                 frame.payload.truncate(frame.payload.len().checked_sub(length).ok_or(invalid)?);
-                (frame.flags, frame.padding) = (frame.flags & !PADDED, length + 1);
+                frame.flags = frame.flags & !PADDED;
+                frame.padding = length + 1;
             }
             let start = match (frame.kind, self.partial.is_some()) {
                 (HEADERS, false) if frame.flags & PRIORITY != 0 => 5,
@@ -134,7 +135,9 @@ impl FrameReader {
 
 fn split_frame(buffer: &mut BytesMut) -> Option<Frame> {
     let mut head = buffer.get(..HEAD)?;
-    let (length, kind, flags) = (HEAD + head.get_uint(3) as usize, head.get_u8(), head.get_u8());
+    let length = HEAD + head.get_uint(3) as usize;
+    let kind = head.get_u8();
+    let flags = head.get_u8();
     let stream = head.get_u32() & u32::MAX >> 1;
     let payload =
         (buffer.len() >= length).then(|| buffer.split_to(length).freeze().slice(HEAD..))?;
@@ -161,7 +164,8 @@ impl FrameWriter {
                 block.extend(encode_integer(text.len(), 7).iter().chain(text));
             }
         }
-        let (mut rest, mut head) = (&block[..], (frame.kind, frame.flags));
+        let mut rest = &block[..];
+        let mut head = (frame.kind, frame.flags);
         while let Some(part) = rest.split_off(..PAYLOAD_MAX) {
             self.put(std::mem::replace(&mut head, (CONTINUATION, 0)), frame.stream, part);
         }
@@ -187,7 +191,8 @@ mod tests {
         let headers = vec![(b"cookie".to_vec(), vec![b'x'; 40_000])];
         let frame =
             Frame { kind: HEADERS, flags: END_STREAM, stream: 3, headers, ..Frame::default() };
-        let (mut writer, mut reader) = (FrameWriter::default(), FrameReader::default());
+        let mut writer = FrameWriter::default();
+        let mut reader = FrameReader::default();
         writer.write(&frame);
         let mut buffer = writer.bytes.split_to(20_000);
         assert_eq!(reader.next(&mut buffer).unwrap(), None);

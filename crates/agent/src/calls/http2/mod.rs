@@ -34,11 +34,12 @@ pub(super) async fn serve(
     upstream: &mut Upstream,
 ) -> io::Result<()> {
     let server = upstream.get_for(&mut caller.reader).await?;
-    let (mut streams, [mut requests, mut answers]) =
-        (Streams::new(context), <[FrameReader; 2]>::default());
+    let mut streams = Streams::new(context);
+    let [mut requests, mut answers] = <[FrameReader; 2]>::default();
     streams.out.server.writer.bytes = caller.reader.buffer.split_to(PREFACE.len());
     // `server_end` is an error after a reset.
-    let (mut is_caller_open, mut server_end) = (true, None::<io::Result<bool>>);
+    let mut is_caller_open = true;
+    let mut server_end = None::<io::Result<bool>>;
     loop {
         while let Some(frame) = answers.next(&mut server.reader.buffer)? {
             streams.on_server_frame(frame);
@@ -57,9 +58,10 @@ pub(super) async fn serve(
                 .await
                 .map(drop);
         }
-        let (to_caller, to_server) =
-            (&mut streams.out.caller.writer.bytes, &mut streams.out.server.writer.bytes);
-        let (for_caller, for_server) = (to_caller.len(), to_server.len());
+        let to_caller = &mut streams.out.caller.writer.bytes;
+        let to_server = &mut streams.out.server.writer.bytes;
+        let for_caller = to_caller.len();
+        let for_server = to_server.len();
         if !is_caller_open && for_server == 0 {
             let _ = server.writer.shutdown().await;
         }

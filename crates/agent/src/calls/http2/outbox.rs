@@ -54,7 +54,8 @@ impl Outbox {
     /// Notes that this end accepts more data. Returns how much more the other end may send.
     pub fn widen(&mut self, bytes: usize) -> usize {
         let kept = bytes.min(self.debt);
-        (self.window, self.debt) = (self.window + bytes, self.debt - kept);
+        self.window = self.window + bytes;
+        self.debt = self.debt - kept;
         bytes - kept
     }
 

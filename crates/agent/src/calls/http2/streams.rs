@@ -152,7 +152,8 @@ impl<'c> Streams<'c> {
     /// Fails if a fault resets the connection.
     pub fn on_timer(&mut self, id: u32, timer: Timer) -> io::Result<()> {
         let Some(exchange) = self.open.get_mut(&id) else { return Ok(()) };
-        let (call, out) = (exchange.call.clone(), &mut self.out);
+        let call = exchange.call.clone();
+        let out = &mut self.out;
         match (timer, &call.effect.action) {
             (Timer::Abandoned, _) => exchange.reset(CANCEL, &mut Outboxes::default()),
             _ if self.is_abandoned => {}
@@ -186,7 +187,8 @@ impl<'c> Streams<'c> {
         let headers = head.headers.iter().filter(|(name, _)| !name.starts_with(b":"));
         let headers =
             headers.filter_map(|(name, value)| Some((str::from_utf8(name).ok()?, &value[..])));
-        let (id, host) = (head.stream, head.text(":authority").or_else(|| head.text("host")));
+        let id = head.stream;
+        let host = head.text(":authority").or_else(|| head.text("host"));
         let call = Call::begin(self.context, host, request, headers);
         let timer = match call.effect.action {
             CallAction::Pass | CallAction::LoseAnswer => None,
@@ -228,7 +230,8 @@ impl<'c> Streams<'c> {
 
     fn wait(&self, id: u32, timer: Timer) {
         let Some(exchange) = self.open.get(&id) else { return };
-        let (call, end) = (Arc::clone(&exchange.call), exchange.end.token().clone());
+        let call = Arc::clone(&exchange.call);
+        let end = exchange.end.token().clone();
         self.timers.push(Box::pin(end.run_until_cancelled_owned(async move {
             match timer {
                 Timer::Request | Timer::Abandoned => sleep(REST_TIMEOUT).await,

@@ -45,7 +45,8 @@ impl NodeNetwork {
         agent: &Arc<Agent>,
         wiring: &Wiring<'_>,
     ) -> Option<Route> {
-        let (name, port) = (dependency.name.clone(), dependency.port_number()?);
+        let name = dependency.name.clone();
+        let port = dependency.port_number()?;
         let with_port =
             |all: BTreeSet<IpAddr>| all.into_iter().map(move |ip| SocketAddr::new(ip, port));
         let (host, addresses) = match &dependency.server {

@@ -48,7 +48,8 @@ impl ClusterPaths {
         ] {
             let mut add = |peers: BTreeSet<IpAddr>, link: Link, scope| {
                 if !peers.is_empty() && !link.is_healthy() {
-                    let (ports, segment) = (BTreeSet::new(), Segment::default());
+                    let ports = BTreeSet::new();
+                    let segment = Segment::default();
                     faults.push(LinkFault { peers, way, ports, link, segment, scope });
                 }
             };
@@ -94,7 +95,9 @@ mod tests {
     fn delay_of_all_links_spares_the_kubelet_and_applies_once() {
         let [kubelet, node, service, client, other] =
             [1, 2, 3, 4, 5].map(|n| IpAddr::from([10, 0, 0, n]));
-        let (target_ports, services, spared) = ([80].into(), [service].into(), [kubelet].into());
+        let target_ports = [80].into();
+        let services = [service].into();
+        let spared = [kubelet].into();
         let delayed = Link { latency: Span::millis(5), ..Link::default() };
         let to = [(Peer::Node("n2".into()), delayed), (Peer::Clients, delayed)].into();
         let mut links = Links { to, to_others: delayed, ..Links::default() };

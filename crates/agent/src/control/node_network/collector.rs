@@ -110,8 +110,10 @@ impl State {
         else {
             return vec![];
         };
-        let (source, now) = (&mut self.sources[at], Instant::now());
-        let (node, since) = (source.node.clone(), source.read_at);
+        let source = &mut self.sources[at];
+        let now = Instant::now();
+        let node = source.node.clone();
+        let since = source.read_at;
         let mut reports = Vec::from_iter(batch.is_none().then(|| gap(node.clone(), since, now)));
         if let Some(mut report) = batch.map(|batch| Report::new(node.clone(), batch)) {
             report.origin = *source

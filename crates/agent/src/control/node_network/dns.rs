@@ -37,7 +37,8 @@ impl NodeNetwork {
         &self,
         node: &NetworkNode,
     ) -> (Vec<Measurement>, Option<Revision>) {
-        let (requested, replaced) = (&self.dns, &self.names.replaced);
+        let requested = &self.dns;
+        let replaced = &self.names.replaced;
         let patterns: BTreeSet<&NamePattern> =
             replaced.iter().chain([requested]).flat_map(|dns| dns.names.keys()).collect();
         let Some(agent) = node.agent.as_ref().filter(|_| node.place.running && !node.place.paused)

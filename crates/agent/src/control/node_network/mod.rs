@@ -143,8 +143,11 @@ impl NodeNetwork {
 
     /// Takes over the agent of another node, with the faults that it holds.
     pub fn take_over(&mut self, other: NodeNetwork) {
-        (self.agent, self.held, self.stale) = (other.agent, other.held, other.stale);
-        (self.allowed, self.intercepted) = (other.allowed, other.intercepted);
+        self.agent = other.agent;
+        self.held = other.held;
+        self.stale = other.stale;
+        self.allowed = other.allowed;
+        self.intercepted = other.intercepted;
         self.names.applied = other.names.applied;
     }
 
@@ -155,7 +158,8 @@ impl NodeNetwork {
     }
 
     fn forget(&mut self) {
-        (self.held, self.stale) = (vec![], false);
+        self.held = vec![];
+        self.stale = false;
         self.is_silent = false;
         self.probes = KubeletProbes::default();
         (self.allowed, self.intercepted) = Default::default();

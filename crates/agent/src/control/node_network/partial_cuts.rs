@@ -145,7 +145,8 @@ impl NodeNetwork {
             let delivery = |map: &BTreeMap<Peer, Link>| map.get(peer).map(|link| link.delivery);
             delivery(&links.from).max(delivery(&links.to)).unwrap_or_default()
         };
-        let (mut measured, mut shaped) = (vec![], vec![]);
+        let mut measured = vec![];
+        let mut shaped = vec![];
         for (peer, ports) in &due {
             let delivery = link_delivery(peer);
             if delivery.is_refusal() {

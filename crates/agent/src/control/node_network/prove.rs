@@ -110,7 +110,8 @@ impl NodeNetwork {
         };
         let peers = topology.nodes().into_iter().filter(|other| other != id).map(Peer::Node);
         let clients = client_side(topology).map(|_| Peer::Clients);
-        let (mut due, mut idle) = (vec![], vec![]);
+        let mut due = vec![];
+        let mut idle = vec![];
         for peer in peers.chain(clients) {
             let [from, to] = measured_here(links, &peer);
             let earlier = || self.replaced_links.iter().flat_map(|old| measured_here(old, &peer));
@@ -211,7 +212,8 @@ async fn measure_client_links(
     };
     let clients = client_side(topology);
     let (Some(agent), Some(clients)) = (&node.agent, &clients) else { return vec![] };
-    let (label, link) = (&format!("clients -> {address}"), to.for_replies(from));
+    let label = &format!("clients -> {address}");
+    let link = to.for_replies(from);
     let link = Link { delivery: to.delivery.max(from.delivery), ..link };
     let port = SocketAddr::new(*address, agent.hello.probe_port);
     let mut findings = vec![];

@@ -100,8 +100,9 @@ impl Receiver {
         addresses: &BTreeSet<IpAddr>,
     ) -> Option<(Rules, BTreeSet<IpAddr>)> {
         if !self.agent.ptr_eq(&Arc::downgrade(agent)) {
-            (self.agent, self.since, self.has_refused) =
-                (Arc::downgrade(agent), BTreeMap::new(), false);
+            self.agent = Arc::downgrade(agent);
+            self.since = BTreeMap::new();
+            self.has_refused = false;
         }
         let route = |Watch { to, .. }: &Watch| {
             let port = to.port_number()?;

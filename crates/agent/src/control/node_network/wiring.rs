@@ -50,7 +50,8 @@ impl NodeAddresses {
     /// Records a node's current addresses. Returns the new ones, or `None` if nothing changed. A node without an
     /// address is stopped. It keeps its last ones until it gets others, or another node gets them.
     pub fn record(&self, node: &NodeId, now: &BTreeSet<IpAddr>) -> Option<Vec<IpAddr>> {
-        let (mut all, mut stopped) = (self.all(), self.stopped.lock());
+        let mut all = self.all();
+        let mut stopped = self.stopped.lock();
         if now.is_empty() {
             stopped.insert(node.clone());
             return None;
@@ -249,7 +250,8 @@ impl NodeNetwork {
         }
         let held = agent.request(Order::Hold(links.clone())).await;
         held.map_err(|cause| ControlError::LinkFaults(cause.into()))?;
-        (self.held, self.stale) = (links, false);
+        self.held = links;
+        self.stale = false;
         Ok(())
     }
 
@@ -277,14 +279,16 @@ impl NodeNetwork {
     /// their bandwidth is limited at the node.
     fn convert(&self, links: &Links, wiring: &Wiring<'_>) -> Vec<LinkFault> {
         let Wiring { place, addresses, ports, cluster, .. } = wiring;
-        let (none, addresses) = (BTreeSet::new(), addresses.all().clone());
+        let none = BTreeSet::new();
+        let addresses = addresses.all().clone();
         let addresses_of = |peer: &Peer| match peer {
             Peer::Node(id) => addresses.get(id).unwrap_or(&none),
             Peer::Clients => &place.clients,
             Peer::Outside(host) => self.outside.get(host).map_or(&none, |host| &host.addresses),
         };
         let held = |peer: &Peer, direction, link: Link| {
-            let (peers, ports) = (addresses_of(peer).clone(), BTreeSet::new());
+            let peers = addresses_of(peer).clone();
+            let ports = BTreeSet::new();
             let has_effect = !peers.is_empty() && link != Link::default();
             has_effect.then(|| LinkFault {
                 peers,
@@ -375,8 +379,8 @@ mod tests {
 
     #[test]
     fn stopped_node_loses_the_address_that_another_node_gets() {
-        let (all, [db, api, sidecar]) =
-            (NodeAddresses::default(), ["db", "api", "sidecar"].map(NodeId::new));
+        let all = NodeAddresses::default();
+        let [db, api, sidecar] = ["db", "api", "sidecar"].map(NodeId::new);
         let address = BTreeSet::from([IpAddr::from([10, 0, 0, 2])]);
         all.record(&db, &address);
         all.record(&db, &[].into());
@@ -414,8 +418,10 @@ mod tests {
             clients: address(9),
             ..NetworkLocation::default()
         };
-        let (links, ports) = (Links { to, ..Links::default() }, &BTreeMap::new());
-        let (node, collector) = (&NodeId::new("n1"), &CallCollector::default());
+        let links = Links { to, ..Links::default() };
+        let ports = &BTreeMap::new();
+        let node = &NodeId::new("n1");
+        let collector = &CallCollector::default();
         let wiring =
             Wiring { node, collector, links, place, addresses: &addresses, ports, cluster: None };
         (NodeNetwork::default().link_faults(&wiring), wiring.spares_multicast())

@@ -30,7 +30,8 @@ pub(in crate::network) async fn look_up(name: &str, wait: Duration) -> Result<Do
     let started_at = Instant::now();
     let deadline = Deadline::now() + wait;
     let conf = ResolvConf::read()?;
-    let (mut outcome, mut is_faulted) = (LookUp::Silent, false);
+    let mut outcome = LookUp::Silent;
+    let mut is_faulted = false;
     for candidate in conf.candidates(name) {
         let full_name: Name<Vec<u8>> =
             candidate.parse().map_err(|cause| DnsError::InvalidName { name: candidate, cause })?;

@@ -88,7 +88,8 @@ fn answer(
     let mut authority = answer.authority();
     if code == Rcode::NXDOMAIN {
         // Resolvers cache only a negative answer that has this record (RFC 2308, section 5).
-        let (root, ttl) = (Name::root_ref, NOT_FOUND_TTL);
+        let root = Name::root_ref;
+        let ttl = NOT_FOUND_TTL;
         authority.push((root(), ttl, Soa::new(root(), root(), Serial(1), ttl, ttl, ttl, ttl)))?;
     }
     let mut rest = authority.additional();

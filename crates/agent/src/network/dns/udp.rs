@@ -50,7 +50,8 @@ pub(super) async fn serve(socket: UdpSocket, context: ProxyContext) {
                 {
                     oldest.abort();
                 }
-                let (socket, query) = (socket.clone(), query.to_vec());
+                let socket = socket.clone();
+                let query = query.to_vec();
                 let resolver = context.resolver;
                 let forwarded = context.in_flight.track_future(async move {
                     let answer = timeout(TIMEOUT, forward(&query, resolver)).await;

@@ -215,7 +215,8 @@ impl Lane {
         let link = std::mem::replace(&mut self.link, link);
         let result = self.update_netem();
         if result.is_err() {
-            (self.settings, self.link) = (before, link);
+            self.settings = before;
+            self.link = link;
         }
         result
     }

@@ -49,7 +49,8 @@ impl Probability {
 impl Bursts {
     /// Returns `None` if packets are lost independently.
     pub(super) fn new(share: Ratio, correlation: Ratio) -> Option<Bursts> {
-        let (fraction, repeat_chance) = (share.fraction(), correlation.fraction());
+        let fraction = share.fraction();
+        let repeat_chance = correlation.fraction();
         if share == Ratio::NONE || share == Ratio::ALL || repeat_chance == 0.0 {
             return None;
         }
@@ -78,7 +79,8 @@ fn quantile(share: f64, correlation: f64) -> f64 {
             (up_to - interpolate(&cdf, (at(step) - width) / correlation)) / width
         };
         let mut next = vec![0.0];
-        let (mut sum, mut last) = (0.0, density(0));
+        let mut sum = 0.0;
+        let mut last = density(0);
         for step in 1..=STEPS {
             let here = density(step);
             sum += (last + here) / 2.0;
@@ -131,7 +133,8 @@ mod tests {
 
     fn outcomes(share: f64, correlation: f64) -> Vec<bool> {
         let probability = Probability::new(Ratio::new(share), Ratio::new(correlation));
-        let (mut random, mut last) = (ChaCha8Rng::seed_from_u64(7), 1 << 31);
+        let mut random = ChaCha8Rng::seed_from_u64(7);
+        let mut last = 1 << 31;
         (0..PACKETS).map(|_| occurs(probability, &mut random, &mut last)).collect()
     }
 
@@ -178,7 +181,8 @@ mod tests {
     fn loss_bursts_have_requested_share_and_length() {
         for (share, correlation) in [(0.3, 0.5), (0.1, 0.25), (0.3, 0.9)] {
             let bursts = Bursts::new(Ratio::new(share), Ratio::new(correlation)).unwrap();
-            let (mut random, mut loses) = (ChaCha8Rng::seed_from_u64(7), false);
+            let mut random = ChaCha8Rng::seed_from_u64(7);
+            let mut loses = false;
             let all: Vec<bool> = (0..PACKETS)
                 .map(|_| {
                     let lost = loses;

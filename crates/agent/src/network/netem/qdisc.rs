@@ -54,7 +54,8 @@ pub(super) struct Settings {
 
 impl Settings {
     pub(super) fn new(link: &Link, mtu: u32) -> Settings {
-        let (latency, jitter) = (link.latency.0, link.jitter.0);
+        let latency = link.latency.0;
+        let jitter = link.jitter.0;
         let probability = |share| Probability::new(share, link.correlation);
         let bits = link.bandwidth.map(|limit| limit.bits_per_second());
         let rate = bits.map(|bits| (bits / 8).max(1));

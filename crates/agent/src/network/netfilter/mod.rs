@@ -194,7 +194,8 @@ impl Netfilter {
 
     /// Returns the counters of the node's traffic, each with its packets and its bytes.
     pub(super) fn traffic(&mut self) -> io::Result<Vec<(traffic::Key, [u64; 2])>> {
-        let (mut request, mut all) = (self.socket.messages(), vec![]);
+        let mut request = self.socket.messages();
+        let mut all = vec![];
         let header = batch::header(Some(Table::Internet));
         request.message(batch::kind(GET_ELEMENTS), REQUEST | DUMP, &header);
         request.text(1, Table::NAME);

@@ -111,7 +111,8 @@ fn drop_frame(e: &mut Expressions, direction: Direction) {
 /// Drops packets, on any device. If the kernel has no hook for the frames of this direction, the chain is in the table
 /// [`Table::Internet`].
 fn cuts(batch: &mut Batch, links: &[LinkFault], direction: Direction, features: Features) {
-    let (name, is_outgoing) = (cut_chain(direction), direction == Direction::Out);
+    let name = cut_chain(direction);
+    let is_outgoing = direction == Direction::Out;
     let in_frame = if is_outgoing { features.egress } else { features.ingress };
     let table = if in_frame { Table::Device } else { Table::Internet };
     let hook = if is_outgoing { Hook::RerouteLast } else { Hook::Prerouting };
@@ -236,7 +237,8 @@ fn egress_chain(device: &str) -> String {
 
 /// Creates the chains of one interface, which jump to the drop rules.
 fn devices(batch: &mut Batch, links: &[LinkFault], attachment: &Attachment, features: Features) {
-    let (table, device) = (Table::Device, attachment.interface.name.as_str());
+    let table = Table::Device;
+    let device = attachment.interface.name.as_str();
     let (from, to) = (ingress_chain(device), egress_chain(device));
     batch.empty_chain(table, &from, Some(Hook::Ingress(device)));
     batch.rule(table, &from, "", |e| e.jump(cut_chain(Direction::In)));
@@ -269,7 +271,8 @@ fn shaped(links: &[LinkFault], direction: Direction) -> impl Iterator<Item = Sel
 
 /// Forwards frames to the agent's own shaper, and back to the interface.
 fn through_tap(batch: &mut Batch, links: &[LinkFault], attachment: &Attachment, tap: &Device) {
-    let (table, Interface { index, name, .. }) = (Table::Device, &attachment.interface);
+    let table = Table::Device;
+    let Interface { index, name, .. } = &attachment.interface;
     for selector in shaped(links, Direction::Out) {
         batch.rule(table, &egress_chain(name), &comment(selector.number), |e| {
             selector.write(e, Direction::Out, true);
@@ -308,7 +311,8 @@ fn through_tap(batch: &mut Batch, links: &[LinkFault], attachment: &Attachment, 
 
 /// Forwards frames into netem's lanes.
 fn into_lanes(batch: &mut Batch, links: &[LinkFault], attachment: &Attachment, lanes: &[Lane]) {
-    let (table, to) = (Table::Device, egress_chain(&attachment.interface.name));
+    let table = Table::Device;
+    let to = egress_chain(&attachment.interface.name);
     for selector in shaped(links, Direction::Out) {
         let Selector { number, fault, .. } = selector;
         let Some(lane) = lanes.iter().find(|lane| lane.link == Some(number)) else { continue };

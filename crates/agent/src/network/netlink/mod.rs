@@ -71,7 +71,8 @@ impl Family {
 
 impl Netlink {
     pub(super) fn open(family: Family) -> io::Result<Netlink> {
-        let (raw, flags) = (SocketType::RAW, SocketFlags::CLOEXEC);
+        let raw = SocketType::RAW;
+        let flags = SocketFlags::CLOEXEC;
         let socket = socket_with(AddressFamily::NETLINK, raw, flags, family.protocol())?;
         bind(&socket, &SocketAddrNetlink::new(0, 0))?;
         set_socket_timeout(&socket, Timeout::Recv, Some(RECEIVE_TIMEOUT))?;

@@ -104,8 +104,8 @@ impl Queue {
                 Some(shaped) => ShapedLink { fault, ..shaped },
                 None => {
                     self.numbers += 1;
-                    let (random_faults, jitter_state) =
-                        (RandomFaults::default(), Jitter::default());
+                    let random_faults = RandomFaults::default();
+                    let jitter_state = Jitter::default();
                     ShapedLink {
                         number: self.numbers,
                         fault,
@@ -207,7 +207,8 @@ impl Queue {
         }
         self.bytes += frame.len();
         self.sequence += 1;
-        let (sequence, device) = (self.sequence, interface_id.interface);
+        let sequence = self.sequence;
+        let device = interface_id.interface;
         self.waiting.push(Reverse(QueuedFrame { due, sequence, link, device, frame }));
     }
 

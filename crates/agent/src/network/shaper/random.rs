@@ -91,7 +91,8 @@ impl Jitter {
         now: Instant,
         random: &mut impl Rng,
     ) -> Duration {
-        let (Span(latency), Span(jitter)) = (link.latency, link.jitter);
+        let Span(latency) = link.latency;
+        let Span(jitter) = link.jitter;
         if jitter.is_zero() {
             return latency;
         }
@@ -101,14 +102,16 @@ impl Jitter {
         self.last = Some(now);
         if elapsed >= RESTART_AFTER {
             self.position = random.random_range(-1.0..=1.0);
-            (self.is_rising, self.speed) = (random.random(), random.random_range(SPEEDS));
+            self.is_rising = random.random();
+            self.speed = random.random_range(SPEEDS);
         } else {
             self.position +=
                 if self.is_rising { elapsed * self.speed } else { -elapsed * self.speed };
         }
         while self.position.abs() > 1.0 {
             self.position = 2.0 * self.position.signum() - self.position;
-            (self.is_rising, self.speed) = (!self.is_rising, random.random_range(SPEEDS));
+            self.is_rising = !self.is_rising;
+            self.speed = random.random_range(SPEEDS);
         }
         (latency + jitter.mul_f64(1.0 + self.position)).saturating_sub(jitter)
     }
@@ -124,7 +127,8 @@ mod tests {
 
     fn losses(loss: f64, correlation: f64) -> Vec<bool> {
         let mut random = ChaCha8Rng::seed_from_u64(7);
-        let (loss, correlation) = (Ratio::new(loss), Ratio::new(correlation));
+        let loss = Ratio::new(loss);
+        let correlation = Ratio::new(correlation);
         let link = Link { loss, correlation, ..Link::default() };
         let mut random_faults = RandomFaults::default();
         (0..PACKETS).map(|_| !random_faults.draw(&link, &mut random).is_delivered).collect()
@@ -172,9 +176,11 @@ mod tests {
     /// Delays in milliseconds of frames that arrive at this interval.
     fn times(latency: u64, jitter: u64, interval: Duration, frames: u32) -> Vec<f64> {
         let mut random = ChaCha8Rng::seed_from_u64(7);
-        let (latency, jitter) = (Span::millis(latency), Span::millis(jitter));
+        let latency = Span::millis(latency);
+        let jitter = Span::millis(jitter);
         let link = Link { latency, jitter, ..Link::default() };
-        let (mut jitter_state, start) = (Jitter::default(), Instant::now());
+        let mut jitter_state = Jitter::default();
+        let start = Instant::now();
         let mut time =
             |n| jitter_state.delay(&link, start + interval * n, &mut random).as_secs_f64() * 1e3;
         (0..frames).map(&mut time).collect()

@@ -27,7 +27,8 @@ pub fn are_word_writes_atomic() -> io::Result<bool> {
 /// Runs the same test with writes of this many bytes.
 fn test_writes(chunk_size: usize) -> io::Result<bool> {
     let memory = File::options().write(true).open("/proc/self/mem")?;
-    let (word, is_done) = (AtomicU64::new(ONE), AtomicBool::new(false));
+    let word = AtomicU64::new(ONE);
+    let is_done = AtomicBool::new(false);
     let address = (&raw const word).addr() as u64;
     std::thread::scope(|scope| {
         let reader = scope.spawn(|| {

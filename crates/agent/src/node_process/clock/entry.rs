@@ -97,7 +97,8 @@ pub fn displacement(image: &[u8], instruction: Range<usize>) -> Option<Range<usi
 /// Returns the offset of the eight bytes to write so that the five at `at` change atomically, aligned if possible.
 /// `None` if the five bytes cross a fetch block.
 fn word_offset(at: usize) -> Option<usize> {
-    let (aligned, block) = (at / WORD * WORD, at / BLOCK * BLOCK);
+    let aligned = at / WORD * WORD;
+    let block = at / BLOCK * BLOCK;
     if at + JUMP <= aligned + WORD {
         return Some(aligned);
     }

@@ -92,7 +92,8 @@ impl ClockSkewer {
     /// Restores the functions of every process that contains the stub. Repeats until no process has a diverted
     /// function, because a child may be forked between the check and the write.
     fn restore(&self) -> Result<(Vec<Draining>, Vec<u32>), ClockError> {
-        let (mut draining, mut failed) = (BTreeMap::new(), BTreeSet::new());
+        let mut draining = BTreeMap::new();
+        let mut failed = BTreeSet::new();
         for _ in 0..ROUNDS {
             let mut was_diverted = false;
             for (pid, folder) in self.selected()? {

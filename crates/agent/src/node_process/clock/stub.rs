@@ -178,8 +178,8 @@ impl Stub {
     ) -> [(usize, Vec<u8>); 2] {
         let generation = generation.wrapping_add(1);
         let nanoseconds = offset.nanoseconds();
-        let (seconds, rest) =
-            (nanoseconds.div_euclid(1_000_000_000), nanoseconds.rem_euclid(1_000_000_000));
+        let seconds = nanoseconds.div_euclid(1_000_000_000);
+        let rest = nanoseconds.rem_euclid(1_000_000_000);
         let slot = [seconds.to_le_bytes(), rest.to_le_bytes(), deadline.to_le_bytes()].concat();
         [(self.base + slot_of(generation), slot), (self.base + GENERATION, vec![generation])]
     }

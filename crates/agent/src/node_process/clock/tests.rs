@@ -24,7 +24,8 @@ fn is_supported() -> bool {
 
 /// Returns each line of the listing together with its disassembled bytes.
 fn decoded() -> Vec<(String, String)> {
-    let (mut formatter, mut at) = (IntelFormatter::new(), 0xb0);
+    let mut formatter = IntelFormatter::new();
+    let mut at = 0xb0;
     let options = formatter.options_mut();
     options.set_hex_prefix("0x");
     options.set_hex_suffix("");
@@ -212,7 +213,8 @@ fn witness() -> Witness {
 fn first_clock_error(listing: &str) -> Option<String> {
     let mut witness = witness();
     witness.measure().unwrap(); // waits until the process has started
-    let (pid, vdso) = (witness.pid(), read_agent_vdso().unwrap());
+    let pid = witness.pid();
+    let vdso = read_agent_vdso().unwrap();
     let stub = Stub::from_listing(&vdso, listing).unwrap();
     let skewer = ClockSkewer {
         proc: "/proc".into(),

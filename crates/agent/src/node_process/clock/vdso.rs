@@ -34,7 +34,8 @@ impl Vdso {
     pub fn parse(bytes: Vec<u8>) -> Result<Vdso, VdsoError> {
         let file =
             ElfFile64::<object::Endianness>::parse(&*bytes).map_err(VdsoError::InvalidElf)?;
-        let (endian, header) = (file.endian(), file.elf_header());
+        let endian = file.endian();
+        let header = file.elf_header();
         if header.e_machine.get(endian) != elf::EM_X86_64 {
             return Err(VdsoError::Architecture);
         }

@@ -93,8 +93,8 @@ const MONOTONIC: &str = "monotonic=";
 pub fn run_witness(requests: impl BufRead, mut answers: impl Write) -> io::Result<()> {
     for request in requests.lines() {
         request?;
-        let (wall, monotonic) =
-            (clock_gettime(ClockId::Realtime), clock_gettime(ClockId::Monotonic));
+        let wall = clock_gettime(ClockId::Realtime);
+        let monotonic = clock_gettime(ClockId::Monotonic);
         let text = |time: Timespec| format!("{}.{:09}", time.tv_sec, time.tv_nsec);
         writeln!(answers, "{WALL}{} {MONOTONIC}{}", text(wall), text(monotonic))?;
         answers.flush()?;

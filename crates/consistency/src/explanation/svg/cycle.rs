@@ -15,7 +15,8 @@ pub fn cycle(cycle: &Cycle) -> String {
 pub(in super::super) fn draw(cycle: &Cycle) -> Canvas {
     let mut canvas = Canvas::default();
     canvas.text(16.0, 28.0, "strong", &short(&cycle.anomaly));
-    let (mut y, mut top) = (48.0, 0.0);
+    let mut y = 48.0;
+    let mut top = 0.0;
     for (place, edge) in cycle.edges.iter().enumerate() {
         let (middle, bottom) = transaction(&mut canvas, cycle, edge.from, y);
         if place == 0 {

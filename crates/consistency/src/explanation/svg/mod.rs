@@ -41,7 +41,8 @@ paint-order:stroke;stroke:@paper;stroke-width:3px;stroke-linejoin:round}\
 
 /// Writes the rules twice, with literal colours, because not all viewers support CSS variables.
 fn style() -> String {
-    let (mut light, mut dark) = (RULES.to_owned(), RULES.to_owned());
+    let mut light = RULES.to_owned();
+    let mut dark = RULES.to_owned();
     for (name, bright, dim) in COLOURS {
         light = light.replace(&format!("{name};"), &format!("{bright};"));
         light = light.replace(&format!("{name}}}"), &format!("{bright}}}"));
@@ -168,7 +169,8 @@ impl Canvas {
     }
 
     fn done(self, title: &str, sentence: &str) -> String {
-        let (total_width, total_height) = ((self.right + 16.0).ceil(), (self.bottom + 16.0).ceil());
+        let total_width = (self.right + 16.0).ceil();
+        let total_height = (self.bottom + 16.0).ceil();
         format!(
             "<svg xmlns=\"http://www.w3.org/2000/svg\" role=\"img\" \
              width=\"{total_width}\" height=\"{total_height}\" \

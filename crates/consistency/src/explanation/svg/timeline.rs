@@ -142,7 +142,8 @@ pub(in super::super) fn draw(timeline: &Timeline) -> Canvas {
 
 fn faults(canvas: &mut Canvas, timeline: &Timeline, axis: &Axis, mut y: f64) -> f64 {
     for fault in &timeline.faults {
-        let (x, until) = (axis.x(fault.from), fault.to.map_or(axis.right, |t| axis.x(t)));
+        let x = axis.x(fault.from);
+        let until = fault.to.map_or(axis.right, |t| axis.x(t));
         let ended = fault.to.map_or("not healed".to_owned(), |t| {
             format!("for {}", span(t.saturating_sub(fault.from)))
         });
@@ -156,7 +157,8 @@ fn faults(canvas: &mut Canvas, timeline: &Timeline, axis: &Axis, mut y: f64) -> 
 
 fn band(canvas: &mut Canvas, timeline: &Timeline, axis: &Axis, y: f64, rows: usize) -> f64 {
     let Some(interval) = timeline.interval else { return y };
-    let (x, until) = (axis.x(interval.from), axis.x(interval.to));
+    let x = axis.x(interval.from);
+    let until = axis.x(interval.to);
     let caption =
         if timeline.exact { "impossible from here on" } else { "no order found from here on" };
     let title = format!("{caption}: within {}", span(interval.to - interval.from));
@@ -199,12 +201,14 @@ fn operation(canvas: &mut Canvas, timeline: &Timeline, axis: &Axis, at: usize, y
             canvas.rect((left, place.1, part, BAR), "fade", &title);
             canvas.body += "</g>\n";
         }
-        let (low, upper) = (place.1 + BAR, place.1);
+        let low = place.1 + BAR;
+        let upper = place.1;
         canvas.path(&format!("M{until:.1} {upper:.1}H{x:.1}V{low:.1}H{until:.1}"), "line open");
     }
     canvas.text(x, y + 13.0, if stuck { "bad strong" } else { "" }, &short(&op.label));
     if stuck {
-        let (mid, low) = (x + 9.0, y + LINE + BAR - 2.0);
+        let mid = x + 9.0;
+        let low = y + LINE + BAR - 2.0;
         canvas.text(mid, low, "bad strong mid", "x");
     }
 }
@@ -226,7 +230,8 @@ fn numbers(canvas: &mut Canvas, places: &[(f64, f64)]) {
     for (place, (x, y)) in places.iter().enumerate() {
         let number = (place + 1).to_string();
         let box_width = (width(&number) + 4.0).max(16.0);
-        let (left, top) = (x - box_width / 2.0, y - 8.0);
+        let left = x - box_width / 2.0;
+        let top = y - 8.0;
         canvas.body += &format!(
             "<rect x=\"{left:.1}\" y=\"{top:.1}\" width=\"{box_width:.1}\" height=\"16\" rx=\"8\" \
              class=\"dot\"/>\n"
@@ -238,13 +243,15 @@ fn numbers(canvas: &mut Canvas, places: &[(f64, f64)]) {
 fn ticks(canvas: &mut Canvas, timeline: &Timeline, axis: &Axis, y: f64) {
     canvas.path(&format!("M16 {y:.1}H{:.1}", axis.right), "grid");
     let start = since(timeline);
-    let (mut free, mut last) = (0.0, String::new());
+    let mut free = 0.0;
+    let mut last = String::new();
     for (t, x) in &axis.at {
         canvas.path(&format!("M{x:.1} {y:.1}v5"), "grid");
         let label = format!("+{}", instant(t - start));
         if *x >= free && label != last {
             canvas.text(*x, y + 18.0, "soft", &label);
-            (free, last) = (x + width(&label) + 10.0, label);
+            free = x + width(&label) + 10.0;
+            last = label;
         }
     }
     for x in &axis.breaks {

@@ -16,7 +16,8 @@ pub fn sentence(timeline: &Timeline) -> String {
     let known = timeline.operations.iter().filter(|op| op.returned.is_some()).count();
     let placed =
         timeline.order.iter().filter(|p| timeline.operations[p.operation].returned.is_some());
-    let (placed, last) = (placed.count(), name(&timeline.operations[interval.operation]));
+    let placed = placed.count();
+    let last = name(&timeline.operations[interval.operation]);
     let [bound, extent] = match timeline.exact {
         true => ["at most", ""],
         false => ["at least", " or later: the search reached its limit"],

@@ -94,7 +94,8 @@ fn successors(part: &Graph, txn: u32, mut visit: impl FnMut(u32, Hop)) {
         if matches!(arc.label(), Label::Time | Label::Process) {
             continue;
         }
-        let (mut stack, mut seen) = (vec![arc.to], 0);
+        let mut stack = vec![arc.to];
+        let mut seen = 0;
         while let Some(node) = stack.pop() {
             let owner = part.owner[node as usize];
             if owner == NO_TXN {

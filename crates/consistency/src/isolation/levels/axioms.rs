@@ -120,7 +120,8 @@ impl Checker<'_> {
     /// transaction by sessions and reads, then `u` committed before `v`. The last such `u` of each session is enough.
     pub(super) fn causal(&self, budget: &Budget) -> Result<Vec<Before>, VerdictReason> {
         let most = budget.bytes(BYTES_MAX);
-        let (txns, sessions) = (self.init as usize, self.sessions.len());
+        let txns = self.init as usize;
+        let sessions = self.sessions.len();
         // For each transaction: its session and its position there, from 1.
         let mut place = vec![(0_u32, 0_u32); txns];
         let mut writers: Vec<Vec<(u32, u32)>> = vec![vec![]; self.history.keys()];

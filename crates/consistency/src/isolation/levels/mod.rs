@@ -157,8 +157,10 @@ impl<'a> Checker<'a> {
     fn new(history: &'a Transactions, writes: &Writes) -> Checker<'a> {
         let all = history.all();
         let mut counts: Vec<bool> = all.iter().map(|t| t.outcome == Outcome::Ok).collect();
-        let (mut offsets, mut reads) = (vec![0], vec![]);
-        let (mut written_offsets, mut written) = (vec![0], vec![]);
+        let mut offsets = vec![0];
+        let mut reads = vec![];
+        let mut written_offsets = vec![0];
+        let mut written = vec![];
         let init = all.len() as u32;
         let mut last_writer = vec![NONE; history.keys()];
         for (number, txn) in all.iter().enumerate() {

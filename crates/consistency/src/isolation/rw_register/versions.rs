@@ -215,7 +215,8 @@ fn sequential<'a>(all: &'a Registers<'_>, touches: Vec<&'a Touch>, new: &mut Ver
 /// started.
 fn linearizable(all: &Registers<'_>, touches: &[&Touch], new: &mut Versions) {
     let versions = all.key_of.len();
-    let (mut first_end, mut last_begin) = (vec![u64::MAX; versions], vec![0_u64; versions]);
+    let mut first_end = vec![u64::MAX; versions];
+    let mut last_begin = vec![0_u64; versions];
     let txns = all.history.all();
     for touch in touches {
         let txn = &txns[touch.txn as usize];

@@ -45,7 +45,8 @@ fn is_acyclic(mut edges: Relation) -> bool {
 /// Whether ((SO ∪ WR ∪ WW) ; RW?) is acyclic for this order of writers of each key.
 fn is_snapshot_isolated(facts: &Facts, versions: &[Vec<usize>]) -> bool {
     let n = facts.direct.len();
-    let (mut before, mut anti) = (facts.direct.clone(), vec![vec![false; n]; n]);
+    let mut before = facts.direct.clone();
+    let mut anti = vec![vec![false; n]; n];
     for (key, order) in versions.iter().enumerate() {
         let place = |txn: usize| order.iter().position(|o| *o == txn);
         for writer in order {
@@ -163,7 +164,8 @@ fn only(all: &Facts, subset: &[usize]) -> Facts {
 
 fn assert_matches_brute_force(txns: &[Txn]) -> Result<(), TestCaseError> {
     for level in LEVELS {
-        let (report, facts) = (check_history(txns, level), facts(txns));
+        let report = check_history(txns, level);
+        let facts = facts(txns);
         let fits = facts.as_ref().is_some_and(|facts| explained(facts, level));
         let expected = if fits { Verdict::Valid } else { Verdict::Invalid };
         prop_assert_eq!(report.verdict, expected, "{:?} {:#?} {:#?}", level, txns, report);
@@ -214,9 +216,11 @@ type Steps = Vec<(usize, Option<i64>, bool)>;
 fn snapshots(txns: usize, serial: bool, skewed: bool) -> Transactions {
     let mut all = Transactions::new(true);
     let keys: Vec<u32> = (0..102).map(|key| all.intern(Name::Number(key))).collect();
-    let (mut state, mut committed) = ([None::<i64>; 102], [0_u64; 102]);
+    let mut state = [None::<i64>; 102];
+    let mut committed = [0_u64; 102];
     let mut open: Vec<Option<(u64, Steps)>> = vec![None; 10];
-    let (mut seed, mut now) = (1_u64, 0_u64);
+    let mut seed = 1_u64;
+    let mut now = 0_u64;
     let mut draw = |below: u64| {
         seed = seed.wrapping_mul(6364136223846793005).wrapping_add(1442695040888963407);
         ((seed >> 33) % below) as usize
@@ -244,7 +248,8 @@ fn snapshots(txns: usize, serial: bool, skewed: bool) -> Transactions {
             let read = value.map_or(Action::Nil, Action::Value);
             all.push(keys[key], value.filter(|_| writes).map_or(read, Action::Write));
             if writes {
-                (state[key], committed[key]) = (value, now);
+                state[key] = value;
+                committed[key] = now;
             }
         }
         all.add(Transaction::new(process as u32, started_at, Some(now), Outcome::Ok));

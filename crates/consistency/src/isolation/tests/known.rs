@@ -90,7 +90,8 @@ fn report_names(report: &Report) -> [String; 3] {
 fn recorded_histories_get_their_known_verdicts() {
     let Some(folder) = folder() else { return };
     let table = std::fs::read_to_string(folder.join("expected.tsv")).unwrap();
-    let (mut count, mut mismatches) = (0, vec![]);
+    let mut count = 0;
+    let mut mismatches = vec![];
     for line in table.lines().skip(1) {
         let fields: Vec<&str> = line.split('\t').collect();
         let [path, model, expected, _, rest @ ..] = fields.as_slice() else { continue };
@@ -144,7 +145,8 @@ fn anomalies_and_refuted_models_match_elle() {
     let Some(folder) = folder() else { return };
     let folder = folder.join("elle-tests");
     let table = std::fs::read_to_string(folder.join("index.tsv")).unwrap();
-    let (mut count, mut mismatches) = (0, vec![]);
+    let mut count = 0;
+    let mut mismatches = vec![];
     for line in table.lines() {
         let fields: Vec<&str> = line.split('\t').collect();
         let [file, model, text, expected, anomalies, not, also_not, ..] = fields.as_slice() else {

@@ -34,7 +34,8 @@ pub fn facts(txns: &[Txn]) -> Option<Facts> {
         }
     }
     let n = txns.len();
-    let (mut reads, mut writes) = (vec![vec![]; n], vec![vec![]; n]);
+    let mut reads = vec![vec![]; n];
+    let mut writes = vec![vec![]; n];
     let mut is_read = vec![false; n];
     for (i, txn) in txns.iter().enumerate() {
         let mut written: BTreeMap<u32, i64> = BTreeMap::new();

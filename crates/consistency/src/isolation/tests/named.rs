@@ -17,7 +17,8 @@ pub(crate) fn history(lines: &[Line<'_>], workload: Workload) -> Transactions {
     for (at, (process, outcome, text)) in lines.iter().enumerate() {
         for word in text.split(' ') {
             let mut chars = word.chars();
-            let (f, key) = (chars.next().unwrap(), chars.next().unwrap());
+            let f = chars.next().unwrap();
+            let key = chars.next().unwrap();
             let key = all.intern(Name::Text(key.to_string().into()));
             let values: Vec<i64> = chars.filter_map(|c| c.to_digit(10)).map(i64::from).collect();
             let action = match (f, workload) {
@@ -47,7 +48,8 @@ fn names(report: &Report) -> String {
 
 fn by(models: &str, anomalies: &str) -> Options {
     let split = |text: &'static str| text.split(' ').filter(|word| !word.is_empty());
-    let (models, anomalies) = (models.to_string().leak(), anomalies.to_string().leak());
+    let models = models.to_string().leak();
+    let anomalies = anomalies.to_string().leak();
     Options {
         models: split(models).map(|name| Model::from_name(name).unwrap()).collect(),
         anomalies: split(anomalies).map(|name| Anomaly::from_name(name).unwrap()).collect(),

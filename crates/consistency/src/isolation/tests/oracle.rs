@@ -65,7 +65,10 @@ pub fn plan() -> impl Strategy<Value = Plan> {
 /// Adds a transaction that reads all keys at the end, so that the order of all appends is known.
 pub fn with_final_reads(mut plans: Vec<Plan>) -> Vec<Plan> {
     let steps = (0..3).map(|key| (false, key, Corruption::No)).collect();
-    let (process, invoked, took, point) = (9, 1000, 10, 5);
+    let process = 9;
+    let invoked = 1000;
+    let took = 10;
+    let point = 5;
     plans.push(Plan { steps, process, invoked, took, point, outcome: Outcome::Ok, happens: true });
     plans
 }

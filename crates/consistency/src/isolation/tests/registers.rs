@@ -12,7 +12,8 @@ fn anomalies_of(lines: &[Line<'_>], model: Model) -> String {
     for (process, from, to, text) in lines {
         for word in text.split(' ') {
             let mut chars = word.chars();
-            let (f, key) = (chars.next().unwrap(), chars.next().unwrap());
+            let f = chars.next().unwrap();
+            let key = chars.next().unwrap();
             let key = all.intern(Name::Text(key.to_string().into()));
             let value = chars.next().and_then(|c| c.to_digit(10)).map(i64::from);
             let action = match value {

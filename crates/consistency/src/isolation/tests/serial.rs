@@ -104,7 +104,8 @@ fn most_invalid_register_histories_are_detected() {
     let mut runner = TestRunner::deterministic();
     let plans = proptest::collection::vec(plan(), 2..6);
     for (model, constraint) in LEVELS {
-        let (mut invalid, mut found) = (0, 0);
+        let mut invalid = 0;
+        let mut found = 0;
         for _ in 0..2000 {
             let txns = run(&plans.new_tree(&mut runner).unwrap().current());
             let workload = Workload::RwRegister;

@@ -37,7 +37,8 @@ struct Walk {
 
 impl Walk {
     fn new(linearization: &Linearization) -> Walk {
-        let (mut at, mut steps) = (0, Vec::with_capacity(linearization.effects.len()));
+        let mut at = 0;
+        let mut steps = Vec::with_capacity(linearization.effects.len());
         for block in &linearization.blocks {
             for effect in &linearization.effects[block.from..block.to] {
                 at = effect.span.invoked.max(at);

@@ -152,9 +152,13 @@ fn conflict(zones: &[Zone]) -> Option<(Value, Value)> {
 /// searching").
 fn count_started_before(forward: &[(u64, u64, Value)], time: u64, near: usize) -> usize {
     let is_before = |at: usize| forward.get(at).is_some_and(|(from, ..)| *from < time);
-    let (mut low, mut high, mut step) = (near, near, 1);
+    let mut low = near;
+    let mut high = near;
+    let mut step = 1;
     while is_before(high) {
-        (low, high, step) = (high + 1, high + step, 2 * step);
+        low = high + 1;
+        high = high + step;
+        step = 2 * step;
     }
     while low > 0 && !is_before(low - 1) {
         (low, high, step) = (low.saturating_sub(step), low - 1, 2 * step);

@@ -16,7 +16,8 @@ fn unique_values(misses: u32) -> impl Strategy<Value = Vec<Op>> {
     proptest::collection::vec(one, 1..10).prop_map(|plans| {
         let n = plans.len() as u32;
         let op = |(i, (kind, pick, invoked, took, known))| {
-            let (written, other) = (i as u32 + 1, pick % (n + 1));
+            let written = i as u32 + 1;
+            let other = pick % (n + 1);
             let action = match kind {
                 0..=3 => Action::Read(other),
                 4 | 5 => Action::Write(written),

@@ -84,7 +84,8 @@ fn operation(
     completion: Option<u64>,
     outcome: Outcome,
 ) -> Operation {
-    let (line, invoked) = (line as u32, invocation.invoked);
+    let line = line as u32;
+    let invoked = invocation.invoked;
     let returned = completion.filter(|_| outcome != Outcome::Info);
     let does = OperationKind::Messages;
     Operation { process, line, invoked, returned, outcome, does, from: 0, to: 0 }

@@ -63,7 +63,8 @@ impl Value {
 /// Reads a history. Needs memory for one line in addition to the result.
 pub fn read(mut text: impl BufRead) -> Result<Messages, LineError> {
     let mut history = Messages::default();
-    let (mut line, mut number) = (vec![], 0);
+    let mut line = vec![];
+    let mut number = 0;
     loop {
         line.clear();
         number += 1;
@@ -123,7 +124,9 @@ fn add(history: &mut Messages, line: &Line, number: usize) -> Result<(), ReadErr
         "poll" => reads(history, key, line, None)?,
         other => return Err(ReadError::UnknownLineFunction { f: other.into() }),
     }
-    let (process, line, invoked) = (line.c, number as u32, line.t0);
+    let process = line.c;
+    let invoked = line.t0;
+    let line = number as u32;
     let does = OperationKind::Messages;
     history.end(Operation { process, line, invoked, returned, outcome, does, from: 0, to: 0 });
     Ok(())

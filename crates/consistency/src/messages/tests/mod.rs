@@ -23,7 +23,8 @@ pub(crate) fn messages(text: &str) -> Messages {
 /// Suffixes: `!` fails, `?` has an unknown outcome, `r` has its logs reassigned during the operation.
 fn events(line: &str) -> [String; 2] {
     let fields: Vec<&str> = line.split_whitespace().collect();
-    let (process, what) = (fields[0], fields[1]);
+    let process = fields[0];
+    let what = fields[1];
     let end = if what.contains('!') {
         "fail"
     } else if what.contains('?') {
@@ -60,7 +61,9 @@ fn events(line: &str) -> [String; 2] {
 }
 
 fn steps(fields: &[&str]) -> (String, String) {
-    let (mut invocation, mut completion, mut at) = (String::new(), String::new(), 0);
+    let mut invocation = String::new();
+    let mut completion = String::new();
+    let mut at = 0;
     while at < fields.len() {
         if fields[at] == "s" {
             let [key, value] = [fields[at + 1], fields[at + 2]];
@@ -75,7 +78,8 @@ fn steps(fields: &[&str]) -> (String, String) {
         completion += "[:poll {";
         at += 1;
         while at < fields.len() && fields[at] != "s" && fields[at] != "p" {
-            let (key, from) = (fields[at], at + 1);
+            let key = fields[at];
+            let from = at + 1;
             let to =
                 (from..fields.len()).find(|i| !fields[*i].contains(':')).unwrap_or(fields.len());
             let pairs = fields[from..to].iter().map(|w| format!("[{}]", w.replace(':', " ")));

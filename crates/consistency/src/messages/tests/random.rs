@@ -20,7 +20,8 @@ fn correct_history(plans: &[Plan]) -> String {
     let mut lines = vec![];
     let mut process = [0_u32, 1, 2];
     for (i, (client, what, log, n)) in plans.iter().enumerate() {
-        let (slot, name) = (*client as usize, LOGS[*log]);
+        let slot = *client as usize;
+        let name = LOGS[*log];
         let p = process[slot];
         let offset = logs[*log].last().map_or(0, |(offset, _)| offset + 1 + n % 2);
         match what {
@@ -65,9 +66,13 @@ fn correct_history(plans: &[Plan]) -> String {
 fn any(plans: &[Plan]) -> String {
     let mut lines = vec![];
     for (i, (p, what, log, n)) in plans.iter().enumerate() {
-        let (name, other) = (LOGS[*log], LOGS[1 - *log]);
-        let (a, b, c) = (n % 5, n / 5 % 5, n / 25 % 5);
-        let (v, w) = (n / 7 % 9, n / 3 % 9);
+        let name = LOGS[*log];
+        let other = LOGS[1 - *log];
+        let a = n % 5;
+        let b = n / 5 % 5;
+        let c = n / 25 % 5;
+        let v = n / 7 % 9;
+        let w = n / 3 % 9;
         lines.push(match what {
             0..5 => format!("{p} s {name} {i} {a}"),
             5 => format!("{p} s! {name} {i} {a}"),

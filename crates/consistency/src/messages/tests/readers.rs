@@ -36,7 +36,8 @@ fn reads_jepsen_operations() {
     let acts: Vec<String> = acts
         .iter()
         .map(|a| {
-            let (key, value) = (history.key(a.key), history.value(a.value));
+            let key = history.key(a.key);
+            let value = history.value(a.value);
             format!("{:?} {key} {value} {:?}", a.what, a.offset)
         })
         .collect();

@@ -141,7 +141,8 @@ pub fn judge<O: Object>(
     joint: impl Fn(&Op<O::Call>) -> Joint,
     budget: &mut Budget,
 ) -> Answer {
-    let (mut steps, mut width) = (STEPS_PER_OP.saturating_mul(ops.len() as u64), WIDTH);
+    let mut steps = STEPS_PER_OP.saturating_mul(ops.len() as u64);
+    let mut width = WIDTH;
     let mut furthest = 0;
     for _ in 0..ROUNDS {
         for kept in [Some(width), Some(usize::MAX), None] {
@@ -170,7 +171,8 @@ pub fn judge<O: Object>(
                 return Answer::GaveUp(furthest);
             }
         }
-        (steps, width) = (steps.saturating_mul(GROWTH), width * WIDENING);
+        steps = steps.saturating_mul(GROWTH);
+        width = width * WIDENING;
     }
     Answer::GaveUp(furthest)
 }
@@ -259,7 +261,8 @@ impl Search<'_> {
             }
             return Some(Target::Local { part: *part, slot });
         }
-        let (observes, mismatch) = (effect.observes(), Cell::new(0));
+        let observes = effect.observes();
+        let mismatch = Cell::new(0);
         if !returns {
             let has_same_effect = |open: &&Open| open.slot.is_none() && open.effect == effect;
             let same = self.open.iter().rev().find(has_same_effect).map(|open| open.op);
@@ -304,12 +307,14 @@ impl Search<'_> {
     /// Handles a return: the operation has taken effect in all remaining branches.
     fn returns(&mut self, target: Target) {
         let relevant = self.relevant(target);
-        let (mut seen, mut after) = (Front::default(), Front::default());
+        let mut seen = Front::default();
+        let mut after = Front::default();
         // The second value is the last operation if it has an unknown outcome and no other operation has used its
         // effect yet, as in a part.
         let mut queue: VecDeque<(Branch, Option<usize>)> =
             std::mem::take(&mut self.branches).into_iter().map(|branch| (branch, None)).collect();
-        let (mut tried, mut bytes): (usize, usize) = (0, 0);
+        let mut tried: usize = 0;
+        let mut bytes: usize = 0;
         while let Some((branch, unused_unknown)) = queue.pop_front() {
             tried += 1;
             if tried / TRIED_PER_KEPT > self.meter.width && !after.is_empty() {
@@ -331,8 +336,8 @@ impl Search<'_> {
                 _ if !seen.add(branch.clone(), &mut self.meter) => continue,
                 Target::Joint { .. } => {}
                 Target::Local { part, slot } => {
-                    let (part_state, cases) =
-                        (&self.parts[part as usize], &branch.parts[part as usize]);
+                    let part_state = &self.parts[part as usize];
+                    let cases = &branch.parts[part as usize];
                     let is_done = cases.iter().all(|case| case.is_done(slot));
                     let is_next = unused_unknown.is_none_or(|unused_unknown| {
                         self.open[unused_unknown].effect.touch(part).is_some()
@@ -394,7 +399,8 @@ impl Search<'_> {
     /// Whether operation `at` must follow the unknown operation `unused_unknown`. If the two could be swapped, one
     /// order is enough.
     fn is_next(&self, unused_unknown: usize, at: usize) -> bool {
-        let (unused_unknown, open) = (&self.open[unused_unknown], &self.open[at]);
+        let unused_unknown = &self.open[unused_unknown];
+        let open = &self.open[at];
         unused_unknown.effect.overlaps(&open.effect)
             || open.slot.is_none() && unused_unknown.op < open.op
     }
@@ -415,7 +421,8 @@ impl Search<'_> {
         }
         let mut after = branch.clone();
         for (part, touch) in open.effect.each(self.parts.len() as u32) {
-            let (part_state, cases) = (&self.parts[part as usize], &after.parts[part as usize]);
+            let part_state = &self.parts[part as usize];
+            let cases = &after.parts[part as usize];
             if let Some(joined) = part_state.join(cases, touch, &mut self.meter) {
                 if joined.is_empty() {
                     return None;

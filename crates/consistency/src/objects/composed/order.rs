@@ -52,7 +52,8 @@ pub(super) fn complete<C>(
     }
     let mut order: Vec<(u64, usize)> = vec![];
     for (place, (op, event)) in (0..).zip(steps) {
-        let (op, instant) = (*op as usize, u64::from(*event) * room + 2 * place + 1);
+        let op = *op as usize;
+        let instant = u64::from(*event) * room + 2 * place + 1;
         order.push((instant, op));
         for (part, call) in joint(ops.get(op)?).each(parts as u32) {
             let entry = Op { call, invoked: instant, returned: Some(instant) };

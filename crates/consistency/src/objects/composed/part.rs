@@ -106,7 +106,8 @@ impl Part {
         let is_target = |flight: &&Flight| flight.slot == slot;
         let touch =
             self.flights.iter().find(is_target).map(|flight| flight.touch).unwrap_or_default();
-        let (is_done, mut after) = (|case: &Case| case.is_done(slot), Antichain::default());
+        let is_done = |case: &Case| case.is_done(slot);
+        let mut after = Antichain::default();
         let mut add = |mut case: Case| {
             case.done.clear(slot);
             after.add(&case);

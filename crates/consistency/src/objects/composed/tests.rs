@@ -23,7 +23,8 @@ proptest! {
 
     #[test]
     fn long_histories_are_decided(raw in long()) {
-        let (registers, set) = (Registers { initial: Some(0) }, Set { is_read: true });
+        let registers = Registers { initial: Some(0) };
+        let set = Set { is_read: true };
         let ops = legal(&registers, &raw);
         prop_assert_eq!(judge_registers(&registers, &ops, &mut all().with_proofs()), Answer::Yes);
         prop_assert_eq!(judge_set(&legal(&set, &raw), &mut all().with_proofs()), Answer::Yes);

@@ -39,7 +39,9 @@ pub fn defect(one: &Recorded, why: &str) -> String {
 
 /// Says which limit the search reached, and how far the history is known to be linearizable.
 pub fn undecided(one: &Recorded, reached: &Limit, place: &Place) -> String {
-    let (name, reached, place) = (name(one), reached.describe("steps"), place.describe());
+    let name = name(one);
+    let reached = reached.describe("steps");
+    let place = place.describe();
     let known = "all that returned before the operation";
     format!("{name}: gave up {reached}; {known} {place} is linearizable")
 }

@@ -28,10 +28,13 @@ impl RunningTotals {
     fn new(each: impl Iterator<Item = (u64, i64)>) -> RunningTotals {
         let mut all: Vec<_> = each.map(|(t, by)| (t, by.max(0), by.min(0))).collect();
         all.sort_unstable();
-        let (mut up, mut down) = (0_i64, 0_i64);
+        let mut up = 0_i64;
+        let mut down = 0_i64;
         for (_, more, less) in &mut all {
-            (up, down) = (up.saturating_add(*more), down.saturating_add(*less));
-            (*more, *less) = (up, down);
+            up = up.saturating_add(*more);
+            down = down.saturating_add(*less);
+            *more = up;
+            *less = down;
         }
         RunningTotals(all)
     }
@@ -83,7 +86,8 @@ pub fn find_out_of_bounds(counter: &Counter, ops: &[Op<CounterCall>]) -> Option<
     let violations = reads.filter_map(|(returned, at, invoked, found)| {
         let (up, down) = settled.before(invoked);
         let (more, less) = called.before(returned.saturating_add(1));
-        let (least, most) = (counter.initial + up + less, counter.initial + down + more);
+        let least = counter.initial + up + less;
+        let most = counter.initial + down + more;
         let is_within = (least..=most).contains(&found);
         let earlier = earlier(invoked, found).filter(|_| is_within);
         let out_of_bounds = OutOfBounds { at, found, least, most, earlier };

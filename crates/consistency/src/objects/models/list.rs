@@ -22,7 +22,9 @@ impl List {
     pub fn push(&self, value: i64) -> List {
         let (depth, hash) = self.0.as_ref().map_or((0, 0), |cell| (cell.depth, cell.hash));
         let mixed = (hash.rotate_left(29) ^ value as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        let (below, depth, hash) = (self.clone(), depth + 1, mixed ^ (mixed >> 32));
+        let below = self.clone();
+        let depth = depth + 1;
+        let hash = mixed ^ (mixed >> 32);
         List(Some(Rc::new(Cell { value, below, depth, hash })))
     }
 

@@ -151,7 +151,8 @@ pub fn judge_registers(
     let found = found(ops.iter().map(|op| &op.call));
     for access in ops.iter().flat_map(|op| &op.call) {
         let (Access::Write(key, value) | Access::Read(key, value)) = access;
-        let (next_part, next_value) = (parts.len() as u32, values.len() as Value);
+        let next_part = parts.len() as u32;
+        let next_value = values.len() as Value;
         parts.entry(*key).or_insert(next_part);
         values.entry(*value).or_insert(next_value);
     }

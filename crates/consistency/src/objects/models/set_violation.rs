@@ -24,7 +24,9 @@ pub fn find_set_violation(ops: &[Op<SetCall>], read: usize) -> Option<SetViolati
     let read_op = ops.get(read)?;
     let (SetCall::All(all), Some(end)) = (&read_op.call, read_op.returned) else { return None };
     let end = (end.max(read_op.invoked), read);
-    let (mut added, mut lost, mut forked) = (vec![], None, None);
+    let mut added = vec![];
+    let mut lost = None;
+    let mut forked = None;
     for (by, op) in ops.iter().enumerate().filter(|(by, op)| *by != read && op.invoked <= end.0) {
         let returned = op.returned.map(|t| (t.max(op.invoked), by)).filter(|t| *t < end);
         let is_before = returned.is_some_and(|(t, _)| t < read_op.invoked);

@@ -118,13 +118,15 @@ pub(in crate::objects) fn judge_sums(
     // An illegal prefix stays illegal, so the first one can be found by bisection. It is usually close to the last
     // return that was reached.
     let mut low = returns.iter().position(|(_, at)| *at == reached).unwrap_or(0);
-    let (mut high, mut step) = (returns.len().checked_sub(1)?, 1);
+    let mut high = returns.len().checked_sub(1)?;
+    let mut step = 1;
     while low + step < high {
         if is_broken(low + step - 1) {
             high = low + step - 1;
             break;
         }
-        (low, step) = (low + step, 2 * step);
+        low = low + step;
+        step = 2 * step;
     }
     while low < high {
         let middle = low + (high - low) / 2;
@@ -222,7 +224,11 @@ impl<'a> Sums<'a> {
     fn search(&mut self, counter: &Counter, budget: &mut Budget) -> Option<bool> {
         let most = budget.bytes(MEMORY) / NODE_BYTES;
         let used = Rc::new(vec![0; self.classes.len()]);
-        let (event, settled, taken, cost, rest) = (0, 0, vec![], 0, false);
+        let event = 0;
+        let settled = 0;
+        let taken = vec![];
+        let cost = 0;
+        let rest = false;
         let sum = counter.initial;
         let mut waiting = vec![Node { event, sum, settled, used, before: 0, taken, cost, rest }];
         let mut seen = Visited::default();
@@ -322,7 +328,8 @@ impl<'a> Sums<'a> {
             false => vec![],
         };
         let at = Return { slot: *slot, flights, reads, unknown };
-        let (used, taken) = (Rc::clone(&node.used), vec![]);
+        let used = Rc::clone(&node.used);
+        let taken = vec![];
         let mut next = vec![];
         self.advance_sum(&at, Node { used, taken, cost: 0, ..*node }, steps, &mut next)?;
         next.retain(|after| node.rest == (after.cost > 0));
@@ -347,7 +354,8 @@ impl<'a> Sums<'a> {
         {
             let mut taken = node.taken.clone();
             taken.push(returning.op);
-            let (sum, settled) = (node.sum + by, node.settled | 1 << returning.slot);
+            let sum = node.sum + by;
+            let settled = node.settled | 1 << returning.slot;
             let used = Rc::clone(&node.used);
             next.push(self.read(at, Node { sum, settled, used, taken, ..node }));
         }
@@ -433,13 +441,15 @@ impl<'a> Sums<'a> {
         }
         if self.unlimited {
             let all = called.iter().map(|(by, count, _)| (*by, *count)).collect::<Vec<_>>();
-            let (mut taken, mut attempts) = (vec![0; called.len()], COMBINATIONS_MAX);
+            let mut taken = vec![0; called.len()];
+            let mut attempts = COMBINATIONS_MAX;
             let is_reachable =
                 find_combination(sum, &all, &mut taken, &mut attempts) || attempts == 0;
             return is_reachable.then(|| (Rc::clone(used), vec![]));
         }
         let left = called.iter().map(|(by, count, class)| (*by, count - used[*class]));
-        let (left, mut taken) = (left.collect::<Vec<_>>(), vec![0; called.len()]);
+        let left = left.collect::<Vec<_>>();
+        let mut taken = vec![0; called.len()];
         if !find_combination(sum, &left, &mut taken, &mut { COMBINATIONS_MAX }) {
             let all = called.iter().map(|(by, count, _)| (*by, *count));
             let mut attempts = COMBINATIONS_MAX;
@@ -448,7 +458,8 @@ impl<'a> Sums<'a> {
                 || attempts == 0;
             return None;
         }
-        let (mut used, mut ops) = (Vec::clone(used), vec![]);
+        let mut used = Vec::clone(used);
+        let mut ops = vec![];
         for ((_, class), count) in self.classes.iter().zip(taken) {
             let from = used[*class];
             used[*class] += count;

@@ -14,7 +14,8 @@ impl Cover {
     /// Builds the tree from the change of the count at each position.
     pub fn new(changes: &[i32]) -> Cover {
         let size = changes.len().next_power_of_two();
-        let (mut least, mut now) = (vec![i32::MAX / 2; 2 * size], 0);
+        let mut least = vec![i32::MAX / 2; 2 * size];
+        let mut now = 0;
         for (at, change) in changes.iter().enumerate() {
             now += change;
             least[size + at] = now;
@@ -27,7 +28,8 @@ impl Cover {
 
     /// Adds `by` to the count of each position in `from..to`.
     pub fn change(&mut self, from: u32, to: u32, by: i32) {
-        let (mut left, mut right) = (self.size + from as usize, self.size + to as usize);
+        let mut left = self.size + from as usize;
+        let mut right = self.size + to as usize;
         let (first, last) = (left, right - 1);
         while left < right {
             if left % 2 == 1 {
@@ -80,7 +82,8 @@ impl Cover {
         if node >= self.size {
             return Some(begin);
         }
-        let (middle, above) = (begin.midpoint(end), above + self.added[node]);
+        let middle = begin.midpoint(end);
+        let above = above + self.added[node];
         self.free(2 * node, begin, middle, above, from, to)
             .or_else(|| self.free(2 * node + 1, middle, end, above, from, to))
     }
@@ -139,14 +142,16 @@ mod tests {
 
     #[test]
     fn trees_match_plain_counting() {
-        let (mut state, places) = (5_u64, 37);
+        let mut state = 5_u64;
+        let places = 37;
         let mut random = |n: u32| {
             state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
             (state >> 33) as u32 % n
         };
         let mut cover = Cover::new(&vec![0; places as usize]);
         let mut latest = Latest::new(places as usize);
-        let (mut counts, mut numbers) = (vec![0; places as usize], vec![0; places as usize]);
+        let mut counts = vec![0; places as usize];
+        let mut numbers = vec![0; places as usize];
         let mut open = vec![];
         for _ in 0..20_000 {
             let from = random(places);
@@ -162,7 +167,8 @@ mod tests {
             }
             let free = (from..to).find(|at| counts[*at as usize] == 0);
             assert_eq!(cover.first_free(from, to), free);
-            let (place, bound) = (random(places), random(9));
+            let place = random(places);
+            let bound = random(9);
             numbers[place as usize] = random(9);
             latest.set(place, numbers[place as usize]);
             let above = (from..to).find(|at| numbers[*at as usize] > bound);

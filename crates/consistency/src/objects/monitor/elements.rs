@@ -98,7 +98,8 @@ impl Elements {
             };
             let all = &mut elements.all;
             let place = *places.entry(value).or_insert_with(|| {
-                let (put, take) = (None, None);
+                let put = None;
+                let take = None;
                 all.push(Element { value, put, take, second_take: NEVER, first_call: NEVER });
                 all.len() - 1
             });

@@ -125,7 +125,8 @@ impl Contents {
             let one = self.values[other].map_or(by, |(_, one)| one);
             return Err(LogViolation::Twice { one, other: by, value });
         }
-        (append.1, *slot) = (Some(place), Some((value, by)));
+        append.1 = Some(place);
+        *slot = Some((value, by));
         Ok(())
     }
 }
@@ -155,7 +156,8 @@ impl History<'_> {
     /// pending appends have the position that they reported later.
     fn length_bounds(&self, events: u32, settled: bool) -> Result<Vec<Bound>, Failure> {
         let mut known = self.appends(events)?;
-        let (mut bound, longest) = (vec![], known.values.len());
+        let mut bound = vec![];
+        let longest = known.values.len();
         for (op, call, span) in self.invoked_within(events).filter(|(.., span)| span.1 != NEVER) {
             match call {
                 LogCall::Append(value, place) => {
@@ -228,7 +230,8 @@ struct Limits {
 impl Limits {
     fn new(bound: &[Bound], longest: usize) -> Result<Limits, LogViolation> {
         let lengths = 2 * longest + 3;
-        let (mut longer, mut shorter) = (vec![(NEVER, 0); lengths], vec![(0, usize::MAX); lengths]);
+        let mut longer = vec![(NEVER, 0); lengths];
+        let mut shorter = vec![(0, usize::MAX); lengths];
         for one in bound {
             let (least, most) = (one.least as usize, one.most as usize);
             longer[least] = longer[least].min((one.span.1, one.op));
@@ -237,7 +240,8 @@ impl Limits {
             }
         }
         for length in 1..lengths {
-            let (up, down) = (length, lengths - 1 - length);
+            let up = length;
+            let down = lengths - 1 - length;
             longer[down] = longer[down].min(longer[down + 1]);
             let before = shorter[up - 1];
             if before.1 != usize::MAX && (shorter[up].1 == usize::MAX || shorter[up].0 < before.0) {
@@ -262,7 +266,8 @@ impl Limits {
         bound: &mut Vec<Bound>,
     ) -> Result<(), LogViolation> {
         free.sort_unstable();
-        let (mut free, mut candidates) = (free.into_iter().peekable(), BinaryHeap::new());
+        let mut free = free.into_iter().peekable();
+        let mut candidates = BinaryHeap::new();
         let mut place = 0;
         loop {
             if values.get(place).is_some_and(Option::is_some) {

@@ -49,8 +49,10 @@ pub(super) fn is_legal(view: &View) -> bool {
     // The gap at the end is never blocked, since no value is taken later.
     let mut gaps = Gaps::new(view.events + 1);
     for element in &view.elements {
-        let (put, take) = (element.put, element.take);
-        let (mut latest, mut earliest) = (put.1 - 1, gaps.from(put.0.max(take.0)));
+        let put = element.put;
+        let take = element.take;
+        let mut latest = put.1 - 1;
+        let mut earliest = gaps.from(put.0.max(take.0));
         for peek in view.peeks_of(element) {
             let first = gaps.from(put.0.max(peek.0));
             if first >= peek.1 {

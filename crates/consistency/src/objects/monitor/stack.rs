@@ -32,7 +32,8 @@ pub(super) fn keys(_: &View, _: usize, element: &ElementTimes) -> (u32, u32) {
 pub(super) fn is_legal(view: &View) -> bool {
     let gaps = view.events as usize + 1;
     let cores: Vec<(u32, u32)> = view.elements.iter().map(|e| core(view, e)).collect();
-    let (mut by_core, mut by_put) = (vec![NONE; gaps], vec![NONE; gaps]);
+    let mut by_core = vec![NONE; gaps];
+    let mut by_put = vec![NONE; gaps];
     let mut changes = vec![0_i32; gaps + 1];
     for (at, ((from, to), element)) in cores.iter().zip(&view.elements).enumerate() {
         if from < to {
@@ -47,7 +48,8 @@ pub(super) fn is_legal(view: &View) -> bool {
         return false;
     }
     // For values pushed before the current span: the return of the pop, indexed by the start of the core.
-    let (mut latest, mut pushed) = (Latest::new(gaps), 0);
+    let mut latest = Latest::new(gaps);
+    let mut pushed = 0;
     let mut spans = vec![];
     split(&mut cover, 0, gaps as u32, &mut spans);
     // The earliest span is at the end of the list and handled first, so the starts of the spans only increase.
@@ -64,7 +66,8 @@ pub(super) fn is_legal(view: &View) -> bool {
             // The pop of the bottom value must return after the last pop in the span was called.
             let Some(place) = latest.first_above(next, to, to) else { return false };
             let at = by_core[place as usize] as usize;
-            let (core_span, element) = (cores[at], &view.elements[at]);
+            let core_span = cores[at];
+            let element = &view.elements[at];
             cover.change(core_span.0, core_span.1, -1);
             if view.peeks_of(element).iter().all(|peek| cover.first_free(peek.0, peek.1).is_some())
             {
@@ -81,7 +84,8 @@ pub(super) fn is_legal(view: &View) -> bool {
 
 /// Adds the spans without a gap between `from` and `to`, the last one first.
 fn split(cover: &mut Cover, from: u32, to: u32, spans: &mut Vec<(u32, u32)>) {
-    let (first, mut begin) = (spans.len(), from);
+    let first = spans.len();
+    let mut begin = from;
     while begin < to {
         let free = cover.first_free(begin, to).unwrap_or(to);
         if begin < free {

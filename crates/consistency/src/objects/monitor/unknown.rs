@@ -32,7 +32,8 @@ impl PrefixMin {
     }
     /// The minimum over all lower keys.
     fn below(&self, key: u32) -> u32 {
-        let (mut at, mut least) = ((key as usize).min(self.0.len() - 1), u32::MAX);
+        let mut at = (key as usize).min(self.0.len() - 1);
+        let mut least = u32::MAX;
         while at > 0 {
             least = least.min(self.0[at]);
             at &= at - 1;
@@ -103,7 +104,8 @@ mod tests {
     fn long_run(seed: u64, next_index: fn(&[i64]) -> Option<usize>) -> Vec<Op<ContainerCall>> {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let mut below = |bound: usize| rng.random_range(0..bound);
-        let (mut ops, mut held) = (vec![], vec![]);
+        let mut ops = vec![];
+        let mut held = vec![];
         let mut open: Vec<(usize, bool)> = vec![];
         for now in 0.. {
             if ops.len() < 2000 && open.len() < 10 && (open.is_empty() || below(2) == 0) {

@@ -21,9 +21,11 @@ pub(super) fn starts_call(rest: &str) -> bool {
 
 /// Reads a history in this format.
 pub(super) fn read(text: impl BufRead) -> Result<Recorded, LineError> {
-    let (mut ops, mut sources) = (vec![], vec![]);
+    let mut ops = vec![];
+    let mut sources = vec![];
     let mut open: HashMap<u64, usize> = HashMap::new();
-    let (mut names, mut object) = (Names::default(), None::<History>);
+    let mut names = Names::default();
+    let mut object = None::<History>;
     lines(text, |line, content| {
         if let Some(comment) = content.strip_prefix('#') {
             if let Some(name) = comment.trim().strip_prefix("@object") {

@@ -26,7 +26,8 @@ pub(super) fn object(line: &str) -> Option<History> {
 
 /// Reads a history in this format.
 pub(super) fn read(text: impl BufRead) -> Result<Recorded, LineError> {
-    let (mut history, mut sources) = (None::<History>, vec![]);
+    let mut history = None::<History>;
+    let mut sources = vec![];
     lines(text, |line, content| {
         if content.starts_with('#') {
             match (object(content), &history) {
@@ -61,7 +62,8 @@ pub(super) fn read(text: impl BufRead) -> Result<Recorded, LineError> {
         }
         let values = values.iter().copied().map(integer).collect::<Result<Vec<_>, _>>()?;
         let name = name.to_ascii_lowercase();
-        let (name, returned) = (name.as_str(), Some(returned.saturating_sub(1).max(invoked)));
+        let name = name.as_str();
+        let returned = Some(returned.saturating_sub(1).max(invoked));
         match history {
             History::Stack(ops) => {
                 let call = container(name, &values, "push", "pop")?;

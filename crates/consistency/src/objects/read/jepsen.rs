@@ -23,7 +23,8 @@ pub(super) fn read(text: &str, kind: Option<Kind>) -> Result<Vec<Recorded>, Line
     let Some(kind) = kind.or_else(|| guess(&pairs)) else {
         return Err(at_line(line, ReadError::UndetectedKind));
     };
-    let (mut names, mut all) = (Names::default(), vec![]);
+    let mut names = Names::default();
+    let mut all = vec![];
     for (key, pairs) in by_key(pairs) {
         let object = match kind {
             Kind::Mutex => build(&pairs, lock, History::Mutex)?,
@@ -88,7 +89,8 @@ fn by_key(mut pairs: Vec<Pair>) -> Vec<(Option<String>, Vec<Pair>)> {
     if !pairs.iter().filter(|pair| takes_no_argument(pair)).any(keyed) {
         return vec![(None, pairs)];
     }
-    let (mut places, mut all) = (BTreeMap::new(), vec![]);
+    let mut places = BTreeMap::new();
+    let mut all = vec![];
     for mut pair in pairs.drain(..) {
         let key = take_key(&mut pair.call).unwrap_or_default();
         pair.done.as_mut().and_then(take_key);
@@ -107,7 +109,8 @@ fn take_key(event: &mut Edn) -> Option<String> {
     let (_, value) = entries.iter_mut().find(|(name, _)| name.word() == Some("value"))?;
     match value {
         Edn::Seq(tuple) if tuple.len() == 2 => {
-            let (inner, key) = (tuple.pop()?, tuple.pop()?);
+            let inner = tuple.pop()?;
+            let key = tuple.pop()?;
             *value = inner;
             Some(key.to_string())
         }
@@ -121,7 +124,9 @@ fn build<C: Values>(
     mut call: impl FnMut(&Pair) -> Result<Option<C>, ReadError>,
     history: impl FnOnce(Vec<Op<C>>) -> History,
 ) -> Result<Recorded, LineError> {
-    let (mut ops, mut sources, mut failed) = (vec![], vec![], vec![]);
+    let mut ops = vec![];
+    let mut sources = vec![];
+    let mut failed = vec![];
     for pair in pairs {
         let source = Source { process: pair.process, line: pair.line };
         if pair.end == End::Fail {

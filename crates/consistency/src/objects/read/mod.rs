@@ -113,7 +113,8 @@ fn lines(
     mut text: impl BufRead,
     mut take: impl FnMut(usize, &str) -> Result<(), ReadError>,
 ) -> Result<(), LineError> {
-    let (mut line, mut number) = (Vec::with_capacity(128), 0);
+    let mut line = Vec::with_capacity(128);
+    let mut number = 0;
     loop {
         line.clear();
         number += 1;

@@ -41,7 +41,9 @@ pub(super) fn read(text: &str) -> Result<Vec<Pair<'_>>, LineError> {
     let mut reader = Reader::new(text);
     reader.enter();
     let (mut pairs, mut open): (Vec<Pair>, HashMap<u64, usize>) = Default::default();
-    let (mut now, mut order, mut clients) = (0, Order::default(), Clients::default());
+    let mut now = 0;
+    let mut order = Order::default();
+    let mut clients = Clients::default();
     loop {
         let line = reader.line();
         let Some(value) = reader.value()? else { break };
@@ -82,7 +84,8 @@ pub(super) fn read(text: &str) -> Result<Vec<Pair<'_>>, LineError> {
             return fail(ReadError::CompletionWithoutInvocation { process });
         };
         if f != pair.f {
-            let (invoked, completed) = (pair.f.into(), f.into());
+            let invoked = pair.f.into();
+            let completed = f.into();
             return fail(ReadError::CompletionMismatch { process, invoked, completed });
         }
         let time = |event: &Edn| event.get("time").and_then(Edn::int);

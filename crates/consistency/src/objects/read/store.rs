@@ -43,7 +43,8 @@ pub(super) fn read(text: &str) -> Result<Vec<Recorded>, LineError> {
             }
         };
         if pair.end != End::Fail {
-            let (invoked, returned) = (pair.invoked, pair.returned);
+            let invoked = pair.invoked;
+            let returned = pair.returned;
             let (ops, sources) = texts.entry(key).or_default();
             ops.push(Op { call, invoked, returned });
             sources.push(Source { process: pair.process, line: pair.line });

@@ -121,8 +121,10 @@ impl Sample for Registers {
         let value_of =
             |key: i64| state.iter().find(|(k, _)| *k == key).map_or(self.initial, |(_, v)| *v);
         let read = |key: i64| Access::Read(key, lie.or(value_of(key)));
-        let (one, half) = (value % 4, Some(value / 2));
-        let (other, value) = ((one + 1 + i64::from(pick % 3)) % 4, Some(value));
+        let one = value % 4;
+        let half = Some(value / 2);
+        let other = (one + 1 + i64::from(pick % 3)) % 4;
+        let value = Some(value);
         match pick {
             0 => vec![Access::Write(one, None)],
             1..=2 => vec![Access::Write(one, value)],

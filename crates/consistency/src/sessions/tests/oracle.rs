@@ -56,7 +56,8 @@ fn acts(operations: &[Operation]) -> Option<Acts> {
             }
         }
     }
-    let (mut all, mut operation_of) = (vec![], vec![]);
+    let mut all = vec![];
+    let mut operation_of = vec![];
     let mut turns = [0; 10];
     for (i, o) in operations.iter().enumerate() {
         let session = o.process as usize * 100 + turns[o.process as usize];
@@ -220,7 +221,8 @@ impl Acts {
 pub fn keeps(operations: &[Operation], guarantee: Guarantee) -> bool {
     let Some(acts) = acts(operations) else { return false };
     let writes: Vec<usize> = (0..acts.0.len()).filter(|a| acts.write(*a)).collect();
-    let (keeps, must) = (acts.keeps(guarantee), acts.visible(guarantee));
+    let keeps = acts.keeps(guarantee);
+    let must = acts.visible(guarantee);
     any_order(&mut vec![], &writes, &|order| acts.explains(order, &keeps, &must))
 }
 

@@ -36,7 +36,8 @@ pub fn operations(plans: &[Plan]) -> Vec<Operation> {
         writes.take(WRITES_MAX).map(|(i, (_, _, key, _))| (i, *key, i as i64)).collect();
     let mut all = vec![];
     for (i, (process, what, key, which)) in plans.iter().enumerate() {
-        let (key, value) = (*key, i as i64);
+        let key = *key;
+        let value = i as i64;
         let found = pick(&written, i, key, *which);
         let writes = written.iter().any(|(at, ..)| *at == i);
         let done = || End::Ok(Reply::Done);

@@ -107,8 +107,10 @@ fn operations_are_sorted_by_invocation_and_reported_by_input_index() {
     assert_eq!(operations, [0, 1, 2]);
     let mut swapped = parse("1 r x 1; 1 w x 2; 1 w x 1");
     swapped.reverse();
-    (swapped[0].invoked, swapped[2].invoked) = (Time(0), Time(20));
-    (swapped[0].returned, swapped[2].returned) = (Some(Time(1)), Some(Time(21)));
+    swapped[0].invoked = Time(0);
+    swapped[2].invoked = Time(20);
+    swapped[0].returned = Some(Time(1));
+    swapped[2].returned = Some(Time(21));
     assert_violated(&swapped);
 }
 

@@ -27,8 +27,8 @@ impl LogViolation {
                 format!("messages of sender {sender} are reordered at {}", name(message))
             }
             LogViolation::Early { message, acknowledged } => {
-                let (message, other) =
-                    (name(message), acknowledged.map_or("another".to_string(), name));
+                let message = name(message);
+                let other = acknowledged.map_or("another".to_string(), name);
                 format!("{message} precedes {other}, which was acknowledged before it was sent")
             }
         }

@@ -74,7 +74,8 @@ impl Prefix<'_> {
 
     /// The codes of the violations in this prefix.
     fn violation_codes(&self) -> BTreeSet<Code> {
-        let (appends, claims) = (self.appends(), self.claims());
+        let appends = self.appends();
+        let claims = self.claims();
         let mut codes = BTreeSet::new();
         for (at, message) in &claims {
             let sent = appends.iter().find(|(m, ..)| m == message);
@@ -160,7 +161,8 @@ fn plan() -> impl Strategy<Value = Plan> {
 
 /// A run of a correct log with these operations, with some wrong answers.
 fn run(plans: &[Plan]) -> Vec<Op> {
-    let (mut free, mut sent) = ([0u64; 3], [0u32; 3]);
+    let mut free = [0u64; 3];
+    let mut sent = [0u32; 3];
     let mut points = vec![];
     for (i, plan) in plans.iter().enumerate() {
         let invoked = free[plan.process] + plan.after;
@@ -171,7 +173,8 @@ fn run(plans: &[Plan]) -> Vec<Op> {
         points.push((effect, i, invoked, invoked + plan.took, message));
     }
     points.sort_unstable();
-    let (mut log, mut ops) = (vec![], vec![]);
+    let mut log = vec![];
+    let mut ops = vec![];
     for (_, i, invoked, returned, message) in points {
         let Plan { append, from, outcome_choice, lie, .. } = plans[i];
         let key = 0;

@@ -172,13 +172,18 @@ fn run(plans: Vec<Plan>, once: bool) -> Vec<Op> {
 /// A history with many unknown writes. Some of them must have taken effect: compare-and-sets miss the value that was
 /// there, and some values are found later.
 fn with_many_unknown_writes(plans: Vec<Plan>) -> Vec<Op> {
-    let (mut free, mut ops, mut last, mut now) = ([0u64; 3], vec![], 1, 0);
+    let mut free = [0u64; 3];
+    let mut ops = vec![];
+    let mut last = 1;
+    let mut now = 0;
     for (i, plan) in plans.into_iter().enumerate() {
         let invoked = free[plan.process].max(now + plan.after / 3);
         now = invoked;
         let took = if plan.outcome_choice == 1 { plan.took * 4 } else { plan.took / 4 };
         free[plan.process] = invoked + took + 1;
-        let (key, value, (a, b)) = (0, i as i64 + 1, plan.values);
+        let key = 0;
+        let value = i as i64 + 1;
+        let (a, b) = plan.values;
         let (call, outcome) = match plan.kind {
             0..=2 => (Call::Write { key, value }, unknown()),
             3 => {

@@ -76,7 +76,8 @@ fn each_miss_uses_an_old_unknown_write() {
             ops.push(Op { outcome: unknown(), ..write(i, i, i as i64 + 1) });
         }
         for i in 0..many {
-            let (at, value) = (1000 + 10 * i, 500 + i as i64);
+            let at = 1000 + 10 * i;
+            let value = 500 + i as i64;
             ops.push(write(at, at + 1, value));
             ops.push(cas(at + 2, at + 3, value, -1, false));
         }
@@ -269,7 +270,9 @@ fn more_than_128_operations_in_flight_are_undecided() {
 #[test]
 fn memory_does_not_grow_with_returned_operations() {
     let mut streaming = Streaming::default();
-    let (mut most, mut value, mut waiting) = (0, 0, VecDeque::new());
+    let mut most = 0;
+    let mut value = 0;
+    let mut waiting = VecDeque::new();
     for i in 0..3000u64 {
         let fresh = i as i64 + 1;
         let ok = |reply| Outcome::Ok(reply);

@@ -131,7 +131,8 @@ pub(crate) fn texts(service: &Value, model: &Value) -> Vec<(String, String)> {
 
 /// A file, or the configuration files in a folder.
 fn files(path: &Path) -> Vec<PathBuf> {
-    let (mut found, mut next) = (vec![path.to_path_buf()], 0);
+    let mut found = vec![path.to_path_buf()];
+    let mut next = 0;
     while next < found.len() && found.len() < ENTRIES_MAX {
         let entries = fs::read_dir(&found[next]).into_iter().flatten().flatten();
         let capacity = ENTRIES_MAX - found.len();

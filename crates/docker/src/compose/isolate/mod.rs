@@ -48,8 +48,8 @@ pub(crate) fn isolate(
     pinned: &PinnedPorts,
     local: bool,
 ) -> Result<Isolated, ProjectError> {
-    let (host, used) =
-        (used_resources.host.clone(), used_resources.ports.keys().copied().collect());
+    let host = used_resources.host.clone();
+    let used = used_resources.ports.keys().copied().collect();
     let changes =
         AddressChanges { host, used, pinned: pinned.clone(), ..AddressChanges::default() };
     let (notes, folders) = Default::default();
@@ -58,8 +58,8 @@ pub(crate) fn isolate(
     let Some(root) = model.as_object_mut() else { return Err(ProjectError::NotAMapping) };
     root.remove("name");
     let mut services = take_mapping(root, "services");
-    let (mut volumes, mut networks) =
-        (take_mapping(root, "volumes"), take_mapping(root, "networks"));
+    let mut volumes = take_mapping(root, "volumes");
+    let mut networks = take_mapping(root, "networks");
     let containers = container_names(&services);
     let builds = missing_images(&services, used_resources);
     for (name, service) in &mut services {
@@ -254,7 +254,8 @@ impl Rewriter<'_> {
             // The short syntax is [ADDRESS:]PUBLISHED:TARGET.
             let short = entry.as_str().unwrap_or_default().to_string();
             let mut parts = short.rsplitn(3, ':');
-            let (target, published) = (parts.next().unwrap_or_default(), parts.next());
+            let target = parts.next().unwrap_or_default();
+            let published = parts.next();
             let address = parts.next();
             let published = entry.get("published").map(as_text).or(published.map(String::from));
             let published = published.unwrap_or_default();

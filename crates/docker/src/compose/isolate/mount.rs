@@ -17,7 +17,8 @@ impl Mount {
         match value {
             Value::String(short) => {
                 let mut parts = short.splitn(3, ':');
-                let (source, target) = (parts.next()?.to_string(), parts.next()?.to_string());
+                let source = parts.next()?.to_string();
+                let target = parts.next()?.to_string();
                 let writable = !parts.next().unwrap_or("").split(',').any(|mode| mode == "ro");
                 let is_folder = source.starts_with(['/', '.', '~']);
                 Some(Mount { source, target, is_folder, writable, creates: true })

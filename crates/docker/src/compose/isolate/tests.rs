@@ -11,7 +11,8 @@ fn isolated(model: Value, used_resources: &UsedResources) -> Result<Isolated, Pr
 
 fn writer(path: &Path) -> UsedResources {
     let started_at = Some(SystemTime::now() - Duration::from_secs(86_400));
-    let (container, project) = ("im-db-1".into(), Some("im".into()));
+    let container = "im-db-1".into();
+    let project = Some("im".into());
     let writers = vec![Writer { path: path.into(), container, project, started_at }];
     UsedResources { writers, ..UsedResources::default() }
 }

@@ -189,7 +189,8 @@ pub(crate) fn planned(
         let known = services.iter().map(|s| s.name.clone()).collect();
         return Err(Error::UnknownService { name: unknown.clone(), known });
     }
-    let (mut nodes, mut namespaces) = (vec![], HashMap::new());
+    let mut nodes = vec![];
+    let mut namespaces = HashMap::new();
     for service in services.iter().filter(|s| selected.is_empty() || selected.contains(&s.name)) {
         let namespace = service.joins.as_ref().unwrap_or(&service.name);
         if let Some(other) = namespaces.insert(namespace, &service.name) {
@@ -249,7 +250,9 @@ pub(crate) async fn find_all(
     for row in &rows {
         *sizes.entry(row.labels.get(SERVICE).cloned().unwrap_or_default()).or_default() += 1;
     }
-    let (mut found, mut notes, mut exited) = (vec![], vec![], vec![]);
+    let mut found = vec![];
+    let mut notes = vec![];
+    let mut exited = vec![];
     for ListedContainer { id, name: container_name, labels, .. } in rows {
         let node = match (selector, labels.get(SERVICE)) {
             (Selector::Project { .. }, Some(service)) => {
@@ -386,7 +389,9 @@ fn parse_state(inspected: ContainerInspectResponse) -> ContainerState {
     let settings = inspected.network_settings.unwrap_or_default();
     let networks = settings.networks.unwrap_or_default();
     let address = |text: &Option<String>| text.as_deref().and_then(|t| t.parse::<IpAddr>().ok());
-    let (mut by_network, mut gateways, mut fixed) = (BTreeMap::new(), BTreeSet::new(), false);
+    let mut by_network = BTreeMap::new();
+    let mut gateways = BTreeSet::new();
+    let mut fixed = false;
     for (name, network) in &networks {
         let addresses = [&network.ip_address, &network.global_ipv6_address];
         by_network.insert(

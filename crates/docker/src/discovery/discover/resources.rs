@@ -14,7 +14,8 @@ async fn selected(
     engine: Option<&str>,
     selector: &Selector,
 ) -> Result<Vec<(ListedContainer, Vec<MountPoint>)>, Error> {
-    let (api, labels) = (engine::connect(engine).await?, selector.labels());
+    let api = engine::connect(engine).await?;
+    let labels = selector.labels();
     let filters = HashMap::from([("label", labels.iter().map(String::as_str).collect())]);
     let options = ListContainersOptionsBuilder::default().all(true).filters(&filters).build();
     let listed = engine::containers(&api, Some(options)).await;

@@ -45,7 +45,8 @@ pub(super) async fn check_backups(
         && engine::is_local(engine)
         && CONTAINER_MARKS.iter().any(|mark| Path::new(mark).exists())
         && (scenario.has_backups_in_nodes() || compose.model()?.to_string().contains(BACKUPS));
-    let (run, parent) = (leftover::planning_name(), std::env::temp_dir());
+    let run = leftover::planning_name();
+    let parent = std::env::temp_dir();
     let folder = parent.join(format!("firedrill-{run}"));
     if !is_needed || std::fs::create_dir(&folder).is_err() {
         return Ok(());

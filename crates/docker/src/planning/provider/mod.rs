@@ -47,7 +47,9 @@ impl Provider for DockerProvider {
         let scenario::Target::Docker(spec) = &request.scenario.target.value else {
             return Err(TargetError::NotBuilt(request.scenario.target.kind()).into());
         };
-        let (scenario, file, binary) = (request.scenario, request.file, request.binary);
+        let scenario = request.scenario;
+        let file = request.file;
+        let binary = request.binary;
         block_on(|| inspect(scenario, spec, file, binary))?
     }
 
@@ -111,8 +113,8 @@ async fn inspect(
     binary: &Path,
 ) -> Result<Inspection, Refused> {
     let compose = compose(spec, file)?;
-    let (selector, zones) =
-        (selector(spec, compose.as_ref(), "")?, zones(spec, scenario.names_in_runbooks()));
+    let selector = selector(spec, compose.as_ref(), "")?;
+    let zones = zones(spec, scenario.names_in_runbooks());
     let engine = spec.address();
     let discovery = docker::nodes(engine.as_deref(), compose.as_ref(), &selector, &zones);
     let (nodes, mut notes) = discovery.await?;

@@ -163,7 +163,8 @@ impl<'a> Period<'a> {
                 false => observe(other.effective, own.issued).is_up(own.issued) == Some(false),
             };
             earliest = earliest.or(Some(period.origin)).filter(|_| !began_with_other);
-            (period.origin, period.injection) = (heal, Some(other));
+            period.origin = heal;
+            period.injection = Some(other);
         }
         (period, earliest)
     }
@@ -176,7 +177,8 @@ impl<'a> Period<'a> {
     }
 
     fn measure<T>(self, limit: Duration, observe: impl Fn(Time, Time) -> Seen<T>) -> ReturnTime<T> {
-        let (origin, first_end) = (self.origin, self.next_end(self.origin));
+        let origin = self.origin;
+        let first_end = self.next_end(self.origin);
         let first = observe(origin, first_end);
         let least = first.down_until.since(origin);
         let is_open = first.back_by.is_err() && least <= limit;

@@ -46,7 +46,8 @@ pub fn measure_losses(
     record: &Record,
     measure: impl Fn(&Record) -> Measurement,
 ) -> Measurement {
-    let (entries, usual) = (&run.geography.entries, measure(record));
+    let entries = &run.geography.entries;
+    let usual = measure(record);
     if entries.is_empty() {
         return usual;
     }

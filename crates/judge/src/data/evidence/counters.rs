@@ -52,12 +52,14 @@ impl Counter<'_> {
     fn subtract_acknowledged(&mut self) {
         self.acknowledged.sort_by_key(|(add, _)| add.invoked);
         self.reads.sort_by_key(|(read, _)| latest_effect(read));
-        let (mut additions, mut sum, mut busy_until) =
-            (self.acknowledged.iter().peekable(), 0, None);
+        let mut additions = self.acknowledged.iter().peekable();
+        let mut sum = 0;
+        let mut busy_until = None;
         self.reads.retain_mut(|(read, total)| {
             while let Some((add, delta)) = additions.next_if(|a| a.0.invoked <= latest_effect(read))
             {
-                (sum, busy_until) = (sum + delta, busy_until.max(add.returned));
+                sum = sum + delta;
+                busy_until = busy_until.max(add.returned);
             }
             *total -= sum;
             busy_until < Some(read.invoked)

@@ -37,7 +37,8 @@ struct Survivor {
 }
 
 fn find(record: &Record, window: Window) -> Vec<Survivor> {
-    let (mut taken, mut disturbed) = (HashSet::new(), HashSet::new());
+    let mut taken = HashSet::new();
+    let mut disturbed = HashSet::new();
     let injected_at = window.injected.effective;
     for operation in client_operations(record).filter(|o| o.invoked >= injected_at) {
         let (Call::Enqueue { key, .. } | Call::Dequeue { key }) = operation.call else { continue };

@@ -8,7 +8,8 @@ use firedrill_record::history::{Call, Message, Outcome, Record, Reply, Stage, St
 struct Model(&'static str, &'static [&'static str], (Call, Reply), (Call, [Reply; 2]));
 
 fn models() -> Vec<Model> {
-    let (key, message) = (0, Message { sender: 1, sequence: 0 });
+    let key = 0;
+    let message = Message { sender: 1, sequence: 0 };
     let values = |first| [Reply::Value(first), Reply::Value(Some(1))];
     let balances = |a, b| Reply::Balances(Box::new([(0, a), (1, b)].into()));
     let txn = |step| Call::Txn { steps: [step].into() };
@@ -113,7 +114,8 @@ fn each_counter_is_read_after_its_last_addition() {
 #[test]
 fn empty_replicas_do_not_show_convergence() {
     let mut record = drill("register");
-    let (read, nothing) = (|| Call::Read { key: 0 }, || value(None));
+    let read = || Call::Read { key: 0 };
+    let nothing = || value(None);
     put(&mut record, 0, Stage::Final, read(), ms(5.0), Some(ms(6.0)), nothing());
     for node in ["n1", "n2", "n3"] {
         put(&mut record, 1, Stage::Replica, read(), ms(7.0), Some(ms(8.0)), nothing());

@@ -119,7 +119,8 @@ impl Exec {
         let output = |r: Option<Receiver<String>>| {
             r.and_then(|r| r.recv_timeout(Duration::from_secs(2)).ok()).unwrap_or_default()
         };
-        let (stdout, stderr) = (output(stdout), output(stderr));
+        let stdout = output(stdout);
+        let stderr = output(stderr);
         let answer = match status {
             Ok(None) => Err(FailureCause::TimedOut(self.0.timeout)),
             Err(e) => Err(FailureCause::NoStatus(e)),

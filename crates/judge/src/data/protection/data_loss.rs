@@ -109,8 +109,10 @@ fn judge(run: &Run, writes: &Writes, fault: Injected, spec: &DataLoss) -> Measur
         return Measurement::new(Code::FaultNotProven, text::not_restored(fault))
             .during(Some(fault.span));
     }
-    let (loss, worst) = (measure(writes, fault, 0), measure(writes, fault, 1));
-    let (summary, is_restore) = (text::loss(&loss, limit), fault.is_disaster() || fault.is_copy());
+    let loss = measure(writes, fault, 0);
+    let worst = measure(writes, fault, 1);
+    let summary = text::loss(&loss, limit);
+    let is_restore = fault.is_disaster() || fault.is_copy();
     let exceeds = loss.time > limit.0 || limit.0.is_zero() && !loss.missing.is_empty();
     let measured = match (loss.hole, loss.newest_kept, writes.unread.first()) {
         (Some(hole), ..) => Measurement::new(Code::HoleInData, text::hole(&loss, hole))
@@ -189,11 +191,13 @@ fn unlucky_loss(run: &Run, loss: &Loss, spec: &DataLoss) -> Option<UnluckyLoss> 
         interval + longest.max(b.end.since(b.start)) + lag(b.start, loss.newest_kept.as_ref())
     });
     let Some(latest) = backups().last().filter(|latest| written_at <= Some(latest.to)) else {
-        let (best, cause) = (loss.time, Cause::Interrupted);
+        let best = loss.time;
+        let cause = Cause::Interrupted;
         return Some(UnluckyLoss { best, worst: Some(best.max(if_interrupted?)), cause });
     };
     let start = facts::latest_backup(run, loss.fault.span).unwrap_or(latest).from;
-    let (least, most) = (lag(start, loss.missing.first()), lag(start, loss.newest_kept.as_ref()));
+    let least = lag(start, loss.missing.first());
+    let most = lag(start, loss.newest_kept.as_ref());
     let previous = backups().filter(|backup| backup.to <= start).last();
     let is_latest_fresh = previous.as_ref().is_some_and(|previous| written_at > Some(previous.to));
     let since_previous = previous.filter(|_| !is_latest_fresh).map(|previous| previous.to..start);

@@ -50,8 +50,10 @@ fn reads(run: &Run) -> Vec<Read<'_>> {
 }
 
 pub(super) fn check(run: &Run, within: Span) -> Measurement {
-    let (faults, reads) = (injected(&run.record), reads(run));
-    let (mut erased, mut failures) = (BTreeMap::new(), vec![]);
+    let faults = injected(&run.record);
+    let reads = reads(run);
+    let mut erased = BTreeMap::new();
+    let mut failures = vec![];
     for observation in &run.protection {
         match observation {
             Observation::Removal { key, element, to, outcome: Outcome::Ok(_), .. } => {
@@ -65,16 +67,18 @@ pub(super) fn check(run: &Run, within: Span) -> Measurement {
             _ => {}
         }
     }
-    let (failure, is_altered) =
-        (failures.last().map(|(_, why)| *why), has_altered_element(run, &reads));
-    let (mut sightings, mut last_reads) = (BTreeMap::new(), HashMap::new());
+    let failure = failures.last().map(|(_, why)| *why);
+    let is_altered = has_altered_element(run, &reads);
+    let mut sightings = BTreeMap::new();
+    let mut last_reads = HashMap::new();
     for Read { source, from, key, elements } in reads {
         let copy = faults.iter().copied().find(|fault| source == Source::Copy(fault.span.id));
         for &element in elements {
             let Some(&erased_at) = erased.get(&(key, element)) else { continue };
             // A copy cannot know of a removal after its restore has begun.
             if from > erased_at + within.0 && copy.is_none_or(|copy| erased_at < copy.from) {
-                let (source, fault) = (source.clone(), copy.or(last_before(&faults, from)));
+                let source = source.clone();
+                let fault = copy.or(last_before(&faults, from));
                 let sighting = Sighting { key, element, erased_at, seen_at: from, source, fault };
                 sightings.entry((key, element)).or_insert(sighting);
             }

@@ -13,7 +13,8 @@ const WRITE_SIZE_MIN: u64 = 8;
 
 pub(super) fn check(run: &Run, places: &[Place]) -> Measurement {
     let mut examined: BTreeMap<Place, u64> = places.iter().map(|place| (*place, 0)).collect();
-    let (mut all_found, mut all_skipped) = (BTreeSet::new(), BTreeSet::new());
+    let mut all_found = BTreeSet::new();
+    let mut all_skipped = BTreeSet::new();
     for observation in &run.protection {
         let Observation::Scan { place, bytes, found, skipped } = observation else { continue };
         let Some(total) = examined.get_mut(place) else { continue };

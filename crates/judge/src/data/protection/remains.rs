@@ -48,8 +48,11 @@ fn judge(
     within: Duration,
 ) -> Option<Measurement> {
     let existing = writes::follow(run, &injected(&run.record), None).surviving;
-    let (mut found, mut first) = (BTreeSet::new(), None);
-    let (mut unread, mut blind, mut is_tested) = (None, None, false);
+    let mut found = BTreeSet::new();
+    let mut first = None;
+    let mut unread = None;
+    let mut blind = None;
+    let mut is_tested = false;
     for observation in &run.protection {
         let Observation::Remains { place: searched, from, removed, others, skipped } = observation
         else {
@@ -70,7 +73,8 @@ fn judge(
             existing.iter().filter(|write| write.acknowledged_at + WRITE_DELAY < *from).count();
         let sees = *others > 0 && *others as f64 >= VISIBLE_MIN * expected as f64;
         // The first of several backups has all files, also if the later ones are incremental.
-        (is_tested, blind) = (sees || is_tested && place == Place::Data, Some((*others, expected)));
+        is_tested = sees || is_tested && place == Place::Data;
+        blind = Some((*others, expected));
         unread = unread.or(skipped.first());
     }
     let measured = match (first, unread, blind) {

@@ -60,7 +60,8 @@ pub(crate) fn cases(run: &Run) -> Vec<Case> {
         (None, count) => Some(Finding::pass(text::backups(count))),
     };
     let restores = injected(&run.record).into_iter().filter_map(|fault| {
-        let (span, steps) = (fault.span, steps(run, fault.span));
+        let span = fault.span;
+        let steps = steps(run, fault.span);
         let finding = match steps.iter().find_map(|step| Some((step.name, step.error?))) {
             Some((name, error)) => {
                 Finding::new(Code::RestoreFailed, text::step_failed(name, error))
@@ -115,8 +116,10 @@ fn reads_during_restores(run: &Run, faults: &[Injected]) -> HashSet<u64> {
 /// The run without the removed elements, the reads during restores, and the elements that a disaster lost if
 /// `data-loss` judges them (`is_judged`). Also returns a remark. `None`: nothing is left out.
 pub(crate) fn without_expected_losses(run: &Run, is_judged: bool) -> Option<(Run, String)> {
-    let (mut absent, faults) = (writes::removed(run), injected(&run.record));
-    let (removed, mut lost) = (absent.len(), 0);
+    let mut absent = writes::removed(run);
+    let faults = injected(&run.record);
+    let removed = absent.len();
+    let mut lost = 0;
     if let Some(disaster) = faults.iter().rfind(|fault| is_judged && fault.is_disaster()) {
         let missing = writes::follow(run, &faults, None).missing.into_iter();
         let missing =

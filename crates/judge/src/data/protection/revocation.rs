@@ -13,10 +13,13 @@ use firedrill_record::history::{Key, Stage, Time};
 use firedrill_record::quantity::Span;
 
 pub(super) fn check(run: &Run, within: Span) -> Measurement {
-    let (mut granted, mut revoked) = (BTreeMap::new(), HashMap::new());
-    let (mut in_doubt, mut uses) = (BTreeSet::new(), vec![]);
+    let mut granted = BTreeMap::new();
+    let mut revoked = HashMap::new();
+    let mut in_doubt = BTreeSet::new();
+    let mut uses = vec![];
     for operation in &run.record.operations {
-        let (is_ok, at) = (operation.outcome.is_ok(), latest_effect(operation));
+        let is_ok = operation.outcome.is_ok();
+        let at = latest_effect(operation);
         match AccessCall::of(&operation.call) {
             Some(AccessCall::Grant(key)) if is_ok => _ = granted.insert(key, at),
             Some(AccessCall::Revoke(key)) if is_ok => _ = revoked.entry(key).or_insert(at),

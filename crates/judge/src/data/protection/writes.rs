@@ -105,7 +105,8 @@ pub(super) fn follow<'a>(
     faults: &[Injected<'a>],
     copy: Option<Injected<'a>>,
 ) -> Writes<'a> {
-    let (removed, mut keys) = (removed(run), BTreeMap::<Key, (Vec<Write>, Vec<Read>)>::new());
+    let removed = removed(run);
+    let mut keys = BTreeMap::<Key, (Vec<Write>, Vec<Read>)>::new();
     let mut reads = vec![];
     // The final reads are repeated when the entries have caught up.
     let finals =
@@ -218,7 +219,8 @@ fn causes<'a>(
 
 /// How old the newest write of a copy was when its restore ended, if that write came after the start of the restore.
 pub(super) fn age_of_newer_copy(run: &Run, copy: Injected) -> Option<Duration> {
-    let (mut items, mut ended) = (HashSet::new(), copy.from);
+    let mut items = HashSet::new();
+    let mut ended = copy.from;
     for observation in &run.protection {
         match observation {
             Observation::Read { source: Source::Copy(id), call, reply, .. }

@@ -25,8 +25,8 @@ pub(crate) fn needed_time(
     evaluate: impl Fn(&Record) -> Evaluation,
 ) -> Option<Duration> {
     let LoadSpan { began, ended } = run.record.load?;
-    let (added, has_plan) =
-        (added(run, began, ended?)?, run.record.faults.iter().any(|f| f.is_planned()));
+    let added = added(run, began, ended?)?;
+    let has_plan = run.record.faults.iter().any(|f| f.is_planned());
     let length = ended?.since(began);
     let phases = whole.extended().phases();
     let is_added = |at: Time| {
@@ -80,10 +80,13 @@ fn added(run: &Run, began: Time, end: Time) -> Option<Intervals> {
     let mut changes =
         Vec::from_iter(changes.filter_map(|(change, at)| Some((change.as_ref()?, at))));
     changes.sort_by_key(|(change, _)| change.issued);
-    let (mut all, mut last, mut last_in_plan) = (vec![], began, Duration::ZERO);
+    let mut all = vec![];
+    let mut last = began;
+    let mut last_in_plan = Duration::ZERO;
     for (change, at) in changes {
         all.push(last + at.saturating_sub(last_in_plan)..change.issued);
-        (last, last_in_plan) = (last.max(change.effective), at);
+        last = last.max(change.effective);
+        last_in_plan = at;
     }
     let heals =
         demanded.iter().filter_map(|fault| Some(fault.healed.as_ref()?.effective.since(last)));

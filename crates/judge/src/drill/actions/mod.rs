@@ -57,7 +57,8 @@ pub fn hypothesis_mark(run: &Run, id: u32) -> Option<(&Action, bool)> {
 pub(crate) fn changes_of_plan(run: &Run) -> impl Iterator<Item = String> {
     let planned = run.record.faults.iter().filter(|fault| fault.is_planned());
     overlap::unplanned(run).map(text::joined).chain(planned.filter_map(|fault| {
-        let (from, to) = (fault.injected.as_ref()?.effective, fault.healed.as_ref()?.issued);
+        let from = fault.injected.as_ref()?.effective;
+        let to = fault.healed.as_ref()?.issued;
         let time = dilution::held(run, from, to);
         (!time.is_zero()).then(|| text::held(fault, time))
     }))
@@ -71,8 +72,8 @@ pub(crate) fn hypothesis_cases(run: &Run) -> Vec<Case> {
         let code = if confirmed { Code::Ok } else { Code::HypothesisRefuted };
         let finding =
             Finding::new(code, text::hypothesis(expected, action, confirmed)).during(Some(fault));
-        let (name, line) =
-            (format!("hypothesis of fault {}", fault.number()), fault.planned_line());
+        let name = format!("hypothesis of fault {}", fault.number());
+        let line = fault.planned_line();
         Some(Case { name, kind: CaseKind::Check, line, finding, seconds: 0.0 })
     });
     cases.collect()

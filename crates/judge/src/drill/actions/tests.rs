@@ -15,8 +15,8 @@ fn second(at: u64) -> Time {
 /// Three faults of 10 s, at 10 s, at 30 s and never. Each has a hypothesis.
 fn judged(actions: &[(u64, ActionKind)]) -> Vec<Case> {
     let change = |at: u64| {
-        let (at, evidence) =
-            (second(at), vec![Evidence { node: "n1".into(), measured: "m".into() }]);
+        let at = second(at);
+        let evidence = vec![Evidence { node: "n1".into(), measured: "m".into() }];
         Change { issued: at, effective: at, measured: at, evidence, unproven: None }
     };
     let fault = |(id, at): (u32, Option<u64>)| FaultSpan {
@@ -98,8 +98,12 @@ fn outage(actions: &[(u64, ActionKind)], spec: Spec) -> Code {
             unproven: None,
         })
     };
-    let (fault, what, planned_for) = ("kill".into(), "kill n1".into(), Duration::from_secs(30));
-    let (injected, healed, planned_at) = (change(10), change(12), Duration::from_secs(10));
+    let fault = "kill".into();
+    let what = "kill n1".into();
+    let planned_for = Duration::from_secs(30);
+    let injected = change(10);
+    let healed = change(12);
+    let planned_at = Duration::from_secs(10);
     run.record.faults.push(FaultSpan {
         id: 0,
         fault,
@@ -140,7 +144,8 @@ fn hold_does_not_dilute_an_outage() {
 
 /// A minute of load, with a fault of 4 s from 50 s on, in which operations are slow and a probe fails.
 fn delayed(planned_at: u64, spec: &str) -> Code {
-    let (mut record, is_bad) = (fixtures::record("register"), |n| (500..540).contains(&n));
+    let mut record = fixtures::record("register");
+    let is_bad = |n| (500..540).contains(&n);
     fixtures::whole(&mut record, 60e3);
     record.header.workload.rate = "10/s".parse().unwrap();
     for n in 0..600 {
@@ -243,7 +248,8 @@ fn merged_faults_and_faults_on_demand_dilute_no_share() {
 /// The last finding of a kind, for a drill with a check and one action of `serve`.
 fn served(mut faults: Vec<FaultSpan>, action: ActionKind, kind: CaseKind) -> Option<Finding> {
     for fault in &mut faults {
-        (fault.line, fault.what) = (0, "kill n1".into());
+        fault.line = 0;
+        fault.what = "kill n1".into();
         let proof = Evidence { node: "n1".into(), measured: "m".into() };
         fault.healed.iter_mut().for_each(|heal| heal.evidence = vec![proof.clone()]);
     }
@@ -272,7 +278,8 @@ fn heal_after_the_service_is_back_cuts_nothing_short() {
             .filter(|o| (second(3)..second(4)).contains(&o.invoked));
         down.for_each(|operation| operation.outcome = Outcome::Fail("down".into()));
         let fault = &mut run.record.faults[0];
-        (fault.healed, fault.planned_for) = (None, Duration::from_secs(30));
+        fault.healed = None;
+        fault.planned_for = Duration::from_secs(30);
         run.record.operations.retain(|operation| operation.invoked < second(healed_at));
         let checks = [RunCheck::Record(ScopedCheck::new(spec, Scope::All, None))];
         crate::judgement::early_end::loss_by_heal(

@@ -36,7 +36,8 @@ pub(crate) fn cut_short(
     length: Duration,
     loss: &str,
 ) -> String {
-    let (length, planned) = (length.as_secs_f64(), Span(fault.planned_for));
+    let length = length.as_secs_f64();
+    let planned = Span(fault.planned_for);
     format!(
         "{}: healed {}, after {length:.1} s of the planned {planned}; {loss}",
         fault.what,
@@ -45,7 +46,9 @@ pub(crate) fn cut_short(
 }
 
 pub(crate) fn expired(fault: &FaultSpan, action: &Action) -> String {
-    let (what, limit, at) = (&fault.what, Span(fault.planned_for), action.at);
+    let what = &fault.what;
+    let limit = Span(fault.planned_for);
+    let at = action.at;
     format!(
         "{what}: ended at its limit of {limit}, but the tests relied on it until {at}; raise `for` \
          or `max_hold`"
@@ -57,7 +60,8 @@ pub(crate) fn held(fault: &FaultSpan, time: Duration) -> String {
 }
 
 pub(crate) fn separated(fault: &FaultSpan, other: &FaultSpan, action: &Action) -> String {
-    let (what, other) = (&fault.what, other.number());
+    let what = &fault.what;
+    let other = other.number();
     let verb = if action.by.is_some() { "started" } else { "healed" };
     format!("{what}: {verb} {}, so it did not overlap fault {other} as planned", by(action))
 }

@@ -13,10 +13,13 @@ use firedrill_record::history::{DelaySource, Outcome};
 
 /// The runner stalls, and the operations that are due in `errors` fail. Times are in milliseconds.
 fn stalled(stall: Range<f64>, errors: Range<f64>) -> Run {
-    let (mut record, from, to) = (passing_record(), ms(stall.start), ms(stall.end));
+    let mut record = passing_record();
+    let from = ms(stall.start);
+    let to = ms(stall.end);
     for operation in &mut record.operations {
         if (from..to).contains(&operation.intended) {
-            (operation.invoked, operation.returned) = (to, Some(ms(stall.end + 2.0)));
+            operation.invoked = to;
+            operation.returned = Some(ms(stall.end + 2.0));
         }
         if (ms(errors.start)..ms(errors.end)).contains(&operation.intended) {
             operation.outcome = Outcome::Fail("status 429".into());
@@ -33,7 +36,8 @@ fn code(run: &Run, check: &str) -> Code {
 
 #[test]
 fn only_a_long_stall_between_successes_can_hide_slower_answers() {
-    let (short, long) = (stalled(7000.0..7700.0, 0.0..0.0), stalled(7000.0..8500.0, 0.0..0.0));
+    let short = stalled(7000.0..7700.0, 0.0..0.0);
+    let long = stalled(7000.0..8500.0, 0.0..0.0);
     for check in [r#"{"latency": {"max": "2s"}}"#, r#"{"availability": {"at_least": "100%"}}"#] {
         assert_eq!([code(&short, check), code(&long, check)], [Code::Ok, Code::RunnerBusy]);
     }
@@ -66,7 +70,8 @@ fn data_needs_witnesses_for_most_of_each_fault() {
         run.record.faults = vec![kill(0, ms(3000.0), ms(healed))];
         code(&run, r#""linearizable""#)
     };
-    let (passes, is_open) = (Code::Ok, Code::RunnerBusy);
+    let passes = Code::Ok;
+    let is_open = Code::RunnerBusy;
     assert_eq!([code(500.0..2000.0, 5000.0), code(6000.0..9000.0, 5000.0)], [passes; 2]);
     assert_eq!([code(3500.0..4300.0, 6000.0), code(3500.0..4300.0, 5000.0)], [passes, is_open]);
     assert_eq!(code(3500.0..4800.0, 6000.0), is_open);
@@ -92,10 +97,8 @@ fn errors_fail_unless_the_burst_after_a_stall_can_have_caused_them() {
 
 #[test]
 fn late_heal_prevents_a_verdict_unless_the_stall_is_tolerated() {
-    let (mut run, check) = (
-        stalled(4400.0..5000.0, 3000.0..5600.0),
-        r#"{"recovery": {"within": "1s", "from": "heal"}}"#,
-    );
+    let mut run = stalled(4400.0..5000.0, 3000.0..5600.0);
+    let check = r#"{"recovery": {"within": "1s", "from": "heal"}}"#;
     run.record.faults[0].planned_for = Duration::from_millis(1400);
     assert_eq!(code(&run, check), Code::RunnerBusy);
     run.tolerated_stall = Duration::from_secs(1);

@@ -61,7 +61,8 @@ pub fn stalls(all: &Intervals) -> String {
 }
 
 fn times(all: &Intervals) -> String {
-    let (seconds, first) = (all.total().as_secs_f64(), all.iter().next().unwrap_or_default().start);
+    let seconds = all.total().as_secs_f64();
+    let first = all.iter().next().unwrap_or_default().start;
     match all.iter().count() {
         1 => format!("for {seconds:.1} s at {first}"),
         count => format!("{count} times since {first}, for {seconds:.1} s in all"),

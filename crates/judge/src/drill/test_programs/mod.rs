@@ -184,7 +184,9 @@ pub(crate) mod tests {
     pub(crate) fn all() -> Vec<Finding> {
         let finding = |outcome| {
             let mut program = TestProgram::default();
-            (program.outcome, program.to, program.expects_faults) = (outcome, ms(2e3), true);
+            program.outcome = outcome;
+            program.to = ms(2e3);
+            program.expects_faults = true;
             let mut run = Run::from(record("requests"));
             run.tests.push(program);
             missing_fault(&run).unwrap_or_else(|| cases(&run).remove(0).finding)

@@ -119,7 +119,8 @@ fn lost_by_client(load: &Load) -> Option<[usize; 2]> {
 fn dropped(load: &Load) -> Option<[usize; 2]> {
     let saturation = Saturation::from_record(load.record);
     let dropped = load.points.iter().filter(|p| p.is_dropped() && saturation.at(p.at()).is_some());
-    let (dropped, all) = (dropped.count(), load.points.len());
+    let dropped = dropped.count();
+    let all = load.points.len();
     (dropped * 5 > all && dropped >= MIN_OPERATIONS).then_some([dropped, all])
 }
 
@@ -127,14 +128,17 @@ fn dropped(load: &Load) -> Option<[usize; 2]> {
 fn store_failures(load: &Load) -> Option<[usize; 2]> {
     let is_baseline =
         load.record.faults.is_empty() && load.record.header.workload.client == "store";
-    let (ok, all) = (load.answers().len(), load.points.len());
+    let ok = load.answers().len();
+    let all = load.points.len();
     (is_baseline && (ok as f64) < MIN_STORE_SUCCESS * all as f64).then_some([ok, all])
 }
 
 /// Returns the number of operations that started late, and of all, if more than a fifth are late. The first operation
 /// of each client is not counted: it waits for the client to start.
 fn late(load: &Load) -> Option<[usize; 2]> {
-    let (mut seen, mut all, mut late) = (HashSet::new(), 0usize, 0usize);
+    let mut seen = HashSet::new();
+    let mut all = 0usize;
+    let mut late = 0usize;
     for point in &load.points {
         let Point::Started(operation) = point else { continue };
         if seen.insert(operation.process) {
@@ -180,11 +184,13 @@ pub fn work(analysis: &Analysis) -> Finding {
     let Some(load) = &analysis.load else {
         return Finding::new(Code::NoOperations, text::NO_OPERATION);
     };
-    let (ok, overload) = (load.answers().len(), overload(load));
+    let ok = load.answers().len();
+    let overload = overload(load);
     if ok == 0 && overload.is_none() {
         return Finding::new(Code::NoSuccess, text::no_success(load.points.len()));
     }
-    let (mut phases, delays) = (vec![], ClientDelays::from_record(record));
+    let mut phases = vec![];
+    let delays = ClientDelays::from_record(record);
     let mut count = |phase, from: Time, to: Time| {
         let points = load.between(from, to);
         let ok = points.iter().filter(|p| p.is_ok()).count();
@@ -241,6 +247,7 @@ fn unsent_peak(load: &Load, analysis: &Analysis) -> Option<String> {
     let at_peak = load.points.iter().filter(|point| {
         curve.at(point.due()) >= PEAK_SHARE * peak && phases.phase(point.at()) != When::Faulted
     });
-    let (planned, sent) = (at_peak.clone().count(), at_peak.filter(|p| !p.is_dropped()).count());
+    let planned = at_peak.clone().count();
+    let sent = at_peak.filter(|p| !p.is_dropped()).count();
     ((sent as f64) < PEAK_SHARE * planned as f64).then(|| text::unsent_peak([sent, planned]))
 }

@@ -21,7 +21,8 @@ pub const NO_CONDITION: &str = "not required: `steady_state` lists no `probes`";
 
 /// Describes the steady state.
 pub fn steady(steady: &Steady) -> String {
-    let (success, rate) = (steady.success.rounded(), steady.rate);
+    let success = steady.success.rounded();
+    let rate = steady.rate;
     let prefix = if steady.held { "" } else { "the steady state did not hold: " };
     let time = format!("from {} to {}", steady.from, steady.to);
     format!("{prefix}{success} of the operations succeeded, {rate:.1} returned a second, {time}")
@@ -104,7 +105,9 @@ pub fn overload(overload: &Overload) -> String {
 /// Says that a phase has too few operations.
 pub fn not_enough(work: &PhaseCounts) -> String {
     let done = if matches!(work.phase, Phase::During(_)) { "were invoked" } else { "succeeded" };
-    let (phase, n, offered) = (phase(&work.phase), work.relevant_count(), work.offered);
+    let phase = phase(&work.phase);
+    let n = work.relevant_count();
+    let offered = work.offered;
     format!("not enough work: {phase}: {n} operations {done}, about {offered} were offered")
 }
 

@@ -22,7 +22,8 @@ const PERIODS_MAX: u32 = 200;
 const EXPECTED_MIN: f64 = 10.0;
 
 fn periods<'a>(facts: &Facts, baseline: &Baseline, window: Window<'a>) -> Vec<Period<'a>> {
-    let (fault, start) = (window.fault, window.injected.issued);
+    let fault = window.fault;
+    let start = window.injected.issued;
     let heal = fault.healed.as_ref().map_or(facts.ended, |heal| heal.issued).min(facts.ended);
     let end = next_injection(facts.load.record, heal).unwrap_or(facts.ended).max(heal);
     let succeeded = facts

@@ -39,7 +39,8 @@ pub(super) struct Baseline {
 }
 
 fn first_calls(facts: &Facts) -> Vec<Time> {
-    let (mut seen, mut all) = (HashSet::new(), vec![]);
+    let mut seen = HashSet::new();
+    let mut all = vec![];
     for call in facts.between(facts.load.started_at, facts.ended) {
         match &call.values[..] {
             [value] if seen.insert(value) => all.push(call.at),
@@ -55,8 +56,8 @@ fn first_calls(facts: &Facts) -> Vec<Time> {
 /// The least time from an operation to its call. Without values, only the start of the load shows it.
 fn delay(facts: &Facts, all: &[&Operation]) -> Duration {
     let starts = all.iter().filter_map(|one| Some((value_of(&one.call)?, one.invoked)));
-    let (starts, calls) =
-        (HashMap::<_, _>::from_iter(starts), facts.between(facts.load.started_at, facts.ended));
+    let starts = HashMap::<_, _>::from_iter(starts);
+    let calls = facts.between(facts.load.started_at, facts.ended);
     let delays = calls.iter().flat_map(|call| {
         call.values.iter().filter_map(|value| Some(call.at.since(*starts.get(value)?)))
     });
@@ -74,10 +75,8 @@ impl Baseline {
         let (from, to) = (facts.load.started_at, facts.load.first_fault);
         let all = Vec::from_iter(facts.load.points.iter().filter_map(Point::operation));
         let delay = delay(facts, &all);
-        let (steady, calls) = (
-            &all[..all.partition_point(|operation| operation.invoked + delay < to)],
-            facts.between(from + delay, to),
-        );
+        let steady = &all[..all.partition_point(|operation| operation.invoked + delay < to)];
+        let calls = facts.between(from + delay, to);
         let kind = |operation: &Operation| facts.run.operation_name(&operation.call);
         let kinds =
             Vec::from_iter(BTreeSet::from_iter(steady.iter().map(|operation| kind(operation))));
@@ -124,7 +123,8 @@ impl Baseline {
             times.windows(2).map(|pair| pair[1].since(pair[0])).max().filter(|_| sample.is_some());
         let waiting =
             bits.iter().filter(|(at, _)| *at + pause.unwrap_or_default() >= to).count() as f64;
-        let (waiting_share, first_calls) = (waiting / steady.len() as f64, first_calls(facts));
+        let waiting_share = waiting / steady.len() as f64;
+        let first_calls = first_calls(facts);
         let baseline = Baseline { causes, factor, sample, waiting_share, waiting, first_calls };
         (!calls.is_empty() && waiting_share < 1.0).then_some(baseline)
     }

@@ -37,7 +37,8 @@ impl<'a> CallFault<'a> {
 pub(crate) fn cases(run: &Run) -> Vec<Case> {
     let all = CallFault::all(run);
     let case = |one: &CallFault| {
-        let (fault, count) = (one.window.fault, one.matched().count());
+        let fault = one.window.fault;
+        let count = one.matched().count();
         let is_like = |other: &&CallFault| {
             other.rule == one.rule
                 && fault.is_planned()

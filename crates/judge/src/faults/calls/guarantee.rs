@@ -15,7 +15,8 @@ use firedrill_record::history::{Operation, Stage, Time};
 
 /// A dependency ignores a call whose key it has accepted before, whatever its values are.
 fn writes<'a>(facts: &Facts<'a>) -> Vec<Write<'a>> {
-    let (mut keys, mut calls) = (HashSet::new(), HashMap::<&Value, Vec<_>>::new());
+    let mut keys = HashSet::new();
+    let mut calls = HashMap::<&Value, Vec<_>>::new();
     for call in facts.calls.iter().filter(|call| call.acceptance != Acceptance::No) {
         let key = call.key.filter(|_| facts.check.idempotency_key.is_some());
         if key.is_none_or(|key| !keys.contains(&key)) {
@@ -36,7 +37,8 @@ fn writes<'a>(facts: &Facts<'a>) -> Vec<Write<'a>> {
 
 /// When the call for an acknowledged write is due. A fault during the wait starts it again at its heal.
 fn deadline(facts: &Facts, acknowledged: Time) -> Time {
-    let (record, within) = (&facts.run.record, facts.check.within());
+    let record = &facts.run.record;
+    let within = facts.check.within();
     let start = last_active(record, acknowledged)
         .map_or(acknowledged, |window| window.end().min(facts.ended));
     let extend =
@@ -49,14 +51,13 @@ fn deadline(facts: &Facts, acknowledged: Time) -> Time {
 
 /// The acknowledged writes that certainly lack their call, and why another one may.
 fn losses<'a, 'w>(facts: &Facts, writes: &'w [Write<'a>]) -> (Vec<&'w Write<'a>>, Option<Doubt>) {
-    let (mut lost, mut first_doubt) = (vec![], None);
+    let mut lost = vec![];
+    let mut first_doubt = None;
     // Each connection that firedrill has reset to see its calls can cost one.
     let mut excused = facts.run.calls.resets(&facts.check.to, Time::ZERO, facts.load.started_at);
     for write in writes.iter().filter(|write| write.operation.outcome.is_ok()) {
-        let (from, due) = (
-            write.operation.invoked,
-            deadline(facts, write.operation.returned.unwrap_or(facts.ended)),
-        );
+        let from = write.operation.invoked;
+        let due = deadline(facts, write.operation.returned.unwrap_or(facts.ended));
         if write.accepted().any(|call| call.at <= due) {
             continue;
         } else if from < facts.load.first_fault && excused > 0 {
@@ -143,12 +144,14 @@ pub(super) fn judge(facts: &Facts, guarantee: DeliveryGuarantee) -> Measurement 
             text::no_values(&facts.check.to, facts.calls.len()),
         );
     }
-    let (writes, record) = (writes(facts), &facts.run.record);
+    let writes = writes(facts);
+    let record = &facts.run.record;
     let acknowledged = writes.iter().filter(|write| write.operation.outcome.is_ok()).count();
     let (mut lost, mut doubt) = losses(facts, &writes);
     let mut repeated = Vec::from_iter(writes.iter().filter(|write| write.accepted().count() > 1));
     // A call with another content is a repetition only if the caller had a reason for one.
-    let (has_several, candidates) = (facts.can_have_several_calls(), repeated.len());
+    let has_several = facts.can_have_several_calls();
+    let candidates = repeated.len();
     repeated.retain(|write| {
         let contents = HashSet::<_>::from_iter(write.accepted().map(|call| call.hash));
         contents.len() < write.accepted().count()
@@ -170,8 +173,8 @@ pub(super) fn judge(facts: &Facts, guarantee: DeliveryGuarantee) -> Measurement 
     }
     let doubt = is_open.then(|| (Code::CallsUnreadable, text::SEVERAL_CALLS.into())).or(doubt);
     let code = if lost.is_empty() { Code::DuplicateCall } else { Code::LostCall };
-    let (violations, doubt) =
-        ([lost, repeated].concat(), doubt.or_else(|| missing_witness(facts, acknowledged)));
+    let violations = [lost, repeated].concat();
+    let doubt = doubt.or_else(|| missing_witness(facts, acknowledged));
     let shown = || violations.iter().take(text::EXAMPLES_MAX);
     let fault = shown().find_map(|write| {
         describe::overlapping(

@@ -20,8 +20,11 @@ fn run(attempts: &[Attempt], change: impl Fn(&mut DependencyCall, f64)) -> Run {
         add(&mut run.record, 0, write, ms(at), ms(at + 1.0), done());
         for (delay, status) in if (50..60).contains(&element) { attempts } else { &[(0.0, 200)] } {
             let mut call = DependencyCall::default();
-            (call.to, call.at, call.ended) = ("push".into(), ms(at + delay), ms(at + delay));
-            (call.values, call.marks) = (vec![vec![0, element.into()]], 1);
+            call.to = "push".into();
+            call.at = ms(at + delay);
+            call.ended = ms(at + delay);
+            call.values = vec![vec![0, element.into()]];
+            call.marks = 1;
             call.answer = if *status == 0 { Answer::None } else { Answer::Status(*status) };
             call.acceptance = if *status < 300 { Acceptance::Yes } else { Acceptance::No };
             call.retry_after = (*status == 429).then_some(SECOND);
@@ -43,7 +46,8 @@ fn judge(fields: &str, run: &Run) -> Finding {
 }
 
 pub(crate) fn all() -> Vec<Finding> {
-    let (once, waits) = (r#""guarantee": "exactly-once""#, r#""retry_after": true"#);
+    let once = r#""guarantee": "exactly-once""#;
+    let waits = r#""retry_after": true"#;
     let plain = |attempts: &[Attempt]| run(attempts, |_, _| ());
     let retried = [(0.0, 429), (1e3, 200)];
     let mut unseen = plain(&[]);
@@ -55,8 +59,8 @@ pub(crate) fn all() -> Vec<Finding> {
     let flushed = |has_values: bool| {
         run(&[(0.0, 200)], |call, _| {
             call.at = ms((call.at.as_secs_f64() / 2.8).floor() * 2_800.0 + 2_750.0);
-            (call.ended, call.values) =
-                (call.at, if has_values { call.values.clone() } else { vec![] });
+            call.ended = call.at;
+            call.values = if has_values { call.values.clone() } else { vec![] };
         })
     };
     let mut mentioned = plain(&retried);
@@ -116,13 +120,15 @@ fn each_caller_has_its_verdict() {
 
 #[test]
 fn stall_before_a_fault_prevents_a_pass_unless_it_is_tolerated() {
-    let (mut run, once) = (run(&[(0.0, 200)], |_, _| ()), r#""guarantee": "exactly-once""#);
+    let mut run = run(&[(0.0, 200)], |_, _| ());
+    let once = r#""guarantee": "exactly-once""#;
     assert_eq!(judge(once, &run).code, Code::Ok);
     let resumed = run.record.faults[0].injected.as_ref().unwrap().issued;
     let stopped = resumed - Duration::from_millis(600);
     for late in run.record.operations.iter_mut().filter(|o| (stopped..resumed).contains(&o.invoked))
     {
-        (late.invoked, late.returned) = (resumed, Some(resumed + Duration::from_millis(1)));
+        late.invoked = resumed;
+        late.returned = Some(resumed + Duration::from_millis(1));
     }
     for (tolerated, code) in [(0, Code::RunnerBusy), (500, Code::RunnerBusy), (600, Code::Ok)] {
         run.tolerated_stall = Duration::from_millis(tolerated);
@@ -153,7 +159,8 @@ fn connections_count_where_there_is_no_http() {
     assert!(judge(factor, &run).summary.contains("or give a rate"));
     // Without a pool, each operation opens a connection.
     for operation in &run.record.operations {
-        let (to, at) = ("push".into(), operation.invoked);
+        let to = "push".into();
+        let at = operation.invoked;
         run.calls.facts.push(("n1".into(), CallFact::Connection { to, at, has_data: true }));
     }
     assert_eq!(judge(factor, &run).code, Code::TooManyCalls);

@@ -211,7 +211,8 @@ pub fn guarantee(
         Some(DeliveryGuarantee::AtMostOnce) => repeated.is_empty(),
         _ => false,
     };
-    let (within, writes) = (Span(facts.check.within()), count(acknowledged, "acknowledged write"));
+    let within = Span(facts.check.within());
+    let writes = count(acknowledged, "acknowledged write");
     let late = lost.iter().filter(|write| write.accepted().next().is_some()).count();
     let late = if late > 0 { format!(" ({late} came later)") } else { String::new() };
     let mut accepted = facts.calls.iter().filter(|call| call.acceptance == Acceptance::Yes);

@@ -28,11 +28,13 @@ enum Identity<'a> {
 
 /// `uses_values`: whether a value identifies a call.
 fn retries<'a>(facts: &Facts<'a>, uses_values: bool) -> Vec<Retry<'a>> {
-    let (mut seen, mut recurring) = (BTreeSet::new(), BTreeSet::new());
+    let mut seen = BTreeSet::new();
+    let mut recurring = BTreeSet::new();
     for call in facts.calls.iter().filter(|call| call.answer.is_success()) {
         recurring.extend((!seen.insert(call.hash)).then_some(call.hash));
     }
-    let (mut waiting, mut all) = (HashMap::<Identity, &DependencyCall>::new(), vec![]);
+    let mut waiting = HashMap::<Identity, &DependencyCall>::new();
+    let mut all = vec![];
     for call in facts.calls.iter().copied() {
         let is_unique = recurring.len() <= RECURRING_MAX && !recurring.contains(&call.hash);
         let content = is_unique.then_some(Identity::Content(call.hash));
@@ -80,7 +82,8 @@ pub(super) fn judge(facts: &Facts) -> Measurement {
     let mut doubt = facts.doubt(first.at, facts.ended);
     if retries.is_empty() && told.iter().any(|call| !uses_values || call.values.is_empty()) {
         let (from, to) = (first.ended, end_of_wait(first));
-        let (baseline, calls) = (Baseline::of(facts), facts.between(from, to).len());
+        let baseline = Baseline::of(facts);
+        let calls = facts.between(from, to).len();
         let expected = baseline.as_ref().map(|baseline| baseline.expected(from, to));
         if let Some(expected) = expected.filter(|expected| calls as f64 > expected.high + 1.0) {
             return Measurement::new(

@@ -105,7 +105,8 @@ impl<'a> Deploy<'a> {
     /// The first failure. `counts_deaths`: no check of the scenario judges the deaths of nodes.
     fn failure(&self, counts_deaths: bool) -> Option<Failure<'a>> {
         let of_steps = self.steps.iter().filter_map(|step| {
-            let (is_rollback, time) = (step.is_rollback, [step.from, step.to]);
+            let is_rollback = step.is_rollback;
+            let time = [step.from, step.to];
             let summary = match &step.fact {
                 DeployFact::Migration { name, error } => text::migration(name, error.as_ref()?),
                 DeployFact::NotReady { node, cause } => text::not_ready(node, is_rollback, cause),
@@ -195,7 +196,8 @@ fn until(run: &Run, step: &DeployStep) -> Time {
 /// One case for each deploy.
 pub(crate) fn cases(run: &Run, has_checks: bool, has_deaths_check: bool) -> Vec<Case> {
     let case = |deploy: Deploy| {
-        let (fault, phases) = (deploy.fault, phases(&deploy));
+        let fault = deploy.fault;
+        let phases = phases(&deploy);
         let mut finding = deploy.judge(has_checks, !has_deaths_check).during(Some(fault));
         for phase in &phases {
             let figures = [

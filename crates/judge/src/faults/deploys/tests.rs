@@ -14,7 +14,8 @@ fn replaced(node: &str, is_same: bool) -> DeployFact {
 fn run(server: fn(usize) -> &'static str) -> Run {
     let mut record = record("set");
     for index in 0..100 {
-        let (at, call) = (100.0 * index as f64, Call::Insert { key: 0, element: index as i64 });
+        let at = 100.0 * index as f64;
+        let call = Call::Insert { key: 0, element: index as i64 };
         add(
             &mut record,
             0,
@@ -63,7 +64,8 @@ fn with_step(index: usize, fact: DeployFact) -> Run {
 }
 
 fn with_death(at: f64) -> Run {
-    let (mut run, kind) = (balanced(), NodeEventKind::Died("exit code 1".into()));
+    let mut run = balanced();
+    let kind = NodeEventKind::Died("exit code 1".into());
     run.record.nodes.push(NodeEvent { at: ms(at), node: "n1".into(), kind });
     run
 }
@@ -165,7 +167,8 @@ fn pod_that_others_delete_is_no_failure_but_one_that_is_not_ready_is() {
 
 #[test]
 fn version_that_accepts_no_subscriber_is_not_tested_by_publishers() {
-    let (mut run, mut all) = (balanced(), Subscriptions::default());
+    let mut run = balanced();
+    let mut all = Subscriptions::default();
     all.add(Entry::Subscribers { keys: 1, each: 1 });
     let subscribed = |at| (ms(at), SubscriberEvent::Subscribed { node: Some("n1".into()) });
     for (times, code) in [([0.0, 7e3, 8e3], Code::VersionUnused), ([0.0, 3e3, 8e3], Code::Ok)] {

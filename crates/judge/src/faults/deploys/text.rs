@@ -65,7 +65,8 @@ pub fn unused(requirement: Requirement, failed: &[&Operation]) -> String {
             requirement,
             Requirement::RolledBack | Requirement::Node { is_rollback: true, .. }
         );
-        let (version, all) = (version(is_rollback), count(failed.len(), "request"));
+        let version = version(is_rollback);
+        let all = count(failed.len(), "request");
         let why = why.strip_prefix(&format!("{node}: ")).unwrap_or(why);
         return format!("{version} served none of its {all}; the last error, at {node}: {why}");
     }
@@ -146,7 +147,8 @@ pub fn overlap(deploy: &Deploy) -> String {
 pub fn phase(Phase { name, from, to, operations, errors, latency_ms }: &Phase) -> String {
     let latency =
         latency_ms.map(|[p50, p99]| format!(", p50 {}, p99 {}", millis(p50), millis(p99)));
-    let (length, errors) = (span(to.since(*from)), count(*errors, "error"));
+    let length = span(to.since(*from));
+    let errors = count(*errors, "error");
     format!(
         "phase {name}, {length}: {errors} in {}{}",
         count(*operations, "operation"),
@@ -165,8 +167,8 @@ pub fn log(step: &DeployStep) -> Vec<String> {
 
 /// Describes a step, and says whether it has failed. `None`: it is only a wait.
 pub fn describe_step(step: &DeployStep) -> Option<(String, bool)> {
-    let (took, verb) =
-        (span(step.to.since(step.from)), if step.is_rollback { "rolled back" } else { "replaced" });
+    let took = span(step.to.since(step.from));
+    let verb = if step.is_rollback { "rolled back" } else { "replaced" };
     Some(match &step.fact {
         DeployFact::Migration { name, error: None } => {
             (format!("step `{name}` took {took}"), false)

@@ -72,7 +72,8 @@ fn term<'a>(run: &Run, step: &'a DeployStep) -> Option<Term<'a>> {
 }
 
 fn uses<'a>(deploy: &Deploy<'a>) -> Vec<(Requirement<'a>, Use)> {
-    let (run, rollout) = (deploy.run, deploy.replacements(false));
+    let run = deploy.run;
+    let rollout = deploy.replacements(false);
     let old = Vec::from_iter(
         rollout.clone().filter_map(|step| Some((step.node()?, Time::ZERO..step.from))),
     );
@@ -89,7 +90,8 @@ fn uses<'a>(deploy: &Deploy<'a>) -> Vec<(Requirement<'a>, Use)> {
             .unwrap_or(Use::None)
     };
     let always = Time::ZERO..Time(u64::MAX);
-    let (was_used, is_used) = (within(&old, &always), within(&new, &always));
+    let was_used = within(&old, &always);
+    let is_used = within(&new, &always);
     // A standby may have had no traffic before, and the peers of a canary run the old version, too.
     let needs_old = old.len() > 1 || is_used == Use::None;
     let mut all = Vec::from_iter(needs_old.then_some((Requirement::Old, was_used)));
@@ -126,7 +128,8 @@ fn has_subscription(run: &Run, terms: &[Term]) -> bool {
 /// If all nodes shared the load, each must do so again: a load balancer hides a node whose health check fails. On
 /// Kubernetes, the cluster reports that, and a Service does not move connections to a new pod.
 fn last_uses<'a>(deploy: &Deploy<'a>) -> Vec<(Requirement<'a>, Use)> {
-    let (run, start) = (deploy.run, deploy.steps.first().map_or(Time::ZERO, |step| step.from));
+    let run = deploy.run;
+    let start = deploy.steps.first().map_or(Time::ZERO, |step| step.from);
     let was_used = |node| use_of(run, &(node, start - LAST_PART..start)) == Use::Some;
     if is_orchestrated(&run.record.header.target, &deploy.fault.nodes)
         || !deploy.fault.nodes.iter().all(was_used)

@@ -47,8 +47,12 @@ pub(crate) fn cases(run: &Run, checks_data: bool) -> Vec<Case> {
 
 /// `None`: the fault did not get far enough, which its other cases say.
 fn judge(run: &Run, facts: &Facts, checks_data: bool) -> Option<Finding> {
-    let (mut lost, mut syncs, mut damaged) = (None::<Vec<_>>, None, vec![]);
-    let (mut has_written, mut elsewhere, mut down) = (false, None, None);
+    let mut lost = None::<Vec<_>>;
+    let mut syncs = None;
+    let mut damaged = vec![];
+    let mut has_written = false;
+    let mut elsewhere = None;
+    let mut down = None;
     for (node, fact) in facts {
         match fact {
             DiskFact::Usage { has_written: here, elsewhere: files } => {
@@ -101,7 +105,8 @@ fn judge(run: &Run, facts: &Facts, checks_data: bool) -> Option<Finding> {
 
 /// Finds data that only errors answered at the end, while the same node or system answered other operations.
 fn unreadable(run: &Run, fault: &FaultSpan) -> Option<Finding> {
-    let (record, healed) = (&run.record, fault.healed.as_ref()?.effective);
+    let record = &run.record;
+    let healed = fault.healed.as_ref()?.effective;
     record.end.as_ref().filter(|end| end.aborted.is_none())?;
     let later = || record.operations.iter().filter(|operation| operation.invoked > healed);
     let is_at_victim =

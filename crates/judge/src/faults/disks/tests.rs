@@ -20,11 +20,13 @@ fn run(facts: &[DiskFact]) -> Run {
 }
 
 fn read(run: &mut Run, stage: Stage, elements: &[i64]) {
-    let (reply, at) = (Outcome::Ok(Reply::Values(elements.into())), run.record.operations.len());
+    let reply = Outcome::Ok(Reply::Values(elements.into()));
+    let at = run.record.operations.len();
     let from = 11e3 + 10.0 * at as f64;
     add(&mut run.record, 1, Call::Elements { key: 0 }, ms(from), ms(from + 1.0), reply);
     let read = &mut run.record.operations[at];
-    (read.stage, read.node) = (stage, (stage == Stage::Replica).then(|| "n1".into()));
+    read.stage = stage;
+    read.node = (stage == Stage::Replica).then(|| "n1".into());
 }
 
 fn damaged() -> DiskFact {

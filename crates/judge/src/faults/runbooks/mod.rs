@@ -47,8 +47,8 @@ fn primaries_case(primaries: &Primaries) -> Case {
     } else {
         Code::MemberStateUnknown
     };
-    let (name, finding) =
-        (text::primaries_case(primaries), Finding::new(code, describe_primaries(primaries)));
+    let name = text::primaries_case(primaries);
+    let finding = Finding::new(code, describe_primaries(primaries));
     Case { name, kind: CaseKind::Drill, line: None, finding, seconds: 0.0 }
 }
 
@@ -59,7 +59,8 @@ pub(crate) fn through_failbacks(run: &Run) -> Option<Run> {
     let mut run = run.clone();
     for fault in &mut run.record.faults {
         if let Some((heal, end)) = fault.healed.as_mut().zip(run.runbooks.failback_end(fault.id)) {
-            (heal.effective, heal.measured) = (end, end);
+            heal.effective = end;
+            heal.measured = end;
         }
     }
     Some(run)

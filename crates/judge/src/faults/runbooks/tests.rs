@@ -35,7 +35,9 @@ fn judge(run: &Run, check: &str) -> Finding {
 
 fn step(phase: Phase, state: StepState, [from, to]: [f64; 2]) -> StepRecord {
     let mut step = StepRecord::new(0, phase, 1, "rejoin".into());
-    (step.state, step.from, step.to) = (state, Some(ms(from)), Some(ms(to)));
+    step.state = state;
+    step.from = Some(ms(from));
+    step.to = Some(ms(to));
     step
 }
 

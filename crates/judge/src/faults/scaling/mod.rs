@@ -164,7 +164,8 @@ impl Course<'_> {
     /// When the grown group was too small again at the peak of the load: for longer than `within`, or because it shrank
     /// for the rest of a peak.
     fn relapse(&self, curve: Option<&RateCurve>) -> Option<(Time, Time)> {
-        let (grown_at, Demand { from, until, is_of_rate }) = (self.grown()?.at, self.demand);
+        let grown_at = self.grown()?.at;
+        let Demand { from, until, is_of_rate } = self.demand;
         let curve = curve.filter(|_| is_of_rate);
         let corners = curve.into_iter().flat_map(RateCurve::corners).filter(|(at, _)| *at >= from);
         let peak = corners.map(|(_, rate)| rate).fold(0.0, f64::max);
@@ -224,7 +225,8 @@ impl Course<'_> {
     }
 
     fn judge_growth(&self) -> Measurement {
-        let (from, within) = (self.demand.from, self.check.within);
+        let from = self.demand.from;
+        let within = self.check.within;
         let evaluation = self.evaluate(self.grown(), from, within, Code::NotScaled);
         // Once the autoscaler has asked for enough nodes, only the platform can hold them back.
         let decided = self.first(GroupSize::decided).filter(|sample| sample.at <= from + within.0);

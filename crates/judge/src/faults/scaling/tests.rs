@@ -28,8 +28,10 @@ fn run(changes: &[(u64, [u32; 3])], end: u64) -> Run {
         let [desired, scheduled, ready] =
             changes.iter().rfind(|(from, _)| *from <= second).map_or([2; 3], |change| change.1);
         let mut size = GroupSize::default();
-        (size.desired, size.created) = (Some(desired), desired.max(ready));
-        (size.scheduled, size.ready) = (scheduled, ready);
+        size.desired = Some(desired);
+        size.created = desired.max(ready);
+        size.scheduled = scheduled;
+        size.ready = ready;
         SizeSample::new("web".into(), at(second - 1), at(second), size)
     }));
     run

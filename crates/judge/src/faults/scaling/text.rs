@@ -66,9 +66,11 @@ fn reason(code: Code, found: Option<&(Obstacle, String)>) -> String {
 }
 
 pub fn growth(course: &Course, code: Code, found: Option<&(Obstacle, String)>) -> String {
-    let (check, from) = (course.check, course.demand.from);
-    let (group, start, ScalingCheck { at_least, within, .. }) =
-        (group(check), start(course), check);
+    let check = course.check;
+    let from = course.demand.from;
+    let group = group(check);
+    let start = start(course);
+    let ScalingCheck { at_least, within, .. } = check;
     let reason = reason(code, found);
     match course.grown() {
         Some(grown) => {
@@ -78,8 +80,8 @@ pub fn growth(course: &Course, code: Code, found: Option<&(Obstacle, String)>) -
             )
         }
         None => {
-            let (peak, time) =
-                (count(course.peak() as usize, "ready node"), length(course.end().since(from)));
+            let peak = count(course.peak() as usize, "ready node");
+            let time = length(course.end().since(from));
             format!(
                 "{group} had at most {peak} in the {time} after {start}, required {at_least} \
                  within {within}{reason}"
@@ -95,7 +97,8 @@ pub fn steps(course: &Course, times: [Option<Time>; 3]) -> String {
         Some(_) => format!("the autoscaler asked for {at_least} nodes"),
         None => format!("{at_least} nodes existed"),
     };
-    let (mut before, mut parts) = (course.demand.from, vec![]);
+    let mut before = course.demand.from;
+    let mut parts = vec![];
     for (step, at) in
         [decision.as_str(), "they were scheduled", "they were ready"].into_iter().zip(times)
     {
@@ -122,7 +125,8 @@ pub fn shrinking(
     found: Option<&(Obstacle, String)>,
 ) -> String {
     let end = if course.demand.is_of_rate { "the rate returned" } else { "the last heal" };
-    let (before, reason) = (count(course.before.decided() as usize, "node"), reason(code, found));
+    let before = count(course.before.decided() as usize, "node");
+    let reason = reason(code, found);
     match course.shrunk() {
         Some(shrunk) if shrunk.at < until => {
             format!("back at {before} already {} before {end}", length(until.since(shrunk.at)))
@@ -139,7 +143,8 @@ pub fn shrinking(
 }
 
 pub fn course(course: &Course) -> String {
-    let (before, peak) = (course.before.ready, course.peak());
+    let before = course.before.ready;
+    let peak = course.peak();
     format!(
         "ready nodes: {before} before, at most {peak}; {}",
         count(course.reversals(), "reversal")

@@ -83,7 +83,8 @@ fn unsynced_writes_need_a_kill_and_a_check_of_data() {
     assert!(codes(&run(10, &["partition", "stop"]), &["set"]).is_empty());
     for (state, count) in [(NodeState::Down, 1), (NodeState::CutOff, 0)] {
         let mut run = run(10, &["datacenter-loss"]);
-        let (node, state) = ("n1".into(), Some(state));
+        let node = "n1".into();
+        let state = Some(state);
         run.changes.push(NodeChange::new(0, node, state, String::new()));
         assert_eq!(codes(&run, &["set"]).len(), count);
     }
@@ -91,7 +92,8 @@ fn unsynced_writes_need_a_kill_and_a_check_of_data() {
 
 #[test]
 fn restore_time_names_the_size_of_the_latest_backup() {
-    let (plain, check) = (run(10, &["disaster"]), ["recovery: {within: 1m}"]);
+    let plain = run(10, &["disaster"]);
+    let check = ["recovery: {within: 1m}"];
     assert!(entries(&plain, &check, Code::Ok)[0].summary.ends_with("of this drill"));
     let run = with_backups(plain, &[1, 52_000]);
     assert!(entries(&run, &check, Code::Ok)[0].summary.ends_with("wrote 52 kB"));

@@ -75,12 +75,14 @@ fn unmeasured(run: &Run, analysis: &Analysis) -> Option<String> {
 
 /// The nodes that had at most health checks whenever a fault stopped them, and those that served only before it.
 fn unused_nodes(run: &Run) -> Option<String> {
-    let (mut before, mut after) = (BTreeSet::new(), BTreeSet::from_iter(untested_nodes(run)));
+    let mut before = BTreeSet::new();
+    let mut after = BTreeSet::from_iter(untested_nodes(run));
     let mut used = BTreeSet::new();
     // Other clients follow a leader, so a node that returns as a follower gets no operation.
     let is_balanced = run.record.header.workload.client == "http";
     for window in Window::all(&run.record) {
-        let (issued, healed) = (window.injected.issued, window.end());
+        let issued = window.injected.issued;
+        let healed = window.end();
         let earlier = run.traffic.around(issued - RECENT, issued);
         let nodes = Vec::from_iter(stopped(run, window.fault).filter(|n| earlier.measures(n)));
         if nodes.is_empty() {

@@ -54,8 +54,8 @@ fn split(run: &Run) -> impl Iterator<Item = Run> {
 
 /// Judges a drill by one check. If it holds for each region, the worst one decides.
 pub(super) fn decide(check: &RunCheck, drill: Drill) -> Finding {
-    let (requirement, only) =
-        (check.requirement_and_line().0, check.as_record().and_then(|c| c.region.as_ref()));
+    let requirement = check.requirement_and_line().0;
+    let only = check.as_record().and_then(|c| c.region.as_ref());
     if !REGIONAL.contains(&check.name()) || drill.run.geography.regions.is_empty() && only.is_none()
     {
         return doubts::decide(requirement, drill);
@@ -116,7 +116,9 @@ pub struct Side {
 
 /// The sides of all partitions, if users have their own entries.
 pub fn sides(run: &Run) -> Vec<Side> {
-    let (record, regions, mut all) = (&run.record, &run.geography.regions, vec![]);
+    let record = &run.record;
+    let regions = &run.geography.regions;
+    let mut all = vec![];
     let name = |write: &Operation| match &write.node {
         Some(id) => Some(
             record
@@ -138,7 +140,8 @@ pub fn sides(run: &Run) -> Vec<Side> {
         {
             if write.returned.is_some_and(|at| at < time.end) {
                 let (writes, accepted) = counts.entry(name(write).unwrap_or_default()).or_default();
-                (*writes, *accepted) = (*writes + 1, *accepted + u64::from(write.outcome.is_ok()));
+                *writes = *writes + 1;
+                *accepted = *accepted + u64::from(write.outcome.is_ok());
             }
         }
         let fault = cut.fault.number();

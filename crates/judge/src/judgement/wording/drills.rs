@@ -279,7 +279,8 @@ fn probe_findings() -> Vec<Finding> {
     let check = |spec: spec::Probe, value: fn(f64) -> SampleValue| {
         let record = changed(|record| {
             for at in (0..100).map(|n| f64::from(n) * 100.0) {
-                let (probe, value) = ("errors".into(), value(at));
+                let probe = "errors".into();
+                let value = value(at);
                 let sample = Sample { probe, at: ms(at), returned: ms(at + 5.0), value };
                 record.samples.push(sample);
             }

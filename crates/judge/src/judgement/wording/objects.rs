@@ -332,7 +332,8 @@ fn ends() -> Vec<Finding> {
     let lost = |record: &Record| Spec::LostWrites(LostWrites { max: 0 }).build().check(record);
     let insert = |element| (1, Call::Insert { key: 0, element }, done());
     let end = |record: &mut Record, stage, node: Option<&str>, found: Vec<i64>| {
-        let (call, found) = (Call::Elements { key: 0 }, Outcome::Ok(Reply::Values(found)));
+        let call = Call::Elements { key: 0 };
+        let found = Outcome::Ok(Reply::Values(found));
         put(record, 9, stage, call, ms(900.0), Some(ms(901.0)), found);
         record.operations.last_mut().unwrap().node = node.map(Into::into);
     };

@@ -22,7 +22,8 @@ fn messages(run: &Run) -> Vec<Message> {
 
 fn judge(check: &str, change: impl FnOnce(&mut Subscriptions, &[Message], &mut Run)) -> Finding {
     let mut run = recorded("ok--resumed-after-a-kill");
-    let (mut all, messages) = (run.subscriptions.take().unwrap(), messages(&run));
+    let mut all = run.subscriptions.take().unwrap();
+    let messages = messages(&run);
     change(&mut all, &messages, &mut run);
     run.subscriptions = Some(all);
     serde_json::from_str::<MessageCheck>(&format!(r#"{{"delivery": {{"within": "1s"{check}}}}}"#))
@@ -127,7 +128,8 @@ fn correct_systems_still_pass() {
 #[test]
 fn history_is_judged_like_a_subscriber() {
     type Change = fn(&mut Listing, &mut Vec<Message>);
-    let (once, total) = (r#", "guarantee": "exactly-once""#, r#", "order": "total""#);
+    let once = r#", "guarantee": "exactly-once""#;
+    let total = r#", "order": "total""#;
     let rows: [(&str, Change, &str); 7] = [
         (total, |_, _| {}, "delivered to"),
         (once, |_, all| all.push(all[3]), "the history of channel 0 on n2 has message 0-0-3 twice"),
@@ -139,9 +141,11 @@ fn history_is_judged_like_a_subscriber() {
     ];
     for (check, change, text) in rows {
         let finding = judge(check, |all, sent, _| {
-            let (mut listing, mut messages) = (Listing::new(0, Stored::All(vec![])), sent.to_vec());
+            let mut listing = Listing::new(0, Stored::All(vec![]));
+            let mut messages = sent.to_vec();
             change(&mut listing, &mut messages);
-            (listing.node, listing.stored) = (Some("n2".into()), Stored::All(messages));
+            listing.node = Some("n2".into());
+            listing.stored = Stored::All(messages);
             store(all, Stored::All(sent.into()));
             all.stored.push(listing);
         });

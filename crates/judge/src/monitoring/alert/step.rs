@@ -119,9 +119,10 @@ impl<'a> States<'a> {
         record: &Record,
         window: window::Window<'r>,
     ) -> Option<EarlyEnd<'r>> {
-        let (fault, injected) = (window.fault, window.injected.issued);
-        let (healed, fired) =
-            (fault.healed.as_ref()?.issued, self.firing(injected, window.end()).next()?.at);
+        let fault = window.fault;
+        let injected = window.injected.issued;
+        let healed = fault.healed.as_ref()?.issued;
+        let fired = self.firing(injected, window.end()).next()?.at;
         let mut during = self.between(fired, healed).filter(|sample| sample.returned < healed);
         let end = during.find(|sample| is_firing(sample) != Some(true))?;
         let is_back = |node: &NodeId| {
@@ -235,7 +236,9 @@ impl Window<'_> {
     /// `found`: the first sample with the new state. Without one, the alert had time until `end`. `early`: how the
     /// alert was active before the fault, which excuses a late change.
     fn change(&self, found: Option<&Sample>, end: Time, early: Option<Outcome>) -> Seen<Outcome> {
-        let (origin, states, deadline) = (self.origin, self.states, self.origin + self.limit);
+        let origin = self.origin;
+        let states = self.states;
+        let deadline = self.origin + self.limit;
         if found.is_none_or(|sample| sample.returned > deadline) {
             if let Some(early) = early {
                 return Seen::nothing(Code::AlertAlreadyFiring, early);

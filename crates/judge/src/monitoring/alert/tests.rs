@@ -28,7 +28,8 @@ fn alert() -> spec::Alert {
 }
 
 fn code(fires: u64, resolves: u64, record: &Record) -> Code {
-    let (fires, resolves) = (Some(Span::millis(fires)), Some(Span::millis(resolves)));
+    let fires = Some(Span::millis(fires));
+    let resolves = Some(Span::millis(resolves));
     let finding =
         Alert(spec::Alert { fires, resolves, ..alert() }).measure(record, false).into_finding();
     assert_eq!(finding.verdict, finding.code.verdict(), "{finding:?}");
@@ -90,7 +91,8 @@ fn notification_must_arrive_in_time() {
         if let Some(at) = at {
             push(&mut record, 2, at, 0, SampleValue::Number(1.0));
         }
-        let (prometheus, receiver) = (None, Some("0.0.0.0:9099".into()));
+        let prometheus = None;
+        let receiver = Some("0.0.0.0:9099".into());
         let spec =
             spec::Alert { delivered: Some(Span::millis(limit)), prometheus, receiver, ..alert() };
         assert_eq!(spec.conflict(), None);
@@ -131,7 +133,8 @@ fn notification_of_an_earlier_alert_is_no_pass() {
         push(&mut record, 2, 3700, 0, SampleValue::Number(1.0));
         active_since(&mut record, 0, pending_since);
         active_since(&mut record, 2, firing_since);
-        let (delivered, receiver) = (Some(Span::secs(1)), Some("0.0.0.0:9099".into()));
+        let delivered = Some(Span::secs(1));
+        let receiver = Some("0.0.0.0:9099".into());
         Alert(spec::Alert { delivered, receiver, prometheus: None, ..alert() })
             .measure(&record, false)
             .evaluation
@@ -182,7 +185,8 @@ fn alert_is_too_slow_only_after_the_last_of_overlapping_faults() {
 #[test]
 fn all_clear_during_the_fault_is_named_and_fails_until_heal() {
     let alert = Alert(spec::Alert { fires: Some(Span::secs(1)), ..alert() });
-    let (mut early, whole) = (drill(3500, 4000), drill(3500, 5500));
+    let mut early = drill(3500, 4000);
+    let whole = drill(3500, 5500);
     let named = alert.measure(&early, false);
     assert!(named.evaluation.is_met() && named.summary.contains("gave the all-clear"), "{named:?}");
     let code = |record: &Record| alert.measure(record, true).evaluation.code();

@@ -52,7 +52,8 @@ pub fn describe_step(spec: &Alert, result: &StepResult) -> String {
 
 /// Follows the summary. `is_required`: the check has `until: heal`.
 pub fn early_end(EarlyEnd { fault, lead, doubt }: &EarlyEnd, is_required: bool) -> String {
-    let (lead, fault) = (describe::millis(lead.as_secs_f64() * 1e3), describe::fault(fault));
+    let lead = describe::millis(lead.as_secs_f64() * 1e3);
+    let fault = describe::fault(fault);
     match doubt {
         Some(reason) => {
             format!("; but its state was unknown {lead} before the heal of {fault}: {reason}")

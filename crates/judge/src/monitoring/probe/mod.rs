@@ -34,7 +34,8 @@ impl Probe {
     /// Measures a record.
     pub fn measure(&self, analysis: &Analysis) -> Measurement {
         let record = analysis.record;
-        let (spec, readings) = (&self.0, Readings::from_record(&self.0, record));
+        let spec = &self.0;
+        let readings = Readings::from_record(&self.0, record);
         let measured = match spec.within {
             _ if readings.lacks_limit(spec) => text::no_limit(spec),
             None => {
@@ -75,7 +76,8 @@ pub(crate) fn stalls(spec: &spec::Probe, analysis: &Analysis) -> Intervals {
 /// the runner, and a health check or a burst can make that last, until the next injection.
 pub(crate) fn without_stalls(spec: &spec::Probe, record: &Record) -> Option<Record> {
     let readings = Readings::from_record(spec, record);
-    let (all, lag) = (readings.all(), readings.timing.lag.max(readings.timing.refresh));
+    let all = readings.all();
+    let lag = readings.timing.lag.max(readings.timing.refresh);
     let was_good = |stall: &Range<Time>| {
         all.iter()
             .rfind(|one| one.returned < stall.start)
@@ -97,7 +99,8 @@ pub(crate) fn without_stalls(spec: &spec::Probe, record: &Record) -> Option<Reco
 
 /// The time until a probe was back after each fault.
 pub(crate) fn returns(spec: &spec::Probe, record: &Record) -> Vec<Option<Figure>> {
-    let (readings, within) = (Readings::from_record(spec, record), spec.within.map(|span| span.0));
+    let readings = Readings::from_record(spec, record);
+    let within = spec.within.map(|span| span.0);
     let ms = |time: Duration| time.as_secs_f64() * 1e3;
     let recoveries = recovery_time::measure(spec, record, &readings, within.unwrap_or_default());
     // An outage between two samples is not seen.

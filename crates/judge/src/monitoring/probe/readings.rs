@@ -44,7 +44,8 @@ impl<'a> Readings<'a> {
         let last = samples.last().map_or(Time::ZERO, |sample| sample.returned);
         let started_at = record.load.map_or(first, |load| load.began);
         let ended_at = record.load.and_then(|load| load.ended).unwrap_or(last).max(last);
-        let (timing, name) = (Timing::of(record, &spec.name), Detail::Stall.of(&spec.name));
+        let timing = Timing::of(record, &spec.name);
+        let name = Detail::Stall.of(&spec.name);
         let stalls = record.samples.iter().filter(|sample| sample.probe == name);
         let stalls = stalls.filter_map(|sample| {
             let length =
@@ -67,7 +68,8 @@ impl<'a> Readings<'a> {
     pub fn all(&self) -> Vec<Reading<'_>> {
         let readings = self.samples.chunk_by(|a, b| a.at == b.at).filter_map(|samples| {
             let value = self.spec.worst(samples.iter().map(|sample| &sample.value))?;
-            let (at, returned) = (samples[0].at, samples[0].returned);
+            let at = samples[0].at;
+            let returned = samples[0].returned;
             Some(Reading { at, returned, is_good: self.spec.is_good(value), value, samples })
         });
         readings.collect()

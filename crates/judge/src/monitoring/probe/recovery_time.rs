@@ -68,7 +68,8 @@ pub fn measure<'a>(
     readings: &'a Readings,
     within: Duration,
 ) -> Recoveries<'a> {
-    let (from, all) = (spec.from.unwrap_or_default(), readings.all());
+    let from = spec.from.unwrap_or_default();
+    let all = readings.all();
     let first = first_injection(record);
     let steady = all.iter().filter(|r| Some(r.returned) < first && r.is_good == Some(true));
     let baseline = steady.filter_map(|reading| worst_figure(spec, reading)).reduce(f64::max);
@@ -94,7 +95,8 @@ pub fn measure<'a>(
             }
             other => other,
         };
-        let (result, next) = ((time.claim.judge(Code::ProbeTooSlow), outcome), time.end);
+        let result = (time.claim.judge(Code::ProbeTooSlow), outcome);
+        let next = time.end;
         // An outage that the heal causes has the same limit.
         let heal = heal.filter(|heal| result.0.is_met() && was_good && *heal < next);
         let after_heal = heal.map(|heal| {
@@ -173,7 +175,8 @@ impl<'a> Window<'a> {
             Outcome::Back(upper_bound, upper_bound.saturating_sub(lower_bound), *last)
         };
         let last_not_good = last_not_good.map(|at| &inside[at]);
-        let (down_until, back_by) = (origin + lower_bound, origin + upper_bound);
+        let down_until = origin + lower_bound;
+        let back_by = origin + upper_bound;
         if upper_bound > within || lower_bound > within {
             return match bad.filter(|_| lower_bound > within).or(last_not_good) {
                 Some(bad) if bad.is_good.is_some() => Seen::back(down_until, back_by, back(bad)),

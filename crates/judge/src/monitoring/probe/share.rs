@@ -136,7 +136,8 @@ fn sampling_doubt(
     readings: &Readings,
     resolution: Duration,
 ) -> Option<Code> {
-    let (from, to) = (fault.injected.as_ref()?.effective, fault.healed.as_ref()?.effective);
+    let from = fault.injected.as_ref()?.effective;
+    let to = fault.healed.as_ref()?.effective;
     let lag = readings.timing.lag;
     if !lag.is_zero() && readings.ended_at < to + lag {
         return Some(Code::TooShort);
@@ -163,7 +164,8 @@ impl StateDurations {
             let is_bad = [previous.1, is_good] == [Some(false); 2];
             let stalled =
                 stalls.iter().filter(|_| is_bad).map(|stall| stall.within(previous.0, at).total());
-            let (stalled, between) = (stalled.sum(), windows.within(previous.0, at));
+            let stalled = stalled.sum();
+            let between = windows.within(previous.0, at);
             times.changing += stalled;
             times.add([previous.1, is_good], between.total().saturating_sub(stalled));
             times.add([is_good, is_good], windows.within(at, returned).total());

@@ -41,7 +41,8 @@ pub fn share(spec: &Probe, record: &Record, readings: &Readings, share: &Share) 
 
 fn phase_summary(spec: &Probe, record: &Record, readings: &Readings, share: &Share) -> String {
     let phase = phases::within(spec.when.unwrap_or_default());
-    let (lag, resolution) = (ms(readings.timing.lag), ms(share.resolution));
+    let lag = ms(readings.timing.lag);
+    let resolution = ms(share.resolution);
     let samples = describe::count(share.inside.len(), "sample");
     let required = requirement(spec);
     let sample_more = match share.resolution <= readings.timing.refresh {
@@ -88,7 +89,8 @@ fn phase_summary(spec: &Probe, record: &Record, readings: &Readings, share: &Sha
                 Code::Aborted => ", but the drill ended early".into(),
                 _ => String::new(),
             };
-            let (held, lag) = (held.unwrap_or_default(), lag_remark(readings));
+            let held = held.unwrap_or_default();
+            let lag = lag_remark(readings);
             let resolution = match share.resolution.is_zero() {
                 true => String::new(),
                 false => format!(", resolution {resolution}"),
@@ -110,7 +112,8 @@ pub fn recoveries(spec: &Probe, readings: &Readings, recoveries: &Recoveries) ->
     if recoveries.0.is_empty() {
         return Measurement::new(Code::NoFault, "no fault in the plan: nothing to return from");
     }
-    let (name, within) = (&spec.name, spec.within.unwrap_or_default());
+    let name = &spec.name;
+    let within = spec.within.unwrap_or_default();
     let since = match spec.from.unwrap_or_default() {
         Since::Injection => "injection",
         Since::Heal => "heal",

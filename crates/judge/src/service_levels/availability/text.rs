@@ -13,7 +13,8 @@ pub fn none_invoked(when: When) -> String {
 
 /// Compares the availability with the required minimum.
 pub fn summary(required: &Availability, total: usize, ok: usize) -> String {
-    let (phase, at_least) = (phases::within(required.when), required.at_least);
+    let phase = phases::within(required.when);
+    let at_least = required.at_least;
     format!("availability {}%{phase} ({ok} of {total}), required {at_least}", percent(ok, total))
 }
 

@@ -157,7 +157,8 @@ impl Latency {
                 slow(side).for_each(|time| histogram.saturating_record(time));
                 histogram.value_at_quantile(quantile)
             });
-            let (ms, slow_failures) = (millis(best), slow(0).count());
+            let ms = millis(best);
+            let slow_failures = slow(0).count();
             let bound = (worst < HIGHEST_US).then(|| millis(worst));
             let evaluation = Claim::new(ms, bound, limit.0.as_secs_f64() * 1e3)
                 .without_witnesses(unmet.map(|_| Code::NoWitness))
@@ -182,7 +183,8 @@ impl Latency {
         reported.retain(|percentile| percentile.evaluation == code);
         let mut summary = text::summary(&reported, self.0.when) + phases::explain(code);
         if code == Code::TooUncertain && all.unanswered == 0 {
-            (evaluation, summary) = (Code::RunnerBusy.into(), summary + text::STALLED);
+            evaluation = Code::RunnerBusy.into();
+            summary = summary + text::STALLED;
         } else if code == Code::NoSuccess {
             summary += text::ALL_FAILED;
         } else if code == Code::TooUncertain {

@@ -27,7 +27,8 @@ fn code(record: &Record, limits: &str, timeouts: Timeouts) -> Code {
 
 #[test]
 fn operation_that_timed_out_took_at_least_that_long() {
-    let (record, limits) = (drill(1000.0, &unknown()), ["p99: 500ms", "max: 2s", "p90: 10ms"]);
+    let record = drill(1000.0, &unknown());
+    let limits = ["p99: 500ms", "max: 2s", "p90: 10ms"];
     let codes = limits.map(|limit| code(&record, limit, Timeouts::Count));
     assert_eq!(codes, [Code::LatencyTooHigh, Code::TooUncertain, Code::Ok]);
     assert_eq!(limits.map(|limit| code(&record, limit, Timeouts::Ignore)), [Code::Ok; 3]);
@@ -53,7 +54,8 @@ fn operation_without_a_worker_waits_for_the_next_answer() {
 fn stall_of_the_runner_is_no_latency() {
     let mut record = drill(2.0, &done());
     for operation in &mut record.operations[500..530] {
-        (operation.invoked, operation.returned) = (ms(5300.0), Some(ms(5302.0)));
+        operation.invoked = ms(5300.0);
+        operation.returned = Some(ms(5302.0));
     }
     assert_eq!(code(&record, "max: 50ms", Timeouts::Count), Code::Ok);
 }
@@ -64,7 +66,8 @@ fn slow_failures_in_a_stall_of_the_runner_prevent_a_pass() {
     for late in
         record.operations.iter_mut().filter(|o| (ms(5500.0)..ms(6000.0)).contains(&o.invoked))
     {
-        (late.invoked, late.returned) = (ms(6000.0), Some(ms(6002.0)));
+        late.invoked = ms(6000.0);
+        late.returned = Some(ms(6002.0));
     }
     let limit = "p99: 600ms";
     assert_eq!(code(&record, limit, Timeouts::Ignore), Code::Ok);

@@ -21,7 +21,8 @@ pub(super) fn drill(model: &str, rare: &Call, every: u32, down: Range<f64>) -> R
     record.header.workload.rate = Rate::per_second_of(200.0).unwrap();
     record.faults.push(kill(0, ms(6000.0), ms(16_000.0)));
     for i in 0..6000 {
-        let (at, is_rare) = (f64::from(i) * 5.0, i % every == 1);
+        let at = f64::from(i) * 5.0;
+        let is_rare = i % every == 1;
         let call = if is_rare { rare.clone() } else { Call::Read { key: 0 } };
         let fails = is_rare && down.contains(&at);
         let outcome = if fails { Outcome::Fail("status 503".into()) } else { done() };

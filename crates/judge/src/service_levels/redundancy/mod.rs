@@ -169,7 +169,8 @@ impl<'a> Evaluator<'a> {
         let Some(quiet) = all.find(|quiet| quiet.to >= end) else {
             return Seen::nothing(Code::FaultsOverlap, RedundancyOutcome::Overlapped);
         };
-        let (waited, poll_interval) = (quiet.to.since(quiet.from), self.statuses.poll_interval);
+        let waited = quiet.to.since(quiet.from);
+        let poll_interval = self.statuses.poll_interval;
         // The last poll before the next fault may be one interval old.
         let before_fault = quiet.to < self.statuses.until;
         let observed_until = if before_fault { quiet.to - poll_interval } else { quiet.to };
@@ -216,7 +217,8 @@ impl<'a> Evaluator<'a> {
     }
 
     fn cluster_state(&self, quiet: QuietInterval) -> ClusterState<'a> {
-        let (mut lost, mut unknown) = (vec![], None);
+        let mut lost = vec![];
+        let mut unknown = None;
         let mut back = (quiet.from, self.statuses.poll_interval, None);
         for member in self.statuses.members() {
             match self.statuses.outcome(member, quiet.from, quiet.to) {

@@ -87,8 +87,10 @@ fn not_back(members: &[MissingMember], waited: Duration, within: Duration) -> St
         let died = lost.died.map(|(at, cause)| format!(", its process died at {at}: {cause}"));
         format!("{name}{state}, not full since {}{}", lost.since, died.unwrap_or_default())
     });
-    let (names, each) = (names.join(", "), each.collect::<Vec<_>>().join("; "));
-    let (waited, within) = (ms(waited), Span(within));
+    let names = names.join(", ");
+    let each = each.collect::<Vec<_>>().join("; ");
+    let waited = ms(waited);
+    let within = Span(within);
     format!("{names} {are} not back {waited} after the heal, allowed {within}: {each}")
 }
 

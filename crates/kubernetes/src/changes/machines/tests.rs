@@ -19,7 +19,8 @@ fn is_closed(server: &Server) -> bool {
 #[tokio::test]
 async fn next_change_retries_a_failed_uncordon() {
     let server = Server::new();
-    let (api, node) = (server.cluster().machines(), NodeId::from("a"));
+    let api = server.cluster().machines();
+    let node = NodeId::from("a");
     let faults = MachineFaults::new(None, Duration::ZERO);
     faults.request(&api, "r", &node, requests_for(true, None)).await.unwrap();
     assert!(is_closed(&server) && faults.is_requested("n1"));
@@ -34,7 +35,8 @@ async fn next_change_retries_a_failed_uncordon() {
 #[tokio::test]
 async fn late_machine_is_reported_until_ready() {
     let server = Server::new();
-    let (api, node) = (server.cluster().machines(), NodeId::from("a"));
+    let api = server.cluster().machines();
+    let node = NodeId::from("a");
     let faults = MachineFaults::new(None, Duration::ZERO);
     let [inject, heal] = ["true", "echo"].map(|command| vec![command.to_string()]);
     let off = CommandPair { inject, heal };
@@ -51,7 +53,8 @@ async fn late_machine_is_reported_until_ready() {
 #[tokio::test]
 async fn heal_does_not_apply_a_refused_cordon() {
     let server = Server::new();
-    let (api, nodes) = (server.cluster().machines(), ["a", "b"].map(NodeId::from));
+    let api = server.cluster().machines();
+    let nodes = ["a", "b"].map(NodeId::from);
     let faults = MachineFaults::new(None, Duration::ZERO);
     server.rejects_changes.store(true, Ordering::Relaxed);
     for node in &nodes {
@@ -67,7 +70,8 @@ async fn heal_does_not_apply_a_refused_cordon() {
 #[tokio::test]
 async fn uncordon_by_a_user_is_reported_and_stays() {
     let server = Server::new();
-    let (api, nodes) = (server.cluster().machines(), ["a", "b"].map(NodeId::from));
+    let api = server.cluster().machines();
+    let nodes = ["a", "b"].map(NodeId::from);
     let faults = MachineFaults::new(None, Duration::ZERO);
     for node in &nodes {
         faults.request(&api, "r", node, requests_for(true, None)).await.unwrap();
@@ -85,7 +89,8 @@ async fn uncordon_by_a_user_is_reported_and_stays() {
 #[tokio::test]
 async fn machine_that_returns_before_its_heal_is_reported() {
     let server = Server::new();
-    let (api, node) = (server.cluster().machines(), NodeId::from("a"));
+    let api = server.cluster().machines();
+    let node = NodeId::from("a");
     let faults = MachineFaults::new(None, Duration::ZERO);
     let off = CommandPair { inject: vec!["true".into()], heal: vec!["true".into()] };
     faults.request(&api, "r", &node, requests_for(false, Some(&off))).await.unwrap();

@@ -61,7 +61,8 @@ async fn watch_pods(target: Arc<RunningTarget>) {
         let events = watcher::watcher(context.pods_at(site), config.clone());
         events.backoff(WatchBackoff::default()).map(move |event| (at, event)).boxed()
     }));
-    let (mut interrupted, mut unlisted) = (BTreeSet::new(), BTreeSet::from_iter(0..sites.len()));
+    let mut interrupted = BTreeSet::new();
+    let mut unlisted = BTreeSet::from_iter(0..sites.len());
     while let Some((at, event)) = events.next().await {
         match event {
             Ok(event) => {
@@ -179,7 +180,8 @@ impl PodWatch {
     fn update_pod(&mut self, pod: Pod) {
         let target = self.target.clone();
         let Options { pods, ports, .. } = &target.context.options;
-        let (mut current, is_member) = (pods.state(&pod), pods.is_member(&pod));
+        let mut current = pods.state(&pod);
+        let is_member = pods.is_member(&pod);
         self.known.insert(current.uid.clone());
         if has_stop_request(&pod, &target.context.options.run) {
             target.stop_requested.store(true, Ordering::Release);
@@ -267,7 +269,8 @@ fn replaced_member<'a>(
             && !member.origin.is_by_name
             && (last.uid.is_empty() || last.terminating)
     };
-    let (zone, groups) = (target.context.zone_of(pod, &current.machine), pods.groups_of(pod));
+    let zone = target.context.zone_of(pod, &current.machine);
+    let groups = pods.groups_of(pod);
     members.filter(is_vacant).min_by_key(|member| {
         let has_moved = member.last_pod.lock().1 != current.machine;
         (ports.groups_of(&member.id) != groups, Some(member.zone()) != zone, has_moved)
@@ -291,8 +294,9 @@ fn update_member(
     }
     let noticed = detection_times::changes_between(&before, &current).into_iter();
     let mut events: Vec<NodeEventKind> = noticed.map(NodeEventKind::Noticed).collect();
-    let (before_container, container, same_pod) =
-        (&before.container, &current.container, before.uid == current.uid);
+    let before_container = &before.container;
+    let container = &current.container;
+    let same_pod = before.uid == current.uid;
     let is_new_process = !same_pod || container.id != before_container.id;
     // The processes of a silent pod count as ended since its fault began.
     let was_silent = target.context.is_silent(&before.uid);
@@ -354,9 +358,11 @@ fn update_member(
 /// Extends the faults of the other nodes to a node's new address. That must not wait for the node's own agent or lock,
 /// because its new pod already calls them.
 fn spawn_update_of_peers(target: &Arc<RunningTarget>, member: &Member) {
-    let (target, id): (Arc<RunningTarget>, NodeId) = (target.clone(), member.id.clone());
+    let target: Arc<RunningTarget> = target.clone();
+    let id: NodeId = member.id.clone();
     runtime::spawn(async move {
-        let (context, updated) = (&target.context, target.network.update_peers(&id));
+        let context = &target.context;
+        let updated = target.network.update_peers(&id);
         if let Some(Err(e)) = context.agents.shutdown.run_until_cancelled(updated).await
             && let Some(member) = context.members.get(&id)
         {
@@ -367,7 +373,8 @@ fn spawn_update_of_peers(target: &Arc<RunningTarget>, member: &Member) {
 }
 
 fn spawn_reinjection(target: &Arc<RunningTarget>, member: &Member, cause: &'static str) {
-    let (target, id): (Arc<RunningTarget>, NodeId) = (target.clone(), member.id.clone());
+    let target: Arc<RunningTarget> = target.clone();
+    let id: NodeId = member.id.clone();
     runtime::spawn(async move {
         let Some(member) = target.context.members.get(&id) else { return };
         let mut retries = Retries::default();
@@ -386,7 +393,8 @@ fn spawn_reinjection(target: &Arc<RunningTarget>, member: &Member, cause: &'stat
             let Some((e, is_without_agent)) = failed else { return };
             tracing::warn!("{e}");
             {
-                let (mut state, message) = (member.state.lock().await, e.to_string());
+                let mut state = member.state.lock().await;
+                let message = e.to_string();
                 if member.refresh(&mut state) || state.current.terminating {
                     return; // the replacement has its own task
                 }
@@ -411,14 +419,16 @@ async fn reinject(
     if target.context.agents.shutdown.is_cancelled() {
         return Ok(None);
     }
-    let (uid, faults) = (state.current.uid.clone(), state.agents.network.describe_faults());
+    let uid = state.current.uid.clone();
+    let faults = state.agents.network.describe_faults();
     member.refresh(&mut state);
     // A pod that is not scheduled yet is handled once it is.
     let is_placed = !state.current.machine.is_empty() && !state.is_unreachable;
     if state.current.uid.is_empty() || state.current.terminating || !is_placed {
         return Ok(None);
     }
-    let (same_pod, agent_exited) = (state.current.uid == uid, state.agents.network.agent_exited());
+    let same_pod = state.current.uid == uid;
+    let agent_exited = state.agents.network.agent_exited();
     if agent_exited {
         state.agents.network.remove_agent();
     }

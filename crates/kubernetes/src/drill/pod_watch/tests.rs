@@ -148,7 +148,8 @@ async fn events_of_a_rollout_have_their_own_times() {
         context.options.pods.sources = vec![PodSelector::Deployment("web".into()).into()];
     });
     target.member(&"web-1".into()).unwrap().expects_termination.store(true, Ordering::Release);
-    let (mut pod_watch, started_at) = (PodWatch::new(target, &Site::default()), Instant::now());
+    let mut pod_watch = PodWatch::new(target, &Site::default());
+    let started_at = Instant::now();
     for pod in [at_step(1, 0), at_step(1, 1), at_step(1, 2), at_step(0, 3)] {
         sleep(Duration::from_secs(1)).await;
         pod_watch.handle(watcher::Event::Apply(pod));

@@ -55,15 +55,18 @@ impl Provider for KubernetesProvider {
         let scenario::Target::Kubernetes(spec) = &request.scenario.target.value else {
             return Err(TargetError::NotBuilt(request.scenario.target.kind()).into());
         };
-        let (scenario, file) = (request.scenario, request.file.to_path_buf());
-        let (which, mut ports) =
-            (may_log_in(spec, &file, request.login)?, ports::read(scenario, spec));
-        let (pods, needs) =
-            (settings::pods(scenario, spec, &ports), settings::needs(scenario, spec, &ports));
+        let scenario = request.scenario;
+        let file = request.file.to_path_buf();
+        let which = may_log_in(spec, &file, request.login)?;
+        let mut ports = ports::read(scenario, spec);
+        let pods = settings::pods(scenario, spec, &ports);
+        let needs = settings::needs(scenario, spec, &ports);
         let survey = runtime()?.block_on(crate::planning::survey::survey(&which, &pods, needs))?;
-        let (inventory, groups) = (survey.inventory(), survey.groups());
+        let inventory = survey.inventory();
+        let groups = survey.groups();
         ports::assign(&mut ports, scenario, spec, &inventory, groups.clone())?;
-        let (spec, shaping) = (spec.clone(), BTreeMap::new());
+        let spec = spec.clone();
+        let shaping = BTreeMap::new();
         let platform = Arc::new(KubernetesPlatform { spec, file, survey, ports, shaping });
         Ok(Inspection { inventory, groups, platform, notes: vec![], keeps_data: true })
     }
@@ -166,7 +169,8 @@ fn dry_run(platform: &KubernetesPlatform, prepared: &mut Prepared) -> Result<(),
     let cannot = |node: &NodeId, condition: &Condition| abilities.cannot(node, condition);
     let plan = plan::build(scenario, &plan.inventory, plan.seed, &cannot)?;
     let shaping = abilities.shaping();
-    (prepared.plan, prepared.shaping) = (plan, shaping);
+    prepared.plan = plan;
+    prepared.shaping = shaping;
     Ok(())
 }
 
@@ -335,7 +339,8 @@ struct KubernetesPlatform {
 
 impl Platform for KubernetesPlatform {
     fn cannot(&self, node: &NodeId, condition: &Condition) -> Option<String> {
-        let (spec, has_controller) = (&self.spec, self.survey.controller_of(node).is_some());
+        let spec = &self.spec;
+        let has_controller = self.survey.controller_of(node).is_some();
         undefined_port(spec.ports.keys(), condition)
             .or_else(|| Some(unsupported_fault(spec, has_controller, condition)?.to_string()))
             .or_else(|| {
@@ -470,7 +475,8 @@ impl Platform for KubernetesPlatform {
             nodes: Some([node.clone()].into()),
         };
         let faults: Vec<_> = conditions.iter().map(fault).collect();
-        let (name, image) = (object_name(&scenario.name), image(scenario, spec));
+        let name = object_name(&scenario.name);
+        let image = image(scenario, spec);
         runtime()?.block_on(survey.check_permissions(&faults, &name, image.as_ref())).map(drop)
     }
 

@@ -70,7 +70,8 @@ pub(super) fn assign(
 /// The first of these ports that a node has: the one that `ready` names, that of its group, that of the workload, and
 /// any that not all pods have.
 fn ready_port(ports: &Ports, scenario: &Scenario, spec: &Kubernetes, node: &NodeId) -> Option<u16> {
-    let (named, all) = (&spec.ready.port, ports.of_node(node));
+    let named = &spec.ready.port;
+    let all = ports.of_node(node);
     let has_port = |name: &&String| scenario.groups.get(*name).is_some_and(|g| g.port.is_some());
     let groups = ports.groups_of(node);
     let of_groups = groups.iter().filter(has_port).map(|group| scenario.group_port(group));

@@ -15,13 +15,15 @@ pub(super) async fn resources(
     which: &Which,
     selection: &PodSelection,
 ) -> Result<BTreeSet<String>, Refused> {
-    let (cluster, mut all) = (cluster::connect(which).await?, BTreeSet::new());
+    let cluster = cluster::connect(which).await?;
+    let mut all = BTreeSet::new();
     for PodSource { site, selector, .. } in &selection.sources {
         let cluster = cluster.at(site);
         let labels = if let PodSelector::Labels(labels) = selector { labels.as_str() } else { "" };
         let pods = discover::list_pods(&cluster, labels, |pod| selector.selects_listed(pod)).await;
         for pod in pods.map_err(|e| Refused::because(crate::error::describe_error(&e)))? {
-            let (namespace, name) = (cluster.namespace(), pod.metadata.name.unwrap_or_default());
+            let namespace = cluster.namespace();
+            let name = pod.metadata.name.unwrap_or_default();
             all.insert(format!(
                 "pod {namespace}/{name} ({})",
                 pod.metadata.uid.unwrap_or_default()

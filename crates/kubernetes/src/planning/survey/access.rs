@@ -100,7 +100,8 @@ impl Survey {
         {
             // Without a use in the scenario, the zones are only shown.
             let is_optional = !self.needs.uses_zones && !is_cordoned;
-            (permission.optional, permission.advised) = (is_optional, is_optional);
+            permission.optional = is_optional;
+            permission.advised = is_optional;
         }
         // Such an account could not create a cluster role either.
         all.retain(|one| !(self.are_zones_hidden && one.cluster_wide && one.optional));
@@ -160,14 +161,15 @@ impl Survey {
         role: &str,
         image: Option<&AgentImage>,
     ) -> Result<Vec<String>, Refused> {
-        let (cluster, namespace) = (cluster::connect(&self.which).await?, &self.which.namespace);
+        let cluster = cluster::connect(&self.which).await?;
+        let namespace = &self.which.namespace;
         // The roles of earlier releases name the pods of all owners except a Deployment.
         let permissions = self.permissions_for(faults, &|kind| kind != Kind::Deployment.name());
         let missing = missing_permissions(&cluster, &permissions).await?.into_iter();
         let (missing_optional, missing): (Vec<_>, Vec<_>) = missing.partition(|one| one.optional);
         if !missing.is_empty() {
-            let (roles, namespace) =
-                (roles(&self.permissions(faults), role, namespace), namespace.clone());
+            let roles = roles(&self.permissions(faults), role, namespace);
+            let namespace = namespace.clone();
             return Err(SetupError::MissingPermissions { missing, namespace, roles }.into());
         }
         let mut notes = permission_notes(&permissions, &missing_optional, namespace);
@@ -196,7 +198,8 @@ impl Survey {
         faults: &[(String, Condition)],
         image: Option<&AgentImage>,
     ) -> Result<Option<String>, SetupError> {
-        let (site, conditions) = (cluster.site(), faults.iter().map(|(_, condition)| condition));
+        let site = cluster.site();
+        let conditions = faults.iter().map(|(_, condition)| condition);
         let refusal = async |needs_network, capabilities| {
             let pod = &self.found_at(&site).next()?.state;
             admission::check_admission(

@@ -354,7 +354,8 @@ impl Survey {
     pub fn pending_pod(&self, time_limit: Duration) -> Option<Refused> {
         self.found.iter().find_map(|found| {
             let (reason, age) = found.pending_reason.as_ref()?;
-            let (node, pod) = (found.node.clone(), found.state.pod.clone());
+            let node = found.node.clone();
+            let pod = found.state.pod.clone();
             (*age >= time_limit)
                 .then(|| SetupError::PodPending { node, pod, reason: reason.clone() }.into())
         })
@@ -443,11 +444,13 @@ impl Survey {
             };
             let result = match result {
                 Err(ShapingError::NoImage(reason)) => {
-                    let (machine, image) = (machine.into(), image.name.clone());
+                    let machine = machine.into();
+                    let image = image.name.clone();
                     return Err(SetupError::AgentImageMissing { machine, image, reason });
                 }
                 Err(ShapingError::Architecture) => {
-                    let (machine, image) = (machine.into(), image.name.clone());
+                    let machine = machine.into();
+                    let image = image.name.clone();
                     return Err(SetupError::AgentArchitecture { machine, image });
                 }
                 Err(e) => Err(e.to_string()),

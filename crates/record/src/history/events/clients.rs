@@ -69,7 +69,9 @@ mod tests {
                 .map(|process| clients.number_of(process).map_err(|e| e.to_string()))
                 .collect::<Vec<_>>()
         };
-        let (a, b, nemesis) = (Edn::Keyword("a"), Edn::Text("b"), Edn::Keyword("nemesis"));
+        let a = Edn::Keyword("a");
+        let b = Edn::Text("b");
+        let nemesis = Edn::Keyword("nemesis");
         let named = [nemesis.clone(), b.clone(), a.clone(), Edn::Int(7), b.clone(), Edn::Nil];
         let found = [None, Some(0), Some(1), Some(2), Some(0), None].map(Ok);
         assert_eq!(numbers(&named), found);

@@ -10,7 +10,8 @@ pub fn compress(path: &Path) -> Result<PathBuf, HistoryError> {
     let io = |source| HistoryError::Io { path: path.to_path_buf(), source };
     let mut name = path.as_os_str().to_owned();
     name.push(".zst");
-    let (target, partial) = (PathBuf::from(&name), path.with_extension("zst.partial"));
+    let target = PathBuf::from(&name);
+    let partial = path.with_extension("zst.partial");
     let created = super::private().write(true).create(true).truncate(true).open(&partial);
     let written = created.and_then(|out| {
         zstd::stream::copy_encode(std::fs::File::open(path)?, &out, 3)?;

@@ -52,7 +52,8 @@ pub fn read(text: &str) -> Result<Foreign, LineError> {
     let mut order = Order::default();
     for (at, event) in events.iter().enumerate() {
         let at_line = |problem: Malformed| problem.at(event.line);
-        let (process, now) = (event.process, Time(at as u64 * 1_000_000));
+        let process = event.process;
+        let now = Time(at as u64 * 1_000_000);
         order.push(event.index).map_err(at_line)?;
         if event.kind == Kind::Invoke {
             if let Some((_, invocation)) = open.insert(process, (operations.len(), event)) {
@@ -87,7 +88,8 @@ pub fn read(text: &str) -> Result<Foreign, LineError> {
         operation.returned = (event.kind != Kind::Info).then_some(now);
     }
     operations.iter_mut().zip(0..).for_each(|(operation, id)| operation.id = id);
-    let (keys, values) = (converter.keys.names, converter.values.names);
+    let keys = converter.keys.names;
+    let values = converter.values.names;
     Ok(Foreign { operations, keys, values, initial: converter.nil, unused })
 }
 
@@ -120,7 +122,9 @@ fn expand_drain(
 
 /// Returns all events of clients, and the first unused field.
 fn events(text: &str) -> Result<(Vec<Event<'_>>, Option<Unused>), LineError> {
-    let (mut all, mut clients, mut unused) = (vec![], Clients::default(), None);
+    let mut all = vec![];
+    let mut clients = Clients::default();
+    let mut unused = None;
     let mut reader = Reader::new(text);
     reader.enter();
     loop {
@@ -246,8 +250,10 @@ struct Converter {
 
 impl Default for Converter {
     fn default() -> Converter {
-        let (open, failed) = ("its outcome is unknown".into(), "it failed".into());
-        let (keys, values) = (Interner::default(), Values::default());
+        let open = "its outcome is unknown".into();
+        let failed = "it failed".into();
+        let keys = Interner::default();
+        let values = Values::default();
         Converter { keyed: false, bank: false, keys, values, nil: None, open, failed }
     }
 }

@@ -26,8 +26,11 @@ const BLOCK_BYTES: u64 = 2 << 20;
 
 /// Reads a history. Needs a few MiB and the longest line in addition to the result.
 pub fn read(mut text: impl BufRead + Send) -> Result<Foreign, LineError> {
-    let (mut operations, mut before, mut unused) = (vec![], 0, None);
-    let (mut block, mut next) = (Block::default(), Block::default());
+    let mut operations = vec![];
+    let mut before = 0;
+    let mut unused = None;
+    let mut block = Block::default();
+    let mut next = Block::default();
     // A short history fits into one block.
     block.text.reserve(text.fill_buf().map_or(0, |start| start.len() + 1));
     block.fill(&[], &mut text);
@@ -80,7 +83,8 @@ impl Block {
         self.ended = read.map(|read| ((read as u64) < size).then_some(())).transpose();
         self.lines.clear();
         self.lines.reserve(self.text.len() / ESTIMATED_LINE_BYTES);
-        (self.complete_len, self.blank) = (0, 0);
+        self.complete_len = 0;
+        self.blank = 0;
         let last = matches!(self.ended, Some(Ok(()))).then_some(self.text.len());
         for end in memchr::memchr_iter(b'\n', &self.text).chain(last) {
             match self.text[self.complete_len..end].trim_ascii_start() {
@@ -179,7 +183,8 @@ fn operation(line: &Line, unknown: &Arc<str>) -> Result<Operation, Malformed> {
         }
         (_, None) => return Err(Malformed::OperationWithoutEnd { status: line.s.into() }),
     };
-    let (process, at) = (line.c, Time(line.t0));
+    let process = line.c;
+    let at = Time(line.t0);
     Ok(Operation::new(process, call, at, returned.map(Time), outcome))
 }
 

@@ -57,9 +57,17 @@ impl<'de> Visitor<'de> for LineVisitor {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Line<'de>, A::Error> {
-        let (mut c, mut k, mut f, mut v) = (None, None, None, None);
-        let (mut v2, mut t0, mut t1, mut s) = (None, None, None, None);
-        let (mut process, mut key, mut value) = (None, None, None);
+        let mut c = None;
+        let mut k = None;
+        let mut f = None;
+        let mut v = None;
+        let mut v2 = None;
+        let mut t0 = None;
+        let mut t1 = None;
+        let mut s = None;
+        let mut process = None;
+        let mut key = None;
+        let mut value = None;
         let mut unused = None;
         while let Some(field) = map.next_key()? {
             match field {
@@ -155,7 +163,8 @@ pub fn parse_compact(text: &[u8]) -> Option<Line<'_>> {
     rest.eat(b",\"s\":\"")?;
     let s = rest.word()?;
     rest.eat(b"}")?;
-    let (c, k) = (c.try_into().ok()?, k.try_into().ok()?);
+    let c = c.try_into().ok()?;
+    let k = k.try_into().ok()?;
     rest.0.is_empty().then_some(Line { c, k, f, v, v2, t0, t1, s, unused: None })
 }
 
@@ -169,7 +178,9 @@ impl<'a> Rest<'a> {
     }
     /// Reads a number of up to 18 digits, which always fits.
     fn number(&mut self) -> Option<u64> {
-        let (text, mut number, mut count) = (self.0, 0_u64, 0);
+        let text = self.0;
+        let mut number = 0_u64;
+        let mut count = 0;
         while let Some(digit @ b'0'..=b'9') = text.get(count) {
             number = number.wrapping_mul(10).wrapping_add(u64::from(digit - b'0'));
             count += 1;

@@ -133,7 +133,8 @@ impl<'a> Cursor<'a> {
     }
 
     fn number(&mut self) -> Result<Token<'a>, LineError> {
-        let (mut number, mut at) = (0_u64, self.at);
+        let mut number = 0_u64;
+        let mut at = self.at;
         let is_negative = self.peek() == Some(b'-');
         at += usize::from(is_negative);
         let from = at;

@@ -43,9 +43,12 @@ pub fn read(text: &[u8]) -> Result<Transactions, LineError> {
     let mut cursor = Cursor::new(text);
     // The open transactions of each process, with their recorded start times.
     let mut open: HashMap<u32, Vec<(usize, Option<i64>)>> = HashMap::new();
-    let (mut place, mut order) = (0_u64, Order::default());
-    let (mut invoked, mut first_uninvoked) = (false, None);
-    let (mut has_processes, mut clients) = (None, Clients::default());
+    let mut place = 0_u64;
+    let mut order = Order::default();
+    let mut invoked = false;
+    let mut first_uninvoked = None;
+    let mut has_processes = None;
+    let mut clients = Clients::default();
     let end = cursor.enter()?;
     loop {
         match (cursor.token()?, end) {
@@ -109,7 +112,8 @@ pub fn read(text: &[u8]) -> Result<Transactions, LineError> {
         txn.returned = returned;
         txn.outcome = outcome;
         if outcome == Outcome::Ok && to > from {
-            (txn.from, txn.to) = (from, to);
+            txn.from = from;
+            txn.to = to;
         } else {
             history.steps.truncate(steps);
         }
@@ -140,10 +144,15 @@ fn event(
 ) -> Result<Event, LineError> {
     let line = cursor.line();
     let from = history.steps.len();
-    let (mut kind, mut process, mut is_not_client, mut f) = (None, None, false, None);
-    let (mut index, mut time) = (None, None);
+    let mut kind = None;
+    let mut process = None;
+    let mut is_not_client = false;
+    let mut f = None;
+    let mut index = None;
+    let mut time = None;
     // Keep the results of reads until the type of the event is known.
-    let (mut value, mut map) = (false, false);
+    let mut value = false;
+    let mut map = false;
     loop {
         let field = match cursor.token()? {
             Token::Keyword(field) => field,
@@ -207,7 +216,8 @@ fn event(
     }
     // Some clients also record their individual statements.
     if map && f != Some("txn") {
-        (process, is_not_client) = (None, true);
+        process = None;
+        is_not_client = true;
     }
     let Some(kind) = kind else {
         return Err(Malformed::EventWithoutType.at(line));

@@ -21,7 +21,11 @@ pub fn read(text: &[u8]) -> Result<Transactions, LineError> {
         }
         let from = history.steps.len();
         let line = cursor.line();
-        let (mut p, mut t0, mut t1, mut outcome, mut seen) = (None, None, None, None, false);
+        let mut p = None;
+        let mut t0 = None;
+        let mut t1 = None;
+        let mut outcome = None;
+        let mut seen = false;
         let mut long_p = None;
         loop {
             let field = match cursor.token()? {

@@ -38,7 +38,9 @@ fn step(history: &mut Transactions, f: &[u8], key: i64, value: i64) -> Option<()
 /// Reads `w 0 1`, `-----` and `=====`.
 pub fn sessions(text: &[u8]) -> Result<Transactions, LineError> {
     let mut history = Transactions::new(false);
-    let (mut session, mut first_line, mut taken) = (0, 1, 0);
+    let mut session = 0;
+    let mut first_line = 1;
+    let mut taken = 0;
     for (at, line) in lines(text) {
         if line.iter().all(|byte| *byte == b'-') || line.iter().all(|byte| *byte == b'=') {
             if history.steps.len() > taken {

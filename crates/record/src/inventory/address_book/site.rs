@@ -88,7 +88,8 @@ mod tests {
 
     #[test]
     fn equal_addresses_of_two_sites_do_not_displace_each_other() {
-        let (whole, db) = (AddressBook::default(), NodeId::from("db"));
+        let whole = AddressBook::default();
+        let db = NodeId::from("db");
         let [east, west] = ["east", "west"].map(|site| whole.of_site(site));
         for book in [&east, &west] {
             book.write(&db, [("client".into(), "10.0.0.2:5432".into())].into());

@@ -57,9 +57,11 @@ mod tests {
     #[test]
     fn each_client_sees_its_nodes_and_its_port() {
         let at = |port: &str, address: &str| Endpoints::from([(port.into(), address.into())]);
-        let (book, lb, pg) = (AddressBook::default(), NodeId::new("lb"), NodeId::new("pg"));
-        let (workload, group) =
-            (book.view(None, CLIENT), book.view(Some(&["pg".into()]), "db/client"));
+        let book = AddressBook::default();
+        let lb = NodeId::new("lb");
+        let pg = NodeId::new("pg");
+        let workload = book.view(None, CLIENT);
+        let group = book.view(Some(&["pg".into()]), "db/client");
         book.write(&lb, at(CLIENT, "a:80"));
         book.write(&pg, at("db/client", "b:5432"));
         assert_eq!(

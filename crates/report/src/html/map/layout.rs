@@ -71,7 +71,8 @@ impl Layout {
 
     /// Centres the clusters of a row.
     fn place(&mut self, units: &[Unit], row: &[Vec<usize>], y: i32) {
-        let (clusters, count) = (row.len() as i32, row.concat().len() as i32);
+        let clusters = row.len() as i32;
+        let count = row.concat().len() as i32;
         let fixed = (count + 2 * clusters - 1) * PADDING;
         let width = ((WIDTH - 2 * MARGIN - fixed) / count).min(BOX_WIDTH_MAX - 8 * (count - 1));
         // Spare space keeps the boxes apart, so that arrows can pass between them.
@@ -84,7 +85,8 @@ impl Layout {
                 self.boxes[at] = Rectangle { x: x + PADDING, y, width, height: BOX_HEIGHT, label };
                 x += PADDING + width + spare;
             }
-            let (width, height) = (x - spare + PADDING - left, FRAME_TOP + BOX_HEIGHT + PADDING);
+            let width = x - spare + PADDING - left;
+            let height = FRAME_TOP + BOX_HEIGHT + PADDING;
             self.frames.extend(units[cluster[0]].frame.map(|name| Rectangle {
                 x: left,
                 y: y - FRAME_TOP,
@@ -98,7 +100,8 @@ impl Layout {
 
     /// The arrow between two boxes. `heads`: whether it points at the first, and at the second.
     pub fn curve(&self, (a, b): (usize, usize), heads: [bool; 2]) -> Curve {
-        let (upper, lower) = (&self.boxes[a], &self.boxes[b]);
+        let upper = &self.boxes[a];
+        let lower = &self.boxes[b];
         if upper.y > lower.y {
             return self.curve((b, a), [heads[1], heads[0]]);
         }
@@ -130,7 +133,9 @@ impl Layout {
         let x2 = x2.max(lower.x + (name as i32 + 2 * PADDING).min(lower.width - 2 * PADDING));
         let (first, y1) = head(heads[0], x1, bottom, HEAD_LENGTH);
         let (second, y2) = head(heads[1], x2, lower.y, -HEAD_LENGTH);
-        let (mut line, mut from, mut middle) = (format!("M{x1} {y1}"), (x1, y1), (0, 0));
+        let mut line = format!("M{x1} {y1}");
+        let mut from = (x1, y1);
+        let mut middle = (0, 0);
         let stops = passes.into_iter().map(|(x, y)| (x, y, y + BOX_HEIGHT));
         for (x, top, end) in stops.chain([(x2, y2, y2)]) {
             middle = ((from.0 + x) / 2, (from.1 + top) / 2);
@@ -232,6 +237,7 @@ pub(super) fn shorten(text: &str, width: i32) -> String {
     if characters.len() <= limit {
         return String::from_iter(characters);
     }
-    let (start, end) = (limit.saturating_sub(1) / 2, characters.len() - limit / 2);
+    let start = limit.saturating_sub(1) / 2;
+    let end = characters.len() - limit / 2;
     characters[..start].iter().chain(&['…']).chain(&characters[end..]).collect()
 }

@@ -67,7 +67,8 @@ pub(super) fn map(run: &Run, limit: usize, is_live: bool) -> Option<Map> {
     if is_live {
         faults = Vec::from_iter(faults.pop());
     }
-    let (mut scenes, mut shapes) = (vec![], 0);
+    let mut scenes = vec![];
+    let mut shapes = 0;
     for fault in faults.iter().take(limit) {
         let pictures = painter.paint(&phases(run, fault, (start, end)));
         shapes += pictures.iter().map(|p| p.boxes.len() + p.arrows.len()).sum::<usize>();

@@ -113,7 +113,8 @@ impl<'a> Painter<'a> {
         // Later phases do not set the scale, because a replica that copies its data would dwarf all other traffic.
         let busiest = links[0].values().map(|link| link.earlier_rate).fold(1.0, f64::max);
         let picture = |(phase, links): (&Phase, &BTreeMap<(usize, usize), Link>)| {
-            let (name, period) = (phase.name, self.period(phase));
+            let name = phase.name;
+            let period = self.period(phase);
             let [from, to] = [phase.from, phase.to].map(Time::as_secs_f64).map(LoadClock::seconds);
             let time = format!("{from:.1} to {:.1} s", to.max(from));
             if period.0.is_empty() {
@@ -228,12 +229,14 @@ impl<'a> Painter<'a> {
         links: &BTreeMap<(usize, usize), Link>,
         leaders: &[&NodeId],
     ) -> BoxState {
-        let (Unit { name, nodes, ports, .. }, period) = (&self.units.all[at], self.period(phase));
+        let Unit { name, nodes, ports, .. } = &self.units.all[at];
+        let period = self.period(phase);
         let states_since = |from: Time| {
             Vec::from_iter(nodes.iter().filter_map(|node| self.worst_state(node, from, phase.to)))
         };
         // An orchestrator may have replaced a node long before the heal.
-        let (mut states, earlier) = (states_since(phase.from), states_since(phase.since));
+        let mut states = states_since(phase.from);
+        let earlier = states_since(phase.since);
         let was_down = states.is_empty() && earlier.contains(&NodeState::Down);
         if was_down {
             states = earlier;

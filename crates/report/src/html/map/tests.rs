@@ -22,7 +22,8 @@ fn route(caller: &str, server: &str) -> Route {
 
 /// A run with these groups in three zones, and these routes in each second.
 fn measured(groups: &[(&str, usize)], routes: impl Fn(u64) -> Vec<Route>) -> Run {
-    let (mut run, mut nodes) = (Run::from(fixtures::record()), vec![]);
+    let mut run = Run::from(fixtures::record());
+    let mut nodes = vec![];
     for (name, size) in groups {
         let ids = Vec::from_iter((1..=*size).map(|n| NodeId::new(format!("{name}{n}"))));
         nodes.extend(ids.iter().enumerate().map(|(at, id)| Node {
@@ -65,8 +66,10 @@ fn failover() -> Run {
 /// 100 nodes and 200 outside hosts.
 fn large() -> Run {
     let calls = |n: usize| {
-        let (web, api) = (format!("web{}", n % 30 + 1), format!("api{}", n % 61 + 1));
-        let (db, host) = (format!("db{}", n % 9 + 1), format!("10.0.0.{n}"));
+        let web = format!("web{}", n % 30 + 1);
+        let api = format!("api{}", n % 61 + 1);
+        let db = format!("db{}", n % 9 + 1);
+        let host = format!("10.0.0.{n}");
         [route("clients", &web), route(&web, &api), route(&api, &db), route(&api, &host)]
     };
     let routes = Vec::from_iter((0..200).flat_map(calls));

@@ -64,7 +64,8 @@ impl<'a> Units<'a> {
         }
         let mut parties = Vec::from_iter(parties);
         parties.sort_by_key(|(party, (bytes, _))| (**party != Party::Clients, Reverse(*bytes)));
-        let (first, count) = (self.all.len(), parties.len());
+        let first = self.all.len();
+        let count = parties.len();
         for (at, (party, (_, ports))) in parties.into_iter().enumerate() {
             let name = match party {
                 Party::Clients => "clients".into(),

@@ -8,8 +8,10 @@ use crate::drill::fixture::{Fixture, effect};
 /// Deploys a version on all nodes, and heals the fault. Returns each step with its second, and why the deploy is not
 /// proven.
 async fn deploy(fixture: &Fixture, at_once: bool) -> (Vec<String>, Option<String>) {
-    let (systems, reconciler) = (fixture.systems(&Default::default()), fixture.reconciler());
-    let (commands, traffic) = (fixture.commands(&systems), fixture.traffic());
+    let systems = fixture.systems(&Default::default());
+    let reconciler = fixture.reconciler();
+    let commands = fixture.commands(&systems);
+    let traffic = fixture.traffic();
     let audience = Audience::new(&fixture.context, None);
     let deploys = Deploys::new(&commands, &reconciler, &traffic, &audience);
     let spec = json!({"image": "new", "pause": "2s", "at_once": at_once});

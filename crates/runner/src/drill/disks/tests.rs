@@ -11,8 +11,10 @@ async fn drill(
     spec: Value,
     change: impl Fn(&mut Condition),
 ) -> (Change, Vec<DiskFact>) {
-    let (reconciler, workload) = (fixture.reconciler(), WorkloadFacts::none());
-    let (monitor, marks) = (&fixture.monitor, Marks::default());
+    let reconciler = fixture.reconciler();
+    let workload = WorkloadFacts::none();
+    let monitor = &fixture.monitor;
+    let marks = Marks::default();
     let writes = Writes { monitor, workload: &workload, exist: false, marks };
     let faults = DiskFaults::new(&fixture.context, &*fixture.target, &reconciler, writes);
     let spec = serde_json::from_value(spec).unwrap();

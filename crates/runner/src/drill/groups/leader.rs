@@ -77,7 +77,8 @@ impl Finder {
         group: &Group,
         placeholders: &Placeholders,
     ) -> Result<Finder, GroupError> {
-        let (book, target) = (&placeholders.book, placeholders.target.clone());
+        let book = &placeholders.book;
+        let target = placeholders.target.clone();
         Ok(match query.clone() {
             LeaderQuery::Command(argv) => Finder::Command {
                 argv,
@@ -159,7 +160,8 @@ impl Finder {
                 }
             }
             Finder::Lease { target, name, book } => {
-                let (platform, nodes) = (target.orchestrator(), book.nodes());
+                let platform = target.orchestrator();
+                let nodes = book.nodes();
                 let (platform, first) = platform.zip(nodes.first()).ok_or(GroupError::NoLeader)?;
                 let holder = platform.lease_holder(first, name).await?;
                 named_node(&holder, book, &platform.pod_names()).map_err(|_| GroupError::Holder {
@@ -204,7 +206,8 @@ fn named_node(
     if output.is_empty() {
         return Err(GroupError::NoLeader);
     }
-    let (nodes, text) = (book.nodes(), output.trim_matches('"'));
+    let nodes = book.nodes();
+    let text = output.trim_matches('"');
     let host = text.rsplit_once(':').map_or(text, |(host, _)| host);
     let names = [text, host, host.split('.').next().unwrap_or(host)];
     let by_name = names.iter().find_map(|name| nodes.iter().find(|node| node.as_str() == *name));

@@ -42,7 +42,8 @@ async fn insert(driver: &dyn Driver, key: u32, marker: u32) -> bool {
 
 /// Inserts markers until the result is dropped.
 pub(in crate::drill) fn write(system: &System) -> Option<AbortOnDropHandle<()>> {
-    let (key, driver) = (system.marker_key()?, system.driver.clone());
+    let key = system.marker_key()?;
+    let driver = system.driver.clone();
     Some(AbortOnDropHandle::new(runtime::spawn(async move {
         for marker in 0..LAST {
             insert(driver.as_ref(), key, marker).await;
@@ -93,10 +94,12 @@ pub(in crate::drill) async fn read(context: &Context, states: &NodeStates, syste
         context.emit(EventKind::GroupOperation { group: group.into(), operation });
     };
     record(None, context.now(), call, Outcome::Ok(Reply::Done));
-    let (dead, mut nodes) = (states.down(), system.book.serving("client"));
+    let dead = states.down();
+    let mut nodes = system.book.serving("client");
     nodes.retain(|node| system.roster.of(node).is_none_or(|m| m == Membership::Replica));
     nodes.retain(|node| !dead.contains(node));
-    let (calls, deadline) = (vec![Call::Elements { key }], context.now() + LIMIT);
+    let calls = vec![Call::Elements { key }];
+    let deadline = context.now() + LIMIT;
     let options = final_reads::Options {
         nodes,
         calls,

@@ -72,7 +72,8 @@ async fn read(driver: &dyn Driver, nodes: &[NodeId], call: &Call) -> Answers {
 /// The members whose answers lack what another one has in both rounds, or differ from those of `leader`.
 fn differences(first: &Answers, now: &Answers, leader: Option<&NodeId>, is_quiet: bool) -> Lacking {
     let lasting = now.iter().filter_map(|(node, answer)| {
-        let (before, reply) = (first.get(node)?.as_ref().ok()?, answer.as_ref().ok()?);
+        let before = first.get(node)?.as_ref().ok()?;
+        let reply = answer.as_ref().ok()?;
         let values = values(before).zip(values(reply)).map(|(before, now)| &before & &now);
         (values.is_some() || !is_quiet || before == reply).then_some((node, reply, values))
     });
@@ -110,7 +111,8 @@ async fn compare(
     is_quiet: bool,
 ) -> (Lacking, bool) {
     let first = read(driver, nodes, call).await;
-    let (deadline, mut now) = (Instant::now() + MAX_LAG, first.clone());
+    let deadline = Instant::now() + MAX_LAG;
+    let mut now = first.clone();
     let mut found = differences(&first, &now, None, is_quiet);
     while !found.is_empty() {
         let is_last = Instant::now() >= deadline;

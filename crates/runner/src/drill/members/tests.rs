@@ -76,7 +76,8 @@ async fn watch_members(script: Script, healed: u64, limit: u64) -> (Vec<String>,
     watch.end().await;
     let written = file::read(&path).unwrap().nodes.into_iter().map(|event| match event.kind {
         NodeEventKind::Stands { standing, after } => {
-            let (at, after) = (event.at.0 / 1_000_000, after.0 / 1_000_000);
+            let at = event.at.0 / 1_000_000;
+            let after = after.0 / 1_000_000;
             format!("{after}..{at} {} {}", event.node, standing.describe())
         }
         other => panic!("{other:?}"),
@@ -143,8 +144,10 @@ async fn omitted_member_is_unknown() {
 fn members_are_those_before_the_first_fault() {
     let roster = Roster::default();
     assert_eq!(roster.replicas(), None);
-    let (n1, n2) = (NodeId::new("n1"), NodeId::new("n2"));
-    let (replica, outsider) = (Membership::Replica, Membership::Outsider);
+    let n1 = NodeId::new("n1");
+    let n2 = NodeId::new("n2");
+    let replica = Membership::Replica;
+    let outsider = Membership::Outsider;
     roster.update(Some([(n1.clone(), replica), (n2.clone(), outsider)].into()));
     // The system now reports a member that no node accounts for, and n1 is silent.
     roster.update(Some([].into()));

@@ -49,7 +49,9 @@ impl<'a> Backups<'a> {
     async fn contents(&self) -> Contents {
         let Some(folder) = self.commands.backups.clone() else { return Contents::new() };
         let measure = |entry: fs::DirEntry| {
-            let (mut paths, mut size, mut changed) = (vec![entry.path()], 0, None);
+            let mut paths = vec![entry.path()];
+            let mut size = 0;
+            let mut changed = None;
             while let Some(path) = paths.pop() {
                 let Ok(found) = fs::symlink_metadata(&path) else { continue };
                 changed = changed.max(found.modified().ok());
@@ -82,10 +84,11 @@ impl<'a> Backups<'a> {
     pub(super) async fn run(&self, end: &CancellationToken) {
         let backup = self.options.and_then(|options| options.prepared.scenario.backup.as_ref());
         let Some(backup) = backup else { return };
-        let (command, nodes) = (backup.command(), self.commands.nodes());
+        let command = backup.command();
+        let nodes = self.commands.nodes();
         let purpose = self.commands.purpose(Stage::Backup, &nodes);
-        let (mut due, mut disasters) =
-            (Some(Instant::now() + backup.first().0), self.disasters.subscribe());
+        let mut due = Some(Instant::now() + backup.first().0);
+        let mut disasters = self.disasters.subscribe();
         while let Some(at) = due {
             let turn = async {
                 sleep_until(at).await;
@@ -96,11 +99,13 @@ impl<'a> Backups<'a> {
             let Some(_turn) = end.run_until_cancelled(turn).await else { return };
             due = backup.every.map(|every| Instant::now() + every.0);
             let files_before = self.search.backup_files().await;
-            let (before, from) = (self.contents().await, self.context.now());
+            let before = self.contents().await;
+            let from = self.context.now();
             let disaster = async { drop(disasters.wait_for(|count| *count > 0).await) };
             let result =
                 self.commands.run(&command, purpose, end.run_until_cancelled(disaster)).await;
-            let (to, after) = (self.context.now(), self.contents().await);
+            let to = self.context.now();
+            let after = self.contents().await;
             let changed = after.into_iter().filter(|(name, state)| before.get(name) != Some(state));
             let files = changed.map(|(name, (size, _))| (name, size)).take(FILES_MAX).collect();
             let is_complete = matches!(result, Some(Ok(())));

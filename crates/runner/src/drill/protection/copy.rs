@@ -86,8 +86,11 @@ impl<'a> Restored<'a> {
         id: u32,
         spec: &'a RestoreCopy,
     ) -> Result<Restored<'a>, CopyError> {
-        let (context, systems) = (backups.commands.context, backups.commands.systems);
-        let (options, target, book) = (backups.options.ok_or(CopyError::NoWrite)?, None, None);
+        let context = backups.commands.context;
+        let systems = backups.commands.systems;
+        let options = backups.options.ok_or(CopyError::NoWrite)?;
+        let target = None;
+        let book = None;
         Ok(Restored {
             context,
             backups,
@@ -124,10 +127,10 @@ impl<'a> Restored<'a> {
         let (Some(spec), own) = (self.spec.into.target(), &self.options.paths) else {
             return Ok(());
         };
-        let (name, separator) =
-            (format!("copy-{}", self.id + 1), if self.is_local() { '/' } else { '-' });
-        let (run, data) =
-            (format!("{}{separator}{name}", own.run), own.data.join(format!(".{name}")));
+        let name = format!("copy-{}", self.id + 1);
+        let separator = if self.is_local() { '/' } else { '-' };
+        let run = format!("{}{separator}{name}", own.run);
+        let data = own.data.join(format!(".{name}"));
         let paths = RunPaths { run, folder: data.clone(), data, binary: own.binary.clone() };
         let target = self.other(spec).create(&paths).await?;
         if self.is_local() {
@@ -198,10 +201,8 @@ impl<'a> Restored<'a> {
     async fn check_resources(&self) -> Result<bool, CopyError> {
         let Some(spec) = self.spec.into.target() else { return Ok(true) };
         let source = self.other(self.options.prepared.scenario.target.value.clone());
-        let (source, own) = (
-            source.resources(&self.options.paths.run).await?,
-            self.other(spec).resources("").await?,
-        );
+        let source = source.resources(&self.options.paths.run).await?;
+        let own = self.other(spec).resources("").await?;
         source
             .intersection(&own)
             .next()
@@ -211,8 +212,8 @@ impl<'a> Restored<'a> {
     /// Fails if it shares an address with the source, or shows a fresh write.
     async fn check_data(&self) -> Result<(), CopyError> {
         let Some((book, reader)) = self.book.as_ref().zip(self.reader()?) else { return Ok(()) };
-        let (source, own) =
-            (resolve(addresses(&self.systems.book)).await, resolve(addresses(book)).await);
+        let source = resolve(addresses(&self.systems.book)).await;
+        let own = resolve(addresses(book)).await;
         if let Some(shared) = source.intersection(&own).next() {
             return Err(CopyError::Shares(format!("the address {shared}")));
         }
@@ -266,7 +267,8 @@ impl<'a> Restored<'a> {
                 firedrill_judge::Spec::Recovery(spec::Recovery { within, .. }) => Some(within.0),
                 _ => None,
             });
-        let (limit, from) = (limits.fold(READY_LIMIT, Duration::max), context.now());
+        let limit = limits.fold(READY_LIMIT, Duration::max);
+        let from = context.now();
         self.check_resources().await?;
         let started = context.unless_stopped(self.start_in_time(limit)).await?;
         if !steps.record("start", from, started.err().map(|error| error.to_string()))
@@ -277,7 +279,8 @@ impl<'a> Restored<'a> {
         let Some((reader, ledger)) = self.reader()?.zip(self.reads.ledger.as_ref()) else {
             return Ok(None);
         };
-        let (reads, from) = (Mutex::new(vec![]), context.now());
+        let reads = Mutex::new(vec![]);
+        let from = context.now();
         let keep = |read| reads.lock().push(read);
         let read = context
             .unless_stopped(reader.read_all(ledger.reads(), Source::Copy(id), limit, &keep))
@@ -335,7 +338,8 @@ impl<'a> Restored<'a> {
 
     /// Restores it, records its reads, and removes it.
     pub async fn run(&mut self) -> Result<&'static str, CopyError> {
-        let (context, entry) = (self.context, self.journal_cleanup().await?);
+        let context = self.context;
+        let entry = self.journal_cleanup().await?;
         let restored = self.restore().await;
         if let Err(error) = self.check().await {
             // No one should be advised to run `cleanup` on the source.
@@ -346,8 +350,8 @@ impl<'a> Restored<'a> {
         if let Some(run) = self.spec.cleanup.clone() {
             let command = StepCommand::new(run, Span(leftovers::LIMIT));
             let commands = self.backups.commands;
-            let (purpose, end) =
-                (commands.purpose(Stage::Cleanup, &[]), context.stop.hard.cancelled());
+            let purpose = commands.purpose(Stage::Cleanup, &[]);
+            let end = context.stop.hard.cancelled();
             cleaned = match commands.run(&command, purpose, end).await {
                 Some(result) => result.map_err(CopyError::Cleanup),
                 None => Err(Abort::Interrupted.into()),

@@ -71,9 +71,11 @@ impl Logs {
     /// Searches the output, which the target saves when it stops.
     pub async fn search_output(&self, nodes: Inventory, marks: Marks) -> Scan {
         let folder = self.folder.clone();
-        let (lengths, has_files) = (self.lengths.lock().clone(), self.has_files.load(Relaxed));
+        let lengths = self.lengths.lock().clone();
+        let has_files = self.has_files.load(Relaxed);
         let search = move || {
-            let (mut scan, mut has_grown) = (Scan::default(), false);
+            let mut scan = Scan::default();
+            let mut has_grown = false;
             scan.search_folder(&marks, "", &folder);
             for node in nodes.ids() {
                 match fs::read(folder.join(format!("{node}.log"))) {

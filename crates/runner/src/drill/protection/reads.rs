@@ -97,7 +97,8 @@ impl<'a> Reads<'a> {
     pub(super) async fn read_after_heals(&self) {
         let prepared = self.prepared.filter(|prepared| prepared.scenario.has_check("data-loss"));
         let Some(ledger) = prepared.and(self.ledger.as_ref()) else { return };
-        let (reader, record) = (self.reader(), |read| self.record(read));
+        let reader = self.reader();
+        let record = |read| self.record(read);
         if !self.system.driver.reads_by_id() {
             loop {
                 self.healed.notified().await;

@@ -16,7 +16,8 @@ use firedrill_record::history::protection::{Observation, Place};
 pub(super) type Files = HashMap<(u64, u64, i64, i64), Vec<PathBuf>>;
 
 pub(super) fn list(folder: PathBuf) -> Files {
-    let (mut paths, mut files) = (vec![folder], Files::new());
+    let mut paths = vec![folder];
+    let mut files = Files::new();
     while let Some(path) = paths.pop() {
         if fs::symlink_metadata(&path).is_ok_and(|found| found.is_dir()) {
             paths.extend(
@@ -71,7 +72,8 @@ pub(super) fn observation(
     scan: Scan,
     removed: &HashSet<Label>,
 ) -> Observation {
-    let (mut found, mut others) = (BTreeMap::new(), HashSet::new());
+    let mut found = BTreeMap::new();
+    let mut others = HashSet::new();
     for (file, labels) in &scan.labels {
         for label in labels {
             match removed.contains(label) {
@@ -82,7 +84,8 @@ pub(super) fn observation(
     }
     let removed =
         found.into_iter().map(|((key, element), file)| (key, element, file.clone())).collect();
-    let (others, skipped) = (others.len() as u64, Vec::from_iter(scan.skipped));
+    let others = others.len() as u64;
+    let skipped = Vec::from_iter(scan.skipped);
     Observation::Remains { place, from, removed, others, skipped }
 }
 

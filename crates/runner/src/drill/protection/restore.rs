@@ -57,8 +57,10 @@ impl<'a> Restores<'a> {
         reads: &'a Reads<'a>,
         providers: &'a Providers,
     ) -> Restores<'a> {
-        let (context, storage) = (backups.commands.context, backups.commands.target.storage());
-        let (search, pending) = (backups.search, Mutex::default());
+        let context = backups.commands.context;
+        let storage = backups.commands.target.storage();
+        let search = backups.search;
+        let pending = Mutex::default();
         Restores { context, reconciler, storage, backups, search, reads, providers, pending }
     }
 
@@ -71,7 +73,8 @@ impl<'a> Restores<'a> {
     }
 
     pub async fn inject(&self, id: u32, spec: Spec, effect: Effect) -> Change {
-        let (nodes, mut backups) = (effect.victims.clone(), None);
+        let nodes = effect.victims.clone();
+        let mut backups = None;
         let mut had_writes = false;
         if matches!(spec, Spec::RestoreCopy(_) | Spec::Disaster(_)) {
             self.search.search_backups().await;
@@ -119,8 +122,9 @@ impl<'a> Restores<'a> {
             change.unproven = Some("this target destroys no data".into());
             return false;
         };
-        let (marks, archived_at, mut has_writes) =
-            (self.search.marks(), self.backups.archived_at().await, false);
+        let marks = self.search.marks();
+        let archived_at = self.backups.archived_at().await;
+        let mut has_writes = false;
         // One at a time, because nodes may share a volume.
         for node in nodes {
             match storage.examine(node, &marks, Some(&disaster.keep)).await {
@@ -163,7 +167,8 @@ impl<'a> Restores<'a> {
 
     /// Heals a fault. If it has a restore, the heal includes that.
     pub async fn heal(&self, id: u32) -> Change {
-        let (pending, issued) = (self.pending.lock().remove(&id), self.context.now());
+        let pending = self.pending.lock().remove(&id);
+        let issued = self.context.now();
         let change = match pending.as_ref().filter(|pending| pending.is_proven) {
             Some(Pending { spec: Spec::RestoreCopy(copy), .. }) => {
                 let restored = async { self.copy(id, copy)?.run().await }.await;
@@ -189,7 +194,8 @@ impl<'a> Restores<'a> {
         had_writes: bool,
     ) -> Change {
         let steps = Steps { commands: self.backups.commands, fault, all: &disaster.restore.0 };
-        let (purpose, stop) = (steps.commands.purpose(Stage::Recovery, nodes), &self.context.stop);
+        let purpose = steps.commands.purpose(Stage::Recovery, nodes);
+        let stop = &self.context.stop;
         let mut is_restored =
             steps.run(RestorePhase::BeforeStart, Purpose { are_down: true, ..purpose }).await;
         let is_complete = steps.all.iter().all(|step| step.when == Some(RestorePhase::BeforeStart));
@@ -233,10 +239,13 @@ mod tests {
 
     /// Destroys node `a`, and restores it with this command. Returns the injection, and each step with its success.
     async fn disaster(fixture: &Fixture, command: &str) -> (Change, Vec<(String, bool)>) {
-        let (systems, reconciler) = (fixture.systems(&Default::default()), fixture.reconciler());
-        let (context, commands) = (&fixture.context, fixture.commands(&systems));
+        let systems = fixture.systems(&Default::default());
+        let reconciler = fixture.reconciler();
+        let context = &fixture.context;
+        let commands = fixture.commands(&systems);
         let search = Search::new(context.clone(), fixture.target.clone(), None);
-        let (backups, facts) = (Backups::new(None, &commands, &search), WorkloadFacts::none());
+        let backups = Backups::new(None, &commands, &search);
+        let facts = WorkloadFacts::none();
         let reads = Reads::new(context, None, (&systems.workload, &facts), &fixture.monitor);
         let providers = Providers::default();
         let restores = Restores::new(&reconciler, &backups, &reads, &providers);

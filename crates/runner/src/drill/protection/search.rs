@@ -39,8 +39,8 @@ pub(in crate::drill) struct Search {
 
 impl Search {
     pub fn new(context: Context, target: Arc<dyn Target>, options: Option<Options>) -> Search {
-        let (logs, (marks, scans, removed)) =
-            (Logs::new(context.folder.join("nodes")), Default::default());
+        let logs = Logs::new(context.folder.join("nodes"));
+        let (marks, scans, removed) = Default::default();
         Search { context, target, options, marks, scans, logs, removed }
     }
 
@@ -105,7 +105,8 @@ impl Search {
     /// Searches the backup folder, from which a later backup or a restore may remove files.
     pub(super) async fn search_backups(&self) {
         let Some(options) = self.searches(Place::Backups) else { return };
-        let (folder, marks) = (options.backups(), self.marks());
+        let folder = options.backups();
+        let marks = self.marks();
         let search = move || {
             let mut scan = Scan::default();
             scan.search_folder(&marks, "", &folder);
@@ -146,7 +147,8 @@ impl Search {
 
     async fn search_data_for_remains(&self) {
         let Some(storage) = self.erases_in(Place::Data).and(self.target.storage()) else { return };
-        let (from, marks) = (self.context.now(), self.marks().with_goal(Goal::Labels));
+        let from = self.context.now();
+        let marks = self.marks().with_goal(Goal::Labels);
         let mut all = Scan::default();
         for node in self.nodes() {
             let examined = storage.examine(&node, &marks, None).await;
@@ -164,7 +166,8 @@ impl Search {
     /// Searches the backup that began at `from`, when the folder had the files `before`.
     pub(super) async fn search_backup_for_remains(&self, from: Time, before: Option<Files>) {
         let Some((before, options)) = before.zip(self.options.as_ref()) else { return };
-        let (folder, marks) = (options.backups(), self.marks().with_goal(Goal::Labels));
+        let folder = options.backups();
+        let marks = self.marks().with_goal(Goal::Labels);
         let scan = spawn_blocking(move || remains::search_backup(&folder, &before, &marks)).await;
         self.record_remains(Place::Backups, from, scan.unwrap_or_else(Scan::failed));
     }
@@ -201,7 +204,8 @@ impl Search {
 
     fn record_scans(&self) {
         for (place, Scan { bytes, found, skipped, .. }) in std::mem::take(&mut *self.scans.lock()) {
-            let (found, skipped) = (Vec::from_iter(found), Vec::from_iter(skipped));
+            let found = Vec::from_iter(found);
+            let skipped = Vec::from_iter(skipped);
             let observation = Observation::Scan { place, bytes, found, skipped };
             self.context.emit(EventKind::Protection(observation));
         }

@@ -42,8 +42,11 @@ impl Steps<'_> {
 
     /// Records a step that has just ended, and returns whether it succeeded.
     pub fn record(&self, name: &str, from: Time, error: Option<String>) -> bool {
-        let (context, is_ok) = (self.commands.context, error.is_none());
-        let (fault, name, to) = (self.fault, name.into(), context.now());
+        let context = self.commands.context;
+        let is_ok = error.is_none();
+        let fault = self.fault;
+        let name = name.into();
+        let to = context.now();
         let step = Observation::RestoreStep { fault, name, from, to, error };
         context.emit(EventKind::Protection(step));
         is_ok

@@ -68,7 +68,8 @@ pub(super) fn announce(context: &Context, fault: &PlannedFault) {
 
 fn planned(fault: u32, (phase, number, step): (Phase, usize, &At<CommandStep>)) -> StepRecord {
     let mut record = StepRecord::new(fault, phase, number, step.name());
-    (record.what, record.line) = (step.describe(), step.place.file_line());
+    record.what = step.describe();
+    record.line = step.place.file_line();
     record
 }
 
@@ -160,7 +161,8 @@ impl<'a> Runbooks<'a> {
             }
             self.note_progress(fault, index, false).await?;
             let mut own = planned(fault.id, step);
-            (own.state, own.from) = (StepState::Running, Some(self.context.now()));
+            own.state = StepState::Running;
+            own.from = Some(self.context.now());
             let result = self.run_step(step.2, &mut own).await;
             self.finish(own, result)?;
             self.note_progress(fault, index, true).await?;
@@ -182,7 +184,8 @@ impl<'a> Runbooks<'a> {
                 (StepState::Interrupted, Err(Abort::StepUnconfirmed(name)))
             }
         };
-        (step.state, step.to) = (state, Some(self.context.now()));
+        step.state = state;
+        step.to = Some(self.context.now());
         record(self.context, &step);
         result
     }

@@ -50,7 +50,8 @@ impl Runbooks<'_> {
             Ok(proof) => (proof, Ok(())),
             Err(abort) => (Err(abort.to_string()), Err(abort)),
         };
-        let (evidence, unproven) = (proof.iter().cloned().collect(), proof.err());
+        let evidence = proof.iter().cloned().collect();
+        let unproven = proof.err();
         (
             Change { issued, effective: issued, measured: self.context.now(), evidence, unproven },
             result,
@@ -79,7 +80,8 @@ impl Runbooks<'_> {
         system: &System,
         old: NodeId,
     ) -> Result<Result<Evidence, String>, Abort> {
-        let (from, deadline) = (self.context.now(), Instant::now() + spec.timeout.0);
+        let from = self.context.now();
+        let deadline = Instant::now() + spec.timeout.0;
         let mut error = loop {
             match system.leader().await {
                 Ok(node) if node != old => {
@@ -105,7 +107,8 @@ impl Runbooks<'_> {
         }
         let mut step =
             StepRecord::new(fault, Phase::Switchover, spec.steps.0.len() + 1, "moves".into());
-        (step.from, step.what) = (Some(from), "wait for the new leader".into());
+        step.from = Some(from);
+        step.what = "wait for the new leader".into();
         self.finish(step, Err(Failure::Failed(error.clone()))).map(|()| Err(error))
     }
 }

@@ -248,7 +248,8 @@ fn add_failure(case: &mut SuiteCase, text: &str) {
 
 /// Jest repeats the name as the class, and `node:test` calls each class `test`.
 fn full_name(class: &str, name: &str) -> String {
-    let (class, name) = (class.trim(), name.trim());
+    let class = class.trim();
+    let name = name.trim();
     if class.is_empty() || class == "test" || name.starts_with(class) {
         return name.into();
     }

@@ -114,7 +114,8 @@ impl Timeline {
 
     /// Takes the scenario's fields of these names.
     pub fn set_limits(&mut self, max_hold: Duration, recover: Duration) {
-        (self.max_hold, self.recover) = (max_hold, recover);
+        self.max_hold = max_hold;
+        self.recover = recover;
     }
 
     /// The start of the plan's time. This is when the load began, plus the time that faults have waited.
@@ -438,11 +439,13 @@ impl Timeline {
 
     /// Moves a fault to its [`Timeline::turn`], or lets it wait for the heal that it follows.
     pub fn reschedule(&mut self, id: u32) -> Option<()> {
-        let (turn, origin) = (self.turn(&self.entries.get(&id)?.fault), self.origin);
+        let turn = self.turn(&self.entries.get(&id)?.fault);
+        let origin = self.origin;
         let Some(at) = turn else { return self.apply(id, Transition::Wait).map(drop) };
         let entry = self.apply(id, Transition::Schedule)?;
         // The fault no longer depends on another one.
-        (entry.fault.at, entry.fault.after) = (at.since(origin), None);
+        entry.fault.at = at.since(origin);
+        entry.fault.after = None;
         entry.requested = entry.requested.map(|_| at);
         Some(())
     }
@@ -506,10 +509,12 @@ impl Timeline {
         let entry = self.apply(id, Transition::Injected { heal_at, has_failed })?;
         // The neighbours count towards the blast radius of faults that are admitted later.
         if effect.conditions.values().any(affects_neighbours) {
-            (entry.fault.effect, entry.fault.written) = (Binding::Known(effect.clone()), None);
+            entry.fault.effect = Binding::Known(effect.clone());
+            entry.fault.written = None;
         }
         let span = &mut entry.span;
-        (span.what, span.nodes) = (effect.what.clone(), effect.victims.clone());
+        span.what = effect.what.clone();
+        span.nodes = effect.victims.clone();
         span.injected = Some(change);
         Some(span.clone())
     }
@@ -540,7 +545,8 @@ impl Timeline {
     }
 
     pub fn hold(&mut self, now: Time) {
-        (self.held_since, self.is_steered) = (Some(now), true);
+        self.held_since = Some(now);
+        self.is_steered = true;
     }
 
     pub fn is_plan_held(&self) -> bool {
@@ -569,7 +575,9 @@ impl Timeline {
     /// Starts a queued fault at this time, without the condition of its step.
     pub fn request(&mut self, id: u32, due: Time) {
         if let Some(entry) = self.apply(id, Transition::Schedule) {
-            (entry.fault.gate, entry.fault.after, entry.requested) = (None, None, Some(due));
+            entry.fault.gate = None;
+            entry.fault.after = None;
+            entry.requested = Some(due);
             self.is_steered = true;
         }
     }

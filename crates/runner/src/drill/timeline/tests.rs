@@ -7,7 +7,8 @@ fn second(at: u64) -> Time {
 }
 
 fn changed(at: u64) -> Change {
-    let (at, evidence) = (second(at), vec![]);
+    let at = second(at);
+    let evidence = vec![];
     Change { issued: at, effective: at, measured: at, evidence, unproven: None }
 }
 
@@ -73,7 +74,8 @@ fn unplanned_fault_holds_later_ones_back_and_extends_the_load() {
     let mut timeline = timeline(105);
     let unplanned =
         |id, at| PlannedFault { id, at: Duration::from_secs(at), ..timeline.planned[0].clone() };
-    let (early, late) = (unplanned(2, 7), unplanned(3, 19));
+    let early = unplanned(2, 7);
+    let late = unplanned(3, 19);
     timeline.add_unplanned(early, second(107));
     assert_eq!((timeline.next_fault().unwrap().1.id, timeline.end), (2, second(120)));
     timeline.begin_injection(2);
@@ -89,7 +91,8 @@ fn hold_moves_the_plan_but_keeps_no_fault_beyond_its_limit() {
     let held = |until: u64| {
         let mut timeline = timeline(105);
 
-        (timeline.max_hold, timeline.held_since) = (Duration::from_secs(60), Some(second(106)));
+        timeline.max_hold = Duration::from_secs(60);
+        timeline.held_since = Some(second(106));
         assert_eq!((timeline.next(), timeline.next_fault()), (Some(second(167)), None));
         timeline.resume(second(until));
         [timeline.next().unwrap(), timeline.next_fault().unwrap().0, timeline.end]

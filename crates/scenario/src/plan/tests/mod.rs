@@ -236,7 +236,8 @@ fn plan_round_trips_through_json() {
 fn appended_fault_keeps_earlier_choices() {
     let more = format!("{MIXED}  - {{at: 50s, for: 5s, inject: {{kill: {{nodes: one}}}}}}\n");
     for seed in 0..20 {
-        let (before, after) = (plan(MIXED, seed).unwrap(), plan(&more, seed).unwrap());
+        let before = plan(MIXED, seed).unwrap();
+        let after = plan(&more, seed).unwrap();
         assert_eq!(before.faults, after.faults[..before.faults.len()], "seed {seed}");
         assert_eq!(after.faults.len(), before.faults.len() + 1);
     }

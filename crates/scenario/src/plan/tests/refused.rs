@@ -173,7 +173,8 @@ fn unsupported_fault_is_reported_at_its_line() {
     let Target::Local(local) = &scenario.target.value else { panic!("not local") };
     let isolates_n5 = |c: &Condition| c.links.from.len() == 4 && !c.links.from.contains_key(&n5());
     let unsupported = |_: &NodeId, c: &Condition| {
-        let (n5_alone, paused) = (isolates_n5(c), c.life == Life::Paused);
+        let n5_alone = isolates_n5(c);
+        let paused = c.life == Life::Paused;
         (n5_alone || paused).then(|| "it has no hands".to_string())
     };
     let errors = render_all(build(&scenario, &local.inventory(), 1, &unsupported).unwrap_err());
@@ -195,7 +196,8 @@ fn unsupported_combination_is_rejected_on_overlap() {
   - {at: 8s, for: 5s, inject: {latency: {nodes: leader, latency: 1s, direction: from}}}
 ";
     let late_both_ways = |_: &NodeId, c: &Condition| {
-        let (from, to) = (c.links.from.get(&Peer::Clients)?, c.links.to.get(&Peer::Clients)?);
+        let from = c.links.from.get(&Peer::Clients)?;
+        let to = c.links.to.get(&Peer::Clients)?;
         (!from.is_healthy() && !to.is_healthy()).then(|| "it has one hand".to_string())
     };
     let built = |text: &str| {

@@ -354,7 +354,8 @@ impl<'a> Builder<'a> {
         let has_id =
             parts.len() > 1 && parts.pop_if(|last| has_word(last, "id uuid pk ids")).is_some();
         let noun = singular(attribute("table").unwrap_or(&parts.concat()));
-        let (is_link, key) = (schema.text("format") == "uri", format!("field {noun}"));
+        let is_link = schema.text("format") == "uri";
+        let key = format!("field {noun}");
         let is_id = has_id || name == "id" || attribute("table").is_some();
         if !(is_id || is_link || schema.kind() == "integer" || schema.text("format") == "uuid") {
             return None;

@@ -63,8 +63,9 @@ pub struct Document {
 impl Document {
     /// Reads the description at a `file:` or an HTTP URL.
     pub fn load(location: Url, read: Reader) -> Result<Document, ApiError> {
-        let (mut locations, mut files, mut bytes_left) =
-            (vec![location.clone()], vec![], BYTES_MAX);
+        let mut locations = vec![location.clone()];
+        let mut files = vec![];
+        let mut bytes_left = BYTES_MAX;
         while let Some(next) = locations.get(files.len()).cloned() {
             let bytes = read(&next, bytes_left).and_then(|bytes| {
                 bytes_left = bytes_left.checked_sub(bytes.len()).ok_or(ApiError::TooLarge)?;

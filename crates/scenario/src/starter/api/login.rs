@@ -57,7 +57,8 @@ fn token_url(scheme: &Value) -> Option<&str> {
 
 /// The choices of a request, the easiest first. Each has the schemes that it needs together.
 fn choices<'a>(endpoint: &Endpoint<'a>) -> Vec<Vec<&'a Value>> {
-    let (document, root) = (endpoint.document, &endpoint.document.root);
+    let document = endpoint.document;
+    let root = &endpoint.document.root;
     let defined = root.get("securityDefinitions").unwrap_or(&root["components"]["securitySchemes"]);
     let choices = items(endpoint.operation.get("security").unwrap_or(&root["security"]));
     let choices = choices.map(|choice| {
@@ -92,7 +93,8 @@ fn token_request(endpoints: &Endpoints, prefix: &str) -> Option<Request> {
             && has_word(one.path, "login token signin authenticate")
     };
     endpoints.all.iter().filter(is_login).find_map(|endpoint| {
-        let (body, answer) = (endpoint.body()?, endpoint.answer().fields());
+        let body = endpoint.body()?;
+        let answer = endpoint.answer().fields();
         let names = ["access_token", "accessToken", "token", "access", "auth_token", "key", "jwt"];
         let (token, _) = names.iter().find_map(|name| {
             answer
@@ -123,7 +125,8 @@ fn login_request(
     user: &str,
     token: String,
 ) -> Request {
-    let (mut request, body) = (Request::default(), if is_form { "form" } else { "json" });
+    let mut request = Request::default();
+    let body = if is_form { "form" } else { "json" };
     request.set("post", Sample::text(path));
     let mut fields = Sample::object([
         (user, Sample::Env("API_USER".into())),
@@ -169,7 +172,8 @@ impl Login {
     }
 
     fn add(&mut self, scheme: &Value, endpoints: &Endpoints, prefix: &str) {
-        let (kind, name) = (kind_of(scheme), comment(scheme["name"].as_str().unwrap_or_default()));
+        let kind = kind_of(scheme);
+        let name = comment(scheme["name"].as_str().unwrap_or_default());
         let of_oauth = token_url(scheme).map(|url| {
             let path = format!("/{}", url.trim_start_matches(['.', '/']));
             let path = if path.starts_with(prefix) { path } else { prefix.to_string() + &path };

@@ -82,7 +82,8 @@ impl Sample {
 
     /// The lines of a field with this value. Each guess has a line of its own, with its reason.
     pub fn lines(&self, name: &str) -> Vec<String> {
-        let (name, flow) = (quote(name), self.flow());
+        let name = quote(name);
+        let flow = self.flow();
         let indent = |lines: Vec<String>| lines.into_iter().map(|line| format!("  {line}"));
         let is_short = flow.len() < 70 && self.guesses().next().is_none();
         let inner = match self {

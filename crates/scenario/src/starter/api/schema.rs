@@ -31,7 +31,8 @@ pub(super) fn entries(object: &Value) -> impl Iterator<Item = (&str, &Value)> + 
 
 impl<'a> Schema<'a> {
     pub fn new(document: &'a Document, schema: &'a Value) -> Schema<'a> {
-        let (mut parts, mut done) = (vec![schema], 0);
+        let mut parts = vec![schema];
+        let mut done = 0;
         while let Some(&part) = parts.get(done).filter(|_| parts.len() < PARTS_MAX) {
             let target = part["$ref"].as_str().map(|reference| document.at(reference));
             let choice = items(&part["oneOf"])

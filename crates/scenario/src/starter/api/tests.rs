@@ -149,8 +149,8 @@ fn login_follows_the_security_scheme() {
         ),
     ] {
         let mut api = notes(json!({}));
-        (api["security"], api["components"]) =
-            (json!([{"own": []}]), json!({"securitySchemes": {"own": scheme}}));
+        api["security"] = json!([{"own": []}]);
+        api["components"] = json!({"securitySchemes": {"own": scheme}});
         assert_has(&api, &[expected]);
     }
 }

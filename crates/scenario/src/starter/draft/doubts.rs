@@ -40,7 +40,8 @@ pub(super) fn of_http(entries: &[(&DraftGroup, u16)], all: &[DraftGroup]) -> Str
 
 /// The comments for a load that goes to the members of a group, in the protocol of a database or a broker.
 pub(super) fn of_group(group: &DraftGroup, all: &[DraftGroup]) -> String {
-    let (mut text, mut others) = (String::new(), vec![]);
+    let mut text = String::new();
+    let mut others = vec![];
     for other in all.iter().filter(|other| other.name != group.name) {
         let Some(one) = other.components.first().filter(|one| !one.is_for_operators()) else {
             continue;

@@ -355,7 +355,8 @@ impl Draft {
             database.fields.iter().map(|(name, value)| format!("{name}: {}", quote(value)));
         let password = database.password.clone().map(|one| self.reference(one, stem, &group.name));
         let password = password.map(|reference| format!("password: {reference}"));
-        let (name, fields) = (database.client, Vec::from_iter(fields.chain(password)).join(", "));
+        let name = database.client;
+        let fields = Vec::from_iter(fields.chain(password)).join(", ");
         (
             database.port,
             if fields.is_empty() { name.into() } else { format!("{{{name}: {{{fields}}}}}") },
@@ -378,7 +379,9 @@ impl Draft {
             if i == count {
                 self.text += "  # The other groups. Remove the `#` to drill them, too.\n";
             }
-            let (mark, at, nodes) = (if i < count { "" } else { "# " }, 5 + 25 * i, quote(&nodes));
+            let mark = if i < count { "" } else { "# " };
+            let at = 5 + 25 * i;
+            let nodes = quote(&nodes);
             let has_agents = group.components.iter().all(|one| one.accepts_agent);
             let silent = if has_agents { ", silent: true" } else { "" };
             self.text += &format!(

@@ -30,7 +30,8 @@ fn ports(group: &DraftGroup, port: impl Fn(&Component) -> Option<u16>) -> String
 
 /// A group's client as a comment, because it needs a library.
 pub(super) fn group_comment(group: &DraftGroup) -> Option<String> {
-    let (product, name) = (group.product()?.profile().name, quote(&group.name));
+    let product = group.product()?.profile().name;
+    let name = quote(&group.name);
     let port = group.components.first()?.program_port()?;
     Some(format!(
         "  # `firedrill new {product}.yaml --client {product}` writes this one. See \
@@ -44,10 +45,12 @@ impl Draft {
     /// A scenario for one server of a product, with its Compose file and its client.
     pub fn of_product(file: &Path, product: Product) -> Result<Draft, super::NoEntryPoint> {
         let profile = product.profile();
-        let (name, image) = (profile.name, profile.image);
+        let name = profile.name;
+        let image = profile.image;
         let mut server =
             Component { name: name.into(), image: image.into(), ..Component::default() };
-        (server.replicas, server.accepts_agent) = (1, true);
+        server.replicas = 1;
+        server.accepts_agent = true;
         let ports = [profile.port].into_iter().chain(server.management_port());
         let ports = Vec::from_iter(ports.map(|port| format!("\"127.0.0.1::{port}\""))).join(", ");
         let compose = format!("{}-compose.yaml", stem_of(file));
@@ -62,7 +65,8 @@ impl Draft {
 
     /// Writes the workload, and adds the client's files.
     pub(super) fn program_workload(&mut self, file: &Path, group: &DraftGroup, all: &[DraftGroup]) {
-        let (stem, product) = (stem_of(file), group.product());
+        let stem = stem_of(file);
+        let product = group.product();
         let client = format!("{stem}-client.py");
         self.text += &format!(
             "workload:\n  client:\n    exec:\n      command: [python3, {}]\n",
@@ -132,7 +136,8 @@ impl Draft {
     pub(super) fn program_drill(&mut self, group: &DraftGroup, all: &[DraftGroup]) {
         // Often only one member publishes this port.
         let management = group.components.iter().find_map(|one| one.management_port());
-        let (product, management) = (group.product(), ports(group, |_| management));
+        let product = group.product();
+        let management = ports(group, |_| management);
         let clients = ports(group, Component::program_port);
         self.text += &format!("    ports:\n      client: {{{clients}}}\n");
         let is_rabbitmq = product == Some(Product::RabbitMq);

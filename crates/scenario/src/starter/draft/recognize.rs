@@ -206,7 +206,8 @@ impl DraftGroup<'_> {
 pub(super) fn groups(all: &[Component], may_merge: bool) -> Vec<DraftGroup<'_>> {
     let mut groups: Vec<DraftGroup> = vec![];
     for component in all {
-        let (stem, database) = (component.stem(), component.database(all));
+        let stem = component.stem();
+        let database = component.database(all);
         let client = database.as_ref().map(|database| database.client);
         let name = if stem.is_empty() { client.unwrap_or("nodes").into() } else { stem.clone() };
         let is_like = |other: &Component| other.stem() == stem && other.image == component.image;
@@ -265,7 +266,8 @@ pub(super) fn entry_points<'a>(groups: &'a [DraftGroup]) -> Vec<(&'a DraftGroup<
         if is_tool || is_store || one.is_server(BACKGROUND) || group.is_store_proxy(groups) {
             return None;
         }
-        let (port, is_proxy) = (one.http_port()?, one.is(PROXIES));
+        let port = one.http_port()?;
+        let is_proxy = one.is(PROXIES);
         let calls_database = groups.iter().any(|other| other.is_database() && group.calls(other));
         let calls_any = groups.iter().any(|other| group.calls(other));
         let is_web_server = one.is(WEB_SERVERS) && !has_word(&one.name, "lb proxy gateway");

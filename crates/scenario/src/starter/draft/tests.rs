@@ -4,7 +4,9 @@ use super::*;
 use crate::Scenario;
 
 fn service(name: &str, image: &str, ports: &[u16]) -> Component {
-    let (name, image, ports) = (name.into(), image.into(), ports.into());
+    let name = name.into();
+    let image = image.into();
+    let ports = ports.into();
     Component { name, image, ports, replicas: 1, ..Component::default() }
 }
 
@@ -211,7 +213,8 @@ fn services_of_one_image_are_told_apart_by_what_they_do() {
 
 #[test]
 fn database_needs_no_known_image() {
-    let (api, db) = (service("api", "flask-redis", &[5001]), service("db", "acme/base", &[]));
+    let api = service("api", "flask-redis", &[5001]);
+    let db = service("db", "acme/base", &[]);
     for all in [
         [api.clone(), db.clone().running("sh -c sleep 1 && exec /usr/bin/postgres -D /data")],
         [api.clone(), db.clone().checked("CMD-SHELL pg_isready -U app")],
@@ -258,7 +261,8 @@ fn load_avoids_static_files() {
 #[test]
 fn load_need_not_reach_standbys_and_unused_databases() {
     let api = service("api", "", &[8000]);
-    let (main, copy) = (service("main", "redis", &[]), service("copy", "redis", &[]));
+    let main = service("main", "redis", &[]);
+    let copy = service("copy", "redis", &[]);
     let standby = copy.clone().running("redis-server --replicaof main 6379");
     assert_has(&[api.clone(), main.clone(), standby], &["reaches: [main]\n"]);
     assert_has(&[api.clone(), main.clone(), copy.clone()], &["reaches: [main, copy]\n"]);

@@ -169,8 +169,8 @@ impl JsonSchema for EnvValue {
         "EnvValue".into()
     }
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
-        let (text, reference) =
-            (generator.subschema_for::<Template>(), generator.subschema_for::<Reference>());
+        let text = generator.subschema_for::<Template>();
+        let reference = generator.subschema_for::<Reference>();
         schemars::json_schema!({ "anyOf": [text, reference] })
     }
 }

@@ -255,7 +255,8 @@ impl HttpClient {
     /// How clients reach the nodes. `None`: all clients use `url`.
     pub fn node_access(&self) -> Option<NodeAccess<'_>> {
         let Some(url) = &self.url else {
-            let (port, is_https) = (self.port.as_deref(), self.tls.is_some());
+            let port = self.port.as_deref();
+            let is_https = self.tls.is_some();
             return Some(NodeAccess { port, is_https, prefix: "" });
         };
         let (scheme, host, prefix) = split_url(literal_text(url)?)?;

@@ -53,7 +53,8 @@ impl Role {
             placeholders,
             required_placeholders: &[],
         };
-        let (value, both): (&[_], &[_]) = (&["value"], &["value", "from"]);
+        let value: &[_] = &["value"];
+        let both: &[_] = &["value", "from"];
         let resent: &[_] = &["value", "attempt"];
         match name {
             "write" | "enqueue" => write(&["fail", "unknown"], value, value),
@@ -238,7 +239,8 @@ impl HttpClient {
             let is_known = |name: &String| earlier.iter().any(|one| one.capture.contains_key(name));
             step.capture.iter().filter(move |(name, _)| is_known(name)).map(|(_, at)| at.place)
         });
-        let (renewals, mut names) = (Vec::from_iter(renewals), vec![]);
+        let renewals = Vec::from_iter(renewals);
+        let mut names = vec![];
         for (name, selector) in all.filter(|(_, selector)| !renewals.contains(&selector.place)) {
             let is_taken =
                 BUILT_IN.contains(&name.as_str()) || name == "user" && self.users.is_some();
@@ -278,7 +280,8 @@ impl HttpClient {
     /// Checks the fields and the placeholders of all requests.
     pub(super) fn validate_roles(&self, errors: &mut Errors) {
         self.validate_captures(errors);
-        let (mut captured, mut of_login): (Vec<(&str, ForEach)>, _) = (vec![], vec![]);
+        let mut captured: Vec<(&str, ForEach)> = vec![];
+        let mut of_login = vec![];
         for (path, request) in self.all_requests() {
             let (list, name) = path.split_once('.').unwrap_or((&path, ""));
             let purpose = if list == "operations" { name } else { list };
@@ -315,8 +318,8 @@ impl HttpClient {
             {
                 refuse(Invalid::TokenWithoutJson);
             }
-            let (each, is_step) =
-                (request.for_each.unwrap_or_default(), matches!(list, "prepare" | "cleanup"));
+            let each = request.for_each.unwrap_or_default();
+            let is_step = matches!(list, "prepare" | "cleanup");
             if each.user && self.users.is_none() {
                 errors.push((request.place, MessageError::WithoutUsers("for_each: user").into()));
             }

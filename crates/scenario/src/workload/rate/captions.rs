@@ -47,7 +47,8 @@ pub fn seconds_of(unit: &str) -> Option<f64> {
 
 /// A caption in lower case, with spaces between the words of `requestsPerMinute` and `per_minute`.
 fn normalize(caption: &str) -> String {
-    let (mut text, mut was_lower) = (String::new(), false);
+    let mut text = String::new();
+    let mut was_lower = false;
     for letter in caption.chars() {
         if letter.is_uppercase() && was_lower {
             text.push(' ');
@@ -77,7 +78,8 @@ pub fn period(caption: &str) -> Option<f64> {
         .any(|words| text.contains(words));
     // A formula may convert the unit, as `rate(...) * 60` does.
     let converted = FORMULA_END.as_ref()?.captures(&text).and_then(|parts| {
-        let (before, number) = (named.unwrap_or(1.0), parts[2].parse::<f64>().ok()?);
+        let before = named.unwrap_or(1.0);
+        let number = parts[2].parse::<f64>().ok()?;
         let after = if &parts[1] == "*" { before * number } else { before / number };
         UNITS[1..].iter().any(|(seconds, _)| *seconds == after).then_some(after)
     });

@@ -216,8 +216,8 @@ impl JsonSchema for RatePlan {
     }
 
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
-        let (rate, stage) =
-            (generator.subschema_for::<Rate>(), generator.subschema_for::<RateStage>());
+        let rate = generator.subschema_for::<Rate>();
+        let stage = generator.subschema_for::<RateStage>();
         let file = generator.subschema_for::<RateFile>();
         json_schema!({"anyOf": [rate, {"type": "array", "minItems": 1, "items": stage}, file]})
     }

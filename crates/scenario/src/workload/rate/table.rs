@@ -26,7 +26,8 @@ pub struct Cell {
 
 /// Reads UTF-8, UTF-16 or Windows-1252, and stops at the limits.
 pub fn decode(mut file: impl Read) -> Result<String, RateError> {
-    let (mut bytes, mut breaks) = (vec![], [0, 0]);
+    let mut bytes = vec![];
+    let mut breaks = [0, 0];
     let failed = |error: io::Error| RateError::Unreadable(error.to_string());
     while let count @ 1.. = file.by_ref().take(1 << 20).read_to_end(&mut bytes).map_err(failed)? {
         for byte in bytes[bytes.len() - count..].iter().filter(|byte| matches!(byte, b'\n' | b'\r'))
@@ -114,7 +115,8 @@ impl Table {
         let mut reader = csv::ReaderBuilder::new();
         reader.delimiter(delimiter).has_headers(false).flexible(true);
         let mut rows: Vec<Vec<Cell>> = vec![];
-        let (mut line, mut counted) = (1, 0);
+        let mut line = 1;
+        let mut counted = 0;
         for record in reader.from_reader(text.as_bytes()).into_records().flatten() {
             // The reader's position is before the empty lines.
             let start = record.position().map_or(counted, |position| position.byte() as usize);
@@ -281,7 +283,9 @@ impl Table {
         };
         let last =
             (self.head..self.rows.len()).rfind(|row| is_time(self.text(*row, time))).unwrap_or(0);
-        let (mut times, mut rates, mut previous) = (vec![], vec![], None::<usize>);
+        let mut times = vec![];
+        let mut rates = vec![];
+        let mut previous = None::<usize>;
         for row in self.header.map_or(0, |header| header + 1)..self.rows.len() {
             let Some(cell) = self.rows[row].get(rate).filter(|cell| !is_missing(&cell.text)) else {
                 continue;

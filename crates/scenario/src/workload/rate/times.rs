@@ -200,8 +200,8 @@ impl Written {
             Some(half) => number(1)? % 12.0 + if half == "p" { 12.0 } else { 0.0 },
             None => number(1)?,
         };
-        let (minute, second) =
-            (number(2).filter(|minute| *minute < 60.0)?, number(3).unwrap_or(0.0));
+        let minute = number(2).filter(|minute| *minute < 60.0)?;
+        let second = number(3).unwrap_or(0.0);
         let sign = if parts.get(5).is_some_and(|sign| sign.as_str() == "-") { -1.0 } else { 1.0 };
         let offset = number(6).map(|hours| sign * (hours * HOUR + number(7).unwrap_or(0.0) * 60.0));
         let range = parts.get(0)?.range();
@@ -236,8 +236,8 @@ fn in_order(
     mut times: Vec<f64>,
     repair: impl Fn(&mut [f64], &dyn Fn(usize) -> usize),
 ) -> Result<Vec<f64>, Flaw> {
-    let (mut reversed, last) =
-        (Vec::from_iter(times.iter().rev().copied()), times.len().saturating_sub(1));
+    let mut reversed = Vec::from_iter(times.iter().rev().copied());
+    let last = times.len().saturating_sub(1);
     let falls = times.windows(2).filter(|pair| pair[1] < pair[0]).count();
     let is_newest_first = last > 1 && 2 * falls > last;
     repair(&mut times, &|at| at);
@@ -254,8 +254,8 @@ fn in_order(
 pub fn of_numbers(numbers: Vec<f64>, unit: Option<f64>) -> Result<Vec<f64>, Flaw> {
     let numbers = in_order(numbers, |_, _| {})?;
     let steps = || numbers.windows(2).map(|pair| (pair[1] - pair[0]).abs());
-    let (first, has_fractions) =
-        (numbers.first().copied().unwrap_or(0.0), numbers.iter().any(|n| n.fract() != 0.0));
+    let first = numbers.first().copied().unwrap_or(0.0);
+    let has_fractions = numbers.iter().any(|n| n.fract() != 0.0);
     let is_serial = numbers.iter().all(|number| SERIAL_DAYS.contains(number));
     // Spreadsheets write a time of day as a part of the day.
     let is_part_of_day = numbers.iter().all(|number| *number <= 1.0)
@@ -295,8 +295,8 @@ fn of_written_in(all: &[Written], order: usize) -> Result<Vec<f64>, Flaw> {
         Ok(day + one.clock.unwrap_or(0.0) - one.offset.unwrap_or(0.0))
     };
     let repair = |times: &mut [f64], row: &dyn Fn(usize) -> usize| {
-        let (steps, mut shift) =
-            (Vec::from_iter(times.windows(2).map(|pair| pair[1] - pair[0])), 0.0);
+        let steps = Vec::from_iter(times.windows(2).map(|pair| pair[1] - pair[0]));
+        let mut shift = 0.0;
         for (at, step) in steps.iter().enumerate() {
             let neighbours = [at.checked_sub(1), Some(at + 1)].map(|other| steps.get(other?));
             let fits = |step: f64| step > 0.0 && neighbours.contains(&Some(&step));

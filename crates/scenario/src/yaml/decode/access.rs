@@ -145,7 +145,8 @@ impl<'de> VariantAccess<'de> for Variant<'de> {
                 decoder.locate(seed.deserialize(decoder))
             }
             _ => {
-                let (place, id) = (self.place, self.owner.id);
+                let place = self.place;
+                let id = self.owner.id;
                 seed.deserialize(NoFields).map_err(|error| error.at(place, id))
             }
         }
@@ -168,7 +169,8 @@ impl<'de> VariantAccess<'de> for Variant<'de> {
         match self.content {
             Some(node) if !node.is_null() => Decoder(node).deserialize_map(visitor),
             _ => {
-                let (place, id) = (self.place, self.owner.id);
+                let place = self.place;
+                let id = self.owner.id;
                 NoFields.deserialize_any(visitor).map_err(|error: DecodeError| error.at(place, id))
             }
         }

@@ -68,10 +68,8 @@ impl Accounts for Etcd {
             let access = Access { login: None, ..access.clone() };
             let members = Members { nodes: vec![node.clone()], book: book.clone(), access };
             let mut etcd = Gateway::new(Arc::new(members), 0, self.timeout)?;
-            let (deadline, login) = (
-                Instant::now() + self.timeout,
-                json!({"name": user.name, "password": user.password}),
-            );
+            let deadline = Instant::now() + self.timeout;
+            let login = json!({"name": user.name, "password": user.password});
             let result = match is_anonymous {
                 true => etcd.snapshot(&[self.objects.account(0)], true, deadline).await.map(drop),
                 false => etcd.post("auth/authenticate", &login, deadline).await.map(drop),

@@ -104,7 +104,8 @@ impl Gateway {
         };
         // Look up the current address. A connection to a former address is not reused.
         let address = self.members.book.endpoint(node, "client");
-        let (access, http) = (&self.members.access, &self.http);
+        let access = &self.members.access;
+        let http = &self.http;
         let exchange = async {
             let address = address.ok_or_else(|| RequestError::definite(Error::UnknownAddress))?;
             let url = |path| format!("{}://{address}/v3/{path}", access.scheme);
@@ -184,7 +185,8 @@ impl Gateway {
         folder: &str,
         deadline: Instant,
     ) -> Result<(), RequestError> {
-        let (first, end) = (format!("{folder}/"), format!("{folder}0"));
+        let first = format!("{folder}/");
+        let end = format!("{folder}0");
         let request = json!({"key": encode(&first), "range_end": encode(&end)});
         self.post("kv/deleterange", &request, deadline).await.map(drop)
     }

@@ -51,7 +51,9 @@ impl Login {
         if let Some(token) = &*token {
             return Ok(token.clone());
         }
-        let (login, http, url) = (Arc::clone(self), http.clone(), url.to_string());
+        let login = Arc::clone(self);
+        let http = http.clone();
+        let url = url.to_string();
         let task = runtime::spawn(async move {
             let response = tokio::time::timeout(TIMEOUT, login.authenticate(&http, url)).await;
             let response = response.unwrap_or_else(|_| Err(login_error(Error::Timeout)));

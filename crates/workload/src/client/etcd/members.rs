@@ -123,7 +123,8 @@ impl Etcd {
         let round =
             Round { leader: goal.as_ref(), listed: listed.as_deref(), known_ids: &known_ids };
         let statuses = nodes.iter().enumerate().map(|(index, node)| {
-            let (status, round) = (responses[index].clone(), &round);
+            let status = responses[index].clone();
+            let round = &round;
             let is_proxy = proxies.contains(&node);
             async move {
                 let member_status = match is_proxy {

@@ -99,7 +99,8 @@ impl Etcd {
         let tls = tls::plain().map_err(client_error)?;
         let access = Access { scheme: "http", tls, login: None };
         let members = Arc::new(Members { nodes, book: book.clone(), access });
-        let (objects, known_ids) = (Objects::new(run), Default::default());
+        let objects = Objects::new(run);
+        let known_ids = Default::default();
         let health = health(&members, objects.clone());
         Ok(Etcd {
             times: Arc::default(),
@@ -214,7 +215,8 @@ impl Etcd {
 impl Driver for Etcd {
     fn client(&self, process: Process) -> Result<Box<dyn Client>, ClientError> {
         let etcd = self.gateway(process as usize)?;
-        let (objects, health) = (self.objects.clone(), Arc::clone(&self.health));
+        let objects = self.objects.clone();
+        let health = Arc::clone(&self.health);
         let home = process as usize % self.members.nodes.len();
         Ok(Box::new(Connection { etcd, objects, timeout: self.timeout, home, health }))
     }

@@ -121,12 +121,14 @@ impl Objects {
         }
         Some(match call {
             Call::ReadLog { key, from } => {
-                let (first, end) = (self.message(*key, *from), self.name("log", *key) + "0");
+                let first = self.message(*key, *from);
+                let end = self.name("log", *key) + "0";
                 let entries = etcd.range(&first, &end, serializable, deadline).await;
                 entries.and_then(|entries| self.messages(*key, *from, &entries))
             }
             Call::Balances => {
-                let (first, end) = (self.account(0), format!("{}/bank0", self.prefix));
+                let first = self.account(0);
+                let end = format!("{}/bank0", self.prefix);
                 let entries = etcd.range(&first, &end, serializable, deadline).await;
                 entries.and_then(|entries| balances(&entries))
             }
@@ -244,7 +246,8 @@ impl Objects {
                 Decision::Write(puts, Reply::Offset(length))
             }
             Call::Transfer { from, to, amount } => {
-                let (payer, payee) = (self.account(*from), self.account(*to));
+                let payer = self.account(*from);
+                let payee = self.account(*to);
                 transfer(
                     (payer.clone(), parse(stored(&payer))?),
                     (payee.clone(), parse(stored(&payee))?),
@@ -264,7 +267,8 @@ impl Objects {
         steps: &[Step],
         stored: impl Fn(&str) -> Option<&'a str>,
     ) -> Result<Decision, RequestError> {
-        let (mut lists, mut changed) = (BTreeMap::<String, Vec<i64>>::new(), vec![]);
+        let mut lists = BTreeMap::<String, Vec<i64>>::new();
+        let mut changed = vec![];
         let mut replies = vec![];
         for step in steps {
             let (Step::Append { key, .. } | Step::Read { key }) = step;

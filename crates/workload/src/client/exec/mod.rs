@@ -105,7 +105,8 @@ impl Options {
         process: Option<Process>,
     ) -> Result<Child, ExecError> {
         let Options { command, book, model, keys, timeout, run } = self;
-        let ((edition, endpoints), users) = (book.read(), users.map(|users| users.count));
+        let (edition, endpoints) = book.read();
+        let users = users.map(|users| users.count);
         let region = protocol::UserRegion::of(book.regions(), process);
         let nodes = (&endpoints, super::addresses::named_hosts(book));
         let hello = Hello::line(version, process, nodes, *timeout, *model, (*keys, users), region);
@@ -177,10 +178,12 @@ impl Exec {
         (is_multiplexed, texts, history): (bool, Texts, bool),
     ) -> Result<Arc<dyn Driver>, ClientError> {
         let mut copy = Exec::new(Options { book: book.clone(), ..(*self.options).clone() });
-        (copy.settings, copy.texts) = (self.settings.clone(), texts);
+        copy.settings = self.settings.clone();
+        copy.texts = texts;
         copy.prepared = Prepared { history, ..Prepared::default() }.into();
         if is_multiplexed {
-            let (options, settings) = (Arc::clone(&copy.options), self.settings.clone());
+            let options = Arc::clone(&copy.options);
+            let settings = self.settings.clone();
             let start = move || options.start_child(&settings, MULTIPLEXED, None);
             let child = start().map_err(client_error)?;
             _ = copy.multiplexer.set(Arc::new(Multiplexer::new(child, &copy.options, start)));
@@ -233,7 +236,8 @@ impl Exec {
             return Err(ExecError::UnknownVersion { command, version });
         }
         if let Some(child) = self.control.lock().await.take_if(|_| version == MULTIPLEXED) {
-            let (options, settings) = (Arc::clone(&self.options), self.settings.clone());
+            let options = Arc::clone(&self.options);
+            let settings = self.settings.clone();
             let restart = move || options.start_child(&settings, MULTIPLEXED, None);
             let create = || Arc::new(Multiplexer::new(child, &self.options, restart));
             self.multiplexer.get_or_init(create);

@@ -95,7 +95,9 @@ impl State {
         }
         self.streams.clear();
         self.cancelled.clear();
-        (self.pinged_at, self.is_down, self.has_failed) = (None, true, true);
+        self.pinged_at = None;
+        self.is_down = true;
+        self.has_failed = true;
     }
 }
 
@@ -184,7 +186,8 @@ impl Multiplexer {
 
     /// Sends a request that has events.
     pub(super) fn open(&self, request: &Request<'_>) -> Stream {
-        let ((caller, answer), (sender, events)) = (oneshot::channel(), mpsc::unbounded_channel());
+        let (caller, answer) = oneshot::channel();
+        let (sender, events) = mpsc::unbounded_channel();
         let mut state = self.requests.state.lock();
         let id = state.next_id();
         state.queued.insert(id, (request.line(id, None), caller));
@@ -315,7 +318,8 @@ impl Requests {
 
     /// Marks the oldest requests as sent, and returns their lines. New addresses come first, with a ping.
     fn take_batch(&self, updates: &mut AddressUpdates) -> String {
-        let (mut state, mut batch) = (self.state.lock(), String::new());
+        let mut state = self.state.lock();
+        let mut batch = String::new();
         if updates.book.edition() != updates.sent_edition {
             let id = state.next_id();
             batch = updates.encode(&PING, id);
@@ -352,7 +356,8 @@ impl Requests {
                 Err(error) => return error,
             }
             let mut state = self.state.lock();
-            (state.pinged_at, state.ping_delay) = (None, state.ping_delay.max(pinged_at.elapsed()));
+            state.pinged_at = None;
+            state.ping_delay = state.ping_delay.max(pinged_at.elapsed());
         }
     }
 }

@@ -439,7 +439,8 @@ mod tests {
         let nodes = BTreeMap::from([(NodeId::new("n1"), endpoints_at("127.0.0.1:7"))]);
         let moved = BTreeMap::from([(NodeId::new("n1"), endpoints_at("10.0.0.9:7"))]);
         let second = std::time::Duration::from_secs(1);
-        let (n1, deadline_ms) = (NodeId::new("n1"), Some(1_798_296_094_123));
+        let n1 = NodeId::new("n1");
+        let deadline_ms = Some(1_798_296_094_123);
         let lines = [
             Hello::line(
                 SEQUENTIAL,

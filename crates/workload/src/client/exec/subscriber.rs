@@ -65,7 +65,8 @@ impl Client for Publisher {
             let Program { multiplexer, texts, users, .. } = &self.program;
             let user = users.map(|users| users.of_publisher(message.sender));
             let publish = Publication { key, value: &texts.publish(key, message), user };
-            let (request, process) = (Request::Publish { publish }, Some(message.sender));
+            let request = Request::Publish { publish };
+            let process = Some(message.sender);
             outcome(multiplexer.send(&request, process, self.limit).await)
         })
     }
@@ -137,8 +138,10 @@ impl Listener {
             device: recipients.map(|recipients| self.number % recipients.devices),
         };
         let request = Request::Subscribe { subscribe };
-        let (mut stream, mut state) = (multiplexer.open(&request), State::Requested);
-        let (leaving, mut is_leaving) = (inbox.leaving(), false);
+        let mut stream = multiplexer.open(&request);
+        let mut state = State::Requested;
+        let leaving = inbox.leaving();
+        let mut is_leaving = false;
         loop {
             tokio::select! {
                 biased;

@@ -15,7 +15,8 @@ pub(super) struct Alias {
 impl Alias {
     /// Returns the URL with the name instead of the server's address.
     pub(super) fn new(name: &str, url: &Url) -> Option<(Alias, Url)> {
-        let (host, port) = (url.host_str()?.to_string(), url.port_or_known_default()?);
+        let host = url.host_str()?.to_string();
+        let port = url.port_or_known_default()?;
         let mut aliased = url.clone();
         aliased.set_host(Some(name)).ok()?;
         // Without a port, the server's one applies, also after a redirect to the service.

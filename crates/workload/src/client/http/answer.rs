@@ -58,7 +58,8 @@ pub(super) enum Shown {
 impl Answer {
     /// Waits for the whole body, because only then is a request complete.
     pub(super) async fn read(mut response: Response, keeps_body: bool) -> Result<Answer, Error> {
-        let (mut body, mut length) = (vec![], 0);
+        let mut body = vec![];
+        let mut length = 0;
         while let Some(chunk) =
             response.chunk().await.map_err(|e| Error::External(root_cause(&e)))?
         {
@@ -80,7 +81,8 @@ impl Answer {
                 .map_err(Error::external)?
                 .or_else(|e| if keeps_body { Err(e) } else { Ok(vec![]) })?;
         }
-        let (status, url) = (response.status(), response.from.url.clone());
+        let status = response.status();
+        let url = response.from.url.clone();
         Ok(Answer {
             status,
             url,

@@ -82,9 +82,11 @@ impl Balancer {
 
     /// The server for a client's next request. `tried`: see [`Entries::choose`].
     pub(super) fn choose(&self, session: &Session, position: &Position, tried: &[usize]) -> Server {
-        let (service, home) = (&self.service, session.home);
+        let service = &self.service;
+        let home = session.home;
         let node = |index| {
-            let (address, node) = (service.node_address(index), service.nodes.get(index).cloned());
+            let address = service.node_address(index);
+            let node = service.nodes.get(index).cloned();
             Server { address, node, index: Some(index), ..Server::default() }
         };
         if let Some(entries) = &self.entries {
@@ -146,7 +148,8 @@ fn health(service: Arc<Service>) -> Arc<Health> {
         let service = Arc::clone(&service);
         Box::pin(async move {
             let mut connection = Connection::new(&service, Arc::new(Session::new(node)));
-            let (address, placeholders) = (service.node_address(node), service.placeholders(0));
+            let address = service.node_address(node);
+            let placeholders = service.placeholders(0);
             connection.send(address.as_deref(), &service.probe, placeholders, None).await.is_ok()
         })
     };

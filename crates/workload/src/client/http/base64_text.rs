@@ -27,7 +27,8 @@ mod tests {
 
     #[test]
     fn words_with_the_name_of_the_run_are_decoded() {
-        let (run, plain) = ("fd0123456789", r#"{"text":"???>>>fd0123456789m1-2-3"}"#);
+        let run = "fd0123456789";
+        let plain = r#"{"text":"???>>>fd0123456789m1-2-3"}"#;
         for engine in [BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD] {
             let frame =
                 format!(r#"{{"id":"{}","data":"{}"}}"#, "QUJD".repeat(6), engine.encode(plain));

@@ -112,8 +112,11 @@ impl RequestError {
 
 impl Connection {
     pub(super) fn new(service: &Arc<Service>, session: Arc<Session>) -> Connection {
-        let (transport, service) = (Transport::new(), Arc::clone(service));
-        let (latest, is_logging_in, is_closed) = (None, false, false);
+        let transport = Transport::new();
+        let service = Arc::clone(service);
+        let latest = None;
+        let is_logging_in = false;
+        let is_closed = false;
         Connection { transport, latest, session, service, is_logging_in, login_step: 0, is_closed }
     }
 

@@ -42,7 +42,8 @@ impl User {
         id: i64,
         arguments: &[(&str, Value)],
     ) -> Result<(), RequestError> {
-        let (write, captures) = (&data.operations.write, data.operations.captures.iter());
+        let write = &data.operations.write;
+        let captures = data.operations.captures.iter();
         let answer = self.request(data, write, key, arguments).await?;
         let values: Result<Vec<_>, _> = captures
             .map(|capture| Ok(data.reference(capture, capture.selector.one(&answer)?, &answer)))
@@ -70,8 +71,8 @@ impl User {
         id: i64,
         arguments: Arguments<'_>,
     ) -> Result<Answer, RequestError> {
-        let (arguments, own) =
-            (data.with_captured(id, arguments), Arc::clone(&self.connection.session));
+        let arguments = data.with_captured(id, arguments);
+        let own = Arc::clone(&self.connection.session);
         let writer = data.written.0.lock().get(&id).map(|written| written.user);
         let Some(user) = writer.filter(|user| data.operations.is_by_id && *user != own.user) else {
             return self.request(data, operation, key, &arguments).await;
@@ -121,8 +122,8 @@ impl User {
         session.is_pinned = self.connection.session.is_pinned;
         session.is_logged_in.store(true, Ordering::Relaxed);
         let service = Arc::clone(&self.service);
-        let (connection, balancer) =
-            (Connection::new(&service, Arc::new(session)), Arc::clone(&self.balancer));
+        let connection = Connection::new(&service, Arc::new(session));
+        let balancer = Arc::clone(&self.balancer);
         let position = std::mem::replace(&mut self.position, balancer.next_position());
         let mut stranger =
             User { connection, next_request: None, service, balancer, position, idle: None };
@@ -138,7 +139,8 @@ impl User {
         call: AccessCall,
         user: Option<&Credential>,
     ) -> Outcome {
-        let (service, id) = (Arc::clone(&self.service), i64::from(call.credential()));
+        let service = Arc::clone(&self.service);
+        let id = i64::from(call.credential());
         let Some(data) = &service.data else { return Outcome::Fail(Error::Unsupported.into()) };
         let texts =
             user.iter().flat_map(|user| [("name", &user.name), ("password", &user.password)]);

@@ -133,7 +133,8 @@ impl Listener {
     /// Returns when the server has completed its answer.
     async fn read_lines(&mut self, body: &mut Lines, inbox: &mut Inbox) -> Result<(), Error> {
         inbox.confirm();
-        let (Member { reader, service, .. }, mut is_open) = (&mut self.member, true);
+        let Member { reader, service, .. } = &mut self.member;
+        let mut is_open = true;
         loop {
             for frame in body.take().lines().flat_map(|line| Frame::split(line, None)) {
                 inbox.expect_events(false);

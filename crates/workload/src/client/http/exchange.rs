@@ -77,8 +77,8 @@ impl Exchange {
 
     /// Shows an answer, and marks it so that its selectors show what they take from it.
     pub fn answer(mut self, answer: &mut Answer, session: &Session) {
-        let (mut lines, text) =
-            (self.head(answer.status, &answer.headers), String::from_utf8_lossy(&answer.body));
+        let mut lines = self.head(answer.status, &answer.headers);
+        let text = String::from_utf8_lossy(&answer.body);
         let body = match self.is_login {
             true if answer.status < 400 => without_values(&text, &self.body),
             true => mask(&excerpt(&answer.body, true)),

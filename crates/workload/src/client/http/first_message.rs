@@ -31,8 +31,8 @@ impl User {
         key: Key,
         remark: &str,
     ) -> Result<String, Error> {
-        let (mut attempts, limit) =
-            (Attempts::new("publish".into()), self.service.timeout.max(SLOW_REQUEST_LIMIT));
+        let mut attempts = Attempts::new("publish".into());
+        let limit = self.service.timeout.max(SLOW_REQUEST_LIMIT);
         let text = format!("{} {remark}", self.service.texts.run());
         loop {
             let message = (key, text.clone());

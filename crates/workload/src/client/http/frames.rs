@@ -202,7 +202,8 @@ impl Reader {
         if self.event.as_deref().is_some_and(|event| frame.event != Some(event)) {
             return inbox.ignore(|| format!("event: {}", frame.event.unwrap_or_default()));
         }
-        let (mut has_own, mut has_any) = (false, false);
+        let mut has_own = false;
+        let mut has_any = false;
         let expects_base64 = &mut self.expects_base64;
         let mut decode = |text: &str| {
             if *expects_base64 == Some(false) || texts.find(text).next().is_some() {

@@ -51,7 +51,8 @@ impl Answers {
 
     /// The messages, the oldest first. `has_values`: each value is one message, and not a whole answer.
     fn messages(&self, texts: &Texts, has_values: bool) -> Vec<Found> {
-        let (mut pages, mut previous) = (vec![], HashSet::new());
+        let mut pages = vec![];
+        let mut previous = HashSet::new();
         // A service that returns one text as it was sent must return all so.
         let is_remark = |value: &String| {
             value
@@ -186,8 +187,10 @@ impl User {
 
 impl Reader {
     async fn read_stored(&mut self, key: Key, is_final: bool) -> Result<Listing, Error> {
-        let (service, messaging) = (Arc::clone(&self.user.service), Arc::clone(&self.messaging));
-        let (read, texts) = (messaging.history.as_ref().ok_or(Error::Unsupported)?, &service.texts);
+        let service = Arc::clone(&self.user.service);
+        let messaging = Arc::clone(&self.messaging);
+        let read = messaging.history.as_ref().ok_or(Error::Unsupported)?;
+        let texts = &service.texts;
         if let Some(users) = service.users.filter(|_| is_final) {
             self.user.log_in_as(users.of_history(key));
         }

@@ -34,7 +34,8 @@ fn segments(path: &str) -> Vec<String> {
 
 impl Landings {
     pub fn add(&self, request: usize, path: &str) {
-        let (segments, mut all) = (segments(path), self.0.lock());
+        let segments = segments(path);
+        let mut all = self.0.lock();
         let pattern = all.entry((request, segments.len())).or_default();
         pattern.resize_with(segments.len(), BTreeSet::new);
         for (values, segment) in pattern.iter_mut().zip(segments) {

@@ -57,15 +57,15 @@ impl User {
         id: i64,
         item: Item,
     ) -> Result<Listing, RequestError> {
-        let (read, arguments) =
-            (&data.operations.read, vec![("value", data.values.text(key, item).into())]);
+        let read = &data.operations.read;
+        let arguments = vec![("value", data.values.text(key, item).into())];
         let answer = self.request_about(data, read, key, id, arguments).await;
         let (values, answer) = match answer.and_then(|answer| read.result(answer, Selector::all)) {
             Err(failure) if reports_unknown_id(&failure) => return Ok(Listing::default()),
             result => result?,
         };
-        let (values, learns) =
-            (values.unwrap_or_default(), !data.is_tested.load(Ordering::Relaxed));
+        let values = values.unwrap_or_default();
+        let learns = !data.is_tested.load(Ordering::Relaxed);
         let found =
             values.iter().filter_map(|value| data.values.find(value.as_str()?, key, learns));
         Ok(Listing { found: found.collect(), count: values.len(), answer: Some(answer) })
@@ -77,7 +77,8 @@ impl User {
         data: &Data,
         key: Key,
     ) -> Result<Reply, RequestError> {
-        let (element, item) = (i64::from(key), Item::Number(key.into()));
+        let element = i64::from(key);
+        let item = Item::Number(key.into());
         if !data.written.0.lock().contains_key(&element) {
             return Err(RequestError::unsent(HttpError::NotCaptured));
         }

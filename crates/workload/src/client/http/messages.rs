@@ -106,7 +106,8 @@ impl User {
         (key, text): (Key, String),
         limit: Duration,
     ) -> Result<(), RequestError> {
-        let (service, arguments) = (Arc::clone(&self.service), &[("value", text.into())]);
+        let service = Arc::clone(&self.service);
+        let arguments = &[("value", text.into())];
         self.send(request, service.placeholders_with(key, arguments), None, limit).await.map(drop)
     }
 
@@ -116,7 +117,8 @@ impl User {
         key: Key,
         message: Message,
     ) -> Outcome {
-        let (text, limit) = (self.service.texts.publish(key, message), self.service.timeout);
+        let text = self.service.texts.publish(key, message);
+        let limit = self.service.timeout;
         match self.send_message(request, (key, text), limit).await {
             Ok(()) => Outcome::Ok(Reply::Done),
             Err(failure) => self.outcome(request, failure),
@@ -171,7 +173,8 @@ impl Member {
             Value::String(_) => Some((number + 1).to_string().into()),
             _ => Number::from_i128(number + 1).map(Value::from),
         });
-        let (next, name) = (next.unwrap_or_else(|| "".into()), self.name.as_str().into());
+        let next = next.unwrap_or_else(|| "".into());
+        let name = self.name.as_str().into();
         [("cursor", cursor), ("cursor+1", next), ("subscriber", name), ("value", value.into())]
     }
 
@@ -199,7 +202,8 @@ impl Member {
         server: Option<&str>,
         headers: &[(&str, &str)],
     ) -> Result<Response, RequestError> {
-        let (service, messaging) = (Arc::clone(&self.service), Arc::clone(&self.messaging));
+        let service = Arc::clone(&self.service);
+        let messaging = Arc::clone(&self.messaging);
         let arguments = &self.arguments(String::new());
         let placeholders = service.placeholders_with(self.key, arguments);
         let query = messaging.receive.query.clone().zip(self.cursor());
@@ -218,7 +222,8 @@ impl Member {
             && self.cursor().is_none()
             && self.messaging.subscribe.path.uses("cursor");
         let place = if self.connection.is_logging_in { "login" } else { "subscribe" };
-        let (place, error) = (place.into(), failure.error.into());
+        let place = place.into();
+        let error = failure.error.into();
         let error = Error::from(HttpError::InMapping { place, error, answer });
         if may_need_cursor { MessagingError::EmptyCursor(error.into()).into() } else { error }
     }

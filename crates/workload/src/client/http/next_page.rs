@@ -141,7 +141,8 @@ mod tests {
 
     fn follow(next: &NextPage, body: &str, link: &str) -> Option<String> {
         let answer = Answer::of(body, &[("link", link)]);
-        let (mut url, mut body) = (answer.url.clone(), Some(r#"{"n":2}"#.to_string()));
+        let mut url = answer.url.clone();
+        let mut body = Some(r#"{"n":2}"#.to_string());
         next.after(&answer).unwrap()?.apply(&mut url, &mut body);
         Some(if matches!(next, NextPage::Json(..)) { body? } else { url.into() })
     }
@@ -149,7 +150,8 @@ mod tests {
     #[test]
     fn next_page_is_always_at_the_same_server() {
         let end = || Selector::json("$.end").unwrap();
-        let (url, link) = (NextPage::Url(end()), NextPage::Url(Selector::header("Link")));
+        let url = NextPage::Url(end());
+        let link = NextPage::Url(Selector::header("Link"));
         let elsewhere = r#"{"end": "https://me:pw@other.invalid:1/v1/list?p=2"}"#;
         assert_eq!(follow(&url, elsewhere, "").unwrap(), "http://api/v1/list?p=2");
         assert_eq!(follow(&url, r#"{"end": "?p=3"}"#, "").unwrap(), "http://api/v1/list?p=3");

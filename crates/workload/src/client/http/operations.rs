@@ -248,7 +248,8 @@ impl Operation {
 
     /// The error if an answer has a written text that the selector has not found.
     pub(super) fn wrong_path(&self, answer: &Answer, text: &str) -> Option<MappingError> {
-        let (selector, path) = (self.result.as_ref()?.text(), answer.path_of(text)?);
+        let selector = self.result.as_ref()?.text();
+        let path = answer.path_of(text)?;
         (selector != path).then_some(MappingError::WrongPath { selector, path })
     }
 
@@ -387,7 +388,8 @@ impl User {
         key: Key,
         item: Item,
     ) -> Result<Reply, RequestError> {
-        let (key, is_by_id) = (data.request_key(key), data.operations.is_by_id);
+        let key = data.request_key(key);
+        let is_by_id = data.operations.is_by_id;
         let value = Value::from(note_value(data.values.text(key, item)));
         let offset = match item {
             Item::Number(element) if is_by_id || !data.operations.captures.is_empty() => {

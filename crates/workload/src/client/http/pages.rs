@@ -35,8 +35,8 @@ impl User {
         query: Query<'_>,
         page: Option<Page>,
     ) -> Result<(Part, bool, Answer), RequestError> {
-        let (service, Query { read, key, arguments, is_list, limit }) =
-            (Arc::clone(&self.service), query);
+        let service = Arc::clone(&self.service);
+        let Query { read, key, arguments, is_list, limit } = query;
         let answer = self
             .send(&read.request, service.placeholders_with(key, arguments), page.as_ref(), limit)
             .await?;
@@ -44,7 +44,8 @@ impl User {
             true => selector.all(answer),
             false => selector.optional(answer).map(Vec::from_iter),
         })?;
-        let (exists, values) = (values.is_some(), values.unwrap_or_default());
+        let exists = values.is_some();
+        let values = values.unwrap_or_default();
         let items = read.result.as_ref().and_then(|selector| selector.list_length(&answer));
         let length = items.filter(|_| exists).unwrap_or(values.len());
         Ok((Part { page, values, length }, exists, answer))
@@ -52,8 +53,11 @@ impl User {
 
     /// Reads all pages.
     pub(super) async fn read_pages(&mut self, query: Query<'_>) -> Result<Pages, RequestError> {
-        let (mut parts, mut first) = (Vec::<Part>::new(), None);
-        let (mut page, mut visited, mut bytes) = (None, HashSet::new(), 0);
+        let mut parts = Vec::<Part>::new();
+        let mut first = None;
+        let mut page = None;
+        let mut visited = HashSet::new();
+        let mut bytes = 0;
         let mut pauses = 0..PAUSES_MAX;
         let answer = loop {
             let is_counted = matches!(page, Some(Page::Count(..)));

@@ -64,8 +64,8 @@ impl Steps {
             session.is_logged_in.store(true, Ordering::Relaxed);
             Arc::new(session)
         };
-        let (sessions, cleaned) =
-            ((0..users.unwrap_or(1).max(1)).map(session).collect(), Mutex::default());
+        let sessions = (0..users.unwrap_or(1).max(1)).map(session).collect();
+        let cleaned = Mutex::default();
         Steps { prepare, cleanup, sessions, has_begun: false.into(), cleaned }
     }
 }
@@ -108,7 +108,8 @@ impl Attempts {
         {
             return Err(error);
         }
-        let (state, limit) = (Unready::Http, wait::ready_timeout(READY_TIMEOUT));
+        let state = Unready::Http;
+        let limit = wait::ready_timeout(READY_TIMEOUT);
         if self.started_at.elapsed() >= limit {
             return Err(Error::NotReady { state, limit, last: error.into() });
         }
@@ -124,7 +125,8 @@ impl Http {
         &self,
         steps: &'a [Step],
     ) -> impl Iterator<Item = (usize, &'a Step, u32, Key)> + use<'a> {
-        let (users, keys) = (self.steps.sessions.len() as u32, self.keys);
+        let users = self.steps.sessions.len() as u32;
+        let keys = self.keys;
         steps.iter().enumerate().flat_map(move |(index, step)| {
             let users = if step.is_for_each_user { users } else { 1 };
             let keys = if step.is_for_each_key { keys } else { 1 };
@@ -161,8 +163,8 @@ impl Http {
             };
             self.steps.has_begun.store(true, Ordering::Relaxed);
             // All of them, so that the error does not show a secret, and `cleanup` has what it needs.
-            let (user, key) =
-                (step.is_for_each_user.then_some(number), step.is_for_each_key.then_some(key));
+            let user = step.is_for_each_user.then_some(number);
+            let key = step.is_for_each_key.then_some(key);
             let keep = |capture| self.capture(capture, &answer, user, key);
             let results: Vec<_> = step.captures.iter().map(keep).collect();
             let captured: Result<(), _> = results.into_iter().collect();
@@ -178,7 +180,8 @@ impl Http {
         user: Option<u32>,
         key: Option<Key>,
     ) -> Result<(), HttpError> {
-        let (value, name) = (capture.find(answer)?, &capture.name);
+        let value = capture.find(answer)?;
+        let name = &capture.name;
         if capture.is_secret {
             secret::remember(&text_of(&value));
         }

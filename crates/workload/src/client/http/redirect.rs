@@ -26,7 +26,8 @@ pub(super) async fn follow(
     service: &Service,
     session: &Session,
 ) -> Result<Response, SendError> {
-    let (mut response, mut count) = (transport.send(&sent, service, session).await?, 0);
+    let mut response = transport.send(&sent, service, session).await?;
+    let mut count = 0;
     while let Some(url) = location(request, &sent, &response).transpose()? {
         count += 1;
         if count > MAX_REDIRECTS {
@@ -44,7 +45,8 @@ pub(super) async fn follow(
         let status = response.status();
         redirect(&mut sent, status, next);
         response = transport.send(&sent, service, session).await.map_err(|failure| {
-            let (location, error) = (without_query(sent.to.url.as_str()), failure.error.into());
+            let location = without_query(sent.to.url.as_str());
+            let error = failure.error.into();
             let error = HttpError::AfterRedirect { status, location, error }.into();
             SendError { error, ..failure }
         })?;

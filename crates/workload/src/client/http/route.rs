@@ -27,9 +27,11 @@ impl Group {
 pub(super) struct GroupHealth(Mutex<HashMap<String, Arc<Health>>>);
 
 fn health_of(service: &Arc<Service>, group: &Arc<Group>) -> Arc<Health> {
-    let (owner, members) = (Arc::downgrade(service), Arc::clone(group));
+    let owner = Arc::downgrade(service);
+    let members = Arc::clone(group);
     let probe = move |index| {
-        let (service, group) = (owner.upgrade(), Arc::clone(&members));
+        let service = owner.upgrade();
+        let group = Arc::clone(&members);
         let answers = async move {
             let service = service?;
             let address = group.address(&service.book, index);
@@ -58,7 +60,8 @@ impl Connection {
         let Some(Route::Group(group)) = &request.route else {
             return self.send(server, request, placeholders, page).await;
         };
-        let (health, book) = (health_of(&self.service, group), self.service.book.clone());
+        let health = health_of(&self.service, group);
+        let book = self.service.book.clone();
         let index =
             health.choose(self.session.number as usize, |at| group.address(&book, at).is_some());
         let address = group.address(&book, index);

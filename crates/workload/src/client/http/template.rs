@@ -147,7 +147,8 @@ impl Template {
     /// Parses a text. `variables` are the names of further placeholders; other names in braces are text. The first
     /// function encodes the parts between the placeholders, and the second one the values of variables.
     pub fn parse(text: &str, variables: &[&str], [literal, value]: [Encode; 2]) -> Template {
-        let (mut parts, mut done) = (vec![], 0);
+        let mut parts = vec![];
+        let mut done = 0;
         for (start, _) in text.match_indices('{') {
             if start < done {
                 continue;
@@ -253,7 +254,8 @@ mod tests {
     #[test]
     fn uuid_follows_from_the_id_and_base64_has_placeholders() {
         let fill = |text: &str, id, attempt| {
-            let (variables, arguments) = (&Variables::default(), &[("value", "?>?".into())]);
+            let variables = &Variables::default();
+            let arguments = &[("value", "?>?".into())];
             let values = Placeholders {
                 id,
                 attempt,
@@ -275,8 +277,11 @@ mod tests {
     #[test]
     fn int32_is_a_json_number_that_follows_from_the_element() {
         let fill = |value: &str, id| -> i32 {
-            let (variables, arguments) = (&Variables::default(), &[("value", value.into())]);
-            let (key, user, session) = (0, None, None);
+            let variables = &Variables::default();
+            let arguments = &[("value", value.into())];
+            let key = 0;
+            let user = None;
+            let session = None;
             let values = Placeholders { id, attempt: id, key, user, session, arguments, variables };
             Template::json("int32").fill(values).parse().unwrap()
         };

@@ -19,7 +19,8 @@ pub(super) fn add(headers: &mut HeaderMap) {
         }
         exchange.trace.clone()
     });
-    let (trace, parent) = (of_operation.unwrap_or_else(new_trace), rand::random::<u64>().max(1));
+    let trace = of_operation.unwrap_or_else(new_trace);
+    let parent = rand::random::<u64>().max(1);
     if let Ok(value) = HeaderValue::try_from(format!("00-{trace}-{parent:016x}-01")) {
         headers.insert(HEADER, value);
     }

@@ -143,7 +143,8 @@ impl Transport {
         service: &Service,
         session: &Session,
     ) -> Result<Response, SendError> {
-        let (to, mut kept) = (&request.to, self.take_idle(request).await);
+        let to = &request.to;
+        let mut kept = self.take_idle(request).await;
         let mut is_repeated = false;
         let (mut connection, message) = loop {
             let (mut connection, task) = match kept.take() {
@@ -155,7 +156,8 @@ impl Transport {
                             .await;
                     let (sender, task) =
                         opened.unwrap_or(Err(Error::Timeout)).map_err(SendError::unsent)?;
-                    let (used_at, connect_time) = (Instant::now(), started_at.elapsed());
+                    let used_at = Instant::now();
+                    let connect_time = started_at.elapsed();
                     (OpenConnection { to: to.clone(), sender, used_at, connect_time }, Some(task))
                 }
             };
@@ -253,7 +255,8 @@ impl Transport {
         } else {
             (Either::Left(stream), false)
         };
-        let (stream, failed) = (TokioIo::new(stream), |e| describe(&e));
+        let stream = TokioIo::new(stream);
+        let failed = |e| describe(&e);
         Ok(if is_http2 || service.is_always_http2 {
             let (sender, task) =
                 http2::handshake(TokioExecutor::new(), stream).await.map_err(failed)?;
@@ -275,7 +278,8 @@ impl Sender {
         Output = Result<hyper::Response<Incoming>, TrySendError<hyper::Request<Full<Bytes>>>>,
     > + use<> {
         let mut request = hyper::Request::new(Full::new(body.clone()));
-        (*request.method_mut(), *request.headers_mut()) = (method.clone(), headers.clone());
+        *request.method_mut() = method.clone();
+        *request.headers_mut() = headers.clone();
         request.headers_mut().entry(ACCEPT).or_insert(HeaderValue::from_static("*/*"));
         request.headers_mut().entry(USER_AGENT).or_insert(AGENT);
         if body.is_empty() && matches!(*method, Method::POST | Method::PUT | Method::PATCH) {
@@ -375,11 +379,12 @@ mod tests {
     async fn silent_address_of_a_name_gets_two_seconds() {
         let silent = tokio::net::TcpSocket::new_v4().unwrap();
         silent.bind(([127, 0, 0, 1], 0).into()).unwrap();
-        let (silent, live) =
-            (silent.listen(0).unwrap(), std::net::TcpListener::bind("127.0.0.1:0").unwrap());
+        let silent = silent.listen(0).unwrap();
+        let live = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let addresses = vec![silent.local_addr().unwrap(), live.local_addr().unwrap()];
         let _fills_backlog = TcpStream::connect(addresses[0]).await.unwrap();
-        let (started_at, server) = (Instant::now(), Uri::from_static("http://shop"));
+        let started_at = Instant::now();
+        let server = Uri::from_static("http://shop");
         let stream =
             Transport::new().connect(server, addresses.clone(), Duration::from_secs(1)).await;
         assert_eq!(stream.unwrap().peer_addr().unwrap(), addresses[1]);

@@ -81,7 +81,8 @@ impl Trial<'_> {
     }
 
     async fn write(&mut self, item: Item) -> Result<Option<u64>, RequestError> {
-        let (data, text) = (self.data, self.text(item));
+        let data = self.data;
+        let text = self.text(item);
         match data.operations.is_by_id {
             true => self
                 .user
@@ -93,7 +94,9 @@ impl Trial<'_> {
     }
 
     async fn look_up(&mut self, item: Item) -> Result<Listing, Error> {
-        let (data, key, id) = (self.data, self.key, self.id(item));
+        let data = self.data;
+        let key = self.key;
+        let id = self.id(item);
         Ok(persist!(self, &data.operations.read, self.user.look_up(data, key, id, item)))
     }
 
@@ -115,7 +118,8 @@ impl Trial<'_> {
     }
 
     async fn read(&mut self, from: u64) -> Result<Listing, Error> {
-        let (data, key) = (self.data, self.key);
+        let data = self.data;
+        let key = self.key;
         let listing = persist!(self, &data.operations.read, self.user.read(data, key, from));
         for found in &listing.found {
             if let Found::Misplaced(other, _) = *found {
@@ -128,7 +132,8 @@ impl Trial<'_> {
 
     /// Reads until the item is there, or the time is over. Returns whether it is there, and the last read.
     async fn await_item(&mut self, item: Item, from: u64) -> Result<(bool, Listing), Error> {
-        let (deadline, mut skipped) = (Instant::now() + self.wait(), 0);
+        let deadline = Instant::now() + self.wait();
+        let mut skipped = 0;
         loop {
             let is_last = Instant::now() >= deadline;
             let listing = match self.data.operations.is_by_id {
@@ -162,8 +167,11 @@ impl Trial<'_> {
 
     /// Writes a value and reads it back. Returns it, with its offset.
     async fn write_and_read(&mut self) -> Result<(Item, Option<u64>), Error> {
-        let (data, key, mut tries) = (self.data, self.key, 0);
-        let (started_at, mut earlier) = (Instant::now(), vec![]);
+        let data = self.data;
+        let key = self.key;
+        let mut tries = 0;
+        let started_at = Instant::now();
+        let mut earlier = vec![];
         loop {
             let mut item;
             let offset = persist!(self, &data.operations.write, {
@@ -172,7 +180,8 @@ impl Trial<'_> {
             });
             let (is_found, listing) = self.await_item(item, 0).await?;
             tries += 1;
-            let (read, answer) = (&data.operations.read, listing.answer.as_ref());
+            let read = &data.operations.read;
+            let answer = listing.answer.as_ref();
             if is_found {
                 return Ok((item, offset));
             } else if let Some(error) =
@@ -205,17 +214,20 @@ impl Trial<'_> {
     }
 
     async fn total(&mut self) -> Result<(i64, Answer), Error> {
-        let (data, key) = (self.data, self.key);
+        let data = self.data;
+        let key = self.key;
         Ok(persist!(self, &data.operations.read, self.user.total(data, key)))
     }
 
     /// Adds to a counter until its total has grown. The load starts from that total.
     async fn add_and_read(&mut self) -> Result<(), Error> {
-        let (data, key) = (self.data, self.key);
+        let data = self.data;
+        let key = self.key;
         let amount = if data.operations.sends_amount { 2 } else { 1 };
         let (mut total, mut answer) = self.total().await?;
         let known = data.start_totals.lock().get(&key).copied();
-        let (before, mut sent) = (total.max(known.unwrap_or(total)), 0);
+        let before = total.max(known.unwrap_or(total));
+        let mut sent = 0;
         for _ in 0..TRIES {
             persist!(self, &data.operations.write, {
                 sent += 1;
@@ -273,7 +285,8 @@ impl Trial<'_> {
     }
 
     async fn test_cas(&mut self, cas: &Operation, current: Item) -> Result<(), Error> {
-        let (data, key) = (self.data, self.key);
+        let data = self.data;
+        let key = self.key;
         let [absent, unused, new] = [(); 3].map(|()| self.new_item());
         for (items, expected) in [([absent, unused], false), ([current, new], true)] {
             if persist!(self, cas, self.user.compare_and_set(data, cas, key, items)) != expected {

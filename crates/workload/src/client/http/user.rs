@@ -75,8 +75,8 @@ impl User {
         if !is_pinned {
             return self.balancer.choose(&self.connection.session, &self.position, tried);
         }
-        let (address, node) =
-            (self.service.node_address(home), self.service.nodes.get(home).cloned());
+        let address = self.service.node_address(home);
+        let node = self.service.nodes.get(home).cloned();
         Server { address, node, ..Server::default() }
     }
 
@@ -88,7 +88,8 @@ impl User {
         page: Option<&Page>,
         limit: Duration,
     ) -> Result<Answer, RequestError> {
-        let (mut server, mut tried) = (self.server(), vec![]);
+        let mut server = self.server();
+        let mut tried = vec![];
         if request.route.is_some() {
             // The client's own server gets only the login.
             server = Server { address: server.address, ..Server::default() };
@@ -249,7 +250,8 @@ impl Client for User {
 
     fn paging_allowance(&self, call: &Call) -> Duration {
         let is_read = call.is_read() || matches!(call, Call::Dequeue { .. });
-        let (data, timeout) = (self.service.data.as_ref(), self.service.timeout);
+        let data = self.service.data.as_ref();
+        let timeout = self.service.timeout;
         let limit = data.filter(|_| is_read).map_or(timeout, |data| data.read_limit(timeout));
         limit.saturating_sub(timeout)
     }

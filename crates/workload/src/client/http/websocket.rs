@@ -293,8 +293,8 @@ impl Link {
         let Service { users, texts, leaks, .. } = &*self.member.service;
         if let Some(users) = users.filter(|users| users.recipients.is_some() && self.is_of_sender())
         {
-            let (decoded, user) =
-                (base64_text::decode(&text, texts.run()), self.socket.session.user);
+            let decoded = base64_text::decode(&text, texts.run());
+            let user = self.socket.session.user;
             let found = texts.find(decoded.as_deref().unwrap_or(&text));
             let foreign = found.filter(|(_, message)| users.of_publisher(message.sender) != user);
             leaks.lock().extend(foreign.map(|(key, message)| (user, key, message)));
@@ -363,7 +363,8 @@ impl Link {
             )
         });
         // A refusal may repeat the ID that `ack` looks for.
-        let (ack, refused) = (ack?, refused?);
+        let ack = ack?;
+        let refused = refused?;
         let refused = refused.iter().map(|refused| ("`refused`", refused));
         let conditions = Vec::from_iter(refused.chain([("`ack`", &ack)]));
         self.socket.send(frame).await?;
@@ -372,8 +373,8 @@ impl Link {
             self.answer = answer;
             return Ok(Outcome::Ok(Reply::Done));
         }
-        let (what, reason) =
-            ("the message", excerpt(self.socket.session.redact(&answer).as_bytes(), false));
+        let what = "the message";
+        let reason = excerpt(self.socket.session.redact(&answer).as_bytes(), false);
         Ok(Outcome::Fail(Error::from(MessagingError::Refused { what, reason }).into()))
     }
 }

@@ -181,7 +181,8 @@ impl Mqtt {
     ) -> Result<Mqtt, ClientError> {
         let encryption = options.tls.as_ref().map(|tls| Encryption::new(tls, Trust::Name));
         let encryption = encryption.transpose().map_err(client_error)?;
-        let (book, subscribers) = (book.clone(), AtomicU32::new(0));
+        let book = book.clone();
+        let subscribers = AtomicU32::new(0);
         Ok(Mqtt(Arc::new(Brokers { book, options, encryption, texts, timeout, subscribers })))
     }
 }
@@ -238,8 +239,10 @@ impl Subscriptions for Mqtt {
 
     fn subscriber(&self, number: u32, key: Key) -> Result<Box<dyn Subscriber>, Error> {
         self.0.subscribers.fetch_max(number + 1, Ordering::Relaxed);
-        let (brokers, route) = (Arc::clone(&self.0), Route::new(&self.0.book, None, number));
-        let (has_subscribed, unreleased) = (false, HashSet::new());
+        let brokers = Arc::clone(&self.0);
+        let route = Route::new(&self.0.book, None, number);
+        let has_subscribed = false;
+        let unreleased = HashSet::new();
         Ok(Box::new(Session { brokers, route, number, key, has_subscribed, unreleased }))
     }
 }
@@ -250,7 +253,8 @@ impl RunState for Mqtt {
     }
 
     fn resume(&self, texts: serde_json::Value) -> Option<Result<Arc<dyn Driver>, ClientError>> {
-        let (own, texts) = (&self.0, serde_json::from_value(texts).ok()?);
+        let own = &self.0;
+        let texts = serde_json::from_value(texts).ok()?;
         Some(
             Mqtt::with_texts(&own.book, own.options.clone(), own.timeout, texts)
                 .map(|driver| Arc::new(driver) as _),
@@ -267,7 +271,8 @@ impl Protocol for Publishing {
     type Connection = Connection;
 
     async fn connect(&mut self, server: Option<&Server>, _: Key) -> Result<Connection, Error> {
-        let (server, name) = (server.ok_or(Error::NoNodes)?, format!("p{}", self.process));
+        let server = server.ok_or(Error::NoNodes)?;
+        let name = format!("p{}", self.process);
         let connected = self.brokers.connect(server, &name, false, PUBLISHER_KEEP_ALIVE).await;
         connected.map(|(connection, _)| connection).map_err(|failure| failure.error)
     }
@@ -284,8 +289,10 @@ impl Protocol for Publishing {
         message: Message,
     ) -> Result<Outcome, Error> {
         let Brokers { options, texts, .. } = &*self.brokers;
-        let (topic, text) = (&texts.channel(&options.topic, key), &texts.publish(key, message));
-        let (qos, id) = (options.qos, (message.sequence % u32::from(u16::MAX)) as u16 + 1);
+        let topic = &texts.channel(&options.topic, key);
+        let text = &texts.publish(key, message);
+        let qos = options.qos;
+        let id = (message.sequence % u32::from(u16::MAX)) as u16 + 1;
         connection.send(Outgoing::Publish { topic, qos, id, text }).await?;
         if qos == 0 {
             connection.send(Outgoing::Ping).await?;
@@ -323,11 +330,12 @@ struct Session {
 
 impl Session {
     async fn run(&mut self, inbox: &mut Inbox) -> Result<Infallible, Error> {
-        let (server, brokers) = (self.route.choose(inbox)?, Arc::clone(&self.brokers));
+        let server = self.route.choose(inbox)?;
+        let brokers = Arc::clone(&self.brokers);
         let Brokers { options, texts, .. } = &*brokers;
         inbox.connect_to(&server.name);
-        let (name, keep_alive) =
-            (format!("s{}", self.number), inbox.heartbeat() * 2 + Duration::from_secs(1));
+        let name = format!("s{}", self.number);
+        let keep_alive = inbox.heartbeat() * 2 + Duration::from_secs(1);
         let connected = brokers.connect(&server, &name, options.keeps_session, keep_alive).await;
         let (mut connection, has_session) = connected.map_err(|failure| failure.error)?;
         if options.keeps_session && options.qos > 0 {

@@ -228,10 +228,13 @@ impl Access {
         uses_tls: bool,
     ) -> Result<(), Error> {
         let password = self.login.password.as_ref().and_then(Secret::reveal).unwrap_or_default();
-        let (password, mut nonce) = (password.as_bytes(), greeting.nonce);
+        let password = password.as_bytes();
+        let mut nonce = greeting.nonce;
         let plugin = if greeting.plugin == SHA2 { SHA2 } else { NATIVE };
         let proof = scramble(plugin, &nonce, password)?;
-        let (user, plugin, length) = (self.login.user.as_bytes(), plugin.as_bytes(), proof.len());
+        let user = self.login.user.as_bytes();
+        let plugin = plugin.as_bytes();
+        let length = proof.len();
         let fields = [user, &[0, length as u8], &proof, plugin, &[0]].concat();
         packets.write(&[response_header(uses_tls), fields].concat()).await?;
         let terminated = [password, &[0]].concat();

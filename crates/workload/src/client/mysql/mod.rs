@@ -63,7 +63,8 @@ pub struct Login {
 
 impl Default for Login {
     fn default() -> Login {
-        let (user, database) = ("root".into(), "firedrill".into());
+        let user = "root".into();
+        let database = "firedrill".into();
         Login { user, password: None, database, sslmode: SslMode::Prefer, tls: Tls::default() }
     }
 }

@@ -77,18 +77,22 @@ impl Objects {
     }
 
     fn select(&self, column: &str, table: &str, key: Key) -> String {
-        let (table, rows) = (self.table(table), self.condition());
+        let table = self.table(table);
+        let rows = self.condition();
         format!("SELECT {column} FROM {table} WHERE {rows} AND id = {key} ORDER BY 1")
     }
 
     fn update(&self, table: &str, key: Key, change: &str) -> String {
-        let (table, run) = (self.table(table), &self.run);
+        let table = self.table(table);
+        let run = &self.run;
         format!("UPDATE {table} SET {change} WHERE run = {run} AND id = {key}")
     }
 
     /// Inserts a row with `value`, or applies `change` to the existing one.
     fn upsert(&self, table: &str, key: Key, value: impl ToString, change: &str) -> String {
-        let (table, run, value) = (self.table(table), &self.run, value.to_string());
+        let table = self.table(table);
+        let run = &self.run;
+        let value = value.to_string();
         format!(
             "INSERT INTO {table} VALUES ({run}, {key}, {value}) ON DUPLICATE KEY UPDATE {change}"
         )
@@ -96,7 +100,8 @@ impl Objects {
 
     /// Creates the database, the tables and the accounts that do not exist yet.
     pub(super) async fn create(&self, session: &mut Session, accounts: u32) -> Result<(), Failure> {
-        let (database, run) = (&self.database, &self.run);
+        let database = &self.database;
+        let run = &self.run;
         let mut statements =
             vec![format!("CREATE DATABASE IF NOT EXISTS {database}"), format!("USE {database}")];
         for (name, column, key) in TABLES {
@@ -109,7 +114,8 @@ impl Objects {
         for first in (0..accounts).step_by(BATCH as usize) {
             let row = |key| format!("({run}, {key}, {})", Model::OPENING_BALANCE);
             let rows: Vec<String> = (first..accounts.min(first + BATCH)).map(row).collect();
-            let (table, rows) = (self.table("accounts"), rows.join(", "));
+            let table = self.table("accounts");
+            let rows = rows.join(", ");
             statements
                 .push(format!("INSERT INTO {table} VALUES {rows} ON DUPLICATE KEY UPDATE id = id"));
         }
@@ -122,7 +128,8 @@ impl Objects {
     /// Deletes the rows of this run. The tables stay, because other runs may use them.
     pub(super) async fn remove(&self, session: &mut Session) -> Result<(), Error> {
         for (name, _, key) in TABLES {
-            let (table, rows) = (self.table(name), self.condition());
+            let table = self.table(name);
+            let rows = self.condition();
             let batch = format!("DELETE FROM {table} WHERE {rows} ORDER BY {key} LIMIT {BATCH}");
             while session.query(&batch).await?.found_rows > 0 {}
         }
@@ -204,7 +211,8 @@ impl Attempt<'_> {
                 objects.upsert("counters", *key, delta, &format!("total = total + {delta}"))
             }
             Call::Insert { key, element: negative @ ..0 } => {
-                let (table, run) = (objects.table("elements"), objects.run_of(*key, -negative));
+                let table = objects.table("elements");
+                let run = objects.run_of(*key, -negative);
                 format!(
                     "DELETE FROM {table} WHERE run = {run} AND id = {key} AND element = {}",
                     -negative
@@ -261,7 +269,8 @@ impl Attempt<'_> {
     }
 
     async fn balances(&mut self) -> Result<Reply, Error> {
-        let (table, run) = (self.objects.table("accounts"), &self.objects.run);
+        let table = self.objects.table("accounts");
+        let run = &self.objects.run;
         let numbers = self.numbers(format!("SELECT id, balance FROM {table} WHERE run = {run}"));
         let account = |row: &[i64]| (Key::try_from(row[0]).unwrap_or(Key::MAX), row[1]);
         Ok(Reply::Balances(Box::new(numbers.await?.chunks_exact(2).map(account).collect())))

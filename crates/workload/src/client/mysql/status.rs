@@ -128,8 +128,8 @@ impl Role {
     /// Fails for a member of Galera that does not serve the cluster's current data.
     pub(super) fn check_galera(&self) -> Result<(), MysqlError> {
         let Some(galera) = &self.galera else { return Ok(()) };
-        let (component, state) =
-            (galera.get("wsrep_cluster_status"), galera.get("wsrep_local_state_comment"));
+        let component = galera.get("wsrep_cluster_status");
+        let state = galera.get("wsrep_local_state_comment");
         // A donor is often the only member that is left to serve clients.
         let is_current = state == "Synced" || state.starts_with("Donor");
         match component == "Primary" && is_current && galera.is_on("wsrep_ready") {
@@ -208,7 +208,8 @@ async fn read_position(session: &mut Session, role: &Role) -> Result<Option<Posi
             .and_then(Position::mysql));
     }
     if let Some(channel) = role.channels.iter().flatten().next() {
-        let (file, offset) = ("relay_source_log_file", "exec_source_log_pos");
+        let file = "relay_source_log_file";
+        let offset = "exec_source_log_pos";
         // The file has no name until the replica has applied its first event.
         let position = Position::file(channel.get(file), channel.get(offset));
         return Ok(position.or(Some(Position::File(0, 0))));

@@ -114,7 +114,8 @@ fn missing_privilege_is_unknown() {
     let mut hidden = server("1", &[]);
     hidden.role.channels = None;
     let remedy = "`user` may not see whether the server is a replica; run `GRANT REPLICA MONITOR";
-    let (own, other) = (format!("unknown: {remedy}"), format!("unknown: n1: {remedy}"));
+    let own = format!("unknown: {remedy}");
+    let other = format!("unknown: n1: {remedy}");
     assert_states(&[hidden.clone(), replica("2", "1", &[])], None, &[&own, &other]);
     assert_states(&[hidden], Some("n1"), &[&own]);
 }
@@ -195,8 +196,8 @@ async fn outcome(call: &Call, last: &'static str, error: Option<u16>, is_galera:
 
 #[tokio::test(start_paused = true)]
 async fn outcome_is_unknown_only_after_the_statement_that_commits() {
-    let (write, transfer) =
-        (Call::Write { key: 0, value: 1 }, Call::Transfer { from: 0, to: 1, amount: 1 });
+    let write = Call::Write { key: 0, value: 1 };
+    let transfer = Call::Transfer { from: 0, to: 1, amount: 1 };
     for (call, last, error, is_galera, is_unknown) in [
         (&write, "SELECT", None, false, false),
         (&write, "INSERT", None, false, true),

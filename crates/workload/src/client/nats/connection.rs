@@ -207,8 +207,8 @@ impl Connection {
 
     /// Like [`Connection::request`], with the text as the ID by which the stream drops copies.
     pub async fn publish_once(&mut self, subject: &str, text: &str) -> Result<Value, Error> {
-        let (inbox, headers) =
-            (self.inbox().await?, format!("NATS/1.0\r\nNats-Msg-Id: {text}\r\n\r\n"));
+        let inbox = self.inbox().await?;
+        let headers = format!("NATS/1.0\r\nNats-Msg-Id: {text}\r\n\r\n");
         let sizes = format!("{} {}", headers.len(), headers.len() + text.len());
         self.send(&format!("HPUB {subject} {inbox} {sizes}\r\n{headers}{text}")).await?;
         self.answer(&inbox).await

@@ -36,22 +36,27 @@ impl Reader {
     }
 
     async fn read_stored(&mut self, key: Key) -> Result<Stored, Error> {
-        let (server, cluster) = (self.route.advance()?, &self.cluster);
-        let (stream, subject) = (cluster.stream(), cluster.subject(key));
+        let server = self.route.advance()?;
+        let cluster = &self.cluster;
+        let stream = cluster.stream();
+        let subject = cluster.subject(key);
         let filter = json!({"subjects_filter": subject}).to_string();
         let info = cluster.request(&server, &format!("STREAM.INFO.{stream}"), &filter).await;
         let (_, info) = info.map_err(|failure| failure.error)?;
         let connected = timeout(ANSWER_TIMEOUT, cluster.connect(&server)).await;
         let mut connection =
             connected.map_err(|_| Error::ConnectTimeout)?.map_err(|failure| failure.error)?;
-        let (target, mut config) = (new_inbox(), ordered_consumer());
-        (config["filter_subject"], config["deliver_subject"]) = (json!(subject), json!(target));
+        let target = new_inbox();
+        let mut config = ordered_consumer();
+        config["filter_subject"] = json!(subject);
+        config["deliver_subject"] = json!(target);
         connection.send(&format!("SUB {target} messages")).await?;
         let request = json!({"stream_name": stream, "config": config}).to_string();
         let answers =
             connection.send_request(&format!("$JS.API.CONSUMER.CREATE.{stream}"), &request).await?;
         let mut left = info["state"]["subjects"][&subject].as_u64().unwrap_or(0);
-        let (mut messages, mut deadline) = (vec![], Instant::now() + ANSWER_TIMEOUT);
+        let mut messages = vec![];
+        let mut deadline = Instant::now() + ANSWER_TIMEOUT;
         while left > 0 {
             let next = tokio::time::timeout_at(deadline, connection.next_answering_pings()).await;
             let Incoming::Message(message) = next.map_err(|_| Error::ResponseTimeout)?? else {
@@ -64,7 +69,8 @@ impl Reader {
                 messages.extend(
                     cluster.texts.find(&text).filter(|found| found.0 == key).map(|found| found.1),
                 );
-                (left, deadline) = (left - 1, Instant::now() + ANSWER_TIMEOUT);
+                left = left - 1;
+                deadline = Instant::now() + ANSWER_TIMEOUT;
             } else if let Some(subject) =
                 message.reply.as_deref().or(message.header("Nats-Consumer-Stalled"))
             {

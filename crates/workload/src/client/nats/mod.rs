@@ -132,7 +132,8 @@ impl Cluster {
 
     /// Succeeds if each server passes messages to all others, so that no message is lost while the cluster forms.
     async fn check_routes(&self, servers: &[Server]) -> Result<(), Failure> {
-        let (subject, mut connections) = (new_inbox(), vec![]);
+        let subject = new_inbox();
+        let mut connections = vec![];
         for server in servers {
             let connected = timeout(ANSWER_TIMEOUT, self.connect(server)).await;
             let connected = connected.unwrap_or_else(|_| Err(Error::ResponseTimeout.into()));
@@ -333,7 +334,8 @@ impl RunState for Nats {
     }
 
     fn resume(&self, texts: serde_json::Value) -> Option<Result<Arc<dyn Driver>, ClientError>> {
-        let (own, texts) = (&self.0, serde_json::from_value(texts).ok()?);
+        let own = &self.0;
+        let texts = serde_json::from_value(texts).ok()?;
         Some(
             Nats::with_texts(&own.book, own.options.clone(), own.keys, own.timeout, texts)
                 .map(|driver| Arc::new(driver) as _),
@@ -363,7 +365,8 @@ impl Protocol for Arc<Cluster> {
         key: Key,
         message: Message,
     ) -> Result<Outcome, Error> {
-        let (subject, text) = (self.subject(key), self.texts.publish(key, message));
+        let subject = self.subject(key);
+        let text = self.texts.publish(key, message);
         if self.options.jetstream.is_none() {
             connection.publish(&subject, &text).await?;
             return connection.flush().await.map(|()| Outcome::Ok(Reply::Done));

@@ -66,7 +66,8 @@ impl Subscription {
         connection: &mut Connection,
         ack_wait: Option<Duration>,
     ) -> Result<String, Error> {
-        let (stream, name) = (self.cluster.stream(), self.cluster.consumer(self.number));
+        let stream = self.cluster.stream();
+        let name = self.cluster.consumer(self.number);
         let mut config = json!({
             "filter_subject": self.cluster.subject(self.key), "deliver_policy": "new",
         });
@@ -110,15 +111,18 @@ impl Subscription {
         if number(6) != Some(ordered.delivered + 1) {
             return skipped;
         }
-        (ordered.delivered, self.cursor) = (ordered.delivered + 1, number(5));
+        ordered.delivered = ordered.delivered + 1;
+        self.cursor = number(5);
         Ok(true)
     }
 
     async fn run(&mut self, inbox: &mut Inbox) -> Result<Infallible, Error> {
-        let (server, cluster) = (self.route.choose(inbox)?, Arc::clone(&self.cluster));
+        let server = self.route.choose(inbox)?;
+        let cluster = Arc::clone(&self.cluster);
         inbox.connect_to(&server.name);
         let mut connection = cluster.connect(&server).await.map_err(|failure| failure.error)?;
-        let (mut answers, mut ordered) = (None, None);
+        let mut answers = None;
+        let mut ordered = None;
         match &cluster.options.jetstream {
             Some(jetstream) => {
                 answers = Some(self.create_consumer(&mut connection, jetstream.ack_wait).await?);
@@ -130,7 +134,8 @@ impl Subscription {
                 connection.send(&format!("SUB {} 1\r\nPING", cluster.subject(self.key))).await?
             }
         }
-        let (leaving, mut has_left) = (inbox.leaving(), false);
+        let leaving = inbox.leaving();
+        let mut has_left = false;
         loop {
             let deadline = ordered.as_ref().map(|ordered| ordered.last_contact + SILENCE_LIMIT);
             let read = async {

@@ -108,7 +108,9 @@ impl Connector for Access {
 impl Access {
     /// Reads the files of the TLS options.
     pub(super) fn new(options: &Login) -> Result<Access, Error> {
-        let (mut login, mode, tls) = (Config::new(), options.sslmode, &options.tls);
+        let mut login = Config::new();
+        let mode = options.sslmode;
+        let tls = &options.tls;
         login.user(&options.user).dbname(&options.database).application_name("firedrill");
         // Without a password, the crate does not report that the server demands one.
         login.password(options.password.as_ref().and_then(Secret::reveal).unwrap_or_default());

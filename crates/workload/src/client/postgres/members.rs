@@ -101,10 +101,12 @@ impl Server {
     pub(super) async fn status(&self, session: &Session) -> Result<Status, Error> {
         let row = self.status_row(session).await?;
         let read = || {
-            let (replica, lsn): (bool, Option<i64>) = (row.try_get(0)?, row.try_get(1)?);
+            let replica: bool = row.try_get(0)?;
+            let lsn: Option<i64> = row.try_get(1)?;
             let timeline: Option<String> = row.try_get(2)?;
             let timeline = timeline.and_then(|t| u32::from_str_radix(&t, 16).ok());
-            let (host, port): (Option<IpAddr>, Option<i32>) = (row.try_get(5)?, row.try_get(6)?);
+            let host: Option<IpAddr> = row.try_get(5)?;
+            let port: Option<i32> = row.try_get(6)?;
             let listener = host.zip(port.and_then(|port| u16::try_from(port).ok()));
             Ok::<_, tokio_postgres::Error>(Status {
                 server: server_behind(&self.book, &self.node, listener.map(SocketAddr::from)),

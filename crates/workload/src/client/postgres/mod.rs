@@ -58,8 +58,10 @@ pub struct Login {
 
 impl Default for Login {
     fn default() -> Login {
-        let (user, database) = ("postgres".into(), "postgres".into());
-        let (sslmode, tls) = (SslMode::Prefer, Tls::default());
+        let user = "postgres".into();
+        let database = "postgres".into();
+        let sslmode = SslMode::Prefer;
+        let tls = Tls::default();
         Login { user, password: None, database, sslmode, tls }
     }
 }

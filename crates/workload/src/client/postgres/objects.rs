@@ -139,7 +139,8 @@ impl Objects {
             _ => Error::External(error_message(&e)).into(),
         })?;
         if accounts > 0 {
-            let (accounts, balance) = (i64::from(accounts), Model::OPENING_BALANCE);
+            let accounts = i64::from(accounts);
+            let balance = Model::OPENING_BALANCE;
             let opened = self.execute(session, OPEN_ACCOUNTS, &[accounts, balance]).await;
             opened.map_err(|failure| failure.error)?;
         }

@@ -129,7 +129,8 @@ fn judge(rules: &[Rule], peer: IpAddr, [user, database]: &[String; 2]) -> Plaint
                     .any(|other| other.rejects && other.covers(user, database, origin, peer))
             };
             if let Some((user, database)) = pairs.find(is_open) {
-                let (line, address) = (rule.line, &rule.address);
+                let line = rule.line;
+                let address = &rule.address;
                 return PlaintextAccess::OpenToOthers(format!(
                     "line {line} of pg_hba.conf allows that for the user `{user}` and the database \
                      `{database}`, from {address}"
@@ -170,7 +171,8 @@ mod tests {
             };
             let [databases, users] =
                 [databases, users].map(|all| all.split(',').map(String::from).collect());
-            let (address, mask) = (address.into(), mask.parse().ok());
+            let address = address.into();
+            let mask = mask.parse().ok();
             Rule { line, databases, users, address, mask, rejects: method == "reject" }
         };
         let rules: Vec<Rule> = lines.split("; ").zip(1..).map(rule).collect();

@@ -64,7 +64,8 @@ impl Accounts for Redis {
         Box::pin(async move {
             let address =
                 self.directory.book.endpoint(node, SERVER).ok_or(Error::UnknownAddress)?;
-            let (encryption, login) = (self.directory.encryption.as_ref(), Login::default());
+            let encryption = self.directory.encryption.as_ref();
+            let login = Login::default();
             let opened = Connection::open(&address, encryption, &login, SERVER_LOGIN).await;
             let mut connection = opened.map_err(|failure| failure.error)?;
             let request = async {

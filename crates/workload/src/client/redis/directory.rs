@@ -85,7 +85,8 @@ impl Directory {
 
     /// Connects to a server, regardless of its role.
     pub(super) async fn dial(&self, address: &str) -> Result<Link, Failure> {
-        let (tls, login) = (self.encryption.as_ref(), &self.options.login);
+        let tls = self.encryption.as_ref();
+        let login = &self.options.login;
         let connection = Connection::open(address, tls, login, SERVER_LOGIN).await?;
         let node = self.server_at(address);
         Ok(Link { node, address: address.to_string(), connection })
@@ -143,7 +144,8 @@ impl Directory {
             match role.unwrap_or_else(|| Err(RedisClientError::NoResponse.into())) {
                 Ok(Role::Primary(_)) => return Ok(address),
                 Ok(role) => {
-                    let (node, role) = (node.clone(), format!("{role:?}"));
+                    let node = node.clone();
+                    let role = format!("{role:?}");
                     last = RedisClientError::NotPrimary { node, role }.into();
                 }
                 Err(failure) => last = failure.at_server(node),
@@ -154,7 +156,8 @@ impl Directory {
 
     /// Returns the primary according to this Sentinel.
     pub(super) async fn query_sentinel(&self, address: &str) -> Result<Announced, Failure> {
-        let (tls, login) = (self.encryption.as_ref(), &self.options.sentinel);
+        let tls = self.encryption.as_ref();
+        let login = &self.options.sentinel;
         let mut connection = Connection::open(address, tls, login, SENTINEL_LOGIN).await?;
         let mut command = cmd("SENTINEL");
         command.arg("get-master-addr-by-name").arg(&self.options.master);

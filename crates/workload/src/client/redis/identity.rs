@@ -73,7 +73,9 @@ impl Directory {
             };
             (node.clone(), response.await)
         });
-        let (mut identities, mut witnesses, mut size) = (vec![], vec![], None);
+        let mut identities = vec![];
+        let mut witnesses = vec![];
+        let mut size = None;
         for (node, response) in join_all(requests).await {
             match response {
                 Some((Role::Sentinel, _)) => witnesses.push(node),

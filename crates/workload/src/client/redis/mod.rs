@@ -115,7 +115,8 @@ impl Redis {
         for node in &nodes {
             let endpoints = book.endpoints(node);
             if ![SERVER, SENTINEL].iter().any(|port| endpoints.contains_key(*port)) {
-                let (node, endpoints) = (node.clone(), endpoints.into_keys().collect());
+                let node = node.clone();
+                let endpoints = endpoints.into_keys().collect();
                 return Err(client_error(RedisClientError::MissingEndpoint { node, endpoints }));
             }
         }
@@ -128,7 +129,8 @@ impl Redis {
         }
         let tls = options.tls.as_ref().map(|tls| Encryption::new(tls, Trust::Name));
         let encryption = tls.transpose().map_err(client_error)?;
-        let (book, cluster) = (book.clone(), Cluster::default());
+        let book = book.clone();
+        let cluster = Cluster::default();
         let directory = Directory {
             nodes,
             book,
@@ -172,7 +174,8 @@ impl Redis {
             };
             Err(match failure.cause {
                 Cause::Server => {
-                    let (node, error) = (node.clone(), failure.error.into());
+                    let node = node.clone();
+                    let error = failure.error.into();
                     RedisClientError::RoleUnavailable { node, error }.into()
                 }
                 _ => failure.at_server(node),
@@ -216,7 +219,8 @@ impl Redis {
         for (key, name) in self.objects.written() {
             slots.entry(if is_cluster { slot(key) } else { 0 }).or_default().push(name);
         }
-        let (view, mut links) = (self.directory.cluster.view(), BTreeMap::new());
+        let view = self.directory.cluster.view();
+        let mut links = BTreeMap::new();
         for (slot, names) in slots {
             let link = match links.entry(view.owner_id(slot)) {
                 Entry::Occupied(link) => link.into_mut(),

@@ -44,7 +44,8 @@ pub(super) struct Logins {
 impl Logins {
     pub(super) fn new() -> Logins {
         let now = Instant::now();
-        let (answered, next_turn) = (watch::Sender::new(now), Mutex::new(now));
+        let answered = watch::Sender::new(now);
+        let next_turn = Mutex::new(now);
         Logins { answered, next_turn, read_only_until: Mutex::default() }
     }
 
@@ -56,7 +57,8 @@ impl Logins {
         connect: BoxFuture<'static, Result<S, Failure>>,
         limit: Duration,
     ) -> Result<S, Failure> {
-        let (mut earlier, mut new) = (slow.take(), None);
+        let mut earlier = slow.take();
+        let mut new = None;
         let slow_since = earlier.as_ref().map(|login| login.began);
         let either = async {
             let resumed = async {
@@ -99,7 +101,8 @@ impl Logins {
 
     /// Whether a recent refusal still counts. Otherwise, it counts again while the caller asks.
     fn counts_as_read_only(&self) -> bool {
-        let (mut until, now) = (self.read_only_until.lock(), Instant::now());
+        let mut until = self.read_only_until.lock();
+        let now = Instant::now();
         let counts = until.is_some_and(|until| now < until);
         until.iter_mut().filter(|_| !counts).for_each(|until| *until = now + TURN);
         counts
@@ -115,7 +118,8 @@ impl Logins {
 
     /// Whether a process may add a new login to its slow one.
     fn take_turn(&self) -> bool {
-        let (mut next_turn, now) = (self.next_turn.lock(), Instant::now());
+        let mut next_turn = self.next_turn.lock();
+        let now = Instant::now();
         let is_due = *next_turn <= now;
         if is_due {
             *next_turn = now + TURN;

@@ -117,7 +117,8 @@ type SlowLogins<S> = Mutex<BTreeMap<usize, Login<S>>>;
 impl<C: Connector> Servers<C> {
     /// Returns the servers at the nodes' endpoints `client`. Fails if there are none, or if one is not `host:port`.
     pub(super) fn new(book: &AddressBook, connector: C) -> Result<Servers<C>, Error> {
-        let (connector, mut all) = (Arc::new(connector), vec![]);
+        let connector = Arc::new(connector);
+        let mut all = vec![];
         let times = Arc::<AnswerTimes>::default();
         for node in book.serving("client") {
             let mut endpoints = book.endpoints(&node);
@@ -128,7 +129,8 @@ impl<C: Connector> Servers<C> {
             if host_and_port(&address).is_none() {
                 return Err(SqlError::InvalidEndpoint { node, address }.into());
             }
-            let (connector, book) = (Arc::clone(&connector), book.clone());
+            let connector = Arc::clone(&connector);
+            let book = book.clone();
             all.push(Arc::new(Server {
                 node,
                 connector,
@@ -195,7 +197,8 @@ impl<C: Connector> Servers<C> {
         limit: Duration,
         slow: &SlowLogins<C::Session>,
     ) -> Result<(usize, C::Session), Error> {
-        let (server, mut login) = (&self.all[index], slow.lock().remove(&index));
+        let server = &self.all[index];
+        let mut login = slow.lock().remove(&index);
         let own = Arc::clone(server);
         let connect = Box::pin(async move { own.session(true).await });
         let session = server.logins.attempt(&mut login, connect, limit).await;
@@ -294,8 +297,10 @@ impl<C: Connector> SessionSlot<C> {
     /// Waits for the search, which it starts if there is none.
     async fn await_search(&mut self, deadline: Instant) -> Result<C::Session, Error> {
         let search = self.search.get_or_insert_with(|| {
-            let (servers, first) = (Arc::clone(&self.servers), self.current);
-            let (attempt_timeout, slow) = (self.attempt_timeout, Arc::clone(&self.slow));
+            let servers = Arc::clone(&self.servers);
+            let first = self.current;
+            let attempt_timeout = self.attempt_timeout;
+            let slow = Arc::clone(&self.slow);
             runtime::spawn(async move { servers.search(first, attempt_timeout, &slow).await })
         });
         let found = timeout_at(deadline, search).await.map_err(|_| SqlError::SearchTimeout)?;
@@ -304,13 +309,15 @@ impl<C: Connector> SessionSlot<C> {
             Ok((current, session)) => (current, Ok(session)),
             Err((current, error)) => (current, Err(error)),
         };
-        (self.current, self.demotions) = (current, self.servers.all[current].demotions.count());
+        self.current = current;
+        self.demotions = self.servers.all[current].demotions.count();
         found
     }
 
     /// Returns a function that makes all processes leave the server of this call.
     pub(super) fn on_read_only(&self) -> impl Fn() + use<C> {
-        let (server, count) = (Arc::clone(&self.servers.all[self.current]), self.demotions);
+        let server = Arc::clone(&self.servers.all[self.current]);
+        let count = self.demotions;
         move || server.demotions.report(count)
     }
 

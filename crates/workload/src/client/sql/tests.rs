@@ -39,7 +39,8 @@ async fn time_to_log_in(per_login: Duration, cut: Duration, standby: Duration) -
     let endpoints = [("client".into(), "127.0.0.1:1".into())].into();
     let inventory = Inventory::new(vec![Node { id: "n1".into(), zone: "a".into(), endpoints }]);
     let now = Instant::now();
-    let (healed_at, promoted_at) = (now + cut, now + standby);
+    let healed_at = now + cut;
+    let promoted_at = now + standby;
     let queue = Queue { per_login, free_at: Mutex::new(now), healed_at, promoted_at };
     let servers = &Arc::new(Servers::new(&(&inventory).into(), queue).unwrap());
     let all = join_all((0..100).map(|process| async move {
@@ -80,7 +81,8 @@ async fn logins_do_not_pile_up_at_a_slow_standby() {
 async fn all_processes_leave_a_server_that_one_has_found_read_only() {
     let endpoints = [("client".into(), "127.0.0.1:1".into())].into();
     let inventory = Inventory::new(vec![Node { id: "n1".into(), zone: "a".into(), endpoints }]);
-    let (now, per_login) = (Instant::now(), Duration::from_millis(10));
+    let now = Instant::now();
+    let per_login = Duration::from_millis(10);
     let queue = Queue { per_login, free_at: Mutex::new(now), healed_at: now, promoted_at: now };
     let servers = Arc::new(Servers::new(&(&inventory).into(), queue).unwrap());
     let [mut first, mut second] =

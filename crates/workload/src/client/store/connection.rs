@@ -48,7 +48,8 @@ impl Pool {
 
     /// Whether the caller may use the node now.
     pub(super) fn admits(&self, route: usize) -> bool {
-        let (mut probe, now) = (self.probe(route), Instant::now());
+        let mut probe = self.probe(route);
+        let now = Instant::now();
         let is_due = probe.is_none_or(|at| at <= now);
         if is_due && probe.is_some() {
             *probe = Some(now + PROBE_INTERVAL);

@@ -64,7 +64,8 @@ fn position(
     };
     let Some(leader) = leader else { return behind("no node is the leader".into()) };
     if status.term < leader.term || *followed != leader.name {
-        let (term, new) = (status.term, leader.term);
+        let term = status.term;
+        let new = leader.term;
         let name = &leader.name;
         return behind(format!(
             "it follows {followed} in term {term}, but {name} leads in term {new}"

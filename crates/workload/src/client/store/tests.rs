@@ -6,7 +6,8 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
 
 fn status(name: &str, leader: Option<&str>, term: u64) -> Status {
-    let (leader, role) = (leader.map(str::to_owned), "follower".to_owned());
+    let leader = leader.map(str::to_owned);
+    let role = "follower".to_owned();
     Status { name: name.into(), role, leader, term, applied: None, last_log: None }
 }
 
@@ -31,10 +32,13 @@ async fn node(script: Vec<Option<&'static str>>) -> (String, tokio::task::JoinHa
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let server = tokio::spawn(async move {
-        let (mut requests, mut script, mut open_streams) = (vec![], script.into_iter(), vec![]);
+        let mut requests = vec![];
+        let mut script = script.into_iter();
+        let mut open_streams = vec![];
         while script.len() > 0 {
             let (stream, _) = listener.accept().await.unwrap();
-            let (mut stream, mut line) = (BufReader::new(stream), String::new());
+            let mut stream = BufReader::new(stream);
+            let mut line = String::new();
             while stream.read_line(&mut line).await.unwrap_or(0) > 0 {
                 requests.push(std::mem::take(&mut line));
                 match script.next().flatten() {

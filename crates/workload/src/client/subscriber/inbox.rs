@@ -60,7 +60,8 @@ pub(crate) struct Observations {
 impl Observations {
     /// Keeps the first cursor of a message, and one that differs.
     pub fn add_cursor(&mut self, subscriber: u32, at: Time, message: Message, text: &str) {
-        let (hash, is_first) = (hash(text), !self.first_cursors.contains_key(&message));
+        let hash = hash(text);
+        let is_first = !self.first_cursors.contains_key(&message);
         let first = self.first_cursors.entry(message).or_insert(Some(hash));
         if is_first || first.take_if(|first| *first != hash).is_some() {
             self.cursors.push(Cursor::new(subscriber, at, message, text.into()));
@@ -158,9 +159,12 @@ impl Inbox {
 
     /// Records the start of an attempt.
     pub(crate) fn begin(&mut self) {
-        (self.server, self.has_received, self.awaits_pong) = (None, false, false);
+        self.server = None;
+        self.has_received = false;
+        self.awaits_pong = false;
         self.next_ping = Instant::now() + self.heartbeat;
-        (self.requested_at, self.batch) = (None, (0, None));
+        self.requested_at = None;
+        self.batch = (0, None);
         self.record(SubscriberEvent::Connecting, |status, _| status.awaits_message = false);
     }
 
@@ -190,7 +194,8 @@ impl Inbox {
     /// Records that the subscriber has gone offline.
     pub(crate) fn leave(&mut self) {
         self.was_answered = true;
-        (self.is_subscribed, self.leaving) = (false, CancellationToken::new());
+        self.is_subscribed = false;
+        self.leaving = CancellationToken::new();
         self.record(SubscriberEvent::Left, |status, _| status.subscribed_at = None);
     }
 
@@ -276,8 +281,11 @@ impl Inbox {
         transcript::show("subscriber =", || {
             format!("message {} of publisher {} in channel {key}", message.sequence, message.sender)
         });
-        (self.has_received, self.has_any_message, self.can_have_gap) = (true, true, true);
-        let (now, mut all) = (self.clock.now(), self.observations.lock());
+        self.has_received = true;
+        self.has_any_message = true;
+        self.can_have_gap = true;
+        let now = self.clock.now();
+        let mut all = self.observations.lock();
         all.deliveries.push((self.number, now, key, message.sender, message.sequence));
         self.batch = (self.batch.0.saturating_add(1), (key == self.key).then_some(message));
         if key == self.key {
@@ -369,7 +377,8 @@ impl Inbox {
                 Err(_) => {}
             }
         }
-        (self.next_ping, self.awaits_pong) = (Instant::now() + self.heartbeat, true);
+        self.next_ping = Instant::now() + self.heartbeat;
+        self.awaits_pong = true;
         Ok(None)
     }
 }

@@ -72,7 +72,8 @@ mod tests {
 
     #[test]
     fn only_messages_of_the_run_are_found() {
-        let (texts, message) = (Texts::random(), Message { sender: 17, sequence: 4 });
+        let texts = Texts::random();
+        let message = Message { sender: 17, sequence: 4 };
         let [own, other] = [&texts, &Texts::random()].map(|texts| texts.text(2, message));
         let cut = own.trim_end_matches("-4");
         let found: Vec<_> =

@@ -29,7 +29,8 @@ impl Facts<'_> {
         let lost = lost + if is_register { self.cluster.data.incomplete_reads.len() } else { 0 };
         // Neither can a final read tell a stale cache from a loss.
         let hidden = self.hidden_by_cache();
-        let (name, resolution) = ("lost_writes".into(), None);
+        let name = "lost_writes".into();
+        let resolution = None;
         let figure = Figure { name, resolution, value: lost as f64, tolerance: 0.0 };
         let is_exact = matches!(self.setup.scenario.model, Model::Set | Model::Log) || lost == 0;
         let mut truth = Truth::of_count(certain, lost + hidden, max);
@@ -46,7 +47,8 @@ impl Facts<'_> {
 
     /// The requirement that the store behaves like a single copy of its model.
     pub(super) fn consistency(&self) -> Truth {
-        let (lost, reads) = (self.lost().count(), &self.cluster.data.incomplete_reads);
+        let lost = self.lost().count();
+        let reads = &self.cluster.data.incomplete_reads;
         let stale = reads.iter().filter(|read| self.is_stale(read)).count();
         let certain = match self.setup.scenario.model {
             // An addition that timed out can replace a single lost one, but a loss from each counter must show.
@@ -93,7 +95,8 @@ impl Facts<'_> {
     }
 
     pub(super) fn convergence(&self) -> Truth {
-        let (data, model) = (&self.cluster.data, self.setup.scenario.model);
+        let data = &self.cluster.data;
+        let model = self.setup.scenario.model;
         let members = self.cluster.members.iter();
         let different = members.filter(|member| data.differs(model, &member.gaps)).count();
         // The final read counts as one more copy.

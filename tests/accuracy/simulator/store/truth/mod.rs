@@ -62,7 +62,8 @@ impl<'a> Facts<'a> {
         let load = record.load.unwrap();
         let load = millis(load.began)..millis(record.end_of_plan().or(load.ended).unwrap());
         let faults = record.faults.iter().filter_map(|fault| {
-            let (injected, healed) = (fault.injected.as_ref()?, fault.healed.as_ref()?);
+            let injected = fault.injected.as_ref()?;
+            let healed = fault.healed.as_ref()?;
             Some(Fault {
                 number: fault.number(),
                 is_restart: fault.fault == "restart",

@@ -53,7 +53,8 @@ impl Facts<'_> {
             truth.worst = NEVER;
         }
         if self.setup.system.has(Defect::KeepsDeadBackend) {
-            (truth.worst, truth.figures) = (NEVER, vec![]);
+            truth.worst = NEVER;
+            truth.figures = vec![];
             // A few errors in a hundred are no clear outage.
             if self.setup.system.backends() > 10 {
                 truth.margin = NEVER;

@@ -76,8 +76,10 @@ impl Facts<'_> {
         });
         let periods: Vec<_> = periods.collect();
         let rest = self.next_injection(0.0).min(self.load.end)..self.load.end;
-        let (short, long) = (self.during(&periods), self.during(&[rest]));
-        let (short, long) = (measure(&short), measure(&long));
+        let short = self.during(&periods);
+        let long = self.during(&[rest]);
+        let short = measure(&short);
+        let long = measure(&long);
         // Requests that a stalled store answers late need not show that it was down.
         let faults = self.faults.iter().map(|fault| fault.period());
         let shortest = measure(&self.during(&Vec::from_iter(faults)));

@@ -154,7 +154,8 @@ impl Choices {
                 }
                 return Ok(Some((first, number)));
             }
-            (self.propagated, self.examined) = (self.propagated + 1, 0);
+            self.propagated = self.propagated + 1;
+            self.examined = 0;
         }
         Ok(None)
     }
@@ -165,8 +166,11 @@ impl Choices {
         if now == 0 {
             return None;
         }
-        let (mut learned, mut open, mut at) = (vec![], 0, self.trail.len());
-        let (mut sides, mut sources) = (conflict.clause.clone(), vec![conflict.source]);
+        let mut learned = vec![];
+        let mut open = 0;
+        let mut at = self.trail.len();
+        let mut sides = conflict.clause.clone();
+        let mut sources = vec![conflict.source];
         let first = loop {
             for side in sides.drain(..) {
                 let choice = side.choice() as usize;
@@ -229,8 +233,8 @@ impl Choices {
         let settled = |side: &Literal| Source::Settled(side.choice());
         let mut next: Vec<Source> = conflict.clause.iter().map(settled).collect();
         next.push(conflict.source);
-        let (mut clauses, mut choices) =
-            (vec![false; self.clauses.len()], vec![false; self.assigned.len()]);
+        let mut clauses = vec![false; self.clauses.len()];
+        let mut choices = vec![false; self.assigned.len()];
         let mut cycles = vec![];
         while let Some(source) = next.pop() {
             match source {
@@ -261,7 +265,8 @@ impl Choices {
         for literal in &undone {
             self.assigned[literal.choice() as usize] = Assignment::default();
         }
-        (self.propagated, self.examined) = (self.propagated.min(from), 0);
+        self.propagated = self.propagated.min(from);
+        self.examined = 0;
         undone
     }
 }

@@ -71,7 +71,8 @@ impl Explainer<'_> {
                 }
             }
         }
-        let (mut path, mut node) = (vec![*first], first.from);
+        let mut path = vec![*first];
+        let mut node = first.from;
         while node != first.to {
             let link = by[node as usize]?;
             path.push(link);
@@ -134,7 +135,8 @@ impl Explainer<'_> {
 
     /// Returns the contradiction if chain `one` came before chain `other`.
     fn side(&self, one: usize, other: usize) -> Option<Side> {
-        let (key, chains) = (self.known.key_of[one], &self.known.chains);
+        let key = self.known.key_of[one];
+        let chains = &self.known.chains;
         let links = self.known.before(&chains[one], &chains[other], key);
         let cycles = links.iter().flatten().filter_map(|link| self.cycle(link));
         let hops = cycles.min_by_key(Vec::len)?;

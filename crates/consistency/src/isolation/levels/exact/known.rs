@@ -70,8 +70,11 @@ impl Known {
     /// serial order.
     pub fn new(part: &Part, split: bool) -> Known {
         let nodes = part.len() * (1 + u32::from(split));
-        let (links, readers) = (Vec::with_capacity(part.txns.len() * 4), vec![]);
-        let (chains, ends, key_of) = (vec![], vec![], vec![]);
+        let links = Vec::with_capacity(part.txns.len() * 4);
+        let readers = vec![];
+        let chains = vec![];
+        let ends = vec![];
+        let key_of = vec![];
         let mut known = Known { split, nodes, links, readers, chains, ends, key_of };
         for txn in 0..part.len() {
             if split {
@@ -114,7 +117,8 @@ impl Known {
     /// Adds edges for reads and collects the next version of each version.
     fn versions(&mut self, part: &Part) -> Versions {
         let all = part.written.total() + part.keys.len();
-        let (next, is_next) = (vec![NONE; all], vec![false; all]);
+        let next = vec![NONE; all];
+        let is_next = vec![false; all];
         let mut versions = Versions { next, is_next, read: vec![NONE; all] };
         for txn in 0..part.len() {
             for (key, from) in part.reads.row(txn) {
@@ -194,7 +198,8 @@ impl Known {
     /// Returns the edges that follow if chain `one` comes before chain `other`.
     pub fn before(&self, one: &Chain, other: &Chain, key: u32) -> [Option<Link>; 2] {
         let link = |from, to, label| Some(Link { from, to, label, key });
-        let (begin, commit) = (self.begin(other.head), self.commit(other.head));
+        let begin = self.begin(other.head);
+        let commit = self.commit(other.head);
         let written = || link(self.commit(one.tail), begin, Label::Ww);
         let read = || link(one.read, commit, Label::Inner);
         let known = |at: u32| at != NONE;

@@ -113,7 +113,9 @@ impl Order {
             }
             at
         };
-        let (mut path, mut visited_at, mut node) = (vec![], vec![NONE; self.out.len()], from);
+        let mut path = vec![];
+        let mut visited_at = vec![NONE; self.out.len()];
+        let mut node = from;
         while visited_at[node as usize] == NONE {
             visited_at[node as usize] = path.len() as u32;
             let edge = before(node);
@@ -189,7 +191,8 @@ impl Order {
     }
 
     fn path(&self, from: u32, to: u32) -> Path {
-        let (mut path, mut node) = (vec![], to);
+        let mut path = vec![];
+        let mut node = to;
         while node != from {
             let edge = self.by[node as usize];
             path.push(edge);

@@ -58,7 +58,8 @@ impl Part {
         let txns: Vec<u32> = all.sessions.iter().flatten().copied().collect();
         let mut local = vec![NONE; all.init as usize + 1];
         txns.iter().enumerate().for_each(|(i, txn)| local[*txn as usize] = i as u32);
-        let (mut reads, mut written) = (Rows::new(), Rows::new());
+        let mut reads = Rows::new();
+        let mut written = Rows::new();
         for txn in &txns {
             let mut row: Vec<_> =
                 all.reads(*txn).iter().map(|r| (r.key, local[r.from as usize])).collect();
@@ -93,7 +94,8 @@ impl Part {
         keys.dedup();
         // Keys that no transaction of the subset wrote cannot cause a contradiction.
         let key = |key: u32| keys.binary_search(&key).ok().map(|i| i as u32);
-        let (mut reads, mut written) = (Rows::new(), Rows::new());
+        let mut reads = Rows::new();
+        let mut written = Rows::new();
         for txn in subset {
             let known_reads = self.reads.row(*txn).iter().filter_map(known);
             reads.push(known_reads.filter_map(|(k, from)| Some((key(k)?, from))));

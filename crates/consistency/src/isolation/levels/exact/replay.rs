@@ -7,7 +7,8 @@ use crate::isolation::writes::NONE;
 /// Whether each transaction, run in this order, reads what it recorded, and sessions keep their order. Under snapshot
 /// isolation, a transaction also must not commit a write to a key that another one wrote since it began.
 pub fn explains(part: &Part, known: &Known, place: &[u32]) -> bool {
-    let (begin, commit) = (|t| place[known.begin(t) as usize], |t| place[known.commit(t) as usize]);
+    let begin = |t| place[known.begin(t) as usize];
+    let commit = |t| place[known.commit(t) as usize];
     let in_session = |t: &u32| !part.follows(*t) || commit(*t - 1) < begin(*t);
     if !(0..part.len()).all(|t| begin(t) <= commit(t) && in_session(&t)) {
         return false;

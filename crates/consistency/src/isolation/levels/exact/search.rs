@@ -197,7 +197,8 @@ impl Search<'_> {
                 if self.choices.assigned(literal.choice()).is_some() {
                     continue;
                 }
-                let (late, reversed) = (self.overlap(one, other), self.overlap(other, one));
+                let late = self.overlap(one, other);
+                let reversed = self.overlap(other, one);
                 if late > 0 && reversed > 0 {
                     return Some(if late <= reversed { literal } else { literal.not() });
                 }

@@ -39,7 +39,8 @@ fn without(
 ) -> Vec<u32> {
     let mut size = subset.len().div_ceil(2);
     while size > 0 {
-        let (mut done, before) = (0, subset.len());
+        let mut done = 0;
+        let before = subset.len();
         while done < subset.len() && Instant::now() < until {
             let next = subset.len().min(done + size);
             let (from, to) =
@@ -57,7 +58,8 @@ fn without(
 
 /// Returns a subset of the transactions that nothing explains, or `None` if these have an explanation.
 fn unexplained(part: &Part, subset: &[u32], split: bool, budget: &Budget) -> Option<Vec<u32>> {
-    let (mut found, mut next) = (None, subset.to_vec());
+    let mut found = None;
+    let mut next = subset.to_vec();
     loop {
         let restricted = part.only(&next);
         let known = Known::new(&restricted, split);
@@ -75,7 +77,8 @@ fn unexplained(part: &Part, subset: &[u32], split: bool, budget: &Budget) -> Opt
 
 /// Adds all transactions whose versions the given ones replaced, directly or indirectly.
 fn with_chains(part: &Part, subset: &[u32]) -> Vec<u32> {
-    let (mut all, mut next) = (vec![false; part.txns.len()], subset.to_vec());
+    let mut all = vec![false; part.txns.len()];
+    let mut next = subset.to_vec();
     while let Some(txn) = next.pop() {
         if std::mem::replace(&mut all[txn as usize], true) {
             continue;

@@ -89,7 +89,8 @@ impl GrowOnlySet<'_> {
         for place in (0..reads.len()).rev() {
             until[place] = until[place].min(until[place + 1]);
         }
-        let (mut low, mut placed) = (0, 0);
+        let mut low = 0;
+        let mut placed = 0;
         for (place, read) in reads.iter().enumerate() {
             // Reads with the same contents may take effect in any order.
             if place > 0 && read.all.len() > reads[place - 1].all.len() {

@@ -11,7 +11,8 @@ use crate::fixtures::cases;
 
 impl Sample for Log {
     fn sample(&self, state: &Self::State, pick: u8, value: i64, lie: Option<i64>) -> LogCall {
-        let (mut values, mut rest) = (vec![], state);
+        let mut values = vec![];
+        let mut rest = state;
         while let Some((value, below)) = rest.pop() {
             values.insert(0, value);
             rest = below;

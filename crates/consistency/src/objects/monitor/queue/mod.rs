@@ -131,7 +131,8 @@ pub(crate) fn judge<'a, O: QueueOperation>(operations: &[&'a O]) -> QueueVerdict
     let mut places: HashMap<i64, u32, RandomState> =
         HashMap::with_capacity_and_hasher(capacity, RandomState::default());
     let mut elements: Vec<Element<O>> = Vec::with_capacity(capacity);
-    let (mut empty, mut unknown) = (vec![], vec![]);
+    let mut empty = vec![];
+    let mut unknown = vec![];
     let mut at = |elements: &mut Vec<Element<'a, O>>, value: i64| {
         let place = *places.entry(value).or_insert(elements.len() as u32) as usize;
         if place == elements.len() {
@@ -316,7 +317,8 @@ fn find_reordering<'a, O: QueueOperation>(
     earlier.sort_by_cached_key(|element| element.present_by());
     let mut later: Vec<&Element<O>> = elements.iter().filter(|e| e.dequeue.is_some()).collect();
     later.sort_by_cached_key(|element| element.enqueue_call());
-    let (mut next, mut longest): (usize, Option<&Element<O>>) = (0, None);
+    let mut next: usize = 0;
+    let mut longest: Option<&Element<O>> = None;
     for second in later {
         // Among the elements that were certainly enqueued before this one, the one that stays longest.
         while let Some(first) = earlier.get(next).filter(|e| e.present_by() < second.enqueue_call())
@@ -350,7 +352,8 @@ fn find_false_empty<'a, O: QueueOperation>(
     present.sort_by_cached_key(|element| element.present_by());
     let spans = spans(present.iter().map(|e| (e.present_by(), e.present_until())));
     empty.iter().find_map(|o| {
-        let (call, end) = (o.invoked(), o.returned());
+        let call = o.invoked();
+        let end = o.returned();
         let span = spans.partition_point(|(from, _)| *from < call).checked_sub(1)?;
         let (from, until) = spans.get(span).filter(|(_, until)| end < *until)?;
         let of_span = |e: &&&Element<O>| *from <= e.present_by() && e.present_by() < *until;
@@ -368,7 +371,8 @@ fn minimal_cover<'e, 'a, O: QueueOperation>(
     from: u64,
     until: u64,
 ) -> Vec<&'e Element<'a, O>> {
-    let (mut chosen, mut covered): (Vec<&Element<O>>, _) = (vec![], from);
+    let mut chosen: Vec<&Element<O>> = vec![];
+    let mut covered = from;
     let mut best: Option<&Element<O>> = None;
     for element in elements {
         // The first element must be in the queue at the start, each later one before its predecessor leaves.

@@ -49,9 +49,11 @@ pub(super) fn order(ops: &[Op<ContainerCall>]) -> Option<Vec<usize>> {
     let mut elements = Vec::with_capacity(by_value.len());
     for [enqueue, dequeue] in by_value.into_values() {
         let enqueue = enqueue?;
-        let (put, leaves) = (spans[enqueue], dequeue.map_or((NEVER, NEVER), |at| spans[at]));
+        let put = spans[enqueue];
+        let leaves = dequeue.map_or((NEVER, NEVER), |at| spans[at]);
         // The enqueue must take effect before the dequeue.
-        let (enters, leaves) = ((put.0, put.1.min(leaves.1)), (leaves.0.max(put.0), leaves.1));
+        let enters = (put.0, put.1.min(leaves.1));
+        let leaves = (leaves.0.max(put.0), leaves.1);
         if dequeue.is_some() || enters.1 != NEVER {
             elements.push(Element { enqueue, dequeue, enters, leaves });
         }
@@ -62,7 +64,8 @@ pub(super) fn order(ops: &[Op<ContainerCall>]) -> Option<Vec<usize>> {
     for element in elements {
         phases[phase(element.enters.0).max(phase(element.leaves.0))].push(element);
     }
-    let (mut order, mut empty) = (Vec::with_capacity(ops.len()), cuts.iter());
+    let mut order = Vec::with_capacity(ops.len());
+    let mut empty = cuts.iter();
     for elements in phases {
         interleave(&in_order(elements)?, &mut order);
         order.extend(empty.next().map(|(_, at)| *at));
@@ -103,10 +106,12 @@ fn in_order(mut elements: Vec<Element>) -> Option<Vec<Element>> {
         let ends = elements.iter().enumerate().map(|(at, element)| Reverse((end(element), at)));
         ends.collect::<BinaryHeap<_>>()
     };
-    let (mut enqueue_return, mut dequeue_return) = (by(|e| e.enters.1), by(|e| e.leaves.1));
+    let mut enqueue_return = by(|e| e.enters.1);
+    let mut dequeue_return = by(|e| e.leaves.1);
     let mut is_left = vec![true; elements.len()];
-    let (mut next, mut candidates, mut order) =
-        (0, BinaryHeap::new(), Vec::with_capacity(is_left.len()));
+    let mut next = 0;
+    let mut candidates = BinaryHeap::new();
+    let mut order = Vec::with_capacity(is_left.len());
     while order.len() < elements.len() {
         let first = |ends: &mut BinaryHeap<Reverse<(u32, usize)>>| {
             while ends.peek().is_some_and(|Reverse((_, at))| !is_left[*at]) {
@@ -114,8 +119,8 @@ fn in_order(mut elements: Vec<Element>) -> Option<Vec<Element>> {
             }
             ends.peek().map(|Reverse((end, _))| *end)
         };
-        let (enqueue_return, dequeue_return) =
-            (first(&mut enqueue_return)?, first(&mut dequeue_return)?);
+        let enqueue_return = first(&mut enqueue_return)?;
+        let dequeue_return = first(&mut dequeue_return)?;
         while let Some(element) = elements.get(next).filter(|e| e.enters.0 <= enqueue_return) {
             candidates.push(Reverse((element.leaves.0, next)));
             next += 1;
@@ -131,7 +136,8 @@ fn in_order(mut elements: Vec<Element>) -> Option<Vec<Element>> {
 
 /// Adds the enqueues and dequeues of the elements, each as early as possible.
 fn interleave(elements: &[Element], order: &mut Vec<usize>) {
-    let (mut enqueued_at, mut dequeued_at) = (0, 0);
+    let mut enqueued_at = 0;
+    let mut dequeued_at = 0;
     let mut instants = Vec::with_capacity(2 * elements.len());
     for element in elements {
         enqueued_at = element.enters.0.max(enqueued_at);

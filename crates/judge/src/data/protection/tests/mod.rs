@@ -58,7 +58,8 @@ fn read(source: Source, second: f64, reply: Reply) -> Observation {
 }
 
 fn backup(second: f64, error: Option<&str>) -> Observation {
-    let (error, files) = (error.map(String::from), vec![("dump.gz".into(), 20)]);
+    let error = error.map(String::from);
+    let files = vec![("dump.gz".into(), 20)];
     Observation::Backup { from: at(second), to: at(second + 0.1), error, files }
 }
 
@@ -165,7 +166,8 @@ fn worst_moment_of_the_backup_interval_counts() {
 fn backups_that_may_have_saved_nothing_lengthen_the_interval() {
     let code = |sizes: [u64; 3]| {
         let backups = [0, 1, 2].map(|index| {
-            let (from, files) = (20.5 + 20.0 * index as f64, vec![("dump".into(), sizes[index])]);
+            let from = 20.5 + 20.0 * index as f64;
+            let files = vec![("dump".into(), sizes[index])];
             Observation::Backup { from: at(from), to: at(from + 0.1), error: None, files }
         });
         let spec = DataLoss { at_most: Span::secs(30), backup_interval: Some(Span::secs(20)) };
@@ -424,7 +426,9 @@ fn restore_that_tests_nothing_gives_no_pass() {
 #[test]
 fn recovery_lasts_until_the_last_step_of_the_restore() {
     let code = |name: &str| {
-        let (name, from, to) = (name.into(), at(71.0), at(77.0));
+        let name = name.into();
+        let from = at(71.0);
+        let to = at(77.0);
         let step = Observation::RestoreStep { fault: 0, name, from, to, error: None };
         let mut run = with(set(&DISASTER, |_| true), [step]);
         run.record.faults[0].healed.as_mut().unwrap().effective = to;

@@ -63,7 +63,8 @@ fn relative(at: Time, fault: Option<Injected>) -> String {
 }
 
 pub(super) fn other_model(check: &ProtectionCheck, model: &str) -> String {
-    let (name, models) = (check.name(), check.models().join(", "));
+    let name = check.name();
+    let models = check.models().join(", ");
     format!("check `{name}` cannot judge a workload of model `{model}`; it judges {models}")
 }
 
@@ -87,7 +88,8 @@ pub(super) fn lost_in_failback(fault: Injected, lost: usize, first: &Write) -> S
 }
 
 pub(super) fn loss(loss: &Loss, limit: Span) -> String {
-    let (fault, writes) = (name(loss.fault), count(loss.missing.len(), "acknowledged write"));
+    let fault = name(loss.fault);
+    let writes = count(loss.missing.len(), "acknowledged write");
     match loss.newest_kept {
         _ if loss.missing.is_empty() => {
             format!("no acknowledged write lost, allowed {limit}, by {fault}")
@@ -97,7 +99,8 @@ pub(super) fn loss(loss: &Loss, limit: Span) -> String {
             time(loss.time)
         ),
         Some(_) => {
-            let (lost, resolution) = (time(loss.time), time(loss.resolution));
+            let lost = time(loss.time);
+            let resolution = time(loss.resolution);
             format!(
                 "{lost} of data lost ({writes}, resolution {resolution}), allowed {limit}, by \
                  {fault}"
@@ -252,7 +255,8 @@ pub(super) fn sighting(seen: &Sighting) -> String {
         Source::Replica(node) => format!(" on {node}"),
         _ => String::new(),
     };
-    let (later, when) = (time(seen_at.since(*erased_at)), relative(*seen_at, *fault));
+    let later = time(seen_at.since(*erased_at));
+    let when = relative(*seen_at, *fault);
     format!(
         "element {element} of k{key}, erased at {erased_at}, was read{node} {later} later, {when}"
     )
@@ -302,8 +306,11 @@ pub(super) fn revoked_accepted(
     all: usize,
     within: Span,
 ) -> String {
-    let (at, all) = (used.operation.invoked, count(all, "revoked credential"));
-    let (server, later, when) = (server(used), time(at.since(revoked_at)), relative(at, fault));
+    let at = used.operation.invoked;
+    let all = count(all, "revoked credential");
+    let server = server(used);
+    let later = time(at.since(revoked_at));
+    let when = relative(at, fault);
     format!(
         "{all} accepted later than {within}: {server} accepted credential {}, revoked at \
          {revoked_at}, {later} later, {when}",
@@ -312,7 +319,8 @@ pub(super) fn revoked_accepted(
 }
 
 pub(super) fn access_lost(used: &Use, fault: Option<Injected>, lost: usize, all: usize) -> String {
-    let (all, when) = (count(all, "granted credential"), relative(used.operation.invoked, fault));
+    let all = count(all, "granted credential");
+    let when = relative(used.operation.invoked, fault);
     format!(
         "{lost} of {all} still refused at the end: {} refused credential {}, {when}",
         server(used),
