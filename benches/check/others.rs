@@ -17,12 +17,11 @@ pub fn queue(rng: &mut ChaCha8Rng, n: u64) -> Vec<Operation> {
     let mut held = VecDeque::new();
     let operation = |i: u64| {
         let (from, to) = around(rng, i);
-        let (call, reply) = match rng.random_bool(0.52) {
-            true => {
-                held.push_back(i as i64);
-                (Call::Enqueue { key: 0, element: i as i64 }, Reply::Done)
-            }
-            false => (Call::Dequeue { key: 0 }, Reply::Value(held.pop_front())),
+        let (call, reply) = if rng.random_bool(0.52) {
+            held.push_back(i as i64);
+            (Call::Enqueue { key: 0, element: i as i64 }, Reply::Done)
+        } else {
+            (Call::Dequeue { key: 0 }, Reply::Value(held.pop_front()))
         };
         Operation::new((i % 10) as u32, call, Time(from), Some(Time(to)), Outcome::Ok(reply))
     };
@@ -36,12 +35,11 @@ pub fn stack(rng: &mut ChaCha8Rng, n: u64) -> String {
     let mut held = vec![];
     let mut events = vec![];
     for i in 0..n {
-        let (call, answer) = match rng.random_bool(0.5) {
-            true => {
-                held.push(i);
-                (format!("push({i})"), String::new())
-            }
-            false => ("pop".into(), held.pop().map_or(" empty".into(), |v| format!(" {v}"))),
+        let (call, answer) = if rng.random_bool(0.5) {
+            held.push(i);
+            (format!("push({i})"), String::new())
+        } else {
+            ("pop".into(), held.pop().map_or(" empty".into(), |v| format!(" {v}")))
         };
         let (from, to) = around(rng, i);
         let process = i % 10;

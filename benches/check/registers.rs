@@ -112,10 +112,7 @@ impl History {
     fn invoke(&mut self, kind: &Kind, now: u64, process: Process, unknown: bool) {
         let place = self.operations.len();
         let key = self.rng.random_range(0..kind.keys);
-        let value = match kind.unique {
-            true => place as i64,
-            false => self.rng.random_range(0..5),
-        };
+        let value = if kind.unique { place as i64 } else { self.rng.random_range(0..5) };
         let call = match self.rng.random_range(0..if kind.unique { 2 } else { 3 }) {
             0 => Call::Read { key },
             1 => Call::Write { key, value },

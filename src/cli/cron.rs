@@ -102,9 +102,10 @@ impl FromStr for Cron {
             ));
         }
         let mut leap_year = Date::constant(2024, 1, 1).series(1.day()).take(366);
-        match leap_year.any(|date| cron.has_date(date)) {
-            true => Ok(cron),
-            false => Err(CronError::Unusable("no month has this day")),
+        if leap_year.any(|date| cron.has_date(date)) {
+            Ok(cron)
+        } else {
+            Err(CronError::Unusable("no month has this day"))
         }
     }
 }

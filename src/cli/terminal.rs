@@ -26,9 +26,10 @@ static STDOUT: LazyLock<ColorChoice> = LazyLock::new(|| AutoStream::choice(&io::
 pub fn data(text: &str) -> Result<(), OutputError> {
     let text = &*scrub(text);
     // Skip the search for colour codes if there are none.
-    let written = match text.contains('\u{1b}') {
-        true => write_all(&mut AutoStream::new(io::stdout(), *STDOUT), text),
-        false => write_all(&mut io::stdout(), text),
+    let written = if text.contains('\u{1b}') {
+        write_all(&mut AutoStream::new(io::stdout(), *STDOUT), text)
+    } else {
+        write_all(&mut io::stdout(), text)
     };
     quiet_pipe(written).map_err(OutputError)
 }

@@ -288,9 +288,10 @@ fn etcd_written_in_go_logs_the_skewed_time() {
     let subject = Subject::spawn(etcd);
     let readings_by_name = || fs::read_to_string(&log).unwrap();
     firedrill_testkit::eventually("etcd is ready", || {
-        match readings_by_name().contains("serving client traffic") {
-            true => Ok(()),
-            false => Err(readings_by_name()),
+        if readings_by_name().contains("serving client traffic") {
+            Ok(())
+        } else {
+            Err(readings_by_name())
         }
     });
     let skewer = skewer("etcd");
@@ -298,9 +299,10 @@ fn etcd_written_in_go_logs_the_skewed_time() {
     let before = readings_by_name().len();
     kill_process(Pid::from_raw(subject.pid() as i32).unwrap(), Signal::TERM).unwrap();
     firedrill_testkit::eventually("etcd says that it ends", || {
-        match readings_by_name()[before..].contains("\"ts\":\"") {
-            true => Ok(()),
-            false => Err(readings_by_name()[before..].to_string()),
+        if readings_by_name()[before..].contains("\"ts\":\"") {
+            Ok(())
+        } else {
+            Err(readings_by_name()[before..].to_string())
         }
     });
     let after = readings_by_name()[before..].to_string();

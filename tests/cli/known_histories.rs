@@ -36,9 +36,10 @@ fn arguments(model: &str, note: &str) -> Option<String> {
     let of_keys = ["wfr-keys", "sequential-keys", "linearizable-keys"];
     let assumed = of_keys.into_iter().filter(|keys| note.contains(&format!(":{keys}? true")));
     let assumed: String = assumed.map(|keys| format!(" --assume {keys}")).collect();
-    let serializable = match note.contains("--consistency-models serializable") {
-        true => " --consistency-model serializable",
-        false => "",
+    let serializable = if note.contains("--consistency-models serializable") {
+        " --consistency-model serializable"
+    } else {
+        ""
     };
     Some(format!("{}{models}{anomalies}{assumed}{order}{serializable}", model_of(model)?))
 }

@@ -238,9 +238,10 @@ async fn post_without_an_answer_is_unknown_and_the_next_client_continues_the_ses
     let log = Arc::clone(&requests);
     let address = raw_server(move |line| {
         log.lock().unwrap().push(line.to_string());
-        match line.starts_with("POST /login ") {
-            true => "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: 0\r\n\r\n",
-            false => "",
+        if line.starts_with("POST /login ") {
+            "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: 0\r\n\r\n"
+        } else {
+            ""
         }
     });
     let post = |path: &str| Request {

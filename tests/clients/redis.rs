@@ -276,9 +276,10 @@ async fn primary_given_by_its_node_name_is_found() {
                 while let Ok(length @ 1..) = stream.read(&mut request) {
                     // The client library sends other commands first, such as CLIENT SETINFO.
                     let request = String::from_utf8_lossy(&request[..length]).into_owned();
-                    let answer = match request.contains("get-master-addr-by-name") {
-                        true => "*2\r\n$2\r\nr1\r\n$4\r\n6379\r\n",
-                        false => "+OK\r\n",
+                    let answer = if request.contains("get-master-addr-by-name") {
+                        "*2\r\n$2\r\nr1\r\n$4\r\n6379\r\n"
+                    } else {
+                        "+OK\r\n"
                     };
                     stream.write_all(answer.as_bytes()).unwrap();
                 }

@@ -77,25 +77,24 @@ impl Group {
             let folder = group.folder();
             let mut config =
                 format!("{port_option} {port}\nbind 127.0.0.1\ndir {folder}\n{setting}\n");
-            config += &match sentinel {
-                true => format!(
+            config += &if sentinel {
+                format!(
                     "sentinel monitor mymaster {host} {} {}\n\
                      sentinel down-after-milliseconds mymaster 500\n\
                      sentinel failover-timeout mymaster 3000\n",
                     ports[0],
                     sentinels / 2 + 1
-                ),
-                false => {
-                    let role_options = match setting.contains("cluster-enabled") {
-                        true => {
-                            format!("cluster-port {}\ncluster-config-file {name}", bus_ports[i])
-                        }
-                        false if i > 0 => format!("replicaof 127.0.0.1 {}", ports[0]),
-                        false => String::new(),
-                    };
-                    let storage = format!("save \"\"\ndbfilename {name}.rdb");
-                    format!("{storage}\nrepl-diskless-sync-delay 0\n{role_options}\n")
-                }
+                )
+            } else {
+                let role_options = match setting.contains("cluster-enabled") {
+                    true => {
+                        format!("cluster-port {}\ncluster-config-file {name}", bus_ports[i])
+                    }
+                    false if i > 0 => format!("replicaof 127.0.0.1 {}", ports[0]),
+                    false => String::new(),
+                };
+                let storage = format!("save \"\"\ndbfilename {name}.rdb");
+                format!("{storage}\nrepl-diskless-sync-delay 0\n{role_options}\n")
             };
             let file = format!("{}/{name}.conf", group.folder());
             std::fs::write(&file, config).unwrap();

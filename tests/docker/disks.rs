@@ -64,9 +64,8 @@ fn nothing_remains_after_sigkill_of_the_runner_and_the_agent() {
     docker(&format!("kill {agent}"));
     process.signal(Signal::KILL);
     assert_no_volume(&home);
-    eventually("the volume is gone", || match std::path::Path::new(&folder).exists() {
-        true => Err(folder.clone()),
-        false => Ok(()),
+    eventually("the volume is gone", || {
+        if std::path::Path::new(&folder).exists() { Err(folder.clone()) } else { Ok(()) }
     });
     assert_eq!(mounts(&folder), 0);
 }

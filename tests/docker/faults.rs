@@ -56,9 +56,10 @@ fn killed_runner_leaves_running_containers_unchanged() {
     drill.signal(Signal::KILL);
     drill.end();
     eventually("the nodes are as they were", || {
-        match before == nodes.snapshots(["n1", "n2", "n3"]) {
-            true => Ok(()),
-            false => Err(nodes.snapshots(["n1", "n2", "n3"]).join("\n---\n")),
+        if before == nodes.snapshots(["n1", "n2", "n3"]) {
+            Ok(())
+        } else {
+            Err(nodes.snapshots(["n1", "n2", "n3"]).join("\n---\n"))
         }
     });
     nodes.assert_no_run_containers();
@@ -113,9 +114,8 @@ fn partition_survives_a_restart_of_the_node() {
     let cut = rules();
     assert!(cut.contains("firedrill link"), "{cut}");
     docker(&format!("restart --time 0 {}", nodes.container("n3")));
-    eventually("the new namespace has the rules of the old", || match rules() == cut {
-        true => Ok(()),
-        false => Err(format!("{}\n---\n{cut}", rules())),
+    eventually("the new namespace has the rules of the old", || {
+        if rules() == cut { Ok(()) } else { Err(format!("{}\n---\n{cut}", rules())) }
     });
     drill.interrupt().expect(3, &["n3 died"]);
     nodes.assert_no_run_containers();
@@ -210,15 +210,13 @@ mod long {
         let second = at("n2");
         let third = at("n3");
         let refused = |to: &str| nodes.is_refused("n1", to, 9999);
-        eventually("n3 is cut off there", || match refused(&third) {
-            false => Ok(()),
-            true => Err(format!("{third} answers")),
+        eventually("n3 is cut off there", || {
+            if refused(&third) { Err(format!("{third} answers")) } else { Ok(()) }
         });
         assert!(refused(&second), "n2 is not");
         drill.wait_for("fault 1: healed");
-        eventually("n3 answers there", || match refused(&third) {
-            true => Ok(()),
-            false => Err(format!("{third} does not answer")),
+        eventually("n3 answers there", || {
+            if refused(&third) { Ok(()) } else { Err(format!("{third} does not answer")) }
         });
         let output = drill.end();
         for node in ["n1", "n2", "n3"] {

@@ -68,9 +68,10 @@ fn snapshot(nodes: &Nodes) -> [String; 3] {
 
 fn same(before: &[String; 3], nodes: &Nodes) -> Result<(), String> {
     let now = snapshot(nodes);
-    match *before == now {
-        true => Ok(()),
-        false => Err(format!("{}\n--- was ---\n{}", now.join("\n"), before.join("\n"))),
+    if *before == now {
+        Ok(())
+    } else {
+        Err(format!("{}\n--- was ---\n{}", now.join("\n"), before.join("\n")))
     }
 }
 
@@ -176,9 +177,10 @@ fn kill_agent(i: usize, coverage: Coverage) {
         let killed = try_docker(&format!("kill --signal KILL {old}"));
         hits += usize::from(killed.status.success());
         eventually(&format!("{what}: nothing holds, or another agent does"), || {
-            match agents(&nodes).iter().any(|name| name != old) {
-                true => Ok(()),
-                false => same(&before, &nodes),
+            if agents(&nodes).iter().any(|name| name != old) {
+                Ok(())
+            } else {
+                same(&before, &nodes)
             }
         });
         let output = drill.end();

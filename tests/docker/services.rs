@@ -86,9 +86,10 @@ impl Project {
 
     /// Writes a scenario with these faults. `target`: additional settings of the target.
     fn scenario(&self, target: &str, faults: &str) {
-        let what = match target.contains("compose:") {
-            true => String::new(),
-            false => format!("project: {}, ", self.name),
+        let what = if target.contains("compose:") {
+            String::new()
+        } else {
+            format!("project: {}, ", self.name)
         };
         self.home.write(
             "s.yaml",

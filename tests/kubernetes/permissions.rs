@@ -102,9 +102,10 @@ fn plan_reports_each_missing_permission() {
             }
             let less = members.home.write("less.json", &less.to_string());
             members.kubectl(&format!("replace -f {}", less.display()));
-            let place = match role.starts_with("cluster") {
-                true => "ClusterRole",
-                false => members.namespace.as_str(),
+            let place = if role.starts_with("cluster") {
+                "ClusterRole"
+            } else {
+                members.namespace.as_str()
             };
             let expected = ["s.yaml:3:", &verb, &resource, place, "kind: Role", "verbs: ["];
             // The API server applies a changed role after a moment.

@@ -73,9 +73,12 @@ fn second_ctrl_c_leaves_a_hanging_heal_command_to_the_watchdog() {
         "(interrupted); the watchdog tries again", // and not: it took too long
     ];
     drill.end().expect(4, &expected);
-    eventually("the watchdog heals", || match home.path("own-fault").exists() {
-        true => Err("own-fault is still there".into()),
-        false => Ok(()),
+    eventually("the watchdog heals", || {
+        if home.path("own-fault").exists() {
+            Err("own-fault is still there".into())
+        } else {
+            Ok(())
+        }
     });
     home.assert_nothing_left();
     let run = home.run_folder();
@@ -142,9 +145,10 @@ fn runner_paused_beyond_its_lease_aborts_with_everything_healed() {
     eventually("the watchdog heals", || {
         let others: Vec<String> =
             home.leftovers().into_iter().filter(|l| !l.starts_with(&runner)).collect();
-        match others.is_empty() && !home.path("own-fault").exists() {
-            true => Ok(()),
-            false => Err(format!("{others:#?}")),
+        if others.is_empty() && !home.path("own-fault").exists() {
+            Ok(())
+        } else {
+            Err(format!("{others:#?}"))
         }
     });
     drill.signal(Signal::CONT);

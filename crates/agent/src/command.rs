@@ -215,11 +215,10 @@ fn output_blocking(
         let _ = drained.recv_timeout(DRAIN_LIMIT);
     }
     reaper.into_iter().for_each(Reaper::dismiss);
-    match status.success() {
-        true => Ok(read_tails([output, errors])),
-        false => {
-            Err(CommandError::Failed { command, status, tail: read_tails([output, errors]).text() })
-        }
+    if status.success() {
+        Ok(read_tails([output, errors]))
+    } else {
+        Err(CommandError::Failed { command, status, tail: read_tails([output, errors]).text() })
     }
 }
 

@@ -12,12 +12,13 @@ use crate::tree;
 
 /// Fails if something else than a disk of firedrill is mounted at this path.
 pub fn refuse_mount(path: &Path) -> io::Result<()> {
-    match tree::is_mount(path)? && !mounts::are_own(path) {
-        true => Err(io::Error::other(format!(
+    if tree::is_mount(path)? && !mounts::are_own(path) {
+        Err(io::Error::other(format!(
             "{} is a mount, and firedrill destroys only data that this run created",
             path.display()
-        ))),
-        false => Ok(()),
+        )))
+    } else {
+        Ok(())
     }
 }
 

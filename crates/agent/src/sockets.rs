@@ -189,9 +189,10 @@ fn bytes<const N: usize>(all: &[u8], at: usize) -> Option<[u8; N]> {
 fn parse(message: &[u8]) -> Option<Socket> {
     let is_ipv4 = u16::from(*message.first()?) == AddressFamily::INET.as_raw();
     let address = |port_at, address_at| {
-        let ip = match is_ipv4 {
-            true => IpAddr::from(bytes::<4>(message, address_at)?),
-            false => IpAddr::from(bytes::<16>(message, address_at)?),
+        let ip = if is_ipv4 {
+            IpAddr::from(bytes::<4>(message, address_at)?)
+        } else {
+            IpAddr::from(bytes::<16>(message, address_at)?)
         };
         Some(SocketAddr::new(ip.to_canonical(), u16::from_be_bytes(bytes(message, port_at)?)))
     };

@@ -112,9 +112,10 @@ fn find_violations<'a>(counter: &CounterHistory<'a>) -> Vec<OutOfBounds<'a>> {
     let mut decrements_done = PrefixSums::default();
     let mut decrements_invoked = PrefixSums::default();
     for add in &counter.adds {
-        let (done, invoked) = match delta(add) >= 0 {
-            true => (&mut increments_done, &mut increments_invoked),
-            false => (&mut decrements_done, &mut decrements_invoked),
+        let (done, invoked) = if delta(add) >= 0 {
+            (&mut increments_done, &mut increments_invoked)
+        } else {
+            (&mut decrements_done, &mut decrements_invoked)
         };
         invoked.0.push((add.invoked, delta(add)));
         if add.outcome.is_ok() {

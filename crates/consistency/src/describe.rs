@@ -187,9 +187,8 @@ pub fn millis(ms: f64) -> String {
 
 /// Formats a time with the range that its resolution allows: `1.762 s (0 ms to 3.759 s)`.
 pub fn range(time: std::time::Duration, resolution: std::time::Duration) -> String {
-    let format = |time: std::time::Duration| match time.is_zero() {
-        true => "0 ms".into(),
-        false => millis(time.as_secs_f64() * 1e3),
+    let format = |time: std::time::Duration| {
+        if time.is_zero() { "0 ms".into() } else { millis(time.as_secs_f64() * 1e3) }
     };
     let least = format(time.saturating_sub(resolution));
     let most = format(time + resolution);

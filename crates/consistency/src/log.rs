@@ -113,9 +113,10 @@ impl<'a> LogHistory<'a> {
             let covers = |i: &usize| self.reads[*i].1 <= offset.unwrap_or(0);
             let mut absent: Option<(usize, bool)> = None;
             for i in (first_later..self.reads.len()).filter(covers) {
-                match index[i].contains_key(message) {
-                    false => absent = Some((i, false)),
-                    true => absent = absent.map(|(i, _)| (i, true)),
+                if index[i].contains_key(message) {
+                    absent = absent.map(|(i, _)| (i, true));
+                } else {
+                    absent = Some((i, false));
                 }
             }
             let Some((i, reappeared)) = absent else { continue };

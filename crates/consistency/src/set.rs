@@ -176,9 +176,10 @@ fn find_violations<'a>(key: Key, set: &mut SetHistory<'a>) -> Vec<Violation<'a>>
                 && reported.insert(*element)
             {
                 let operations = insert.copied().into_iter().chain([*read]).collect();
-                let kind = match insert.is_some_and(|o| !may_take_effect(o)) {
-                    true => ViolationKind::Aborted,
-                    false => ViolationKind::Phantom,
+                let kind = if insert.is_some_and(|o| !may_take_effect(o)) {
+                    ViolationKind::Aborted
+                } else {
+                    ViolationKind::Phantom
                 };
                 violations.push(Violation { kind, key, element: *element, operations });
             }

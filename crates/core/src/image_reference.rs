@@ -60,9 +60,10 @@ impl FromStr for Reference {
         if !is_tag(tag) {
             return Err(ReferenceError::Tag(tag.into()));
         }
-        let repository = match registry == DOCKER_HUB && !path.contains('/') {
-            true => format!("library/{path}"),
-            false => path.to_string(),
+        let repository = if registry == DOCKER_HUB && !path.contains('/') {
+            format!("library/{path}")
+        } else {
+            path.to_string()
         };
         Ok(Reference {
             written: text.into(),

@@ -151,9 +151,10 @@ impl<'de> Visitor<'de> for SecretVisitor {
             Reference::File(path) => ("the path of a file", path),
         };
         let is_variable = matches!(reference, Reference::Env(_));
-        match text.is_empty() || is_variable && text.contains(['=', '\0']) {
-            true => Err(serde::de::Error::custom(format!("expected {expected}, found `{text}`"))),
-            false => Ok(Secret::from_reference(reference)),
+        if text.is_empty() || is_variable && text.contains(['=', '\0']) {
+            Err(serde::de::Error::custom(format!("expected {expected}, found `{text}`")))
+        } else {
+            Ok(Secret::from_reference(reference))
         }
     }
 }

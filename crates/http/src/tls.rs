@@ -56,13 +56,14 @@ impl Tls {
                 let chain = certificates(cert)?;
 
                 builder.with_client_auth_cert(chain, private_key(key)?).map_err(|e| {
-                    match is_version_1(&e) {
-                        true => Error::Version1Certificate { path: cert.clone() },
-                        false => Error::KeyMismatch {
+                    if is_version_1(&e) {
+                        Error::Version1Certificate { path: cert.clone() }
+                    } else {
+                        Error::KeyMismatch {
                             key: key.clone(),
                             cert: cert.clone(),
                             source: e.into(),
-                        },
+                        }
                     }
                 })
             }
@@ -155,9 +156,8 @@ pub(crate) fn parse_key(text: &[u8], path: PathBuf) -> Result<PrivateKeyDer<'sta
     if memchr::memmem::find(text, b"ENCRYPTED").is_some() {
         return Err(Error::EncryptedKey { path });
     }
-    PrivateKeyDer::from_pem_slice(text).map_err(|source| match is_der(text) {
-        true => Error::DerKey { path },
-        false => Error::NoKey { path, source },
+    PrivateKeyDer::from_pem_slice(text).map_err(|source| {
+        if is_der(text) { Error::DerKey { path } } else { Error::NoKey { path, source } }
     })
 }
 

@@ -288,9 +288,10 @@ impl Alert {
     pub fn selector(&self) -> String {
         let labels = self.labels.iter().map(|(name, value)| format!("{name}={value:?}"));
         let labels: Vec<String> = labels.collect();
-        match labels.is_empty() {
-            true => self.name.clone(),
-            false => format!("{}{{{}}}", self.name, labels.join(",")),
+        if labels.is_empty() {
+            self.name.clone()
+        } else {
+            format!("{}{{{}}}", self.name, labels.join(","))
         }
     }
 
@@ -437,13 +438,14 @@ impl Spec {
                 return Ok(());
             }
         };
-        match models.contains(&model) {
-            true => Ok(()),
-            false => Err(format!(
+        if models.contains(&model) {
+            Ok(())
+        } else {
+            Err(format!(
                 "check `{}` cannot judge a workload of model `{model}`; it judges {}",
                 self.name(),
                 models.join(", ")
-            )),
+            ))
         }
     }
 }

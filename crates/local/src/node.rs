@@ -127,9 +127,10 @@ impl LocalNode {
     /// Waits for a running node that could not become ready earlier. Its links must be healthy now.
     pub async fn await_pending_start(&self) -> Result<(), TargetError> {
         let mut state = self.state.lock().await;
-        match state.life == Some(Life::Running) && !state.ready {
-            true => self.await_ready(&mut state, true).await,
-            false => Ok(()),
+        if state.life == Some(Life::Running) && !state.ready {
+            self.await_ready(&mut state, true).await
+        } else {
+            Ok(())
         }
     }
 
@@ -166,10 +167,7 @@ impl LocalNode {
         }
         process::resume(&self.roster, node).await.map_err(|e| self.failed(e))?;
         // Do not wait for a node that was ready before and died by itself.
-        match state.ready {
-            true => Ok(()),
-            false => self.await_ready(state, can_start).await,
-        }
+        if state.ready { Ok(()) } else { self.await_ready(state, can_start).await }
     }
 
     async fn start(&self, state: &mut State) -> Result<(), TargetError> {
@@ -227,9 +225,10 @@ impl LocalNode {
         loop {
             self.check_not_ending()?;
             if let Some(exit) = state.process.as_ref().and_then(Process::ended) {
-                return Err(match is_in_background(&self.roster, &self.launch.node, &exit).await {
-                    true => self.not_ready(state, NotReady::InBackground(exit)),
-                    false => self.not_ready(state, NotReady::Exited(exit)),
+                return Err(if is_in_background(&self.roster, &self.launch.node, &exit).await {
+                    self.not_ready(state, NotReady::InBackground(exit))
+                } else {
+                    self.not_ready(state, NotReady::Exited(exit))
                 });
             }
             let left = limit.saturating_sub(started_at.elapsed());
@@ -288,9 +287,10 @@ impl LocalNode {
     }
 
     fn check_not_ending(&self) -> Result<(), TargetError> {
-        match self.ending.is_cancelled() {
-            true => Err(TargetError::of_node(&self.launch.node, NodeError::RunEnding)),
-            false => Ok(()),
+        if self.ending.is_cancelled() {
+            Err(TargetError::of_node(&self.launch.node, NodeError::RunEnding))
+        } else {
+            Ok(())
         }
     }
 

@@ -181,9 +181,10 @@ async fn burst(
 
 /// Formats a duration for evidence: milliseconds with one decimal, or whole microseconds below 1 ms.
 pub(super) fn ms(span: Duration) -> String {
-    match span < Duration::from_millis(1) {
-        true => format!("{} \u{b5}s", span.as_micros()),
-        false => format!("{:.1} ms", span.as_secs_f64() * 1e3),
+    if span < Duration::from_millis(1) {
+        format!("{} \u{b5}s", span.as_micros())
+    } else {
+        format!("{:.1} ms", span.as_secs_f64() * 1e3)
     }
 }
 

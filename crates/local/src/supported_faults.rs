@@ -51,11 +51,10 @@ pub fn cannot(condition: &Condition) -> Option<String> {
     let links = links.on_any_port();
     let mut all = links.from.values().chain(links.to.values());
     let sees_packets = |link: &Link| link.has_random_faults() || link.delivery == Delivery::Reject;
-    match all.any(sees_packets) {
-        true => {
-            docker("its proxies forward streams, not packets; use a target with network namespaces")
-        }
-        false => None,
+    if all.any(sees_packets) {
+        docker("its proxies forward streams, not packets; use a target with network namespaces")
+    } else {
+        None
     }
 }
 

@@ -267,12 +267,10 @@ pub fn undefined_port<'a>(
         Port::Name(name) if !known.contains(&name.as_str()) => Some(name),
         Port::Name(_) | Port::Number(_) => None,
     })?;
-    Some(match known.is_empty() {
-        true => format!("port `{unknown}` is not defined: the target has no `ports`"),
-        false => format!(
-            "port `{unknown}` is not defined; the target's `ports` are {}",
-            known.join(", ")
-        ),
+    Some(if known.is_empty() {
+        format!("port `{unknown}` is not defined: the target has no `ports`")
+    } else {
+        format!("port `{unknown}` is not defined; the target's `ports` are {}", known.join(", "))
     })
 }
 

@@ -139,18 +139,16 @@ pub struct Pin {
 impl Pin {
     /// Returns the Docker client's command for this engine.
     fn client(&self) -> String {
-        match docker_client::find(None)
-            .is_ok_and(|found| found.is_default && found.host == self.host)
+        if docker_client::find(None).is_ok_and(|found| found.is_default && found.host == self.host)
         {
-            true => "docker".into(),
-            false => {
-                let tls = self.certificates.as_ref().map(|folder| {
-                    let [ca, cert, key] = ["ca.pem", "cert.pem", "key.pem"].map(|f| folder.join(f));
-                    let [ca, cert, key] = [ca.display(), cert.display(), key.display()];
-                    format!(" --tlsverify --tlscacert {ca} --tlscert {cert} --tlskey {key}")
-                });
-                format!("docker --host {}{}", self.host, tls.unwrap_or_default())
-            }
+            "docker".into()
+        } else {
+            let tls = self.certificates.as_ref().map(|folder| {
+                let [ca, cert, key] = ["ca.pem", "cert.pem", "key.pem"].map(|f| folder.join(f));
+                let [ca, cert, key] = [ca.display(), cert.display(), key.display()];
+                format!(" --tlsverify --tlscacert {ca} --tlscert {cert} --tlskey {key}")
+            });
+            format!("docker --host {}{}", self.host, tls.unwrap_or_default())
         }
     }
 }

@@ -57,9 +57,12 @@ pub fn without_secrets<'a>(
     log: String,
     variables: impl Iterator<Item = (&'a str, &'a str)>,
 ) -> String {
-    let secrets = variables.filter_map(|(name, value)| match is_secret(name) {
-        true => Some(value),
-        false => Some(value.split_once("://")?.1.rsplit_once('@')?.0.split_once(':')?.1),
+    let secrets = variables.filter_map(|(name, value)| {
+        if is_secret(name) {
+            Some(value)
+        } else {
+            Some(value.split_once("://")?.1.rsplit_once('@')?.0.split_once(':')?.1)
+        }
     });
     let secrets = Vec::from_iter(secrets.filter(|secret| secret.len() >= SECRET_LENGTH_MIN));
     // The saved logs have the same lines. A plain word, such as `postgres`, would be hidden in all texts.

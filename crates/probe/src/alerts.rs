@@ -114,9 +114,10 @@ impl Alerts {
                 let firing = others.iter().filter(|alert| alert.is_firing());
                 let names = firing.filter_map(|alert| alert.labels.get("alertname").cloned());
                 let names: Vec<String> = names.collect::<BTreeSet<_>>().into_iter().collect();
-                match names.is_empty() {
-                    true => SampleValue::Holds.into(),
-                    false => SampleValue::Fails(names.join(", ")).into(),
+                if names.is_empty() {
+                    SampleValue::Holds.into()
+                } else {
+                    SampleValue::Fails(names.join(", ")).into()
                 }
             }
             Subject::Diagnosis => {

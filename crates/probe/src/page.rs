@@ -50,9 +50,10 @@ impl Page {
             let is_same = attempt.previous().iter().all(|url| is_same_page(url, attempt.url()));
             let is_expected = rule.allows(attempt.status().as_u16());
             let is_allowed = attempt.previous().len() <= REDIRECTS_MAX;
-            match (is_same || rule.follow_redirects) && is_allowed && !is_expected {
-                true => attempt.follow(),
-                false => attempt.stop(),
+            if (is_same || rule.follow_redirects) && is_allowed && !is_expected {
+                attempt.follow()
+            } else {
+                attempt.stop()
             }
         });
         let client = access

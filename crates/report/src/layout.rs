@@ -60,16 +60,15 @@ pub fn wrap(first: &str, text: &str) -> Vec<String> {
 pub(super) fn evidence(indent: &str, line: &str) -> Vec<String> {
     let leading_spaces = line.len() - line.trim_start_matches(' ').len();
     let first = format!("{indent}{}", &line[..leading_spaces]);
-    match first.chars().count() + line[leading_spaces..].chars().count() <= COLUMNS {
-        true => vec![format!("{first}{}", &line[leading_spaces..]).trim_end().to_string()],
-        false => {
-            let rest = format!("{first}{}", " ".repeat(CONTINUATION_INDENT));
-            let mut lines = wrap(&rest, line);
-            if let Some(line) = lines.first_mut() {
-                *line = format!("{first}{}", line.trim_start());
-            }
-            lines
+    if first.chars().count() + line[leading_spaces..].chars().count() <= COLUMNS {
+        vec![format!("{first}{}", &line[leading_spaces..]).trim_end().to_string()]
+    } else {
+        let rest = format!("{first}{}", " ".repeat(CONTINUATION_INDENT));
+        let mut lines = wrap(&rest, line);
+        if let Some(line) = lines.first_mut() {
+            *line = format!("{first}{}", line.trim_start());
         }
+        lines
     }
 }
 

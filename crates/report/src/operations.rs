@@ -39,10 +39,7 @@ pub(super) fn lines(operations: &Operations) -> Vec<String> {
     let error = |(n, (reason, times)): (usize, &(String, u64))| {
         let label = if n == 0 { "errors" } else { "" };
         let line = format!("{label:<12}{}: {}", count(*times), one_line(reason));
-        match line.chars().count() > COLUMNS {
-            true => shorten::text(&line, COLUMNS - 3),
-            false => line,
-        }
+        if line.chars().count() > COLUMNS { shorten::text(&line, COLUMNS - 3) } else { line }
     };
     lines.extend(operations.reasons.iter().enumerate().map(error));
     lines

@@ -110,9 +110,10 @@ fn table(rows: &[Row]) -> Vec<String> {
     for row in rows {
         let [at, until] = [row.at, row.until].map(|t| layout::seconds(t.as_secs_f64()));
         let what = one_line(&row.what);
-        let what = match what.contains(&row.fault) {
-            true => what,
-            false => format!("{}: {what}", one_line(&row.fault)),
+        let what = if what.contains(&row.fault) {
+            what
+        } else {
+            format!("{}: {what}", one_line(&row.fault))
         };
         lines.extend(wrap(&format!("{at:>10}  {until:>10}  {:>4}  ", row.line), &what));
     }

@@ -106,9 +106,10 @@ pub(crate) fn nodes(run: &Run) -> Rows {
         }
     }
     let rows = run.record.header.inventory.nodes().iter().map(|node| {
-        let rates = match all.measures(&node.id) {
-            true => rates(totals.get(&node.id).copied().unwrap_or_default(), all),
-            false => ["not measured", "", ""].map(String::from),
+        let rates = if all.measures(&node.id) {
+            rates(totals.get(&node.id).copied().unwrap_or_default(), all)
+        } else {
+            ["not measured", "", ""].map(String::from)
         };
         let groups = run.groups.iter().filter(|group| group.nodes.contains(&node.id));
         let groups = Vec::from_iter(groups.map(|group| group.name.as_str())).join(", ");

@@ -20,9 +20,10 @@ pub fn read(path: &Path) -> Result<Baseline, BaselineError> {
         encoding::read(path).map_err(|e| BaselineError::Unreadable(path.into(), e.into()))?;
     let baseline: Baseline =
         serde_json::from_str(&text).map_err(|e| BaselineError::Malformed(path.into(), e))?;
-    match baseline.format <= FORMAT && !baseline.runs.is_empty() {
-        true => Ok(baseline),
-        false => Err(BaselineError::Unsupported(path.into())),
+    if baseline.format <= FORMAT && !baseline.runs.is_empty() {
+        Ok(baseline)
+    } else {
+        Err(BaselineError::Unsupported(path.into()))
     }
 }
 

@@ -121,13 +121,12 @@ impl CheckOptions {
 
 /// Checks a recorded run again, without changing its folder. `path`: the folder, or the history in it.
 pub fn recorded_run(path: &Path, options: &CheckOptions) -> Result<RunReport, InvalidScenario> {
-    let (history, folder) = match path.is_dir() {
-        true => {
-            let reason = "no history.jsonl in this folder; expected the folder of a run";
-            let missing = || InvalidScenario::new(path, format!("{}: {reason}", path.display()));
-            (find_history(path).ok_or_else(missing)?, path)
-        }
-        false => (path.to_path_buf(), path.parent().unwrap_or(Path::new(""))),
+    let (history, folder) = if path.is_dir() {
+        let reason = "no history.jsonl in this folder; expected the folder of a run";
+        let missing = || InvalidScenario::new(path, format!("{}: {reason}", path.display()));
+        (find_history(path).ok_or_else(missing)?, path)
+    } else {
+        (path.to_path_buf(), path.parent().unwrap_or(Path::new("")))
     };
     let run = Run::read(&history).map_err(|e| {
         let hint = "for a history from another tool, name its data model, such as --model register";

@@ -55,10 +55,11 @@ pub fn first(scenario: &Scenario) -> Option<(Place, String)> {
 }
 
 pub(crate) fn is_installed(program: &str) -> bool {
-    match program.contains('/') {
-        true => Path::new(program).exists(),
-        false => std::env::var_os("PATH")
-            .is_some_and(|path| std::env::split_paths(&path).any(|p| p.join(program).is_file())),
+    if program.contains('/') {
+        Path::new(program).exists()
+    } else {
+        std::env::var_os("PATH")
+            .is_some_and(|path| std::env::split_paths(&path).any(|p| p.join(program).is_file()))
     }
 }
 

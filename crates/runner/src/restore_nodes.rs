@@ -22,11 +22,12 @@ impl Runner {
             Request { scenario: &scenario, file, binary: &self.binary, run: "", login: programs };
         let provider = self.providers.get(scenario.target.kind()).ok();
         let selection = provider.and_then(|provider| provider.selection(&request).ok()?);
-        match selection
+        if selection
             .is_none_or(|found| shared::restore_nodes(&self.providers, &scenario, found, rules))
         {
-            true => Ok(()),
-            false => Err(InvalidScenario::new(file, "not run: a dead drill has removed nodes")),
+            Ok(())
+        } else {
+            Err(InvalidScenario::new(file, "not run: a dead drill has removed nodes"))
         }
     }
 }

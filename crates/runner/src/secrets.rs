@@ -134,13 +134,12 @@ pub fn warn(scenario: &Scenario) {
         label => label,
     });
     let others: Vec<String> = others.collect();
-    let others = match others.is_empty() {
-        true => String::new(),
-        false => format!(" (also: {})", others.join(", ")),
-    };
-    let remedy = match first.path.contains("deploy.env.") {
-        true => "set it in the target instead",
-        false => "write {env: NAME} or {file: PATH} instead",
+    let others =
+        if others.is_empty() { String::new() } else { format!(" (also: {})", others.join(", ")) };
+    let remedy = if first.path.contains("deploy.env.") {
+        "set it in the target instead"
+    } else {
+        "write {env: NAME} or {file: PATH} instead"
     };
     tracing::warn!(
         "{}: {} is a secret in clear text{others}; {remedy}",

@@ -155,9 +155,10 @@ impl Run {
     /// Writes the reports that the runner could not, and publishes them. This comes last, because judging needs time
     /// and memory.
     fn write_reports(&self, folder: &Path, has_healed: bool) {
-        let written = match has_healed {
-            true => reports::after_heal(folder, HEALER),
-            false => reports::complete(folder),
+        let written = if has_healed {
+            reports::after_heal(folder, HEALER)
+        } else {
+            reports::complete(folder)
         };
         let (page, report) = match written {
             Ok(contents) => (contents.public_page().ok(), contents.report.without_diagnosis()),

@@ -89,9 +89,10 @@ impl Service {
 
     /// Whether this node leads a majority, or has heard from a leader recently.
     pub(crate) fn has_contact(&self) -> bool {
-        match is_leading(&self.raft) {
-            true => !self.lacks_quorum_for(self.election * 3),
-            false => self.timer.silence() < self.election * 3,
+        if is_leading(&self.raft) {
+            !self.lacks_quorum_for(self.election * 3)
+        } else {
+            self.timer.silence() < self.election * 3
         }
     }
 

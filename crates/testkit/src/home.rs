@@ -328,10 +328,7 @@ pub fn wait_up_to(
 
 /// `Ok` if the file exists.
 pub fn exists(path: &Path) -> Result<(), String> {
-    match path.exists() {
-        true => Ok(()),
-        false => Err(format!("{} is missing", path.display())),
-    }
+    if path.exists() { Ok(()) } else { Err(format!("{} is missing", path.display())) }
 }
 
 /// Starts drills until the output of one contains `marker`. On a busy machine, the agents may start too late, or the

@@ -133,13 +133,14 @@ pub async fn run_expecting(
     let flaw = driver.prepare_final_reads().await.err().map(|error| error.to_string());
     let deadline = deadline + clock.now().since(started_at);
     let is_by_id = driver.reads_by_id();
-    let (jobs, results) = match is_by_id {
-        true => calls
+    let (jobs, results) = if is_by_id {
+        calls
             .into_iter()
             .enumerate()
             .map(|(at, call)| (Job::Repeat(at, call.clone()), (call, None)))
-            .unzip(),
-        false => (calls.into_iter().map(Job::Final).collect(), vec![]),
+            .unzip()
+    } else {
+        (calls.into_iter().map(Job::Final).collect(), vec![])
     };
     let reader = Arc::new(Reader {
         lookup_interval: is_by_id.then(|| Mutex::new(interval)),
@@ -444,9 +445,12 @@ impl Reader {
             }
             tokio::time::sleep(PAUSE).await;
         }
-        self.update_summary(|s| match answered {
-            true => s.replicas += 1,
-            false => s.unanswered_replicas.push((node, call.clone())),
+        self.update_summary(|s| {
+            if answered {
+                s.replicas += 1;
+            } else {
+                s.unanswered_replicas.push((node, call.clone()))
+            }
         });
     }
 }

@@ -246,9 +246,10 @@ fn resource(text: &str) -> Result<(String, String), String> {
 /// Checks that a schedule has five fields (minute, hour, day, month, weekday) or is a name such as `@daily`.
 fn schedule(text: &str) -> Result<String, String> {
     let fields = text.split_whitespace().count();
-    match fields == 5 || fields == 1 && text.starts_with('@') {
-        true => Ok(text.to_string()),
-        false => Err("expected five fields, such as \"0 3 * * *\", or @daily".into()),
+    if fields == 5 || fields == 1 && text.starts_with('@') {
+        Ok(text.to_string())
+    } else {
+        Err("expected five fields, such as \"0 3 * * *\", or @daily".into())
     }
 }
 

@@ -75,14 +75,13 @@ pub fn compare(args: CompareArgs) -> Result<Exit, CliError> {
     let verdicts = Verdicts::compare(&verdicts_a, &verdicts_b);
     notes.extend(verdicts.describe());
     let names = [&args.a, &args.b].map(|path| path.display().to_string());
-    terminal::data(&match args.json {
-        true => {
-            let document = serde_json::json!({
-                "format": 1, "figures": all, "verdicts": verdicts, "notes": notes,
-            });
-            format!("{document:#}\n")
-        }
-        false => comparison::text([(&names[0], of_a.len()), (&names[1], of_b.len())], &all, &notes),
+    terminal::data(&if args.json {
+        let document = serde_json::json!({
+            "format": 1, "figures": all, "verdicts": verdicts, "notes": notes,
+        });
+        format!("{document:#}\n")
+    } else {
+        comparison::text([(&names[0], of_a.len()), (&names[1], of_b.len())], &all, &notes)
     })?;
     let results = all.iter().map(|comparison| comparison.result).chain([verdicts.result]);
     // The runs that B lacks may be its worst.

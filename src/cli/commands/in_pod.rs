@@ -207,9 +207,10 @@ fn fetch(done: bool, run: &Path) -> Result<Exit, CliError> {
     for entry in fs::read_dir(work.join(run)).map_err(failed)? {
         let entry = entry.map_err(failed)?;
         let name = entry.file_name();
-        let appended = match entry.file_type().map_err(failed)?.is_dir() {
-            true => archive.append_dir_all(&name, entry.path()),
-            false => archive.append_path_with_name(entry.path(), &name),
+        let appended = if entry.file_type().map_err(failed)?.is_dir() {
+            archive.append_dir_all(&name, entry.path())
+        } else {
+            archive.append_path_with_name(entry.path(), &name)
         };
         appended.map_err(failed)?;
     }
@@ -228,9 +229,12 @@ mod tests {
     /// period.
     async fn stopped_after(down: std::ops::Range<u64>) -> u64 {
         let started_at = Instant::now();
-        let heartbeat = async || match started_at.elapsed().as_secs() < 20 {
-            true => sleep(Duration::from_secs(1)).await,
-            false => std::future::pending().await,
+        let heartbeat = async || {
+            if started_at.elapsed().as_secs() < 20 {
+                sleep(Duration::from_secs(1)).await
+            } else {
+                std::future::pending().await
+            }
         };
         let is_up = async || !down.contains(&started_at.elapsed().as_secs());
         silence(Duration::from_secs(10), heartbeat, is_up).await;

@@ -99,9 +99,10 @@ pub(super) fn write_draft(file: &Path, draft: &Draft, advice: &[String]) -> Resu
     for (name, text) in &draft.files {
         let path = file.with_file_name(name);
         write_new(&path, text)?;
-        let task = match draft.skeleton.as_ref() == Some(name) {
-            true => "; firedrill knows no client for this system, so complete this one",
-            false => "",
+        let task = if draft.skeleton.as_ref() == Some(name) {
+            "; firedrill knows no client for this system, so complete this one"
+        } else {
+            ""
         };
         terminal::say(&format!("wrote {}{task}", quote_path(&path)));
     }

@@ -21,13 +21,12 @@ pub fn plan(args: PlanArgs) -> Result<Exit, CliError> {
             Err(errors) => Err(InvalidScenario::from_diagnostics(file, &errors)),
         });
     let Ok(prepared) = prepared.inspect_err(output::print_errors) else { return Ok(Exit::Invalid) };
-    let text = match args.json {
-        true => json(&prepared)?,
-        false => {
-            let head = head(&prepared);
-            let rows = rows(&prepared);
-            plan_text::render(&head, &rows, terminal::stdout_colour())
-        }
+    let text = if args.json {
+        json(&prepared)?
+    } else {
+        let head = head(&prepared);
+        let rows = rows(&prepared);
+        plan_text::render(&head, &rows, terminal::stdout_colour())
     };
     terminal::data(&text)?;
     super::warnings::warn(&[&prepared]);

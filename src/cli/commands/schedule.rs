@@ -181,9 +181,12 @@ impl Job<'_> {
 
     fn systemd(&self) -> Vec<File> {
         let Job { name, folder, .. } = self;
-        let quote = |word: &String| match shell_quote(word) == *word && !word.contains('%') {
-            true => word.clone(),
-            false => json!(word.replace('%', "%%").replace('$', "$$")).to_string(),
+        let quote = |word: &String| {
+            if shell_quote(word) == *word && !word.contains('%') {
+                word.clone()
+            } else {
+                json!(word.replace('%', "%%").replace('$', "$$")).to_string()
+            }
         };
         let command = |words: &[String]| {
             Vec::from_iter([&self.binary].into_iter().chain(words).map(quote)).join(" ")

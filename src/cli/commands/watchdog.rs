@@ -29,9 +29,10 @@ struct Watchdog {
 pub fn watchdog(args: Vec<OsString>) -> Exit {
     let Watchdog { folder, lease_ms } = Watchdog::parse_from(with_name("firedrill watchdog", args));
     let lease = Duration::from_millis(lease_ms);
-    match takeover::watch(&crate::providers(), &folder, lease, terminal::say) {
-        true => Exit::Pass,
-        false => Exit::NotRestored,
+    if takeover::watch(&crate::providers(), &folder, lease, terminal::say) {
+        Exit::Pass
+    } else {
+        Exit::NotRestored
     }
 }
 

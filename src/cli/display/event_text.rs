@@ -84,15 +84,19 @@ pub fn describe(event: &EventKind, real_traffic: bool) -> Option<(Severity, Stri
                 format!("checks need more samples; the {load} continues for up to {left}"),
             )
         }
-        EventKind::Steady(s) if real_traffic => match s.held {
-            true => (Severity::Plain, "steady state holds: the probes meet their limits".into()),
-            false => (Severity::Alarm, "steady state NOT reached".into()),
-        },
+        EventKind::Steady(s) if real_traffic => {
+            if s.held {
+                (Severity::Plain, "steady state holds: the probes meet their limits".into())
+            } else {
+                (Severity::Alarm, "steady state NOT reached".into())
+            }
+        }
         EventKind::Steady(s) => {
             let figures = format!("{} ok at {:.0}/s", s.success, s.rate);
-            match s.held {
-                true => (Severity::Plain, format!("steady state holds: {figures}")),
-                false => (Severity::Alarm, format!("steady state NOT reached: {figures}")),
+            if s.held {
+                (Severity::Plain, format!("steady state holds: {figures}"))
+            } else {
+                (Severity::Alarm, format!("steady state NOT reached: {figures}"))
             }
         }
         EventKind::Injecting { id, what } => {
@@ -268,10 +272,7 @@ pub fn samples(latest: &[(String, SampleValue)]) -> String {
         SampleValue::Unknown(why) => format!("{name} unknown: {why}"),
     };
     let all: Vec<String> = latest.iter().map(sample).collect();
-    match all.is_empty() {
-        true => "no sample yet".into(),
-        false => one_line(&scrub(&all.join(", "))),
-    }
+    if all.is_empty() { "no sample yet".into() } else { one_line(&scrub(&all.join(", "))) }
 }
 
 /// Minutes and seconds: `1:05`.

@@ -45,9 +45,10 @@ pub fn init(verbosity: Verbosity) -> Logs {
 
 fn subscriber(logs: &Logs, verbosity: Verbosity, requested: Option<String>) -> impl Subscriber {
     let terminal = fmt::layer().with_writer(Stderr(logs.terminal.clone())).with_ansi(false);
-    let terminal = match verbosity.verbose > 0 || requested.is_some() {
-        true => terminal.with_timer(fmt::time::uptime()).boxed(),
-        false => terminal.event_format(BetweenEvents).boxed(),
+    let terminal = if verbosity.verbose > 0 || requested.is_some() {
+        terminal.with_timer(fmt::time::uptime()).boxed()
+    } else {
+        terminal.event_format(BetweenEvents).boxed()
     };
     let terminal = terminal.with_filter(filter(verbosity, requested));
     let in_full = Targets::new()

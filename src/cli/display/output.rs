@@ -108,9 +108,10 @@ pub fn invalid(invalid: &InvalidScenario) -> RunReport {
 
 /// The reports with all known secrets redacted.
 fn scrubbed(runs: &[RunReport]) -> Cow<'_, [RunReport]> {
-    match secret::has_known_secrets() {
-        true => runs.iter().cloned().map(RunReport::scrubbed).collect(),
-        false => Cow::Borrowed(runs),
+    if secret::has_known_secrets() {
+        runs.iter().cloned().map(RunReport::scrubbed).collect()
+    } else {
+        Cow::Borrowed(runs)
     }
 }
 

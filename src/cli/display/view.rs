@@ -27,9 +27,10 @@ pub(super) fn lines(state: &State, width: usize, colour: bool) -> Vec<Line<'stat
         Line::styled(text, paint(Style::new().fg(if alarm { Color::Red } else { Color::Yellow })))
     }));
     lines.push(Line::from(fit(&figures(state), width)));
-    lines.push(match state.real_traffic() {
-        true => Line::default(),
-        false => Line::from(fit(&format!("{}  ops/s", sparkline(state, width)), width)),
+    lines.push(if state.real_traffic() {
+        Line::default()
+    } else {
+        Line::from(fit(&format!("{}  ops/s", sparkline(state, width)), width))
     });
     lines.push(nodes(state, width, colour));
     lines.truncate(usize::from(HEIGHT));
@@ -168,9 +169,12 @@ fn sparkline(state: &State, width: usize) -> String {
     let room = width.saturating_sub("  ops/s".len());
     let from = state.rates.len().saturating_sub(room);
     let printed = state.rates.iter().skip(from);
-    let block = |rate: &f64| match top > 0.0 && *rate > 0.0 {
-        true => BLOCKS[((rate / top * 7.0).round() as usize).min(7)],
-        false => ' ',
+    let block = |rate: &f64| {
+        if top > 0.0 && *rate > 0.0 {
+            BLOCKS[((rate / top * 7.0).round() as usize).min(7)]
+        } else {
+            ' '
+        }
     };
     format!("{:>room$}", printed.map(block).collect::<String>())
 }

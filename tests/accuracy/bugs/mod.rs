@@ -210,9 +210,10 @@ checks: [{checks}]
         for case in &failed {
             assert!(self.caught_by.contains(&case.name.as_str()), "{name}: {case:?}: {}", story());
         }
-        match failed.is_empty() {
-            true => assert!(result.passed(), "{name}: {}", story()),
-            false => assert_eq!(result.code, Some(1), "{name}: {}", story()),
+        if failed.is_empty() {
+            assert!(result.passed(), "{name}: {}", story())
+        } else {
+            assert_eq!(result.code, Some(1), "{name}: {}", story())
         }
         result.cases().into_iter().find(|c| c.name == self.caught_by[0] && c.status == "fail")
     }

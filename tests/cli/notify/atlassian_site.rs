@@ -160,11 +160,13 @@ impl Site {
             issue.is_indexed && !issue.is_done && issue.fields.to_string().contains(word)
         };
         let found = self.issues.iter().zip(1..).filter(|(issue, _)| is_match(issue));
-        let found =
-            found.map(|(issue, number)| match query["fields"].is_array() || !self.is_cloud {
-                true => json!({"key": format!("OPS-{number}"), "fields": issue.fields}),
-                false => json!({"id": "1"}),
-            });
+        let found = found.map(|(issue, number)| {
+            if query["fields"].is_array() || !self.is_cloud {
+                json!({"key": format!("OPS-{number}"), "fields": issue.fields})
+            } else {
+                json!({"id": "1"})
+            }
+        });
         let found = found.collect::<Vec<_>>();
         let other = [json!({"key": "OPS-99", "fields": {"description": "firedrill"}})];
         Response::json(
@@ -252,17 +254,18 @@ impl Site {
     }
 
     fn write(&mut self, id: Option<&str>, page: &Value) -> Response {
-        let (storage, parent, is_complete) = match self.is_cloud {
-            true => (
+        let (storage, parent, is_complete) = if self.is_cloud {
+            (
                 &page["body"],
                 &page["parentId"],
                 page["spaceId"] == "77" && page["status"] == "current",
-            ),
-            false => (
+            )
+        } else {
+            (
                 &page["body"]["storage"],
                 &page["ancestors"][0]["id"],
                 page["space"]["key"] == "SRE" && page["type"] == "page",
-            ),
+            )
         };
         let title = page["title"].as_str().unwrap().to_string();
         let body = storage["value"].as_str().unwrap().to_string();

@@ -34,9 +34,10 @@ async fn stale_reads_isolated_follower_returns_an_old_value() {
         cluster.net.isolate(&[follower]);
         persist(&mut *client, Call::Write { key: 1, value: 2 }).await;
         let answer = read(1_000_000);
-        match stale {
-            true => assert_eq!(answer, value(1)),
-            false => assert!(matches!(answer, Some(Response::NotLeader(_))), "{answer:?}"),
+        if stale {
+            assert_eq!(answer, value(1))
+        } else {
+            assert!(matches!(answer, Some(Response::NotLeader(_))), "{answer:?}")
         }
     }
 }

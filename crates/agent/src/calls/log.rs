@@ -104,11 +104,10 @@ impl Log {
     pub fn add(&self, calls: Vec<DependencyCall>) {
         let mut state = self.state.lock();
         for call in calls {
-            match state.facts.len() < FACTS_MAX {
-                true => state.facts.push(CallFact::Call(call)),
-                false => {
-                    state.dropped_since = state.dropped_since.into_iter().chain([call.at]).min()
-                }
+            if state.facts.len() < FACTS_MAX {
+                state.facts.push(CallFact::Call(call))
+            } else {
+                state.dropped_since = state.dropped_since.into_iter().chain([call.at]).min()
             }
         }
     }

@@ -173,10 +173,7 @@ fn check_random_faults(text: String, link: Link, arrivals: &Arrivals, early: usi
             ("a reordering", link.reorder),
         ),
     ];
-    let text = match reordered > 0.0 {
-        true => format!("{text}, {early} out of order"),
-        false => text,
-    };
+    let text = if reordered > 0.0 { format!("{text}, {early} out of order") } else { text };
     match violations.into_iter().find(|(is_violated, _)| *is_violated) {
         Some((_, (label, share))) => refuted(format!("{text}, expected {label} of {share}")),
         None => confirmed(text),
@@ -206,9 +203,10 @@ pub(super) fn check_rate(
         ms(arrivals.span),
         measured / 1e6
     );
-    match measured > limit.bits_per_second() as f64 * RATE_SLACK {
-        true => refuted(format!("{text}, limit {limit}")),
-        false => confirmed(text),
+    if measured > limit.bits_per_second() as f64 * RATE_SLACK {
+        refuted(format!("{text}, limit {limit}"))
+    } else {
+        confirmed(text)
     }
 }
 

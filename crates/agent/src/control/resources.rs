@@ -217,11 +217,10 @@ fn check_load(requested: &Resources, original: &Limits, measured: &Measured) -> 
             let changes: Vec<String> = changes
                 .map(|(file, value)| format!("{file} is {}", value.replace('\n', ", ")))
                 .collect();
-            findings.push(match changes.is_empty() {
-                true => refuted(
-                    "its original limits are already as low, so the fault has no effect".into(),
-                ),
-                false => confirmed(format!("the kernel reports {}", changes.join("; "))),
+            findings.push(if changes.is_empty() {
+                refuted("its original limits are already as low, so the fault has no effect".into())
+            } else {
+                confirmed(format!("the kernel reports {}", changes.join("; ")))
             });
         }
         (true, false) => findings.push(confirmed("its original limits are restored".into())),

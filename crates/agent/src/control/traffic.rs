@@ -99,9 +99,10 @@ impl State {
             }
             _ => Party::Outside(OTHER_HOSTS.into()),
         };
-        match flow.is_server {
-            true => Route::new(peer, Party::Node(node.clone()), flow.port),
-            false => Route::new(Party::Node(node.clone()), peer, flow.port),
+        if flow.is_server {
+            Route::new(peer, Party::Node(node.clone()), flow.port)
+        } else {
+            Route::new(Party::Node(node.clone()), peer, flow.port)
         }
     }
 

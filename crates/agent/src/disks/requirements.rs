@@ -63,9 +63,10 @@ pub(super) fn find_program(
 pub(super) fn check_loop_files() -> Result<(), MissingRequirement> {
     let is_free = |number: &u32| !Path::new(&format!("/sys/block/loop{number}/loop")).exists();
     let has_file = |number| Path::new(&format!("/dev/loop{number}")).exists();
-    match super::mounts::is_copy_of_dev() && !(0..).filter(is_free).take(2).all(has_file) {
-        true => Err(MissingRequirement::LoopFiles),
-        false => Ok(()),
+    if super::mounts::is_copy_of_dev() && !(0..).filter(is_free).take(2).all(has_file) {
+        Err(MissingRequirement::LoopFiles)
+    } else {
+        Ok(())
     }
 }
 

@@ -41,13 +41,14 @@ pub fn shaping() -> Shaping {
 }
 
 fn shaping_with(filter: &Netfilter) -> Shaping {
-    match filter.features().egress {
-        true => shaping_by_devices(),
-        false => Shaping::Nothing(
+    if filter.features().egress {
+        shaping_by_devices()
+    } else {
+        Shaping::Nothing(
             "this kernel cannot forward outgoing frames; use a host with Linux 5.16 or newer and \
              the option NFT_FWD_NETDEV, which WSL2, Azure Linux and COS lack"
                 .into(),
-        ),
+        )
     }
 }
 

@@ -245,9 +245,10 @@ async fn accept(listener: TcpListener, interceptor: Arc<Interceptor>) {
         let connect = async move {
             let socket = new_socket(address.ip())?;
             SockRef::from(&socket).set_mark(PROXY_MARK)?;
-            match address.is_ipv4() {
-                true => SockRef::from(&socket).set_ttl_v4(PROXY_HOP_LIMIT)?,
-                false => SockRef::from(&socket).set_unicast_hops_v6(PROXY_HOP_LIMIT)?,
+            if address.is_ipv4() {
+                SockRef::from(&socket).set_ttl_v4(PROXY_HOP_LIMIT)?
+            } else {
+                SockRef::from(&socket).set_unicast_hops_v6(PROXY_HOP_LIMIT)?
             }
             socket.connect(address).await
         };

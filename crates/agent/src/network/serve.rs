@@ -213,8 +213,9 @@ async fn resolve_host(host: &str) -> Result<Done, NetworkError> {
     let found = tokio::net::lookup_host((host, 0)).await;
     let found = found.map_err(|cause| NetworkError::ResolveHost { host: host.into(), cause })?;
     let addresses: BTreeSet<IpAddr> = found.map(|address| address.ip().to_canonical()).collect();
-    match addresses.is_empty() {
-        true => Err(NetworkError::NoAddress { host: host.into() }),
-        false => Ok(Done::Addresses(addresses)),
+    if addresses.is_empty() {
+        Err(NetworkError::NoAddress { host: host.into() })
+    } else {
+        Ok(Done::Addresses(addresses))
     }
 }

@@ -93,9 +93,10 @@ impl Cgroup {
         if folders.values().any(|folder| folder == mount) {
             return Err(CgroupError::RootGroup);
         }
-        match folders.is_empty() {
-            true => Err(CgroupError::NotFound(mount.into())),
-            false => Ok(Cgroup { folders, disks: disks(blocks) }),
+        if folders.is_empty() {
+            Err(CgroupError::NotFound(mount.into()))
+        } else {
+            Ok(Cgroup { folders, disks: disks(blocks) })
         }
     }
 
@@ -182,12 +183,11 @@ impl Cgroup {
         let mut lines = devices(limits.get(file).map_or("", String::as_str));
         for disk in &self.disks {
             let settings = lines.entry(disk.clone()).or_default();
-            match is_v1 {
-                true => {
-                    let original = settings.parse::<u64>().ok().filter(|original| *original > 0);
-                    *settings = original.map_or(limit, |original| original.min(limit)).to_string();
-                }
-                false => *settings = with_setting(settings, key, limit),
+            if is_v1 {
+                let original = settings.parse::<u64>().ok().filter(|original| *original > 0);
+                *settings = original.map_or(limit, |original| original.min(limit)).to_string();
+            } else {
+                *settings = with_setting(settings, key, limit);
             }
         }
         let text = lines.iter().map(|(disk, settings)| format!("{disk} {settings}"));

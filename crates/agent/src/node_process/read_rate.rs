@@ -92,10 +92,7 @@ pub(super) async fn measure(group: &Cgroup, limit: Throughput) -> Result<Reads, 
     let before = charged(group)?;
     let reads = read(group, piece(limit), bytes).await?;
     let charged = charged(group)?.saturating_sub(before);
-    match charged >= reads.bytes {
-        true => Ok(reads),
-        false => Err(ReadRateError::OtherDisk),
-    }
+    if charged >= reads.bytes { Ok(reads) } else { Err(ReadRateError::OtherDisk) }
 }
 
 async fn read(group: &Cgroup, piece: u64, bytes: u64) -> Result<Reads, ReadRateError> {

@@ -47,15 +47,13 @@ fn find_program(program: &str) -> Result<(), LaunchError> {
         return Err(LaunchError::EmptyProgram);
     }
     if program.contains('/') {
-        return match Path::new(program).is_file() {
-            true => Ok(()),
-            false => Err(LaunchError::NoSuchFile),
-        };
+        return if Path::new(program).is_file() { Ok(()) } else { Err(LaunchError::NoSuchFile) };
     }
     let path = std::env::var_os("PATH").unwrap_or_default();
-    match std::env::split_paths(&path).any(|folder| folder.join(program).is_file()) {
-        true => Ok(()),
-        false => Err(LaunchError::NotInPath),
+    if std::env::split_paths(&path).any(|folder| folder.join(program).is_file()) {
+        Ok(())
+    } else {
+        Err(LaunchError::NotInPath)
     }
 }
 

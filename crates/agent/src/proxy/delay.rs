@@ -145,9 +145,10 @@ impl DelayLine {
 
     fn due(&self, received_at: Instant, jitter: f64) -> Instant {
         let spread = self.link.jitter.0.mul_f64(jitter.abs());
-        let latency = match jitter < 0.0 {
-            true => self.link.latency.0.saturating_sub(spread),
-            false => self.link.latency.0.saturating_add(spread),
+        let latency = if jitter < 0.0 {
+            self.link.latency.0.saturating_sub(spread)
+        } else {
+            self.link.latency.0.saturating_add(spread)
         };
         received_at.max(self.passed) + latency
     }

@@ -98,10 +98,7 @@ impl Pump {
             }
             Ok(read) => read,
         };
-        let written = match self.line.is_clear() {
-            true => write(to, read)?,
-            false => 0,
-        };
+        let written = if self.line.is_clear() { write(to, read)? } else { 0 };
         let rest = read.get(written..).unwrap_or_default();
         if !rest.is_empty() {
             self.line.push(rest, Instant::now(), rand::random_range(-1.0..=1.0));

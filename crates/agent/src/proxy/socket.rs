@@ -127,9 +127,10 @@ fn find(table: &str, local: &str, remote: &str) -> Option<u64> {
 fn table_address(ip: Ipv4Addr, port: u16, is_ipv6: bool) -> String {
     let word = u32::from_ne_bytes(ip.octets());
     let mapped = u32::from_ne_bytes([0, 0, 0xff, 0xff]);
-    match is_ipv6 {
-        false => format!("{word:08X}:{port:04X}"),
-        true => format!("0000000000000000{mapped:08X}{word:08X}:{port:04X}"),
+    if is_ipv6 {
+        format!("0000000000000000{mapped:08X}{word:08X}:{port:04X}")
+    } else {
+        format!("{word:08X}:{port:04X}")
     }
 }
 

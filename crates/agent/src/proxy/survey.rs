@@ -180,9 +180,10 @@ impl Survey {
         let Some(listener) = address.and_then(|address| self.listeners.get_mut(&address)) else {
             return Some(Route::new(owner?, Party::Outside(to.ip().to_string()), to.port()));
         };
-        let other = match from.ip().is_loopback() {
-            true => Party::Outside(Party::OTHER_PROCESSES.into()),
-            false => Party::Outside(from.ip().to_string()),
+        let other = if from.ip().is_loopback() {
+            Party::Outside(Party::OTHER_PROCESSES.into())
+        } else {
+            Party::Outside(from.ip().to_string())
         };
         let caller = match (inode, listener.callers.len()) {
             (0, 1) if from.ip().is_loopback() => listener.callers.first()?.clone(),

@@ -163,10 +163,7 @@ fn effective(
     };
     let sent = links_of(from).and_then(|links| links.to.get(to).copied()).unwrap_or_default();
     let arrives = links_of(to).and_then(|links| links.from.get(from).copied()).unwrap_or_default();
-    match from == to {
-        true => Link::default(),
-        false => sent.join(arrives),
-    }
+    if from == to { Link::default() } else { sent.join(arrives) }
 }
 
 #[cfg(test)]

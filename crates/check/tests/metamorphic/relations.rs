@@ -38,10 +38,11 @@ pub fn relations<S: Subject>() -> Vec<(&'static str, Preserves, Change<S>)> {
         }),
         ("other values", Preserves::Verdict, |s, rng, h| {
             let by = 1 + rng.below(1000) as i64;
-            match s.is_ordered() || rng.one_in(2) {
-                true => renamed(s, h, &|key| key, &|value| value * 3 + by),
+            if s.is_ordered() || rng.one_in(2) {
+                renamed(s, h, &|key| key, &|value| value * 3 + by)
+            } else {
                 // A bijection that does not preserve the order.
-                false => renamed(s, h, &|key| key, &|value| value ^ by),
+                renamed(s, h, &|key| key, &|value| value ^ by)
             }
         }),
         ("written down in another order", Preserves::Verdict, |_, rng, h| Some(shuffled(rng, h))),

@@ -229,9 +229,10 @@ fn by_parts(rng: &mut Rng, text: &[u8], other: &[u8]) -> Vec<u8> {
         .iter()
         .filter(|(from, _)| text[*from].is_ascii_digit() || text[*from] == b'-')
         .collect();
-    let place = match numbers.is_empty() || rng.below(2) == 0 {
-        true => *rng.choose(&all),
-        false => **rng.choose(&numbers),
+    let place = if numbers.is_empty() || rng.below(2) == 0 {
+        *rng.choose(&all)
+    } else {
+        **rng.choose(&numbers)
     };
     let other_place = *rng.choose(&all);
     let put = |(from, to): (usize, usize), part: &[u8]| [&text[..from], part, &text[to..]].concat();

@@ -35,8 +35,5 @@ pub fn replicas_agree(objects: usize, nodes: usize, others: &[&NodeId]) -> Strin
     let objects = describe::count(objects, "object");
     let same = format!("{objects} the same on {}", describe::count(nodes, "node"));
     let others: Vec<&str> = others.iter().map(|node| node.as_str()).collect();
-    match others.is_empty() {
-        true => same,
-        false => format!("{same}; not replicas: {}", others.join(", ")),
-    }
+    if others.is_empty() { same } else { format!("{same}; not replicas: {}", others.join(", ")) }
 }

@@ -19,9 +19,10 @@ pub fn finding(history: &Transactions, requirement: &IsolationRequirement) -> Fi
         IsolationRequirement::NoLongFork => return long_fork::finding(history),
     };
     let unread = report.verdict == Verdict::Valid && !is_observed(history);
-    let mut finding = match unread {
-        true => Finding::new(Code::NoReads, text::unread(history)),
-        false => Finding::new(report.code(), text::summary(history, requirement, &report)),
+    let mut finding = if unread {
+        Finding::new(Code::NoReads, text::unread(history))
+    } else {
+        Finding::new(report.code(), text::summary(history, requirement, &report))
     };
     if report.verdict == Verdict::Invalid {
         let explanations =

@@ -378,9 +378,8 @@ fn linearize_blocks(effects: Vec<Effect>, mut blocks: Vec<Block>) -> Result<Line
     }
     // Each block takes effect as early as possible. A backward zone that could start inside a forward one follows
     // it.
-    blocks.sort_by_key(|block| match block.is_forward() {
-        true => (block.earliest_return, true),
-        false => (block.latest_call, false),
+    blocks.sort_by_key(|block| {
+        if block.is_forward() { (block.earliest_return, true) } else { (block.latest_call, false) }
     });
     let mut now = 0;
     let mut values = Vec::<(u64, Value)>::with_capacity(effects.len());

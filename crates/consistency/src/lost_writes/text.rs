@@ -54,9 +54,10 @@ pub fn waited(record: &Record, are_missing: bool) -> String {
     let Some(seconds) = end.zip(healed).map(|(end, healed)| end.since(healed).as_secs_f64()) else {
         return String::new();
     };
-    match are_missing {
-        true => format!("; still missing {seconds:.0} s after the last heal"),
-        false => format!("; the last ones arrived within {seconds:.0} s of the last heal"),
+    if are_missing {
+        format!("; still missing {seconds:.0} s after the last heal")
+    } else {
+        format!("; the last ones arrived within {seconds:.0} s of the last heal")
     }
 }
 

@@ -15,9 +15,10 @@ impl Report {
             Verdict::Undecided(why) => undecided(history, why),
             Verdict::Valid => {
                 let sent = describe::count(self.acknowledged, "acknowledged message");
-                let also = match excused.is_empty() {
-                    true => String::new(),
-                    false => format!("; also found: {excused}"),
+                let also = if excused.is_empty() {
+                    String::new()
+                } else {
+                    format!("; also found: {excused}")
                 };
                 format!("{sent}, {} read: in order and complete{also}", self.read)
             }

@@ -232,9 +232,10 @@ pub(super) const NEVER: u32 = u32::MAX;
 pub(super) fn spans<C>(ops: &[Op<C>]) -> Vec<(u32, u32)> {
     let mut spans = vec![(NEVER, NEVER); ops.len()];
     for (place, (op, returns)) in (0..).zip(events(ops)) {
-        match returns {
-            false => spans[op].0 = place,
-            true => spans[op].1 = place,
+        if returns {
+            spans[op].1 = place;
+        } else {
+            spans[op].0 = place;
         }
     }
     spans

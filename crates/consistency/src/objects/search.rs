@@ -83,15 +83,19 @@ fn take_turns<O: Object>(space: &Space<O>, budget: &mut Budget) -> (Answer, Vec<
     let mut at = 0;
     loop {
         for depth_first in [true, false] {
-            let progress = budget.slice(slice, |steps| match depth_first {
-                true => depth.as_mut().map(|depth| depth.run(space, steps)),
-                false => breadth.as_mut().map(|breadth| breadth.run(space, steps)),
+            let progress = budget.slice(slice, |steps| {
+                if depth_first {
+                    depth.as_mut().map(|depth| depth.run(space, steps))
+                } else {
+                    breadth.as_mut().map(|breadth| breadth.run(space, steps))
+                }
             });
             match progress {
                 Some(Progress::Done(answer)) => {
-                    let choices = match depth_first {
-                        true => depth.filter(|_| records_path).map(|depth| depth.choices(space)),
-                        false => breadth.map(|breadth| breadth.choices()),
+                    let choices = if depth_first {
+                        depth.filter(|_| records_path).map(|depth| depth.choices(space))
+                    } else {
+                        breadth.map(|breadth| breadth.choices())
                     };
                     return (answer, choices.unwrap_or_default());
                 }

@@ -105,9 +105,10 @@ impl<'a, O: Object> Space<'a, O> {
         let flights = self.flights(node);
         let prepared = &self.prepared;
         let is_open = |f: &InFlight| f.needs == ANY && !node.done.has(f.slot);
-        let unknown = match !prepared.on_demand.is_empty() && flights.iter().any(is_open) {
-            true => prepared.always.len() + self.count_available(&prepared.on_demand, node.event),
-            false => self.count_available(&prepared.always, node.event),
+        let unknown = if !prepared.on_demand.is_empty() && flights.iter().any(is_open) {
+            prepared.always.len() + self.count_available(&prepared.on_demand, node.event)
+        } else {
+            self.count_available(&prepared.always, node.event)
         };
         flights.len() + self.needed(flights).len() + unknown
     }

@@ -55,11 +55,10 @@ pub(super) fn history<O: Sample>(object: &O, raw: &[Raw], unique: bool) -> Vec<O
     for i in order {
         let r = raw[i];
         let value_of = |i: i64| i / 7 * 7 + i * 5 % 7;
-        let (value, lie) = match unique {
-            true => {
-                (value_of(i as i64), r.lie.map(|lie| if lie < 0 { lie } else { value_of(lie) }))
-            }
-            false => (r.value, r.lie),
+        let (value, lie) = if unique {
+            (value_of(i as i64), r.lie.map(|lie| if lie < 0 { lie } else { value_of(lie) }))
+        } else {
+            (r.value, r.lie)
         };
         let call = object.sample(&state, r.pick, value, lie);
         if r.known || !r.never {

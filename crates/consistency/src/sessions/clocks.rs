@@ -110,9 +110,10 @@ impl Walk<'_> {
             }
             self.next[s] += 1;
         }
-        match self.next[s] < end {
-            true => self.current[s] = Some(clock),
-            false => self.live -= 1,
+        if self.next[s] < end {
+            self.current[s] = Some(clock);
+        } else {
+            self.live -= 1;
         }
         Ok(())
     }

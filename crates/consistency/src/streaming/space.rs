@@ -128,9 +128,10 @@ impl<'a> Space<'a> {
         let kinds = self.kinds;
         let spare = kinds.newest_old().filter(|_| kinds.spare(state) > effort.spare);
         let any = self.flights.must_change(state.required, state.value);
-        let candidates: Vec<u32> = match any {
-            true => kinds.all().collect(),
-            false => self.needed.iter().flat_map(|v| kinds.setting(*v)).copied().collect(),
+        let candidates: Vec<u32> = if any {
+            kinds.all().collect()
+        } else {
+            self.needed.iter().flat_map(|v| kinds.setting(*v)).copied().collect()
         };
         for kind in candidates {
             let Some(action) = kinds.action(kind) else { continue };

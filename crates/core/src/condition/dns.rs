@@ -110,9 +110,10 @@ impl FromStr for NamePattern {
     fn from_str(text: &str) -> Result<NamePattern, InvalidPattern> {
         let name = text.strip_prefix("*.").unwrap_or(text);
         let is_name = name.len() <= NAME_MAX && name.split('.').all(is_label);
-        match text == "*" || is_name {
-            true => Ok(NamePattern(text.into())),
-            false => Err(InvalidPattern(text.into())),
+        if text == "*" || is_name {
+            Ok(NamePattern(text.into()))
+        } else {
+            Err(InvalidPattern(text.into()))
         }
     }
 }

@@ -98,9 +98,10 @@ impl fmt::Display for Taint {
     /// Writes the taint in the format of `kubectl taint`.
     fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
         let Taint { key, value, effect } = self;
-        match value.is_empty() {
-            true => write!(f, "{key}:{effect:?}"),
-            false => write!(f, "{key}={value}:{effect:?}"),
+        if value.is_empty() {
+            write!(f, "{key}:{effect:?}")
+        } else {
+            write!(f, "{key}={value}:{effect:?}")
         }
     }
 }

@@ -133,10 +133,8 @@ fn update(change: impl FnOnce(&mut Registry)) {
 
 fn add_forms(registry: &mut Registry, values: &[String]) {
     let searched = values.iter().filter(|value| {
-        let min_length = match value.bytes().all(|b| b.is_ascii_digit()) {
-            true => NUMBER_LENGTH_MIN,
-            false => LENGTH_MIN,
-        };
+        let min_length =
+            if value.bytes().all(|b| b.is_ascii_digit()) { NUMBER_LENGTH_MIN } else { LENGTH_MIN };
         let is_word =
             registry.ordinary.contains(*value) || RESERVED_WORDS.contains(&value.as_str());
         value.len() >= min_length && !is_word && *value != REDACTED

@@ -132,9 +132,10 @@ pub(crate) fn is_local(engine: Option<&str>) -> bool {
 pub(crate) fn machine(engine: Option<&str>) -> (String, bool) {
     let address = find(engine).map(|found| found.host).unwrap_or_default();
     let is_local = !address.contains("://") || address.starts_with("unix:");
-    let host = match address.starts_with("ssh:") {
-        true => ssh::host(&address),
-        false => address.parse::<hyper::Uri>().ok().and_then(|uri| uri.host().map(String::from)),
+    let host = if address.starts_with("ssh:") {
+        ssh::host(&address)
+    } else {
+        address.parse::<hyper::Uri>().ok().and_then(|uri| uri.host().map(String::from))
     };
     let host = host.filter(|_| !is_local).unwrap_or_else(|| Ipv4Addr::LOCALHOST.to_string());
     (host, is_local)

@@ -38,16 +38,13 @@ impl Host {
             let gateway = config.gateway.as_deref().and_then(|gateway| gateway.parse().ok());
             gateway.or_else(|| first_address(config.subnet.as_deref()?))
         });
-        let (name, candidates) = match engine::is_local(engine) {
-            true => {
-                let name = rustix::system::uname().nodename().to_string_lossy().into_owned();
-                (name, network::addresses().unwrap_or_default().into_iter().collect())
-            }
-            false => {
-                let name = engine::machine(engine).0;
-                let addresses = resolve(&name);
-                (name, addresses)
-            }
+        let (name, candidates) = if engine::is_local(engine) {
+            let name = rustix::system::uname().nodename().to_string_lossy().into_owned();
+            (name, network::addresses().unwrap_or_default().into_iter().collect())
+        } else {
+            let name = engine::machine(engine).0;
+            let addresses = resolve(&name);
+            (name, addresses)
         };
         // In a container, the runner has an address in a network of the engine.
         let is_host_address = |ip: &IpAddr| {
@@ -74,10 +71,7 @@ impl Host {
             return true;
         }
         // In a container, a name without dots is that of a service.
-        let addresses = match loopback || name.contains(['.', ':']) {
-            true => resolve(name),
-            false => vec![],
-        };
+        let addresses = if loopback || name.contains(['.', ':']) { resolve(name) } else { vec![] };
         addresses.iter().any(|ip| self.addresses.contains(ip) || loopback && is_loopback(*ip))
     }
 }

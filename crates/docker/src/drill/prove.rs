@@ -129,9 +129,10 @@ impl RunningTarget {
             Life::Crashed => {
                 let old = state.crashed.unwrap_or_default();
                 let gone = !observed.running || observed.pid != old;
-                let successor = match observed.running {
-                    true => format!("process {old} is gone; process {} replaced it", observed.pid),
-                    false => format!("process {old} is gone (exit code {})", observed.exit_code),
+                let successor = if observed.running {
+                    format!("process {old} is gone; process {} replaced it", observed.pid)
+                } else {
+                    format!("process {old} is gone (exit code {})", observed.exit_code)
                 };
                 let mut findings =
                     vec![finding(gone, successor, format!("process {old} is still running"))];

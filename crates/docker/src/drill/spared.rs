@@ -118,9 +118,10 @@ pub(crate) fn find(all: &[Container], label: &str, loss: ZoneLoss) -> Vec<Spared
         |Container { component: Component { name, labels, .. }, addresses, .. }: &Container| {
             let is_in_project = nodes().all(|node| node.labels.get(PROJECT) == labels.get(PROJECT));
             let (kind, field) =
-                match addresses.is_empty() || labels.contains_key(PROJECT) && is_in_project {
-                    true => ("service", "services"),
-                    false => ("container", "containers"),
+                if addresses.is_empty() || labels.contains_key(PROJECT) && is_in_project {
+                    ("service", "services")
+                } else {
+                    ("container", "containers")
                 };
             Spared::new(
                 loss.zone,

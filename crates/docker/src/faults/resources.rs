@@ -181,9 +181,10 @@ impl Member {
         }
         let agent = self.resource_agent(context, state, Access::Memory).await?;
         let sent = &state.resource_agents.disk_and_clock.faults.sent.disk;
-        let checked = match *sent == disk_and_clock.disk {
-            true => Ok(()),
-            false => self.check_file_systems(&agent, &disk_and_clock.disk).await,
+        let checked = if *sent == disk_and_clock.disk {
+            Ok(())
+        } else {
+            self.check_file_systems(&agent, &disk_and_clock.disk).await
         };
         if checked.is_err() {
             disk_and_clock.disk = sent.clone(); // nothing was written

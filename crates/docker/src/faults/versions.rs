@@ -262,27 +262,26 @@ impl RunningTarget {
         };
         let [found, expected] =
             [&observed.image, &expected.unwrap_or_default()].map(|id| short_digest(id));
-        let mut findings = vec![match found == expected {
-            true => confirmed(format!(
-                "container {name} runs {}",
-                release.label(&format!("image {found}"))
-            )),
-            false => refuted(format!("container {name} runs image {found}, expected {expected}")),
+        let mut findings = vec![if found == expected {
+            confirmed(format!("container {name} runs {}", release.label(&format!("image {found}"))))
+        } else {
+            refuted(format!("container {name} runs image {found}, expected {expected}"))
         }];
         let list = |state: &discover::ContainerState| {
             Vec::from_iter(state.addresses.iter().map(ToString::to_string)).join(", ")
         };
         let recreated = replacement.recreated.as_ref();
-        findings.extend(recreated.map(
-            |old| match old.addresses.is_disjoint(&observed.addresses) {
-                true => confirmed(format!(
+        findings.extend(recreated.map(|old| {
+            if old.addresses.is_disjoint(&observed.addresses) {
+                confirmed(format!(
                     "its new container has moved from {} to {}",
                     list(old),
                     list(observed)
-                )),
-                false => refuted(format!("its new container has the old address {}", list(old))),
-            },
-        ));
+                ))
+            } else {
+                refuted(format!("its new container has the old address {}", list(old)))
+            }
+        }));
         findings
     }
 
@@ -330,9 +329,10 @@ impl RunningTarget {
             lines.map(|line| format!("\n  {}", line.trim_end())).collect(),
             variables,
         );
-        Some(match is_unhealthy {
-            true => NodeError::Unhealthy { log }.to_string(),
-            false => NodeError::Down { exit_code, log }.to_string(),
+        Some(if is_unhealthy {
+            NodeError::Unhealthy { log }.to_string()
+        } else {
+            NodeError::Down { exit_code, log }.to_string()
         })
     }
 }

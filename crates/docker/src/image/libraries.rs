@@ -68,11 +68,12 @@ fn list(loader: &str, binary: &Path) -> Result<String, ImageError> {
     let output = command.output().map_err(|e| failed(LoaderError::Spawn(e)))?;
     let listed = String::from_utf8_lossy(&output.stdout).into_owned();
     // If a library is missing, the list contains its name.
-    match output.status.success() || parse(&listed).is_err() {
-        true => Ok(listed),
-        false => Err(failed(LoaderError::Failed {
+    if output.status.success() || parse(&listed).is_err() {
+        Ok(listed)
+    } else {
+        Err(failed(LoaderError::Failed {
             stderr: String::from_utf8_lossy(&output.stderr).trim().into(),
-        })),
+        }))
     }
 }
 

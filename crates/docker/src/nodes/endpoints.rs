@@ -44,9 +44,10 @@ impl Member {
             Entry::Vacant(entry) if is_published => entry.insert(Relay::start()?),
             Entry::Vacant(_) => return Ok(()),
         };
-        relay.set(match state.is_silent {
-            true => Mode::Silent,
-            false => endpoint.map_or(Mode::Refusing, Mode::Open),
+        relay.set(if state.is_silent {
+            Mode::Silent
+        } else {
+            endpoint.map_or(Mode::Refusing, Mode::Open)
         })
     }
 }

@@ -127,9 +127,10 @@ pub(crate) fn report_exit(
     cause: String,
     exit: Option<Exit>,
 ) {
-    let kind = match member.expects_exit.load(Ordering::Acquire) {
-        true => NodeEventKind::Ended(cause),
-        false => NodeEventKind::Died(cause),
+    let kind = if member.expects_exit.load(Ordering::Acquire) {
+        NodeEventKind::Ended(cause)
+    } else {
+        NodeEventKind::Died(cause)
     };
     if !member.exit_reported.swap(true, Ordering::AcqRel) {
         member.notice_exit(&target.context, kind, exit);

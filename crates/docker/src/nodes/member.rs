@@ -373,11 +373,10 @@ impl Member {
         state: &mut NodeState,
     ) -> Result<(), TargetError> {
         self.refresh(context, state).await?;
-        match state.observed.auto_remove {
-            true => {
-                Err(self.error(NodeError::AutoRemove { container: state.observed.name.clone() }))
-            }
-            false => Ok(()),
+        if state.observed.auto_remove {
+            Err(self.error(NodeError::AutoRemove { container: state.observed.name.clone() }))
+        } else {
+            Ok(())
         }
     }
 
@@ -434,19 +433,16 @@ impl Member {
     ) -> Result<(), TargetError> {
         self.expects_exit.store(true, Ordering::Release);
         let container = &state.observed.container;
-        self.check_response(match kill {
-            true => {
-                let options = KillContainerOptionsBuilder::default().signal("SIGKILL").build();
-                context.api.kill_container(container, Some(options)).await
-            }
-            false => {
-                let grace = context.options.grace_period(&state.observed);
-                let seconds = i32::try_from(grace.as_secs()).unwrap_or(i32::MAX);
-                let options = StopContainerOptionsBuilder::default().t(seconds).build();
-                // The engine answers only after the container has ended.
-                let api = context.api.clone().with_timeout(context.api.timeout() + grace);
-                api.stop_container(container, Some(options)).await
-            }
+        self.check_response(if kill {
+            let options = KillContainerOptionsBuilder::default().signal("SIGKILL").build();
+            context.api.kill_container(container, Some(options)).await
+        } else {
+            let grace = context.options.grace_period(&state.observed);
+            let seconds = i32::try_from(grace.as_secs()).unwrap_or(i32::MAX);
+            let options = StopContainerOptionsBuilder::default().t(seconds).build();
+            // The engine answers only after the container has ended.
+            let api = context.api.clone().with_timeout(context.api.timeout() + grace);
+            api.stop_container(container, Some(options)).await
         })?;
         // The kernel of a killed node still answers, until the engine has removed its interfaces.
         let _silence = state.agents.network.silent_agent();

@@ -276,8 +276,9 @@ pub(crate) async fn accepted(
         return inside;
     };
     let attempt = timeout(CONNECT_TIMEOUT, TcpStream::connect(&outside)).await;
-    match mysql::is_accepted(attempt, port).await {
-        true => PortState::Open(outside),
-        false => PortState::Closed(outside),
+    if mysql::is_accepted(attempt, port).await {
+        PortState::Open(outside)
+    } else {
+        PortState::Closed(outside)
     }
 }

@@ -378,12 +378,10 @@ impl Storage for Volumes {
             let target = self.handle.up()?;
             let folder = self.options.staging(node);
             let member = target.member(node)?;
-            match folder.exists() {
-                true => member
-                    .load_data(&target.context, folder)
-                    .await
-                    .map_err(|error| member.error(error)),
-                false => Ok(()),
+            if folder.exists() {
+                member.load_data(&target.context, folder).await.map_err(|error| member.error(error))
+            } else {
+                Ok(())
             }
         })
     }

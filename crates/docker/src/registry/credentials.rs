@@ -77,9 +77,10 @@ fn find(
         return Ok(Credentials::Identity(token.to_string()));
     }
     if let Some(auth) = auth_field("auth") {
-        return match auth.bytes().all(|b| b.is_ascii_alphanumeric() || b"+/=".contains(&b)) {
-            true => Ok(Credentials::Basic(auth.to_string())),
-            false => Err(CredentialsError::InvalidAuth { registry: registry.into() }),
+        return if auth.bytes().all(|b| b.is_ascii_alphanumeric() || b"+/=".contains(&b)) {
+            Ok(Credentials::Basic(auth.to_string()))
+        } else {
+            Err(CredentialsError::InvalidAuth { registry: registry.into() })
         };
     }
     from_helper?;

@@ -43,12 +43,11 @@ pub fn push(image: &Image, to: &Reference) -> Result<Pushed, RegistryError> {
         let mut repository = Repository::new(to, credentials::load(&to.registry)?)?;
         let mut pushed = Pushed { sent: 0, existing: 0 };
         for blob in image.blobs() {
-            match has_blob(&mut repository, blob).await? {
-                true => pushed.existing += 1,
-                false => {
-                    send(&mut repository, blob).await?;
-                    pushed.sent += 1;
-                }
+            if has_blob(&mut repository, blob).await? {
+                pushed.existing += 1;
+            } else {
+                send(&mut repository, blob).await?;
+                pushed.sent += 1;
             }
         }
         let manifests: Vec<&Blob> = image.manifests().collect();

@@ -115,9 +115,10 @@ impl Repository {
 
     /// Resolves the location in an answer.
     pub fn resolve(&self, location: &str) -> Result<String, RegistryError> {
-        let url = match location.starts_with('/') {
-            true => format!("{}{location}", self.origin),
-            false => location.to_string(),
+        let url = if location.starts_with('/') {
+            format!("{}{location}", self.origin)
+        } else {
+            location.to_string()
         };
         self.check_scheme(&url).map(|_| url)
     }

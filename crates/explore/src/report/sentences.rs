@@ -25,9 +25,10 @@ impl Entry {
     pub fn of(trial: &Trial) -> Entry {
         let (status, word, detail) = match &trial.outcome {
             Outcome::Survived { recovery, after_outage, .. } => {
-                let time = recovery.map(|time| match time.at_least {
-                    true => format!("over {}", Metric::Recovery.format(time.value)),
-                    false => {
+                let time = recovery.map(|time| {
+                    if time.at_least {
+                        format!("over {}", Metric::Recovery.format(time.value))
+                    } else {
                         [(time.value - time.resolution).max(0.0), time.value + time.resolution]
                             .map(|ms| Metric::Recovery.format(ms))
                             .join(" to ")

@@ -129,9 +129,10 @@ fn drop_of(record: &Record, final_read: &Operation) -> Option<Period> {
         while let Some((_, delta)) = additions.next_if(|(at, _)| *at < read.invoked) {
             sum += delta;
         }
-        match i128::from(total.unwrap_or(0)) >= sum {
-            true => (good_at, period) = (read.invoked, None),
-            false => period = period.or(Some([good_at, latest_effect(read)])),
+        if i128::from(total.unwrap_or(0)) >= sum {
+            (good_at, period) = (read.invoked, None);
+        } else {
+            period = period.or(Some([good_at, latest_effect(read)]));
         }
     }
     period

@@ -12,9 +12,10 @@ fn drill(model: &str, all: Vec<(u32, Call, Outcome)>) -> Run {
     let count = all.len();
     for (index, (at, call, outcome)) in all.into_iter().enumerate() {
         let [from, to] = [at, at + 5].map(|time| ms(time.into()));
-        match index + 1 == count {
-            true => put(&mut record, 0, Stage::Final, call, from, Some(to), outcome),
-            false => add(&mut record, 0, call, from, to, outcome),
+        if index + 1 == count {
+            put(&mut record, 0, Stage::Final, call, from, Some(to), outcome)
+        } else {
+            add(&mut record, 0, call, from, to, outcome)
         }
     }
     fixtures::whole(&mut record, 9e3);

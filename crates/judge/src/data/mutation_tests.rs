@@ -35,10 +35,8 @@ fn run(model: &str, steps: &[Step]) -> Record {
         } else if !writes && model == "queue" && taken.is_some() {
             state.remove(0);
         }
-        let (call, outcome) = match writes {
-            true => write(model, i, offset),
-            false => read(model, &state, taken),
-        };
+        let (call, outcome) =
+            if writes { write(model, i, offset) } else { read(model, &state, taken) };
         let outcome = if known { outcome } else { unknown() };
         add(&mut record, i as u32, call, from, to, outcome);
     }

@@ -180,9 +180,10 @@ impl Inspection<'_> {
         let faults =
             Window::all(self.facts.record).take_while(|_| self.spec.from == Some(Since::Heal));
         faults.map(|fault| fault.time()).fold(acknowledged, |from, fault| {
-            match fault.start <= from + self.spec.within.0 {
-                true => from.max(fault.end.min(at)),
-                false => from,
+            if fault.start <= from + self.spec.within.0 {
+                from.max(fault.end.min(at))
+            } else {
+                from
             }
         })
     }
@@ -296,9 +297,10 @@ impl Inspection<'_> {
                 end if (is_newcomer || is_unknown) && !end.is_some_and(is_over) => continue,
                 _ if is_in_gap && is_unknown => continue,
                 end if is_in_gap && has_history && !is_cut && filled_at.is_none() => {
-                    match has_filled || end.is_some_and(is_over) {
-                        true => Kind::Unfilled,
-                        false => Kind::Pending,
+                    if has_filled || end.is_some_and(is_over) {
+                        Kind::Unfilled
+                    } else {
+                        Kind::Pending
                     }
                 }
                 _ if is_in_gap && !self.counts_gaps() => continue,

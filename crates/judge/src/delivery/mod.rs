@@ -308,9 +308,10 @@ impl<'a> Facts<'a> {
         let is_for_one = self.subscriptions.is_direct
             && (!devices::reach_all_devices(self.subscriptions, before)
                 || devices::serves_only_newest(self.subscriptions));
-        let (first, all) = match is_for_one {
-            true => (self.first_user(), &self.users),
-            false => (0, &self.subscriptions.subscribers),
+        let (first, all) = if is_for_one {
+            (self.first_user(), &self.users)
+        } else {
+            (0, &self.subscriptions.subscribers)
         };
         (first..).zip(all).filter(|(_, one)| one.role == Role::Regular).collect()
     }

@@ -98,9 +98,10 @@ pub fn fail_if_silent(facts: &Facts, spec: &ReconnectCheck, measured: Measuremen
         return measured;
     };
     let summary = text::problem(facts, spec, &silent);
-    let mut failed = match silent.is_local || facts.is_overloaded() {
-        true => Measurement::new(Code::RunnerBusy, summary + text::MAY_BE_LOCAL),
-        false => Measurement::new(Code::NotReconnected, summary),
+    let mut failed = if silent.is_local || facts.is_overloaded() {
+        Measurement::new(Code::RunnerBusy, summary + text::MAY_BE_LOCAL)
+    } else {
+        Measurement::new(Code::NotReconnected, summary)
     };
     failed.figures = measured.figures;
     failed.evidence = measured.evidence;

@@ -218,9 +218,10 @@ proptest! {
         };
         let expected = naive(&run, &spec);
         let found = MessageCheck::Delivery(spec).check(&run);
-        match expected.is_empty() {
-            true => prop_assert_eq!(found.verdict, Verdict::Pass, "{:?}", found),
-            false => prop_assert!(expected.contains(&found.code), "{:?}: {:?}", expected, found),
+        if expected.is_empty() {
+            prop_assert_eq!(found.verdict, Verdict::Pass, "{:?}", found)
+        } else {
+            prop_assert!(expected.contains(&found.code), "{:?}: {:?}", expected, found)
         }
         prop_assert!(fault < 8 || expected.is_empty());
     }

@@ -334,12 +334,11 @@ pub fn summary(facts: &Facts, spec: &DeliveryCheck, totals: &Totals) -> String {
         (users, true) => (count(users, "user"), ", on some device"),
         (users, false) => (count(users, "user"), ", on every device"),
     };
-    let mut summary = match violations.is_empty() {
-        true => {
-            let separator = if devices.is_empty() { "" } else { "," };
-            format!("{messages} delivered to {subscribers}{devices}{separator} {}", promise(spec))
-        }
-        false => format!("{}; in all {messages} for {subscribers}", violations.join("; ")),
+    let mut summary = if violations.is_empty() {
+        let separator = if devices.is_empty() { "" } else { "," };
+        format!("{messages} delivered to {subscribers}{devices}{separator} {}", promise(spec))
+    } else {
+        format!("{}; in all {messages} for {subscribers}", violations.join("; "))
     };
     if !allowed.is_empty() {
         let start = if violations.is_empty() { ", except as allowed" } else { "; allowed" };
@@ -390,9 +389,10 @@ pub fn highest_lags(totals: &Totals) -> String {
 
 /// Says if the faults have not disconnected the regular subscribers.
 pub fn undisturbed(facts: &Facts) -> &'static str {
-    match facts.record.faults.is_empty() || resuming::has_reconnection(facts) {
-        true => "",
-        false => "; no subscriber was disconnected",
+    if facts.record.faults.is_empty() || resuming::has_reconnection(facts) {
+        ""
+    } else {
+        "; no subscriber was disconnected"
     }
 }
 
@@ -475,9 +475,10 @@ pub fn own_delay(facts: &Facts, longest: &Interruption) -> &'static str {
     let (from, to) = (longest.from, longest.from + longest.length);
     let connections = Connections::of(facts.subscriber(longest.subscriber));
     let has_failed = connections.local_failure.is_some_and(|(at, _)| at <= to);
-    match has_failed || facts.stalled(from, to) * 2 > longest.length {
-        true => "; this includes a delay of the runner or the client program",
-        false => "",
+    if has_failed || facts.stalled(from, to) * 2 > longest.length {
+        "; this includes a delay of the runner or the client program"
+    } else {
+        ""
     }
 }
 

@@ -124,11 +124,10 @@ pub fn count(facts: &Facts, timeline: &Timeline, spec: &DeliveryCheck) -> Totals
                 graph.add(number, &arrivals.order);
             }
             let gaps = inspection.connections.gaps.iter();
-            match inspection.counts_gaps() {
-                true => {
-                    totals.gaps.extend(gaps.map(|(at, signal)| (number, *at, signal.to_string())))
-                }
-                false => totals.expected_gaps += gaps.len(),
+            if inspection.counts_gaps() {
+                totals.gaps.extend(gaps.map(|(at, signal)| (number, *at, signal.to_string())))
+            } else {
+                totals.expected_gaps += gaps.len();
             }
             // The figures stay comparable between drills whose faults restore different nodes.
             if subscriber.role != Role::Regular {

@@ -150,11 +150,10 @@ fn with_figures(
             .len()
     };
     // Where losses are allowed, those of the history and of offline subscribers would hide the others.
-    let (lost, missed): (&[_], &[_]) = match may_lose {
-        true => (&[Kind::Lost], &[Kind::Missed]),
-        false => {
-            (&[Kind::Lost, Kind::Unstored, Kind::Unfilled], &[Kind::Missed, Kind::MissedOffline])
-        }
+    let (lost, missed): (&[_], &[_]) = if may_lose {
+        (&[Kind::Lost], &[Kind::Missed])
+    } else {
+        (&[Kind::Lost, Kind::Unstored, Kind::Unfilled], &[Kind::Missed, Kind::MissedOffline])
     };
     let missing = [lost, missed].concat();
     for (name, value) in [

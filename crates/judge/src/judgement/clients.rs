@@ -11,9 +11,10 @@ impl Spec {
 
     /// Whether the check can judge a drill with this workload. The error says why not.
     pub fn judges(&self, workload: &WorkloadFacts) -> Result<(), String> {
-        match self.needs_clients() && !workload.has_clients() {
-            true => Err(self.without_clients()),
-            false => self.fits(&workload.model),
+        if self.needs_clients() && !workload.has_clients() {
+            Err(self.without_clients())
+        } else {
+            self.fits(&workload.model)
         }
     }
 

@@ -123,9 +123,12 @@ impl KeyFigures {
         };
         // A stall, a late start and a slow client are the runner's delays, so they add to the resolution.
         let clients = crate::times::client_delay::ClientDelays::from_record(record);
-        let mut delays = since_due(&|point| match load.has_met_stall(point) {
-            true => point.returned(),
-            false => point.at() + clients.during(*point).unwrap_or_default(),
+        let mut delays = since_due(&|point| {
+            if load.has_met_stall(point) {
+                point.returned()
+            } else {
+                point.at() + clients.during(*point).unwrap_or_default()
+            }
         });
         let mut latencies = since_due(&|point| point.returned());
         for (metric, share) in [(Metric::LatencyP50, 0.5), (Metric::LatencyP99, 0.99)] {

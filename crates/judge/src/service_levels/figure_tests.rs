@@ -156,9 +156,10 @@ fn check_within_resolution(
     let get = |name: &str| finding.figures.get(name).copied().ok_or(format!("no {name}"));
     let figure_ms = get(figure)?;
     let margin = get(resolution)?;
-    match (figure_ms - expected).abs() <= margin + 1e-6 {
-        true => Ok(()),
-        false => Err(format!("{figure} {figure_ms} \u{b1} {margin} does not hold {expected}")),
+    if (figure_ms - expected).abs() <= margin + 1e-6 {
+        Ok(())
+    } else {
+        Err(format!("{figure} {figure_ms} \u{b1} {margin} does not hold {expected}"))
     }
 }
 

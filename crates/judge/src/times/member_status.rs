@@ -99,13 +99,14 @@ impl<'a> MemberStatuses<'a> {
         if !full(last) {
             return MemberOutcome::NotFull { since: changed.at, last_status: last.status };
         }
-        match changed.at <= from {
-            true => MemberOutcome::Full { at: from, resolution: self.poll_interval, before: None },
-            false => MemberOutcome::Full {
+        if changed.at <= from {
+            MemberOutcome::Full { at: from, resolution: self.poll_interval, before: None }
+        } else {
+            MemberOutcome::Full {
                 at: changed.at,
                 resolution: changed.at.since(changed.after),
                 before: streak.checked_sub(1).map(|i| known[i]),
-            },
+            }
         }
     }
 }

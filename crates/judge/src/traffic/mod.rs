@@ -260,9 +260,10 @@ pub(crate) fn judge(run: &Run, analysis: &Analysis, has_checks: bool) -> Option<
     for fault in faults.filter(|fault| fault.unmeasured().is_empty()) {
         let number = fault.span().number();
         let matched = fault.matched();
-        let figures = match fault.scope.links.is_empty() {
-            true => vec![("queries", fault.failed_queries())],
-            false => vec![("bytes", matched.bytes()), ("connections", matched.connections)],
+        let figures = if fault.scope.links.is_empty() {
+            vec![("queries", fault.failed_queries())]
+        } else {
+            vec![("bytes", matched.bytes()), ("connections", matched.connections)]
         };
         let name = |what| format!("fault{number}_matched_{what}");
         finding.figures.extend(figures.into_iter().map(|(what, count)| (name(what), count as f64)));

@@ -116,20 +116,20 @@ impl Mark {
             return Ok(none);
         };
         let mark = Mark::read(text)?;
-        match mark.run == run || mark.is_empty() {
-            true => Ok(Mark { run: run.to_string(), ..mark }),
-            false => Err(MarkError::OtherRun { run: mark.run }),
+        if mark.run == run || mark.is_empty() {
+            Ok(Mark { run: run.to_string(), ..mark })
+        } else {
+            Err(MarkError::OtherRun { run: mark.run })
         }
     }
 
     /// A patch of the object's metadata that sets the label and the annotation.
     pub fn metadata(&self, resource_version: Option<&str>) -> Value {
-        let (label, recorded) = match self.is_empty() {
-            true => (Value::Null, Value::Null),
-            false => {
-                let recorded = serde_json::to_string(self).unwrap_or_default();
-                (Value::from(label_value(&self.run)), Value::from(recorded))
-            }
+        let (label, recorded) = if self.is_empty() {
+            (Value::Null, Value::Null)
+        } else {
+            let recorded = serde_json::to_string(self).unwrap_or_default();
+            (Value::from(label_value(&self.run)), Value::from(recorded))
         };
         json!({
             // The patch fails if the object was changed in the meantime. The caller then retries with the new object.

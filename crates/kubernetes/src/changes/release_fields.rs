@@ -54,9 +54,12 @@ pub(crate) fn without_release(mut containers: Value, [before, deployed]: &[Value
             }
         }
         if let Some(env) = current.get_mut("env").and_then(Value::as_array_mut) {
-            let earlier = |entry: Value| match variable(&deployed, &entry["name"]) == Some(&entry) {
-                true => variable(&before, &entry["name"]).cloned(),
-                false => Some(entry),
+            let earlier = |entry: Value| {
+                if variable(&deployed, &entry["name"]) == Some(&entry) {
+                    variable(&before, &entry["name"]).cloned()
+                } else {
+                    Some(entry)
+                }
             };
             *env = env.drain(..).filter_map(earlier).collect();
         }

@@ -97,9 +97,10 @@ impl<Request: Clone + Default + PartialEq, Changes> SharedChange<Request, Change
             // An earlier change has decided on all older requests. If it failed, the node's previous request applies.
             let request = |(node, request): (&NodeId, &Request)| {
                 let is_new = pending.numbers.get(node).is_some_and(|number| *number > last.change);
-                let request = match is_new || *request == Request::default() {
-                    true => request,
-                    false => last.applied.get(node)?,
+                let request = if is_new || *request == Request::default() {
+                    request
+                } else {
+                    last.applied.get(node)?
                 };
                 Some((node.clone(), request.clone()))
             };

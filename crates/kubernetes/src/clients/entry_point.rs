@@ -57,9 +57,10 @@ pub(crate) struct EntryRequest {
 impl EntryRequest {
     /// The permissions to find and follow it.
     pub fn permissions(&self) -> Vec<Permission> {
-        let (group, resource, purpose) = match self.is_ingress {
-            true => ("networking.k8s.io", "ingresses", "to find the address for clients"),
-            false => ("", "services", "to send clients to the Service's endpoints"),
+        let (group, resource, purpose) = if self.is_ingress {
+            ("networking.k8s.io", "ingresses", "to find the address for clients")
+        } else {
+            ("", "services", "to send clients to the Service's endpoints")
         };
         let get = Permission::new("get", group, resource, purpose);
         let slices = ["list", "watch"].into_iter().filter(|_| !self.is_ingress);
@@ -96,9 +97,10 @@ impl EntryRequest {
         let number = service.spec.ports.iter().find(|p| p.name == port).map(|p| p.port);
         let address = service.spec.cluster_ip.parse().ok().zip(number);
         let address = address.map(|(ip, number)| SocketAddr::new(ip, number));
-        match addresses.is_empty() {
-            true => Err(unusable(EntryPointError::NoEndpoints)),
-            false => Ok((EntryPoint::Service { namespace, name, port, address }, addresses)),
+        if addresses.is_empty() {
+            Err(unusable(EntryPointError::NoEndpoints))
+        } else {
+            Ok((EntryPoint::Service { namespace, name, port, address }, addresses))
         }
     }
 

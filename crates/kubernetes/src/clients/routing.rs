@@ -182,9 +182,10 @@ impl Routing {
     /// Whether new connections go to a pod. `node` is the node that it is, if any.
     pub fn routes_to(&self, pod: &PodState, node: Option<&NodeId>) -> bool {
         let routes = self.routes();
-        match routes.has_service {
-            true => routes.serving.get(&pod.uid) == Some(&true),
-            false => routes.routes_to(pod, node),
+        if routes.has_service {
+            routes.serving.get(&pod.uid) == Some(&true)
+        } else {
+            routes.routes_to(pod, node)
         }
     }
 

@@ -75,10 +75,8 @@ pub(crate) fn endpoints<'a>(
     found.sort_by_key(|(endpoint, _)| (endpoint.uid.clone(), endpoint.address));
     found.dedup_by_key(|(endpoint, _)| endpoint.uid.clone());
     let has_ready = found.iter().any(|(_, status)| *status == EndpointStatus::Ready);
-    let used = match has_ready || is_headless {
-        true => EndpointStatus::Ready,
-        false => EndpointStatus::Terminating,
-    };
+    let used =
+        if has_ready || is_headless { EndpointStatus::Ready } else { EndpointStatus::Terminating };
     let route = |(endpoint, status)| ServiceEndpoint { is_routed: status == used, ..endpoint };
     found.into_iter().map(route).collect()
 }

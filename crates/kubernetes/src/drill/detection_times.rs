@@ -141,9 +141,10 @@ pub(crate) async fn watch_machines(target: Arc<RunningTarget>, machines: Api<Nod
             record(
                 &target,
                 member,
-                match is_ready {
-                    true => Noticed::MachineBack(name.clone()),
-                    false => Noticed::MachineLost(name.clone()),
+                if is_ready {
+                    Noticed::MachineBack(name.clone())
+                } else {
+                    Noticed::MachineLost(name.clone())
                 },
             );
         }

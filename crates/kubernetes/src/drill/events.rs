@@ -99,13 +99,12 @@ impl EventQueue {
         let FaultSpan { id: fault, what, .. } = span;
         let healed = span.healed.is_some();
         let mut all = self.objects_by_fault.lock();
-        let others = match healed {
-            true => all.remove(fault).unwrap_or_default(),
-            false => {
-                let others = others();
-                all.insert(*fault, others.clone());
-                others
-            }
+        let others = if healed {
+            all.remove(fault).unwrap_or_default()
+        } else {
+            let others = others();
+            all.insert(*fault, others.clone());
+            others
         };
         let suffix = if healed { " is healed" } else { "" };
         let message = format!("firedrill, drill {}, fault {}{suffix}: {what}", self.run, fault + 1);
@@ -153,10 +152,8 @@ async fn write(cluster: &Cluster, queued: &QueuedEvent, run: &str) -> Result<(),
 }
 
 fn event(reference: &Value, queued: &QueuedEvent, run: &str, now: SystemTime) -> Option<Event> {
-    let (reason, kind) = match queued.healed {
-        false => ("FaultInjected", "Warning"),
-        true => ("FaultHealed", "Normal"),
-    };
+    let (reason, kind) =
+        if queued.healed { ("FaultHealed", "Normal") } else { ("FaultInjected", "Warning") };
     let message = &queued.message[..queued.message.floor_char_boundary(MESSAGE_MAX)];
     let timestamp = humantime::format_rfc3339_seconds(now).to_string();
     let name = reference["name"].as_str().unwrap_or_default();

@@ -123,9 +123,10 @@ async fn prove_life(context: &Context, member: &Member, state: &NodeState) -> Ve
             let pod = &state.affected_pod.pod;
             // Not `known.now`, which does not wait for the cluster's report.
             let gone = state.affected_pod.has_ended(&member.current.borrow());
-            let afterwards = match container.running {
-                true => format!("another runs, after {} restarts", container.restarts),
-                false => container.reason.to_string(),
+            let afterwards = if container.running {
+                format!("another runs, after {} restarts", container.restarts)
+            } else {
+                container.reason.to_string()
             };
             let text = format!("container {} of pod {pod} is gone; {afterwards}", before.name);
             let remaining = format!("container {} of pod {pod} is still there", before.name);
@@ -265,11 +266,10 @@ async fn prove_gone(context: &Context, member: &Member, state: &NodeState) -> Ve
     if state.current.uid == *uid {
         return vec![refuted(format!("pod {pod} ({}) is still there", short_uid(uid)))];
     }
-    let afterwards = match state.current.uid.is_empty() {
-        true => "nothing has taken its place yet".to_string(),
-        false => {
-            format!("{} ({}) takes its place", state.current.pod, short_uid(&state.current.uid))
-        }
+    let afterwards = if state.current.uid.is_empty() {
+        "nothing has taken its place yet".to_string()
+    } else {
+        format!("{} ({}) takes its place", state.current.pod, short_uid(&state.current.uid))
     };
     let mut findings =
         vec![confirmed(format!("pod {pod} ({}) is gone; {afterwards}", short_uid(uid)))];

@@ -111,10 +111,7 @@ impl RunningTarget {
                 (member, member.accepts(&self.context, &current).await)
             });
             for (member, accepts) in join_all(attempts.collect::<Vec<_>>()).await {
-                match accepts {
-                    true => drop(serving.insert(container(member))),
-                    false => closed.push(member),
-                }
+                if accepts { drop(serving.insert(container(member))) } else { closed.push(member) }
             }
             let is_awaited = |m: &&Member| {
                 let is_in_group = !ports.groups_of(&m.id).is_empty();

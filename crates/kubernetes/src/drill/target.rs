@@ -84,9 +84,10 @@ impl Kubernetes {
         for found in &found {
             agents.addresses.record(&found.node, &found.state.addresses);
         }
-        match options.forwarded {
-            true => tracing::warn!("{}", forward::FORWARDED_NOTE),
-            false => tracing::info!("{}", forward::DIRECT_NOTE),
+        if options.forwarded {
+            tracing::warn!("{}", forward::FORWARDED_NOTE)
+        } else {
+            tracing::info!("{}", forward::DIRECT_NOTE)
         }
         let member = |found: discover::FoundNode| {
             let mut member = Member::new(found.node, found.zone, found.state).with_clients(options);

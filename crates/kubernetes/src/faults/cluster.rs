@@ -455,8 +455,9 @@ async fn prove_taint_eviction(member: &Member, state: &NodeState) -> Measurement
     let evicted = current.wait_for(|current| current.uid != *uid || current.terminating);
     let is_evicted =
         uid.is_empty() || tokio::time::timeout(TAINT_EVICTION_TIMEOUT, evicted).await.is_ok();
-    confirmed(match is_evicted {
-        true => "its pod is driven out".into(),
-        false => format!("pod {pod} stays, as if it tolerated the taint"),
+    confirmed(if is_evicted {
+        "its pod is driven out".into()
+    } else {
+        format!("pod {pod} stays, as if it tolerated the taint")
     })
 }

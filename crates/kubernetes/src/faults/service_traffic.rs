@@ -232,13 +232,10 @@ impl Services<'_> {
         };
         let label = format!("{from} -> {id}:{port}");
         let took = Duration::from_nanos(took);
-        Some(match how == Connect::Silent || took >= wait {
-            true => confirmed(format!("{label}: no answer within {}", ms(wait))),
-            false => refuted(format!(
-                "{label}: answered after {}, expected at least {}",
-                ms(took),
-                ms(wait)
-            )),
+        Some(if how == Connect::Silent || took >= wait {
+            confirmed(format!("{label}: no answer within {}", ms(wait)))
+        } else {
+            refuted(format!("{label}: answered after {}, expected at least {}", ms(took), ms(wait)))
         })
     }
 }

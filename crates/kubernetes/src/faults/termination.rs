@@ -100,9 +100,10 @@ impl Member {
         let capabilities = state.capabilities;
         state.capabilities =
             if capabilities.is_empty() { PROCESS_CAPABILITIES } else { capabilities };
-        let kill_readiness = match context.options.agent_image.is_empty() {
-            true => Err(NodeError::NoAgentImage),
-            false => self.process_agent(context, state).await.map(drop),
+        let kill_readiness = if context.options.agent_image.is_empty() {
+            Err(NodeError::NoAgentImage)
+        } else {
+            self.process_agent(context, state).await.map(drop)
         };
         if let Err(error) = &kill_readiness {
             tracing::warn!("{}: kill: its process will be {SIGTERM_FIRST}: {error}", self.id);

@@ -400,9 +400,10 @@ impl Rollouts<'_> {
             pod.pod,
             version.combined().label(&format!("{image} ({digest})"))
         );
-        match self.is_deployed(member, &pod) == version.is_original() {
-            true => Some(refuted(format!("pod {} does not have the requested version", pod.pod))),
-            false => Some(confirmed(text)),
+        if self.is_deployed(member, &pod) == version.is_original() {
+            Some(refuted(format!("pod {} does not have the requested version", pod.pod)))
+        } else {
+            Some(confirmed(text))
         }
     }
 }

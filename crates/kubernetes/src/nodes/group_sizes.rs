@@ -54,9 +54,10 @@ pub(crate) async fn group_sizes(
                 .map_err(|e| TargetError::platform(ApiError::from(e)))?,
         );
     }
-    match *context.watch_interrupted.borrow() {
-        true => Err(TargetError::platform(crate::error::PodsNotWatched)),
-        false => Ok(sizes),
+    if *context.watch_interrupted.borrow() {
+        Err(TargetError::platform(crate::error::PodsNotWatched))
+    } else {
+        Ok(sizes)
     }
 }
 
@@ -67,9 +68,10 @@ async fn group_size(
 ) -> Result<GroupSize, kube::Error> {
     let options = &context.options;
     let is_group = options.pods.sources.iter().any(|source| source.group.as_ref() == Some(name));
-    let is_selected = |pod: &&CountedPod| match is_group {
-        true => pod.groups.contains(name),
-        false => {
+    let is_selected = |pod: &&CountedPod| {
+        if is_group {
+            pod.groups.contains(name)
+        } else {
             name == ALL_NODES || pod.workload.as_ref().is_some_and(|workload| workload.1 == *name)
         }
     };

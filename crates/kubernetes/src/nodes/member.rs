@@ -331,12 +331,11 @@ impl Member {
             .await
             .is_ok_and(|is_gone| is_gone.is_ok());
         self.refresh(state);
-        match is_gone {
-            true => Ok(()),
-            false => {
-                let pod = state.current.pod.clone();
-                Err(self.failed(NodeError::TerminationTimeout { pod, timeout: time_limit }))
-            }
+        if is_gone {
+            Ok(())
+        } else {
+            let pod = state.current.pod.clone();
+            Err(self.failed(NodeError::TerminationTimeout { pod, timeout: time_limit }))
         }
     }
 

@@ -46,9 +46,10 @@ impl ExitCauses {
     /// The event for the end of the process in `before`. `current` is the state of the same or of the new pod.
     pub fn classify(&self, before: &PodState, current: &PodState, at: Instant) -> NodeEventKind {
         let same_pod = before.uid == current.uid;
-        let cause = match same_pod {
-            true => current.container.reason.exit_cause(),
-            false => format!("pod {} is gone", before.pod),
+        let cause = if same_pod {
+            current.container.reason.exit_cause()
+        } else {
+            format!("pod {} is gone", before.pod)
         };
         let is_affected =
             |id: &String| !id.is_empty() && [&before.uid, &before.container.id].contains(&id);

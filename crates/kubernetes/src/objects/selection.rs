@@ -174,9 +174,8 @@ impl PodSelection {
 
     /// The selections that contain a listed or watched pod.
     fn sources_of<'a>(&'a self, pod: &'a Pod) -> impl Iterator<Item = &'a PodSource> {
-        self.sources.iter().filter(|source| match self.is_union() {
-            true => source.selects(pod),
-            false => source.selector.selects_listed(pod),
+        self.sources.iter().filter(|source| {
+            if self.is_union() { source.selects(pod) } else { source.selector.selects_listed(pod) }
         })
     }
 

@@ -93,9 +93,10 @@ impl Permission {
             [name] => format!(" {name}"),
             [first, .., last] => format!(" {first} to {last}"),
         };
-        let scope = match self.cluster_wide {
-            true => "in the cluster".to_string(),
-            false => format!("in namespace {namespace}"),
+        let scope = if self.cluster_wide {
+            "in the cluster".to_string()
+        } else {
+            format!("in namespace {namespace}")
         };
         format!("{}{names_text} {scope}: {}", self.action(), self.purpose)
     }
@@ -418,10 +419,7 @@ pub(super) fn scalar(text: &str) -> String {
         |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || matches!(c, '-' | '.');
     let plain =
         text.starts_with(|c: char| c.is_ascii_lowercase()) && text.chars().all(is_plain_char);
-    match plain && !is_keyword {
-        true => text.to_string(),
-        false => serde_json::Value::from(text).to_string(),
-    }
+    if plain && !is_keyword { text.to_string() } else { serde_json::Value::from(text).to_string() }
 }
 
 fn rules<'a>(permissions: impl Iterator<Item = &'a Permission>) -> String {
@@ -453,12 +451,11 @@ fn rule(permissions: &[&Permission]) -> String {
     let mut reasons: Vec<&str> =
         permissions.iter().map(|permission| permission.purpose.as_str()).collect();
     reasons.dedup();
-    let names = match first.names.is_empty() {
-        true => String::new(),
-        false => {
-            let names: Vec<String> = first.names.iter().map(|name| scalar(name)).collect();
-            format!(", resourceNames: [{}]", names.join(", "))
-        }
+    let names = if first.names.is_empty() {
+        String::new()
+    } else {
+        let names: Vec<String> = first.names.iter().map(|name| scalar(name)).collect();
+        format!(", resourceNames: [{}]", names.join(", "))
     };
     let prefix = if first.optional { "optional, " } else { "" };
     let optional = if first.optional && !first.advised { "# " } else { "" };

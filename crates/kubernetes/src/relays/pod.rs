@@ -95,9 +95,10 @@ pub(crate) async fn start_relay(
         && !reach.endpoints.is_empty()
         && !reach.endpoints.contains(&Connect::Accepted)
         && (!reach.endpoints.contains(&Connect::Refused) || any_accepts(&endpoints).await);
-    match is_blocked {
-        true => Err(RelayError::Blocked),
-        false => Ok(RelayPod { job, pod, address, control, _forwards: forwards }),
+    if is_blocked {
+        Err(RelayError::Blocked)
+    } else {
+        Ok(RelayPod { job, pod, address, control, _forwards: forwards })
     }
 }
 

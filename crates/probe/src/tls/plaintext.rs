@@ -129,9 +129,10 @@ impl NodeTest<'_> {
     /// Tries all protocols, and returns those that the node answers, with their answers.
     async fn identify(&self, uses_tls: bool) -> Result<Vec<(Application, Vec<u8>)>, TlsFlaw> {
         let ask = async |application: Application, limit| {
-            let answer = match uses_tls {
-                true => timeout(limit, self.ask_with_tls(application)).await,
-                false => timeout(limit, self.ask_without_tls(application)).await,
+            let answer = if uses_tls {
+                timeout(limit, self.ask_with_tls(application)).await
+            } else {
+                timeout(limit, self.ask_without_tls(application)).await
             };
             (application, answer.unwrap_or(Ok(vec![])))
         };
@@ -166,9 +167,12 @@ impl NodeTest<'_> {
         let test = async |application: &Application| {
             let (plain, secure) =
                 join(self.ask_without_tls(*application), self.ask_with_tls(*application)).await;
-            let secure = secure.and_then(|answer| match application.is_answer(&answer) {
-                true => Ok(answer),
-                false => Err(TlsFlaw::UnexpectedAnswer),
+            let secure = secure.and_then(|answer| {
+                if application.is_answer(&answer) {
+                    Ok(answer)
+                } else {
+                    Err(TlsFlaw::UnexpectedAnswer)
+                }
             });
             match application.judge(&plain?, secure.as_deref().ok()) {
                 PlainAnswer::Served => Err(TlsFlaw::Plaintext),
@@ -218,9 +222,10 @@ impl NodeTest<'_> {
         let all = Vec::from_iter(answers.iter().map(|(one, answer)| one.judge(answer, None)));
         let is_other_protocol = matches!(flaw, TlsFlaw::NotTls);
         if all.contains(&PlainAnswer::Redirected) {
-            match self.options.refuses_plaintext && !self.options.needs_certificate {
-                true => self.in_time(self.test_paths()).await,
-                false => Err(TlsFlaw::OnlyRedirects),
+            if self.options.refuses_plaintext && !self.options.needs_certificate {
+                self.in_time(self.test_paths()).await
+            } else {
+                Err(TlsFlaw::OnlyRedirects)
             }
         } else if is_other_protocol && !all.is_empty() {
             let is_moved = |(_, answer): &(_, Vec<u8>)| protocols::redirects_to_https(answer);

@@ -276,9 +276,10 @@ impl Malformed {
 /// Creates the error for an unknown format. `problem` applies unless the text, which begins with `start`, is empty.
 #[doc(hidden)]
 pub fn unknown_format(start: &[u8], problem: impl fmt::Display) -> LineError {
-    match start.trim_ascii().is_empty() {
-        true => Malformed::Empty.at(1),
-        false => LineError { line: 1, why: problem.to_string() },
+    if start.trim_ascii().is_empty() {
+        Malformed::Empty.at(1)
+    } else {
+        LineError { line: 1, why: problem.to_string() }
     }
 }
 

@@ -11,10 +11,7 @@ pub(super) fn sanitize(message: &str) -> String {
             sanitize += "...";
             break;
         }
-        match c.is_control() {
-            true => sanitize.extend(c.escape_default()),
-            false => sanitize.push(c),
-        }
+        if c.is_control() { sanitize.extend(c.escape_default()) } else { sanitize.push(c) }
     }
     sanitize
 }

@@ -44,9 +44,10 @@ pub enum SampleValue {
 impl SampleValue {
     /// Creates the value of a number. NaN is unknown.
     pub fn number(value: f64) -> SampleValue {
-        match value.is_nan() {
-            false => SampleValue::Number(value.clamp(-Level::INFINITY, Level::INFINITY)),
-            true => SampleValue::Unknown(format!("the value is {value}")),
+        if value.is_nan() {
+            SampleValue::Unknown(format!("the value is {value}"))
+        } else {
+            SampleValue::Number(value.clamp(-Level::INFINITY, Level::INFINITY))
         }
     }
 }

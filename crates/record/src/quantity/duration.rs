@@ -158,9 +158,10 @@ impl FromStr for SpanRange {
 
 impl fmt::Display for SpanRange {
     fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
-        match self.low == self.high {
-            true => write!(f, "{}", self.low),
-            false => write!(f, "{}..{}", self.low, self.high),
+        if self.low == self.high {
+            write!(f, "{}", self.low)
+        } else {
+            write!(f, "{}..{}", self.low, self.high)
         }
     }
 }

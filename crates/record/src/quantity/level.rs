@@ -106,9 +106,10 @@ impl<'de> Deserialize<'de> for Level {
                 Ok(Level::Number(value as f64))
             }
             fn visit_f64<E: Error>(self, value: f64) -> Result<Level, E> {
-                match value.is_finite() {
-                    true => Ok(Level::Number(value)),
-                    false => Err(E::custom(format!("expected {LEVEL}, found `{value}`"))),
+                if value.is_finite() {
+                    Ok(Level::Number(value))
+                } else {
+                    Err(E::custom(format!("expected {LEVEL}, found `{value}`")))
                 }
             }
             fn visit_str<E: Error>(self, text: &str) -> Result<Level, E> {

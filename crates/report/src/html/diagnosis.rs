@@ -33,9 +33,10 @@ pub(super) fn stories(case: &CaseReport, run: &Run, diagnosis: &Diagnosis) -> Ve
     let story = |operation: &Operation| {
         let mentions = diagnosis.mentions(operation).into_iter();
         json!({
-            "title": match run.requests.is_empty() {
-                true => describe::call(&operation.call, &Names::default()),
-                false => run.operation_name(&operation.call).into(),
+            "title": if run.requests.is_empty() {
+                describe::call(&operation.call, &Names::default())
+            } else {
+                run.operation_name(&operation.call).into()
             },
             "at": time(&run.record, operation.invoked),
             "facts": diagnosis.story(run, operation),

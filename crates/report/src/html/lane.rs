@@ -44,9 +44,10 @@ impl Bar {
         let left = axis.position(from);
         let to = to.min(axis.end());
         let width = ((axis.position(to) - left).max(0.0) * 1e4).round() / 1e4;
-        let title = match to > from {
-            true => format!("{text}: {} to {}", instant(from.max(axis.from)), instant(to)),
-            false => format!("{text}: at {}", instant(from)),
+        let title = if to > from {
+            format!("{text}: {} to {}", instant(from.max(axis.from)), instant(to))
+        } else {
+            format!("{text}: at {}", instant(from))
         };
         Bar { left, width, kind, text: text.into(), title, caption: None }
     }
@@ -72,9 +73,10 @@ impl Lane {
         let mut lanes: Vec<Vec<Bar>> = vec![];
         for mut bar in bars {
             let is_right = has_room && bar.left > 50.0;
-            bar.caption = Some(match is_right {
-                true => Caption { left: 0.0, width: bar.left + bar.width, is_right },
-                false => Caption { left: bar.left, width: 100.0 - bar.left, is_right },
+            bar.caption = Some(if is_right {
+                Caption { left: 0.0, width: bar.left + bar.width, is_right }
+            } else {
+                Caption { left: bar.left, width: 100.0 - bar.left, is_right }
             });
             let is_free = |last: &Bar| !has_room && last.left + last.width <= bar.left;
             match lanes.iter_mut().find(|lane| lane.last().is_some_and(is_free)) {

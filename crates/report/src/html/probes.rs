@@ -41,9 +41,10 @@ pub(super) fn rows(axis: &Axis, page: Page, run: &Run, limit: usize) -> Vec<Row>
     for (name, samples) in by_name.into_iter().take(limit) {
         let is_alert = ALERTS.iter().any(|prefix| name.starts_with(prefix));
         let has_figures = samples.iter().any(|s| matches!(s.value, SampleValue::Number(_)));
-        match has_figures && !is_alert {
-            true => charts.push(Row::Chart(chart(axis, page, name, &samples))),
-            false => lanes.push(Row::Lane(lane(axis, name, &samples, is_alert))),
+        if has_figures && !is_alert {
+            charts.push(Row::Chart(chart(axis, page, name, &samples)))
+        } else {
+            lanes.push(Row::Lane(lane(axis, name, &samples, is_alert)))
         }
     }
     for (by, text) in [(DelaySource::Runner, "runner busy"), (DelaySource::Client, "client slow")] {
@@ -100,9 +101,10 @@ fn chart(axis: &Axis, page: Page, name: &str, samples: &[&Sample]) -> Chart {
         let values = ranges.iter().map(|range| range.map(end)).collect();
         Series { name: name.into(), colour, total: None, values }
     };
-    let series = match ranges.iter().flatten().all(|(low, high)| low == high) {
-        true => vec![series("value", "blue", |range| range.0)],
-        false => vec![series("highest", "blue", |r| r.1), series("lowest", "teal", |r| r.0)],
+    let series = if ranges.iter().flatten().all(|(low, high)| low == high) {
+        vec![series("value", "blue", |range| range.0)]
+    } else {
+        vec![series("highest", "blue", |r| r.1), series("lowest", "teal", |r| r.0)]
     };
     let limits = limits.map(|limit| (limit.level.value(), limit.label.clone())).collect();
     Chart::new(format!("Probe {name}"), (Style::Lines, unit), series, limits)

@@ -202,9 +202,12 @@ async fn attempt(delivery: &Delivery, request: &Request) -> Result<Response, Del
         Method::Post => with_body(delivery.client.post(url)),
         Method::Put => with_body(delivery.client.put(url)),
     };
-    let response = builder.send().await.map_err(|error| match error.is_timeout() {
-        true => DeliveryError::Timeout,
-        false => DeliveryError::Connection(firedrill_http::root_cause(&error)),
+    let response = builder.send().await.map_err(|error| {
+        if error.is_timeout() {
+            DeliveryError::Timeout
+        } else {
+            DeliveryError::Connection(firedrill_http::root_cause(&error))
+        }
     })?;
     let status = response.status();
     if status.is_success() {

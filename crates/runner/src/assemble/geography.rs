@@ -11,9 +11,12 @@ use firedrill_record::inventory::{EntryPoint, Inventory, Region};
 use firedrill_scenario::{ClientSpec, Scenario, split_url};
 
 pub(super) fn regions(scenario: &Scenario, inventory: &Inventory) -> Vec<Region> {
-    let entry = |name: &str| match EntryPoint::is_url(name) {
-        true => EntryPoint::single(name.trim_end_matches('/')),
-        false => EntryPoint::new(name, inventory.in_zone(name).cloned().collect()),
+    let entry = |name: &str| {
+        if EntryPoint::is_url(name) {
+            EntryPoint::single(name.trim_end_matches('/'))
+        } else {
+            EntryPoint::new(name, inventory.in_zone(name).cloned().collect())
+        }
     };
     let all = scenario.workload.iter().flat_map(|workload| &workload.regions);
     all.map(|(name, entries)| {

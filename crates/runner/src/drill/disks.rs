@@ -232,9 +232,10 @@ impl<'a> DiskFaults<'a> {
         let all = nodes.iter().map(with_processes).collect::<Result<_, DiskError>>()?;
         let issued = self.context.now();
         self.order(Order::Trace(all)).await?;
-        let (latency, is_unsynced) = match is_stalled {
-            true => (self.writes.exist.then_some(Duration::ZERO), true),
-            false => self.await_unsynced_write(nodes).await?,
+        let (latency, is_unsynced) = if is_stalled {
+            (self.writes.exist.then_some(Duration::ZERO), true)
+        } else {
+            self.await_unsynced_write(nodes).await?
         };
         let limit = self.writes.workload.timeout.0;
         let answer_timeout = latency.map(|latency| HOLD.1.max(HOLD.0 * latency).min(limit));

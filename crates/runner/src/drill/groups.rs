@@ -171,9 +171,10 @@ impl System {
                 refusal.map_or(GroupError::NoLeader, GroupError::RoleRefused)
             })?,
         };
-        match self.group.as_ref().is_none_or(|group| group.nodes.contains(&leader)) {
-            true => Ok(self.last_leader.lock().insert(leader).clone()),
-            false => Err(GroupError::LeaderOutside(leader)),
+        if self.group.as_ref().is_none_or(|group| group.nodes.contains(&leader)) {
+            Ok(self.last_leader.lock().insert(leader).clone())
+        } else {
+            Err(GroupError::LeaderOutside(leader))
         }
     }
 
@@ -250,9 +251,10 @@ impl System {
         let mut last = GroupError::NoLeader;
         let attempts = async {
             loop {
-                let found = match group.needs_leader {
-                    true => self.leader_or_cause().await.map(drop),
-                    false => Ok(()),
+                let found = if group.needs_leader {
+                    self.leader_or_cause().await.map(drop)
+                } else {
+                    Ok(())
                 };
                 last = match found {
                     Ok(()) if !needs_client => return Ok(()),

@@ -462,10 +462,7 @@ pub(super) mod tests {
     /// Reports an operation that was due at this time and returned 1 ms later.
     pub(in crate::drill) fn returns(monitor: &Monitor, due: Time, ok: bool) {
         let id = invoke(monitor, due, Stage::Load);
-        let outcome = match ok {
-            true => Outcome::Ok(Reply::Done),
-            false => Outcome::Fail("refused".into()),
-        };
+        let outcome = if ok { Outcome::Ok(Reply::Done) } else { Outcome::Fail("refused".into()) };
         monitor.returned(id, due, due + Duration::from_millis(1), outcome);
     }
 

@@ -164,9 +164,10 @@ impl<'a> LoadRate<'a> {
                 );
             }
         };
-        let unproven = match is_proven {
-            false => Some(format!("{measured}; are there enough `workers`?")),
-            true => is_empty.then(|| format!("{measured}; raise `for` or `factor`")),
+        let unproven = if is_proven {
+            is_empty.then(|| format!("{measured}; raise `for` or `factor`"))
+        } else {
+            Some(format!("{measured}; are there enough `workers`?"))
         };
         let evidence = vec![Evidence { node: NodeId::new("clients"), measured }];
         Change { effective, measured: self.context.now(), evidence, unproven, ..change }

@@ -84,9 +84,10 @@ impl ReachTest<'_> {
 
     /// Fails if an `exec` client has got subscriptions since [`Self::before_subscriptions`], and no node has noticed.
     pub async fn after_subscriptions(&self) -> Result<(), Abort> {
-        match self.options.has_tested_program && !self.may_have_reached_node().await {
-            true => Err(Abort::ProgramMissesNodes),
-            false => Ok(()),
+        if self.options.has_tested_program && !self.may_have_reached_node().await {
+            Err(Abort::ProgramMissesNodes)
+        } else {
+            Ok(())
         }
     }
 

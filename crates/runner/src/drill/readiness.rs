@@ -78,11 +78,10 @@ impl Readiness<'_> {
     /// Measures the steady state of the clients. Without clients, it holds.
     pub fn steady_load(&self, now: Time) -> Steady {
         let required = self.options.steady;
-        match self.has_clients {
-            true => {
-                self.monitor.steady(now, required.window, required.success, self.steady_rate(now))
-            }
-            false => Steady { from: now, to: now, success: Ratio::new(1.0), rate: 0.0, held: true },
+        if self.has_clients {
+            self.monitor.steady(now, required.window, required.success, self.steady_rate(now))
+        } else {
+            Steady { from: now, to: now, success: Ratio::new(1.0), rate: 0.0, held: true }
         }
     }
 
@@ -203,9 +202,10 @@ impl Readiness<'_> {
 
     /// The current figures of a load that has run for this time.
     pub fn progress(&self, elapsed: Duration) -> EventKind {
-        match self.has_clients {
-            true => EventKind::Progress(self.monitor.progress(elapsed)),
-            false => EventKind::ProbeProgress { elapsed, latest: self.samples.latest() },
+        if self.has_clients {
+            EventKind::Progress(self.monitor.progress(elapsed))
+        } else {
+            EventKind::ProbeProgress { elapsed, latest: self.samples.latest() }
         }
     }
 

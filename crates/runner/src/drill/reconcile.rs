@@ -355,9 +355,10 @@ impl Reconciler {
         let desired = self.condition(node, &applied.refused);
         let target = self.apply_target(node, &mut applied, &desired).await;
         applied.failed = target.is_err() || commands.is_err();
-        match applied.failed {
-            true => applied.refused.extend(injected),
-            false => applied.condition = desired,
+        if applied.failed {
+            applied.refused.extend(injected)
+        } else {
+            applied.condition = desired;
         }
         target.and(commands)
     }

@@ -223,9 +223,10 @@ fn result(report: &RunReport) -> String {
     if let Some(why) = report.aborted.as_ref().filter(|why| !text.contains(*why)) {
         text += &format!("; aborted: {why}");
     }
-    match report.left_behind.is_empty() {
-        true => text,
-        false => format!("NOT RESTORED: {}. Verdict: {text}", report.left_behind.join("; ")),
+    if report.left_behind.is_empty() {
+        text
+    } else {
+        format!("NOT RESTORED: {}. Verdict: {text}", report.left_behind.join("; "))
     }
 }
 

@@ -142,9 +142,8 @@ impl DrillEntry {
 
     pub(super) fn state(&self) -> State {
         let has_expired = self.expires < Timestamp::now().as_second();
-        let process = |pid, started| match self.is_in_sight() {
-            true => journal::process_state(pid, started),
-            false => Runner::Unknown,
+        let process = |pid, started| {
+            if self.is_in_sight() { journal::process_state(pid, started) } else { Runner::Unknown }
         };
         if self.revision == 0 && !has_expired {
             // An earlier release names only its journal.
@@ -157,9 +156,10 @@ impl DrillEntry {
         if !has_expired && process(self.pid, self.started) != Runner::Dead {
             return State::Running;
         }
-        match self.watchdog.is_some_and(|(pid, started)| process(pid, started) == Runner::Alive) {
-            true => State::Healing,
-            false => State::Dead,
+        if self.watchdog.is_some_and(|(pid, started)| process(pid, started) == Runner::Alive) {
+            State::Healing
+        } else {
+            State::Dead
         }
     }
 

@@ -166,12 +166,11 @@ impl Permit {
                         draft.faults.insert(id, public_text::line(&what));
                     }
                     EventKind::Healed(fault) => {
-                        match fault.healed.is_some_and(|heal| heal.unproven.is_some()) {
-                            true => {
-                                let mark = |what: &mut String| *what += " (its heal is not proven)";
-                                draft.faults.entry(fault.id).and_modify(mark);
-                            }
-                            false => drop(draft.faults.remove(&fault.id)),
+                        if fault.healed.is_some_and(|heal| heal.unproven.is_some()) {
+                            let mark = |what: &mut String| *what += " (its heal is not proven)";
+                            draft.faults.entry(fault.id).and_modify(mark);
+                        } else {
+                            drop(draft.faults.remove(&fault.id))
                         }
                     }
                     _ => {}

@@ -143,9 +143,10 @@ impl Registration {
         let revision = written.revision;
         let expires = written.expires;
         let entry = DrillEntry { revision, expires, ..self.entry(slot) };
-        let is_needed = match is_urgent {
-            true => entry.changes.iter().any(|change| !written.changes.contains(change)),
-            false => entry != *written || (now + validity - expires).abs() >= RENEWAL_SECS,
+        let is_needed = if is_urgent {
+            entry.changes.iter().any(|change| !written.changes.contains(change))
+        } else {
+            entry != *written || (now + validity - expires).abs() >= RENEWAL_SECS
         };
         if !is_needed && !*has_failed {
             return Ok(());

@@ -112,9 +112,10 @@ impl Store {
             if state == State::Dead {
                 entry.drop_healed();
             }
-            match state == State::Dead && entry.changes.is_empty() {
-                true => _ = self.remove(&entry.id).await,
-                false => all.push((entry, state)),
+            if state == State::Dead && entry.changes.is_empty() {
+                _ = self.remove(&entry.id).await;
+            } else {
+                all.push((entry, state))
             }
         }
         Ok(all)

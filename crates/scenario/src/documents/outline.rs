@@ -91,9 +91,10 @@ fn only_section(text: &str, key: &str) -> String {
             is_within = line.strip_prefix(key).is_some_and(|rest| rest.starts_with(':'));
         }
         let content = lines(line).next().unwrap_or_default();
-        match is_within {
-            true => line.to_string(),
-            false => " ".repeat(content.len()) + &line[content.len()..],
+        if is_within {
+            line.to_string()
+        } else {
+            " ".repeat(content.len()) + &line[content.len()..]
         }
     };
     text.split_inclusive('\n').map(blank).collect()

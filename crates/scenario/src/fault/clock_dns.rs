@@ -34,9 +34,10 @@ struct RawClockFault {
 impl TryFrom<RawClockFault> for ClockFault {
     type Error = ValueError;
     fn try_from(raw: RawClockFault) -> Result<Self, ValueError> {
-        match raw.offset.is_none() {
-            true => Err(ValueError::ZeroOffset),
-            false => Ok(ClockFault { nodes: raw.nodes, offset: raw.offset }),
+        if raw.offset.is_none() {
+            Err(ValueError::ZeroOffset)
+        } else {
+            Ok(ClockFault { nodes: raw.nodes, offset: raw.offset })
         }
     }
 }

@@ -112,9 +112,10 @@ impl From<Latency> for RawLatency {
 
 impl Latency {
     fn describe_action(&self) -> String {
-        match self.jitter.0.is_zero() {
-            true => format!("add {} of latency to", self.latency),
-            false => format!("add {} ± {} of latency to", self.latency, self.jitter),
+        if self.jitter.0.is_zero() {
+            format!("add {} of latency to", self.latency)
+        } else {
+            format!("add {} ± {} of latency to", self.latency, self.jitter)
         }
     }
 

@@ -321,9 +321,10 @@ impl<'de> Visitor<'de> for NodesVisitor {
         if names.iter().any(|name| name.contains('/')) {
             return Ok(Nodes::Union(names.into_iter().map(Nodes::from_text).collect()));
         }
-        match names.is_empty() {
-            true => Err(de::Error::custom(format!("expected {EXPECTED}; found an empty list"))),
-            false => Ok(Nodes::Names(names)),
+        if names.is_empty() {
+            Err(de::Error::custom(format!("expected {EXPECTED}; found an empty list")))
+        } else {
+            Ok(Nodes::Names(names))
         }
     }
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Nodes, A::Error> {

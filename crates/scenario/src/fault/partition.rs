@@ -215,10 +215,7 @@ impl Partition {
     }
 
     fn link_fault(&self) -> LinkFault {
-        match self.ports.is_empty() {
-            true => Link::CUT.into(),
-            false => LinkFault::Ports(self.ports.clone()),
-        }
+        if self.ports.is_empty() { Link::CUT.into() } else { LinkFault::Ports(self.ports.clone()) }
     }
 
     pub(super) fn effect(&self, selector: &mut Selector) -> Result<Effect, FaultError> {

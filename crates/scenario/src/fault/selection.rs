@@ -80,12 +80,11 @@ impl Selector<'_> {
             || is_whole_group && matches!(sides[1], Nodes::InGroup(..));
         let (first, second) = if swap { (&sides[1], &sides[0]) } else { (&sides[0], &sides[1]) };
         let a = self.choose_among(first, &all_nodes)?;
-        let b = match second.is_fixed() {
-            true => self.choose_among(second, &all_nodes)?,
-            false => {
-                let rest: Vec<_> = all_nodes.iter().filter(|n| !a.contains(n)).cloned().collect();
-                self.choose_among(second, &rest)?
-            }
+        let b = if second.is_fixed() {
+            self.choose_among(second, &all_nodes)?
+        } else {
+            let rest: Vec<_> = all_nodes.iter().filter(|n| !a.contains(n)).cloned().collect();
+            self.choose_among(second, &rest)?
         };
         if let Some(both) = a.iter().find(|n| b.contains(n)) {
             return Err(FaultError::OnBothSides(both.clone()));
@@ -229,9 +228,10 @@ impl Selector<'_> {
         let mut followers = self.others(pool)?;
         let members = self.leaders.get(&None).and_then(|leader| leader.members.as_ref());
         followers.retain(|node| members.is_none_or(|members| members.contains(node)));
-        match followers.is_empty() {
-            true => Err(FaultError::NoOtherMember(self.leader()?.clone())),
-            false => Ok(followers),
+        if followers.is_empty() {
+            Err(FaultError::NoOtherMember(self.leader()?.clone()))
+        } else {
+            Ok(followers)
         }
     }
 
@@ -239,10 +239,7 @@ impl Selector<'_> {
     fn others(&self, pool: &[NodeId]) -> Result<Vec<NodeId>, FaultError> {
         let leader = self.leader()?;
         let others: Vec<_> = pool.iter().filter(|n| *n != leader).cloned().collect();
-        match others.is_empty() {
-            true => Err(FaultError::OnlyLeader(leader.clone())),
-            false => Ok(others),
-        }
+        if others.is_empty() { Err(FaultError::OnlyLeader(leader.clone())) } else { Ok(others) }
     }
 
     fn leader(&self) -> Result<&NodeId, FaultError> {

@@ -78,9 +78,10 @@ impl Footprint {
                 .filter(|found: &BTreeSet<_>| !found.is_empty())
                 .unwrap_or_else(|| among(both))
         });
-        let victims: BTreeSet<BTreeSet<NodeId>> = match self.sides.is_empty() {
-            true => self.victims.iter().map(among).collect(),
-            false => of_sides.collect(),
+        let victims: BTreeSet<BTreeSet<NodeId>> = if self.sides.is_empty() {
+            self.victims.iter().map(among).collect()
+        } else {
+            of_sides.collect()
         };
         Footprint { victims: victims.into_iter().collect(), ..self.clone() }
     }

@@ -382,12 +382,13 @@ impl<'a> Builder<'a> {
             }
             return;
         }
-        let effect = match occurrence.spec.needs_leader() {
-            false => occurrence.spec.effect(&mut selector).map(Binding::Known),
-            true => self.written(occurrence.spec).map(|written| {
+        let effect = if occurrence.spec.needs_leader() {
+            self.written(occurrence.spec).map(|written| {
                 let what = occurrence.spec.describe();
                 Binding::Late { what, written }
-            }),
+            })
+        } else {
+            occurrence.spec.effect(&mut selector).map(Binding::Known)
         };
         let effect = match effect {
             Ok(effect) => effect,

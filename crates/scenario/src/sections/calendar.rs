@@ -141,9 +141,10 @@ impl TryFrom<RawBlackout> for Blackout {
         };
         let start = parse(&from, false).ok_or(ValueError::InvalidDate(from))?;
         let end = parse(&to, true).ok_or(ValueError::InvalidDate(to))?;
-        match start < end {
-            true => Ok(Blackout { from: start, to: end, reason, zone: timezone }),
-            false => Err(ValueError::EmptyBlackout),
+        if start < end {
+            Ok(Blackout { from: start, to: end, reason, zone: timezone })
+        } else {
+            Err(ValueError::EmptyBlackout)
         }
     }
 }

@@ -20,8 +20,9 @@ pub struct Traces {
 fn url<'de, D: Deserializer<'de>>(d: D) -> Result<String, D::Error> {
     let url = String::deserialize(d)?;
     let is_web = ["http://", "https://"].iter().any(|scheme| url.starts_with(scheme));
-    match is_web && url.contains("{trace}") {
-        true => Ok(url),
-        false => Err(Error::custom(ValueError::InvalidTraceUrl(shorten::text(&url, 100)))),
+    if is_web && url.contains("{trace}") {
+        Ok(url)
+    } else {
+        Err(Error::custom(ValueError::InvalidTraceUrl(shorten::text(&url, 100))))
     }
 }

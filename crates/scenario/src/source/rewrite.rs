@@ -97,9 +97,10 @@ fn scalar(text: &str, is_plain: bool) -> String {
         && !text.starts_with([' ', '%', '>'])
         && !text.ends_with([' ', '-'])
         && !text.starts_with("- ");
-    match is_plain && is_safe && !text.is_empty() {
-        true => text.into(),
-        false => serde_json::Value::from(text).to_string(),
+    if is_plain && is_safe && !text.is_empty() {
+        text.into()
+    } else {
+        serde_json::Value::from(text).to_string()
     }
 }
 

@@ -64,19 +64,15 @@ fn number() -> impl Strategy<Value = String> {
 fn spelling() -> impl Strategy<Value = String> {
     let units: Vec<&str> = UNITS.split_whitespace().chain([""]).collect();
     let unit = prop::sample::select(units);
-    let unit = (unit, any::<bool>()).prop_map(|(unit, capital)| match capital {
-        true => unit.to_uppercase(),
-        false => unit.to_string(),
-    });
+    let unit = (unit, any::<bool>())
+        .prop_map(|(unit, capital)| if capital { unit.to_uppercase() } else { unit.to_string() });
     let part = (number(), " ?", unit).prop_map(|(number, space, unit)| number + &space + &unit);
     let small = "([1-9]|1\\.5) ?(s|Sec|MIN|m|h) ?";
     let several = (small, small).prop_map(|(first, second)| first + &second);
     let range = "[1-9](s|m)?\\.\\.[1-9]h";
     let text = prop_oneof![6 => part, 1 => several, 1 => range];
-    (text, any::<bool>()).prop_map(|(text, quoted)| match quoted {
-        true => format!("\"{text}\""),
-        false => text,
-    })
+    (text, any::<bool>())
+        .prop_map(|(text, quoted)| if quoted { format!("\"{text}\"") } else { text })
 }
 
 /// A schema can neither add the parts of a duration nor compare the ends of a range. All else must agree.

@@ -15,11 +15,10 @@ where
     D: Deserializer<'de>,
 {
     let number = u32::deserialize(d)?;
-    match (LOW..=HIGH).contains(&number) {
-        true => Ok(number),
-        false => {
-            Err(Error::custom(ValueError::NumberOutOfRange { low: LOW, high: HIGH, found: number }))
-        }
+    if (LOW..=HIGH).contains(&number) {
+        Ok(number)
+    } else {
+        Err(Error::custom(ValueError::NumberOutOfRange { low: LOW, high: HIGH, found: number }))
     }
 }
 
@@ -38,45 +37,42 @@ pub fn name<'de, D: Deserializer<'de>>(d: D) -> Result<String, D::Error> {
     let name = String::deserialize(d)?;
     let is_short = (1..=super::name::LENGTH_MAX).contains(&name.chars().count());
     // The name becomes part of file names, so it must not refer to a parent folder.
-    match name.chars().all(super::name::is_allowed) && is_short && !name.starts_with('.') {
-        true => Ok(name),
-        false => Err(Error::custom(ValueError::InvalidScenarioName(shorten::text(&name, 100)))),
+    if name.chars().all(super::name::is_allowed) && is_short && !name.starts_with('.') {
+        Ok(name)
+    } else {
+        Err(Error::custom(ValueError::InvalidScenarioName(shorten::text(&name, 100))))
     }
 }
 
 /// A duration above zero.
 pub fn positive_duration<'de, D: Deserializer<'de>>(d: D) -> Result<Span, D::Error> {
     let span = Span::deserialize(d)?;
-    match span.0.is_zero() {
-        true => Err(Error::custom(ValueError::ZeroDuration)),
-        false => Ok(span),
-    }
+    if span.0.is_zero() { Err(Error::custom(ValueError::ZeroDuration)) } else { Ok(span) }
 }
 
 /// Like [`positive_duration`], with its position.
 pub fn positive_duration_with_place<'de, D: Deserializer<'de>>(d: D) -> Result<At<Span>, D::Error> {
     let span = At::<Span>::deserialize(d)?;
-    match span.0.is_zero() {
-        true => Err(Error::custom(ValueError::ZeroDuration)),
-        false => Ok(span),
-    }
+    if span.0.is_zero() { Err(Error::custom(ValueError::ZeroDuration)) } else { Ok(span) }
 }
 
 /// A lease from 1 s to 1 h.
 pub fn lease<'de, D: Deserializer<'de>>(d: D) -> Result<Span, D::Error> {
     let span = Span::deserialize(d)?;
-    match (Span::secs(1)..=Span::secs(3600)).contains(&span) {
-        true => Ok(span),
-        false => Err(Error::custom(ValueError::LeaseOutOfRange(span))),
+    if (Span::secs(1)..=Span::secs(3600)).contains(&span) {
+        Ok(span)
+    } else {
+        Err(Error::custom(ValueError::LeaseOutOfRange(span)))
     }
 }
 
 /// A client's timeout from 1 ms to 10 min.
 pub fn timeout<'de, D: Deserializer<'de>>(d: D) -> Result<Span, D::Error> {
     let span = Span::deserialize(d)?;
-    match (Span::millis(1)..=Span::secs(600)).contains(&span) {
-        true => Ok(span),
-        false => Err(Error::custom(ValueError::TimeoutOutOfRange(span))),
+    if (Span::millis(1)..=Span::secs(600)).contains(&span) {
+        Ok(span)
+    } else {
+        Err(Error::custom(ValueError::TimeoutOutOfRange(span)))
     }
 }
 
@@ -97,9 +93,10 @@ pub fn required_url<'de, D: Deserializer<'de>>(d: D) -> Result<At<Secret>, D::Er
 /// The URL of a WebSocket.
 pub fn websocket_url<'de, D: Deserializer<'de>>(d: D) -> Result<At<Secret>, D::Error> {
     let url = At::<Secret>::deserialize(d)?;
-    match url.reveal().is_none_or(|text| text == REDACTED || is_websocket(text)) {
-        true => Ok(url),
-        false => Err(Error::custom(MessageError::InvalidUrl)),
+    if url.reveal().is_none_or(|text| text == REDACTED || is_websocket(text)) {
+        Ok(url)
+    } else {
+        Err(Error::custom(MessageError::InvalidUrl))
     }
 }
 
@@ -126,11 +123,10 @@ pub fn backlog<'de, D: Deserializer<'de>>(d: D) -> Result<Option<At<u32>>, D::Er
 pub fn subscribers<'de, D: Deserializer<'de>>(d: D) -> Result<Option<At<u32>>, D::Error> {
     let count = At::<u32>::deserialize(d)?;
     let high = MAX_SUBSCRIBERS;
-    match (1..=high).contains(&count.value) {
-        true => Ok(Some(count)),
-        false => {
-            Err(Error::custom(ValueError::NumberOutOfRange { low: 1, high, found: count.value }))
-        }
+    if (1..=high).contains(&count.value) {
+        Ok(Some(count))
+    } else {
+        Err(Error::custom(ValueError::NumberOutOfRange { low: 1, high, found: count.value }))
     }
 }
 
@@ -143,9 +139,10 @@ pub fn is_address(text: &str) -> bool {
 /// The address of a port.
 pub fn address<'de, D: Deserializer<'de>>(d: D) -> Result<String, D::Error> {
     let address = String::deserialize(d)?;
-    match is_address(&address) {
-        true => Ok(address),
-        false => Err(Error::custom(ValueError::InvalidAddress(address))),
+    if is_address(&address) {
+        Ok(address)
+    } else {
+        Err(Error::custom(ValueError::InvalidAddress(address)))
     }
 }
 
@@ -178,17 +175,19 @@ fn is_http(url: &str) -> bool {
 /// The path of a request.
 pub fn path<'de, D: Deserializer<'de>>(d: D) -> Result<Option<At<String>>, D::Error> {
     let path = At::<String>::deserialize(d)?;
-    match path.starts_with('/') {
-        true => Ok(Some(path)),
-        false => Err(Error::custom(ValueError::RelativeUrlPath(path.value))),
+    if path.starts_with('/') {
+        Ok(Some(path))
+    } else {
+        Err(Error::custom(ValueError::RelativeUrlPath(path.value)))
     }
 }
 
 /// The number of keys in a workload.
 pub fn keys<'de, D: Deserializer<'de>>(d: D) -> Result<At<u32>, D::Error> {
     let keys = At::<u32>::deserialize(d)?;
-    match (1..=1_000_000).contains(&keys.value) {
-        true => Ok(keys),
-        false => Err(Error::custom(ValueError::KeysOutOfRange(keys.value))),
+    if (1..=1_000_000).contains(&keys.value) {
+        Ok(keys)
+    } else {
+        Err(Error::custom(ValueError::KeysOutOfRange(keys.value)))
     }
 }

@@ -10,8 +10,9 @@ pub(crate) fn validate_host(text: &str) -> Result<(), ValueError> {
         (1..=63).contains(&label.len()) && label.chars().all(plain)
     };
     let name = text.len() <= 253 && text.trim_end_matches('.').split('.').all(label);
-    match name || text.parse::<std::net::IpAddr>().is_ok() {
-        true => Ok(()),
-        false => Err(ValueError::InvalidHost(text.into())),
+    if name || text.parse::<std::net::IpAddr>().is_ok() {
+        Ok(())
+    } else {
+        Err(ValueError::InvalidHost(text.into()))
     }
 }

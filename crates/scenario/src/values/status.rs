@@ -70,9 +70,10 @@ impl<'de> Visitor<'de> for StatusVisitor {
         while let Some(StatusCodes(ranges)) = items.next_element()? {
             all.extend(ranges);
         }
-        match all.is_empty() {
-            true => Err(A::Error::custom(format!("expected {EXPECTED}, found an empty list"))),
-            false => Ok(StatusCodes(all)),
+        if all.is_empty() {
+            Err(A::Error::custom(format!("expected {EXPECTED}, found an empty list")))
+        } else {
+            Ok(StatusCodes(all))
         }
     }
 }

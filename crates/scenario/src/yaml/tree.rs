@@ -255,9 +255,10 @@ impl<'a> Reader<'a> {
 
     fn count(&mut self, nodes: usize, span: &Span) -> Result<(), SyntaxError> {
         self.nodes += nodes;
-        match self.nodes > NODES_MAX {
-            true => self.refuse(span, YamlError::TooManyValues { max: NODES_MAX }),
-            false => Ok(()),
+        if self.nodes > NODES_MAX {
+            self.refuse(span, YamlError::TooManyValues { max: NODES_MAX })
+        } else {
+            Ok(())
         }
     }
 
@@ -282,9 +283,10 @@ impl<'a> Reader<'a> {
     fn clamp_to_text(&self, mark: &Marker, width: u32) -> Place {
         let source = self.source;
         let line = mark.line() as u32;
-        match line > self.lines {
-            true => Place { source, line: self.lines, column: 1, width: 1 },
-            false => Place { source, line: line.max(1), column: mark.col() as u32 + 1, width },
+        if line > self.lines {
+            Place { source, line: self.lines, column: 1, width: 1 }
+        } else {
+            Place { source, line: line.max(1), column: mark.col() as u32 + 1, width }
         }
     }
 }

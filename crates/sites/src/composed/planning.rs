@@ -220,21 +220,22 @@ impl SitesPlatform {
                 .nodes
                 .iter()
                 .filter(|node| links(node).is_some_and(|own| own.involves(&Peer::Clients)));
-            let error = match site.is_external {
-                true => affected
+            let error = if site.is_external {
+                affected
                     .find(|node| {
                         uses_nodes
                             && self.serves_workload(at, scenario)
                             && group.is_none_or(|all| all.contains(node))
                     })
-                    .map(|node| Unsupported::ClientsOfExternal(node.clone())),
-                false => affected
+                    .map(|node| Unsupported::ClientsOfExternal(node.clone()))
+            } else {
+                affected
                     .next()
                     .filter(|_| {
                         self.platform(at).is_forwarded()
                             && !site.nodes.iter().all(|node| links(node).is_some_and(cuts_clients))
                     })
-                    .map(|_| Unsupported::ForwardedClients(site.name.clone())),
+                    .map(|_| Unsupported::ForwardedClients(site.name.clone()))
             };
             error.map_or(Ok(()), |error| Err(Refused::because(error.to_string())))?;
         }
@@ -269,11 +270,10 @@ impl SitesPlatform {
 
 fn describe_shaping(all: Vec<(String, String)>) -> Option<String> {
     let (_, first) = all.first()?;
-    Some(match all.iter().all(|(_, how)| how == first) {
-        true => first.clone(),
-        false => {
-            Vec::from_iter(all.iter().map(|(site, how)| format!("in {site}, {how}"))).join("; ")
-        }
+    Some(if all.iter().all(|(_, how)| how == first) {
+        first.clone()
+    } else {
+        Vec::from_iter(all.iter().map(|(site, how)| format!("in {site}, {how}"))).join("; ")
     })
 }
 

@@ -108,10 +108,7 @@ impl Writer {
             match jobs.recv_timeout(wait) {
                 Ok(Job::Append { lines: more, done, urgent }) => {
                     lines.extend_from_slice(&more);
-                    let result = match urgent {
-                        true => self.flush(&mut lines, &mut failure),
-                        false => Ok(()),
-                    };
+                    let result = if urgent { self.flush(&mut lines, &mut failure) } else { Ok(()) };
                     done.complete(result);
                 }
                 Ok(Job::Vote { vote, done }) => done.complete(vote::write(&self.vote, &vote)),

@@ -39,9 +39,10 @@ impl Engine {
         let mut engine = Engine { folder, options, holder, engine: None };
         eventually("the namespace is there", || {
             let namespace = |path_of: &str| fs::read_link(format!("/proc/{path_of}/ns/net"));
-            match namespace("self").ok() != namespace(&engine.holder.id().to_string()).ok() {
-                true => Ok(()),
-                false => Err("still the test's".into()),
+            if namespace("self").ok() != namespace(&engine.holder.id().to_string()).ok() {
+                Ok(())
+            } else {
+                Err("still the test's".into())
             }
         });
         let up = engine.inside("ip").args(["link", "set", "lo", "up"]).status().unwrap();
@@ -126,9 +127,12 @@ impl Engine {
         let log = File::options().append(true).create(true).open(self.path("log")).unwrap();
         command.args(&self.options).stdout(log.try_clone().unwrap()).stderr(log);
         self.engine = Some(command.spawn().unwrap());
-        eventually("the engine answers", || match try_docker("version").status.success() {
-            true => Ok(()),
-            false => Err(fs::read_to_string(self.path("log")).unwrap()),
+        eventually("the engine answers", || {
+            if try_docker("version").status.success() {
+                Ok(())
+            } else {
+                Err(fs::read_to_string(self.path("log")).unwrap())
+            }
         });
     }
 

@@ -104,9 +104,10 @@ fn path_of(namespace: &str, object: &Value) -> String {
         kind => format!("{kind}s"),
     };
     let namespace = object["metadata"]["namespace"].as_str().unwrap_or(namespace);
-    match kind.starts_with("Cluster") || kind == "Namespace" {
-        true => format!("/{group}/{version}/{kinds}/{name}"),
-        false => format!("/{group}/{version}/namespaces/{namespace}/{kinds}/{name}"),
+    if kind.starts_with("Cluster") || kind == "Namespace" {
+        format!("/{group}/{version}/{kinds}/{name}")
+    } else {
+        format!("/{group}/{version}/namespaces/{namespace}/{kinds}/{name}")
     }
 }
 

@@ -243,9 +243,10 @@ impl Http {
         let first = first.ok_or_else(|| client_error(HttpError::NoRequests))?;
         let is_strict =
             requests.len() == 1 && first.is_safe() && first.route.is_none() && login.is_empty();
-        let probe = match is_strict {
-            true => first.clone(),
-            false => Request {
+        let probe = if is_strict {
+            first.clone()
+        } else {
+            Request {
                 name: first.name.as_ref().map(|_| "probe".into()),
                 method: if first.is_safe() { first.method.clone() } else { Method::OPTIONS },
                 headers: first.headers.clone(),
@@ -254,7 +255,7 @@ impl Http {
                 // 501: the server does not know the method.
                 status: vec![100..=499, 501..=501],
                 ..Request::get("")
-            },
+            }
         };
         let name = tls.as_ref().and_then(|tls| tls.server_name.clone());
         let name = name.filter(|name| name.parse::<std::net::IpAddr>().is_err());

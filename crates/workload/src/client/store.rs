@@ -338,9 +338,12 @@ impl Client for StoreClient {
         let call = call.clone();
         let read = call.is_read();
         let has_channels = self.has_channels;
-        let request = move |client, seq| match has_channels {
-            true => Request::Publish { client, seq, publish: call, timeout_ms: None },
-            false => Request::Operation { client, seq, call, local: false, timeout_ms: None },
+        let request = move |client, seq| {
+            if has_channels {
+                Request::Publish { client, seq, publish: call, timeout_ms: None }
+            } else {
+                Request::Operation { client, seq, call, local: false, timeout_ms: None }
+            }
         };
         self.send(read, request).boxed()
     }

@@ -94,11 +94,10 @@ impl Client for ScriptedClient {
 impl Driver for Scripted {
     fn client(&self, _: Process) -> Result<Box<dyn Client>, ClientError> {
         let ready = (!self.start.is_zero()).then(|| Instant::now() + self.start);
-        match self.creates_clients.load(Ordering::Relaxed) {
-            true => Ok(Box::new(ScriptedClient(self.script, Arc::clone(&self.calls), ready))),
-            false => {
-                Err(ClientError { client: "scripted", error: Error::external("out of clients") })
-            }
+        if self.creates_clients.load(Ordering::Relaxed) {
+            Ok(Box::new(ScriptedClient(self.script, Arc::clone(&self.calls), ready)))
+        } else {
+            Err(ClientError { client: "scripted", error: Error::external("out of clients") })
         }
     }
 

@@ -225,8 +225,9 @@ fn excerpt(answer: Option<&(u16, String)>) -> String {
 
 /// Puts a text in quotes, unless it already is.
 fn quote(text: &str) -> String {
-    match text.len() > 1 && text.starts_with('"') && text.ends_with('"') {
-        true => text.into(),
-        false => format!("\"{text}\""),
+    if text.len() > 1 && text.starts_with('"') && text.ends_with('"') {
+        text.into()
+    } else {
+        format!("\"{text}\"")
     }
 }

@@ -65,12 +65,13 @@ pub(super) struct GrowingCounters {
 impl ModelGenerator for GrowingCounters {
     fn next(&mut self, random: &mut Random, _: Process) -> Call {
         let key = random.below(self.keys);
-        match random.next_is_read() {
-            true => Call::Total { key },
-            false => Call::Add {
+        if random.next_is_read() {
+            Call::Total { key }
+        } else {
+            Call::Add {
                 key: random.unreserved(key, self.keys),
                 delta: random.between(1, self.max_amount),
-            },
+            }
         }
     }
 

@@ -306,9 +306,10 @@ fn operations(
     let are_locks = model == HistoryModel::Lock;
     let names = Names { keys: read.keys, values: read.values, are_locks };
     let started_at = Instant::now();
-    let mut finding = match silent {
-        true => Finding::new(Code::NoSuccess, hints::NO_SUCCESS),
-        false => check.check_named(&record, &names),
+    let mut finding = if silent {
+        Finding::new(Code::NoSuccess, hints::NO_SUCCESS)
+    } else {
+        check.check_named(&record, &names)
     };
     let seconds = started_at.elapsed().as_secs_f64();
     if of == "register" && !are_locks && args.consistency_model.is_empty() {

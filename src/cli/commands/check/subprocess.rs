@@ -23,9 +23,8 @@ const NO_THREAD: &str = "WouldBlock";
 /// Makes a missing thread abort the process, as a failed allocation does.
 fn abort_without_threads() {
     let default_hook = panic::take_hook();
-    panic::set_hook(Box::new(move |info| match info.to_string().contains(NO_THREAD) {
-        true => process::abort(),
-        false => default_hook(info),
+    panic::set_hook(Box::new(move |info| {
+        if info.to_string().contains(NO_THREAD) { process::abort() } else { default_hook(info) }
     }));
 }
 

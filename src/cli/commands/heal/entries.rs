@@ -82,9 +82,10 @@ impl Entries {
         let is_wanted = |entry: &DrillEntry| {
             only.as_ref().is_none_or(|run| run == entry.run()) && is_wanted(entry)
         };
-        let all = match is_over {
-            true => self.runtime.block_on(store.entries()),
-            false => self.runtime.block_on(self.healer.survey(store, is_wanted)),
+        let all = if is_over {
+            self.runtime.block_on(store.entries())
+        } else {
+            self.runtime.block_on(self.healer.survey(store, is_wanted))
         };
         let all = all.map_err(|error| self.errors.push((store.scope.clone(), error)));
         let all = all.into_iter().flatten().filter(|(entry, _)| is_wanted(entry));

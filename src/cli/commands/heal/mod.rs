@@ -309,19 +309,19 @@ pub fn heal_one(folder: &Path, consent: Consent) -> Result<Option<Exit>, CliErro
     for what in &replayed.undone {
         terminal::data(&format!("{name}: {what}\n"))?;
     }
-    let advice = match replayed.has_open_changes() {
-        true => "run `firedrill heal` again, or restore it by hand: ",
-        false => "",
+    let advice = if replayed.has_open_changes() {
+        "run `firedrill heal` again, or restore it by hand: "
+    } else {
+        ""
     };
     for what in &replayed.left {
         terminal::say(&format!("{name}: not restored; {advice}{what}"));
     }
-    Ok(Some(match replayed.left.is_empty() {
-        true => {
-            terminal::data(&format!("{name}: healed\n"))?;
-            Exit::Pass
-        }
-        false => Exit::NotRestored,
+    Ok(Some(if replayed.left.is_empty() {
+        terminal::data(&format!("{name}: healed\n"))?;
+        Exit::Pass
+    } else {
+        Exit::NotRestored
     }))
 }
 
@@ -338,9 +338,7 @@ fn refuse(name: &str, found: &Contents, why: &str) {
 
 /// Escapes control characters, which could hide parts of an untrusted text on a terminal.
 fn printable(text: &str) -> String {
-    let escaped = |c: char| match c.is_control() {
-        true => c.escape_default().to_string(),
-        false => c.to_string(),
-    };
+    let escaped =
+        |c: char| if c.is_control() { c.escape_default().to_string() } else { c.to_string() };
     text.chars().map(escaped).collect()
 }

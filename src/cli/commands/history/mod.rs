@@ -55,9 +55,10 @@ pub fn history(args: HistoryArgs) -> Result<Exit, CliError> {
 
 /// The runs in the folder of `--out`.
 pub fn list(out: &Path) -> Result<Vec<RunSummary>, CliError> {
-    match out.is_dir() && !runs::is_run(out) {
-        true => runs::list(out).map_err(CliError::invalid),
-        false => Err(UsageError::NoRunsFolder(out.into()).into()),
+    if out.is_dir() && !runs::is_run(out) {
+        runs::list(out).map_err(CliError::invalid)
+    } else {
+        Err(UsageError::NoRunsFolder(out.into()).into())
     }
 }
 

@@ -50,23 +50,24 @@ pub(super) fn scenario(name: &str, args: &NodeArgs, faults: Option<&str>) -> (Pa
     let has_pods = [deployment, statefulset, daemonset, namespace, context, &image]
         .iter()
         .any(|o| o.is_some());
-    let (kind, mut target) = match has_pods {
-        true => (
+    let (kind, mut target) = if has_pods {
+        (
             "kubernetes",
             json!({
                 "namespace": namespace, "context": context, "agent_image": image,
                 "selector": selector, "deployment": deployment, "statefulset": statefulset,
                 "daemonset": daemonset,
             }),
-        ),
-        false => (
+        )
+    } else {
+        (
             "docker",
             json!({
                 "project": project,
                 "containers": Some(containers).filter(|all| !all.is_empty()),
                 "selector": selector.as_ref().map(|labels| Vec::from_iter(labels.split(','))),
             }),
-        ),
+        )
     };
     target
         .as_object_mut()
@@ -172,9 +173,10 @@ pub(super) fn prepare(
 /// The exit code. Without checks the verdict is inconclusive, but the command has done its work if all is proven.
 pub(super) fn exit(report: &RunReport) -> Exit {
     let is_proven = report.cases.iter().all(|case| case.status == Status::Pass);
-    match is_proven && report.aborted.is_none() && report.left_behind.is_empty() {
-        true => Exit::Pass,
-        false => Exit::of(std::slice::from_ref(report)),
+    if is_proven && report.aborted.is_none() && report.left_behind.is_empty() {
+        Exit::Pass
+    } else {
+        Exit::of(std::slice::from_ref(report))
     }
 }
 

@@ -208,9 +208,10 @@ impl Simulation for Setup {
         };
         let (drill, ()) = drill::run(&self.yaml(), None, start, |_| ());
         // The time that the fault takes where it is felt.
-        let time = match self.from_heal {
-            true => self.startup.filter(|_| self.failover == NEVER).unwrap_or_default(),
-            false => self.failover,
+        let time = if self.from_heal {
+            self.startup.filter(|_| self.failover == NEVER).unwrap_or_default()
+        } else {
+            self.failover
         };
         // One operation in ten is a read, and reads have to show that they are back, too.
         let mut truth = truth_of_time(time, self.within, 300.0 + 100_000.0 / self.rate);

@@ -56,10 +56,8 @@ impl Behavior for Setup {
     fn size(&self, platform: &Platform) -> Option<GroupSize> {
         let fault = platform.faults().pop().unwrap_or(NEVER..NEVER);
         let removed_at = self.removed_at(fault.start, fault.end);
-        let count = |delay| match (fault.start + delay..removed_at).contains(&platform.now()) {
-            true => 4,
-            false => 2,
-        };
+        let count =
+            |delay| if (fault.start + delay..removed_at).contains(&platform.now()) { 4 } else { 2 };
         let created = count(self.created);
         let mut size = GroupSize::default();
         size.desired = Some(created);

@@ -210,9 +210,10 @@ impl Simulation for Setup {
             },
             schedule: Schedule::draw(dice, seed, 2, reconnect_limit),
             users: dice.pick(&[2, 3]),
-            to: match is_every || defect == Some(Defect::SkipsDevice) {
-                true => "every-device",
-                false => "any-device",
+            to: if is_every || defect == Some(Defect::SkipsDevice) {
+                "every-device"
+            } else {
+                "any-device"
             },
             reconnect_limit,
         }

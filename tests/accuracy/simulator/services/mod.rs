@@ -48,9 +48,10 @@ impl Schedule {
         let mut faults = vec![];
         let mut at = 3_500.0 + dice.between(1.0, 1_000.0);
         for _ in 0..=dice.index(faults_max) {
-            let length = match dice.chance(0.5) {
-                true => limit + dice.between(500.0, 4_000.0),
-                false => dice.between(200.0, 10_000.0),
+            let length = if dice.chance(0.5) {
+                limit + dice.between(500.0, 4_000.0)
+            } else {
+                dice.between(200.0, 10_000.0)
             };
             faults.push((at, length));
             at += length + dice.between(3_000.0, 12_000.0);

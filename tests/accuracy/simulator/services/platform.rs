@@ -380,9 +380,10 @@ impl Client for Platform {
             }
             let reply = self.behavior.execute(self, call, sent_at);
             self.changed.notify_waiters();
-            match self.behavior.loses_answer(call) {
-                true => Outcome::Unknown("time-out".into()),
-                false => Outcome::Ok(reply),
+            if self.behavior.loses_answer(call) {
+                Outcome::Unknown("time-out".into())
+            } else {
+                Outcome::Ok(reply)
             }
         })
     }

@@ -130,13 +130,10 @@ impl Simulation for Setup {
 
     fn yaml(&self) -> String {
         let Setup { seed, rate, within, check, kills: [(one, first), (other, second)], .. } = self;
-        let operations = match self.is_by_id {
-            true => {
-                "insert: {post: /, json: {note: '{value}'}, capture: {order: $.id}}, lookup: {get: '/{order}', value: $.note}"
-            }
-            false => {
-                "insert: {post: '/{key}', json: {note: '{value}'}}, elements: {get: '/{key}', values: '$[*].note'}"
-            }
+        let operations = if self.is_by_id {
+            "insert: {post: /, json: {note: '{value}'}, capture: {order: $.id}}, lookup: {get: '/{order}', value: $.note}"
+        } else {
+            "insert: {post: '/{key}', json: {note: '{value}'}}, elements: {get: '/{key}', values: '$[*].note'}"
         };
         format!(
             "name: simulated

@@ -34,9 +34,10 @@ pub fn setup(seed: u64) -> Setup {
     let mut dice = Dice::new(seed);
     let model = MODELS[seed as usize % MODELS.len()];
     let mut system = system(&mut dice, model);
-    let mut scenario = match dice.chance(0.4) {
-        true => careful_scenario(&mut dice, &system, model, seed),
-        false => arbitrary_scenario(&mut dice, &system, model, seed),
+    let mut scenario = if dice.chance(0.4) {
+        careful_scenario(&mut dice, &system, model, seed)
+    } else {
+        arbitrary_scenario(&mut dice, &system, model, seed)
     };
     // Separate dice, so that the share of a variant does not change the seeds without it.
     let mut variants = Dice::new(!seed);
@@ -258,9 +259,10 @@ fn arbitrary_scenario(dice: &mut Dice, system: &System, model: Model, seed: u64)
     for _ in 0..dice.pick(&[1, 1, 2, 2, 3]) {
         let length = dice.between(200.0, 10_000.0);
         faults.push(fault(dice, system, at, length));
-        at += match dice.chance(0.4) {
-            true => dice.between(length / 10.0, length),
-            false => length + dice.between(300.0, 8_000.0),
+        at += if dice.chance(0.4) {
+            dice.between(length / 10.0, length)
+        } else {
+            length + dice.between(300.0, 8_000.0)
         };
     }
     let checks = vec![
@@ -352,8 +354,9 @@ fn interference(dice: &mut Dice, scenario: &Scenario) -> Interference {
     let index = dice.index(scenario.faults.len());
     let Fault { at, length, .. } = scenario.faults[index];
     let at = at + dice.between(50.0, length);
-    match dice.chance(0.5) {
-        true => Interference::EarlyHeal { fault: index as u32, at },
-        false => Interference::RunnerStall { at, length: dice.between(200.0, 4_000.0) },
+    if dice.chance(0.5) {
+        Interference::EarlyHeal { fault: index as u32, at }
+    } else {
+        Interference::RunnerStall { at, length: dice.between(200.0, 4_000.0) }
     }
 }

@@ -223,9 +223,10 @@ impl Target for Platform {
             }
             let must_start = life.has_process() && !before.life.has_process();
             let kill_time = self.cluster().system.kill_time.filter(|_| life == Life::Killed);
-            let delay = match must_start {
-                true => self.cluster().system.startup,
-                false => kill_time.unwrap_or(ORDER_DELAY),
+            let delay = if must_start {
+                self.cluster().system.startup
+            } else {
+                kill_time.unwrap_or(ORDER_DELAY)
             };
             sleep(duration(delay)).await;
             let cut_from = links.keys().filter_map(|peer| match peer {

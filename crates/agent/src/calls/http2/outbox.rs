@@ -31,9 +31,10 @@ impl Default for Outbox {
 impl Outbox {
     /// Adds a frame whose data the other end counts.
     pub fn push(&mut self, frame: Frame) {
-        match frame.kind == SETTINGS && !std::mem::replace(&mut self.is_started, true) {
-            true => self.writer.write(&frame),
-            false => self.waiting.push(frame),
+        if frame.kind == SETTINGS && !std::mem::replace(&mut self.is_started, true) {
+            self.writer.write(&frame)
+        } else {
+            self.waiting.push(frame)
         }
     }
 

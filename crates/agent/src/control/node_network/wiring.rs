@@ -167,9 +167,10 @@ impl NodeNetwork {
         agent: &Arc<Agent>,
         wiring: &Wiring<'_>,
     ) -> Result<(), ControlError> {
-        let found = match self.has_unresolved_hosts() {
-            true => self.resolve_outside_hosts(agent, wiring.ports).await,
-            false => Ok(()),
+        let found = if self.has_unresolved_hosts() {
+            self.resolve_outside_hosts(agent, wiring.ports).await
+        } else {
+            Ok(())
         };
         let links = self.link_faults(wiring);
         let held = self.apply_link_faults(agent, links).await;

@@ -85,12 +85,11 @@ struct Proxy {
 impl Resolvers {
     /// Replaces the active DNS faults with `dns`. On an error the previous faults stay active.
     pub(super) fn set_faults(&mut self, dns: Dns, filter: &mut Netfilter) -> Result<(), DnsError> {
-        let (dns, resolvers) = match dns.is_healthy() {
-            true => (dns, vec![]),
-            false => {
-                let conf = ResolvConf::read()?;
-                (conf.with_search_domains(dns), conf.nameservers)
-            }
+        let (dns, resolvers) = if dns.is_healthy() {
+            (dns, vec![])
+        } else {
+            let conf = ResolvConf::read()?;
+            (conf.with_search_domains(dns), conf.nameservers)
         };
         let result =
             self.start_proxies(&resolvers).and_then(|()| self.redirect(dns, &resolvers, filter));
@@ -135,9 +134,10 @@ impl Resolvers {
         let dns = Arc::new(dns);
         for (resolver, proxy) in &mut self.proxies {
             // Set the faults before the redirection, so that they apply to the first query.
-            match resolvers.contains(resolver) {
-                true => proxy.set((dns.clone(), None)),
-                false => proxy.release(),
+            if resolvers.contains(resolver) {
+                proxy.set((dns.clone(), None))
+            } else {
+                proxy.release()
             }
         }
         filter.redirect(&self.redirections(|_| true)).map_err(|cause| {

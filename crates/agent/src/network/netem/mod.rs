@@ -76,9 +76,10 @@ fn module_error(module: &'static str, cause: io::Error) -> NetemError {
 
 /// Checks that the kernel's netem can apply this link.
 pub(crate) fn check_link(link: &Link) -> Result<(), NetemError> {
-    match link.jitter.0 > JITTER_MAX.0 {
-        true => Err(NetemError::JitterTooHigh { max: JITTER_MAX, found: link.jitter }),
-        false => Ok(()),
+    if link.jitter.0 > JITTER_MAX.0 {
+        Err(NetemError::JitterTooHigh { max: JITTER_MAX, found: link.jitter })
+    } else {
+        Ok(())
     }
 }
 

@@ -192,15 +192,12 @@ impl Expressions<'_> {
             Version::V4 => (0x0800_u16, 2),
             Version::V6 => (0x86dd, 10),
         };
-        match in_frame {
-            true => {
-                self.meta(Meta::Protocol);
-                self.compare(Compare::Equal, &protocol.to_be_bytes());
-            }
-            false => {
-                self.meta(Meta::Family);
-                self.compare(Compare::Equal, &[family]);
-            }
+        if in_frame {
+            self.meta(Meta::Protocol);
+            self.compare(Compare::Equal, &protocol.to_be_bytes());
+        } else {
+            self.meta(Meta::Family);
+            self.compare(Compare::Equal, &[family]);
         }
     }
 

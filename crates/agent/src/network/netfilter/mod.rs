@@ -71,9 +71,12 @@ impl Netfilter {
         let mut batch = Batch::begin(socket.messages());
         batch.table(Table::Internet);
         batch.empty_chain(Table::Internet, intercept::REFUSED_CHAIN, None);
-        socket.execute(batch.end()).map_err(|cause| match is_claimed(&cause) {
-            true => KernelOperation::ClaimPacketFilter.error(cause),
-            false => nf_tables_error(cause),
+        socket.execute(batch.end()).map_err(|cause| {
+            if is_claimed(&cause) {
+                KernelOperation::ClaimPacketFilter.error(cause)
+            } else {
+                nf_tables_error(cause)
+            }
         })?;
         let features = features::find(&mut socket, allowed).map_err(nf_tables_error)?;
         let drop_route = (!features.egress && !features.rewriting).then(DropRoute::add);

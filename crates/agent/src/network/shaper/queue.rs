@@ -130,9 +130,12 @@ impl Queue {
         if !gone.is_empty() {
             let waiting = std::mem::take(&mut self.waiting).into_iter();
             self.waiting = waiting
-                .map(|Reverse(w)| match gone.contains(&w.link) {
-                    true => Reverse(QueuedFrame { due: now.min(w.due), ..w }),
-                    false => Reverse(w),
+                .map(|Reverse(w)| {
+                    if gone.contains(&w.link) {
+                        Reverse(QueuedFrame { due: now.min(w.due), ..w })
+                    } else {
+                        Reverse(w)
+                    }
                 })
                 .collect();
         }
@@ -141,9 +144,12 @@ impl Queue {
     /// Queues a frame that was read from a TAP device.
     pub(super) fn enqueue(&mut self, interface_id: InterfaceId, frame: &[u8], now: Instant) {
         let arrives = receiver(frame) == Some(interface_id.hardware);
-        let link = addresses(frame).map(|[from, to]| match arrives {
-            true => (Direction::In, from, to.port()),
-            false => (Direction::Out, to, from.port()),
+        let link = addresses(frame).map(|[from, to]| {
+            if arrives {
+                (Direction::In, from, to.port())
+            } else {
+                (Direction::Out, to, from.port())
+            }
         });
         let by_address =
             link.and_then(|(way, peer, _)| self.by_address.get(&(way, peer.ip())).copied());
@@ -172,12 +178,11 @@ impl Queue {
             let Queue { links, random, .. } = self;
             let Some(shaped) = links.get_mut(at) else { return };
             let Some(passed) = shaped.pass_limit(&link, frame.len(), now) else { return };
-            let due = match action.overtakes {
-                true => passed,
-                false => {
-                    let delay = shaped.jitter_state.delay(&link, passed, random);
-                    shaped.keep_order(passed + delay)
-                }
+            let due = if action.overtakes {
+                passed
+            } else {
+                let delay = shaped.jitter_state.delay(&link, passed, random);
+                shaped.keep_order(passed + delay)
             };
             let number = shaped.number;
             let mut frame = frame.to_vec();

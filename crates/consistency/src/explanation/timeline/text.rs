@@ -18,9 +18,10 @@ pub fn sentence(timeline: &Timeline) -> String {
         timeline.order.iter().filter(|p| timeline.operations[p.operation].returned.is_some());
     let placed = placed.count();
     let last = name(&timeline.operations[interval.operation]);
-    let [bound, extent] = match timeline.exact {
-        true => ["at most", ""],
-        false => ["at least", " or later: the search reached its limit"],
+    let [bound, extent] = if timeline.exact {
+        ["at most", ""]
+    } else {
+        ["at least", " or later: the search reached its limit"]
     };
     let faults = timeline.near.iter().map(|near| {
         let fault = &timeline.faults[near.fault].name;

@@ -342,9 +342,10 @@ impl Search<'_> {
                     let is_next = unused_unknown.is_none_or(|unused_unknown| {
                         self.open[unused_unknown].effect.touch(part).is_some()
                     });
-                    let cases = match is_next {
-                        true => part_state.force(cases, slot, &mut self.meter),
-                        false => vec![],
+                    let cases = if is_next {
+                        part_state.force(cases, slot, &mut self.meter)
+                    } else {
+                        vec![]
                     };
                     if !cases.is_empty() {
                         let mut branch = branch.clone();

@@ -38,9 +38,10 @@ pub(super) fn complete<C>(
     let mut all: BTreeMap<u32, Vec<(Op<Touch>, usize)>> = BTreeMap::new();
     let mut spans = vec![(0, None); ops.len()];
     for (rank, (op, returns)) in (0..).zip(events(ops)) {
-        match returns {
-            false => spans[op].0 = rank * room,
-            true => spans[op].1 = Some((rank + 1) * room - 1),
+        if returns {
+            spans[op].1 = Some((rank + 1) * room - 1);
+        } else {
+            spans[op].0 = rank * room;
         }
     }
     for (at, (op, (invoked, returned))) in ops.iter().zip(spans).enumerate() {

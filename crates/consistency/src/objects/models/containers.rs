@@ -117,10 +117,7 @@ impl Object for Priority {
         vec![]
     }
     fn apply(&self, state: &Vec<i64>, call: &ContainerCall) -> Option<Vec<i64>> {
-        let next = match self.smallest_first {
-            true => state.first(),
-            false => state.last(),
-        };
+        let next = if self.smallest_first { state.first() } else { state.last() };
         match call {
             Put(value) => {
                 let mut after = state.clone();

@@ -130,9 +130,10 @@ pub(in crate::objects) fn judge_sums(
     }
     while low < high {
         let middle = low + (high - low) / 2;
-        match is_broken(middle) {
-            true => high = middle,
-            false => low = middle + 1,
+        if is_broken(middle) {
+            high = middle;
+        } else {
+            low = middle + 1;
         }
     }
     Some(Answer::No(returns[low].1))
@@ -323,10 +324,7 @@ impl<'a> Sums<'a> {
             let since = &self.prepared.classes[*class].since;
             (*by, since.partition_point(|since| *since <= node.event), *class)
         };
-        let unknown = match node.rest {
-            true => self.classes.iter().map(called).collect(),
-            false => vec![],
-        };
+        let unknown = if node.rest { self.classes.iter().map(called).collect() } else { vec![] };
         let at = Return { slot: *slot, flights, reads, unknown };
         let used = Rc::clone(&node.used);
         let taken = vec![];

@@ -63,12 +63,11 @@ impl Elements {
         let mut returns = Vec::with_capacity(ops.len());
         let order = events(ops);
         for (rank, (op, is_return)) in order.iter().enumerate() {
-            match is_return {
-                false => spans[*op].0 = rank as u32,
-                true => {
-                    spans[*op].1 = rank as u32;
-                    returns.push((rank as u32, *op as u32));
-                }
+            if is_return {
+                spans[*op].1 = rank as u32;
+                returns.push((rank as u32, *op as u32));
+            } else {
+                spans[*op].0 = rank as u32;
             }
         }
         let mut elements = Elements {

@@ -116,9 +116,10 @@ fn decide(
                 unknown::assign(&mut view, unknown, keys, attempt) && is_legal(&view)
             })
         };
-        match (1..ATTEMPTS).any(is_legal_with) {
-            true => PrefixVerdict::Legal,
-            false => PrefixVerdict::Undecided,
+        if (1..ATTEMPTS).any(is_legal_with) {
+            PrefixVerdict::Legal
+        } else {
+            PrefixVerdict::Undecided
         }
     };
     match judge(elements.events) {

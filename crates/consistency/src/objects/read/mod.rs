@@ -102,9 +102,10 @@ fn at_line(line: usize, error: impl Display) -> LineError {
 
 fn whole(text: impl BufRead) -> Result<String, LineError> {
     let whole = foreign::read_text(text.take(TEXT_MAX + 1))?;
-    match whole.len() as u64 > TEXT_MAX {
-        true => Err(at_line(1, ReadError::TextTooLong { limit: TEXT_MAX })),
-        false => Ok(whole),
+    if whole.len() as u64 > TEXT_MAX {
+        Err(at_line(1, ReadError::TextTooLong { limit: TEXT_MAX }))
+    } else {
+        Ok(whole)
     }
 }
 

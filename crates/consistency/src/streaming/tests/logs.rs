@@ -178,9 +178,10 @@ fn run(plans: &[Plan]) -> Vec<Op> {
     for (_, i, invoked, returned, message) in points {
         let Plan { append, from, outcome_choice, lie, .. } = plans[i];
         let key = 0;
-        let call = match append {
-            true => Call::Append { key, message },
-            false => Call::ReadLog { key, from: from.min(log.len() as u64) },
+        let call = if append {
+            Call::Append { key, message }
+        } else {
+            Call::ReadLog { key, from: from.min(log.len() as u64) }
         };
         let outcome = match outcome_choice {
             0 | 1 => unknown(),

@@ -158,9 +158,10 @@ impl<'a> Period<'a> {
                 period = before;
                 break;
             }
-            let began_with_other = match own.issued < other.issued {
-                true => observe(own.effective, other.issued).is_up(other.issued) == Some(true),
-                false => observe(other.effective, own.issued).is_up(own.issued) == Some(false),
+            let began_with_other = if own.issued < other.issued {
+                observe(own.effective, other.issued).is_up(other.issued) == Some(true)
+            } else {
+                observe(other.effective, own.issued).is_up(own.issued) == Some(false)
             };
             earliest = earliest.or(Some(period.origin)).filter(|_| !began_with_other);
             period.origin = heal;

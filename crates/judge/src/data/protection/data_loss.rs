@@ -31,9 +31,10 @@ pub(super) fn check(run: &Run, spec: &DataLoss) -> Measurement {
         let measured = Measurement::new(Code::LostWrite, text::lost_without_fault(write));
         return measured.with_operations(&run.record, [write.operation]);
     }
-    let judge = |fault: &Injected| match fault.is_copy() {
-        true => judge(run, &writes::follow(run, &faults, Some(*fault)), *fault, spec),
-        false => {
+    let judge = |fault: &Injected| {
+        if fault.is_copy() {
+            judge(run, &writes::follow(run, &faults, Some(*fault)), *fault, spec)
+        } else {
             let measured = judge(run, &of_system, *fault, spec);
             match &failback::lost_writes(run, &faults, &of_system, *fault)[..] {
                 [] => measured,

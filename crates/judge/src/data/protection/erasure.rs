@@ -92,16 +92,11 @@ pub(super) fn check(run: &Run, within: Span) -> Measurement {
     let unread = erased.iter().find(|((key, _), at)| !is_read(None, *key, **at + within.0));
     let is_tested = |fault: &&Injected| {
         let mut earlier = erased.iter().filter(|(_, at)| **at < fault.from).peekable();
-        match fault.is_copy() {
-            true => {
-                earlier.peek().is_some()
-                    && earlier
-                        .all(|((key, _), at)| is_read(Some(fault.span.id), *key, *at + within.0))
-            }
-            false => {
-                earlier.peek().is_some()
-                    && earlier.all(|((key, _), _)| is_read(None, *key, fault.to))
-            }
+        if fault.is_copy() {
+            earlier.peek().is_some()
+                && earlier.all(|((key, _), at)| is_read(Some(fault.span.id), *key, *at + within.0))
+        } else {
+            earlier.peek().is_some() && earlier.all(|((key, _), _)| is_read(None, *key, fault.to))
         }
     };
     let lives = run.record.operations.iter().filter_map(|operation| {

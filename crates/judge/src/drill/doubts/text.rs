@@ -54,10 +54,7 @@ pub fn tolerated(length: Duration) -> String {
 
 /// Names the stalls that a pass has survived.
 pub fn stalls(all: &Intervals) -> String {
-    match all.is_empty() {
-        true => String::new(),
-        false => format!("; firedrill stood still {}", times(all)),
-    }
+    if all.is_empty() { String::new() } else { format!("; firedrill stood still {}", times(all)) }
 }
 
 fn times(all: &Intervals) -> String {
@@ -70,9 +67,10 @@ fn times(all: &Intervals) -> String {
 }
 
 pub fn changed_drill(record: &Record, stalls: &Intervals) -> String {
-    let effect = match record.faults.iter().any(|fault| late_heal(fault, stalls).is_some()) {
-        true => "which delayed a heal",
-        false => "and then sent the overdue operations at once",
+    let effect = if record.faults.iter().any(|fault| late_heal(fault, stalls).is_some()) {
+        "which delayed a heal"
+    } else {
+        "and then sent the overdue operations at once"
     };
     format!("; but firedrill or a generator stood still {}, {effect}: {REPEAT}", times(stalls))
 }

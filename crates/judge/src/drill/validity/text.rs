@@ -30,9 +30,10 @@ pub fn steady(steady: &Steady) -> String {
 
 /// Describes the steady state of a drill without clients.
 pub fn steady_probes(steady: &Steady) -> String {
-    match steady.held {
-        true => format!("the probes of `steady_state` met their limits at {}", steady.to),
-        false => format!("a probe of `steady_state` was beyond its limits at {}", steady.to),
+    if steady.held {
+        format!("the probes of `steady_state` met their limits at {}", steady.to)
+    } else {
+        format!("a probe of `steady_state` was beyond its limits at {}", steady.to)
     }
 }
 

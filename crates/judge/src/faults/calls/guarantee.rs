@@ -41,11 +41,13 @@ fn deadline(facts: &Facts, acknowledged: Time) -> Time {
     let within = facts.check.within();
     let start = last_active(record, acknowledged)
         .map_or(acknowledged, |window| window.end().min(facts.ended));
-    let extend =
-        |due: Time, window: Window| match (acknowledged..due).contains(&window.injected.issued) {
-            true => due.max(window.end().min(facts.ended) + within),
-            false => due,
-        };
+    let extend = |due: Time, window: Window| {
+        if (acknowledged..due).contains(&window.injected.issued) {
+            due.max(window.end().min(facts.ended) + within)
+        } else {
+            due
+        }
+    };
     Window::all(record).fold(start + within, extend)
 }
 

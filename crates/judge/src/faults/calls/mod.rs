@@ -105,9 +105,10 @@ impl CallsCheck {
     /// For how long after the last heal the calls must be observed. `has_lost_answers`: a caller has not yet repeated a
     /// call whose answer was lost. Its backoff may be longer than `within`.
     pub fn observation(&self, has_lost_answers: bool) -> Duration {
-        match has_lost_answers && self.forbids_duplicates() {
-            true => self.within().max(BACKOFF_MAX),
-            false => self.within(),
+        if has_lost_answers && self.forbids_duplicates() {
+            self.within().max(BACKOFF_MAX)
+        } else {
+            self.within()
         }
     }
 

@@ -172,15 +172,13 @@ pub fn too_many_in_wait(told: &DependencyCall, calls: usize, expected: f64) -> S
 }
 
 pub fn nobody_told(to: &str, is_short: bool) -> String {
-    match is_short {
-        true => {
-            "the drill ended before the first wait did; lower `Retry-After`, or raise `recover`"
-                .into()
-        }
-        false => format!(
+    if is_short {
+        "the drill ended before the first wait did; lower `Retry-After`, or raise `recover`".into()
+    } else {
+        format!(
             "no answer of {to} told a caller to wait; give a fault `status: 429` and `headers: \
              {{Retry-After: 2}}`"
-        ),
+        )
     }
 }
 

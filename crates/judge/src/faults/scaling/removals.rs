@@ -60,9 +60,10 @@ pub(super) fn add(
     let operations = failed.iter().filter_map(|point| point.operation());
     let mut measured = measured.with_figure("scaling_failed_operations", failed.len() as f64);
     let sentence = text::removals(failed.len(), during.count());
-    match failed.is_empty() {
-        true => measured.evidence.push(sentence),
-        false => measured.summary += &text::addition(&sentence),
+    if failed.is_empty() {
+        measured.evidence.push(sentence)
+    } else {
+        measured.summary += &text::addition(&sentence);
     }
     measured.with_operations(record, operations.take(SHOWN))
 }

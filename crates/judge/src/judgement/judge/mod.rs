@@ -100,9 +100,10 @@ fn judge(
         }
         let started_at = Instant::now();
         let finding = if skips_fault_checks && check.needs_fault() {
-            match has_peak {
-                true => Finding::new(Code::NoFault, text::ONLY_STAGES),
-                false => Finding::new(Code::NotApplicable, text::NO_FAULT),
+            if has_peak {
+                Finding::new(Code::NoFault, text::ONLY_STAGES)
+            } else {
+                Finding::new(Code::NotApplicable, text::NO_FAULT)
             }
         } else if let Some(reason) = written.spec().and_then(refuse) {
             Finding::new(Code::CheckRefused, reason)

@@ -60,9 +60,8 @@ fn unmeasured(run: &Run, analysis: &Analysis) -> Option<String> {
         let nodes = run.record.header.inventory.ids().filter(|node| !steady.measures(node));
         return Some(text::unmeasured("the load reached the nodes", nodes.collect()));
     }
-    let idle = NetworkFault::all(run).filter(|fault| match fault.scope.links.is_empty() {
-        true => fault.failed_queries() == 0,
-        false => fault.is_idle(),
+    let idle = NetworkFault::all(run).filter(|fault| {
+        if fault.scope.links.is_empty() { fault.failed_queries() == 0 } else { fault.is_idle() }
     });
     let nodes = BTreeSet::from_iter(idle.flat_map(|fault| fault.unmeasured()));
     let all = [

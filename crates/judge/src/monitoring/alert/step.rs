@@ -247,9 +247,8 @@ impl Window<'_> {
             }
         }
         // A polled state may have changed right after the previous sample.
-        let unchanged_until = |previous: Option<&Sample>, at| match states.is_polled {
-            true => previous.map_or(origin, |sample| sample.at),
-            false => at,
+        let unchanged_until = |previous: Option<&Sample>, at| {
+            if states.is_polled { previous.map_or(origin, |sample| sample.at) } else { at }
         };
         match found.map(|sample| sample.returned) {
             Some(at) => {

@@ -39,9 +39,10 @@ pub fn summary(
         });
         parts.extend(slowest.map(outcome));
     }
-    match parts.is_empty() {
-        true => format!("no alert but {} fired", spec.selector()),
-        false => format!("{} {}", spec.selector(), parts.join("; ")),
+    if parts.is_empty() {
+        format!("no alert but {} fired", spec.selector())
+    } else {
+        format!("{} {}", spec.selector(), parts.join("; "))
     }
 }
 

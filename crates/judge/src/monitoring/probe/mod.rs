@@ -48,9 +48,10 @@ impl Probe {
             }
         };
         let lag = readings.timing.lag;
-        match lag.is_zero() {
-            true => measured,
-            false => measured.with_figure("probe_lag_ms", lag.as_secs_f64() * 1e3),
+        if lag.is_zero() {
+            measured
+        } else {
+            measured.with_figure("probe_lag_ms", lag.as_secs_f64() * 1e3)
         }
         .about(&spec.name)
     }

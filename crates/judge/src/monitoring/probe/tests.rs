@@ -84,9 +84,12 @@ fn missing_data_is_never_a_pass() {
 #[test]
 fn condition_must_hold() {
     let spec = || spec::Probe { name: "p".into(), ..spec::Probe::default() };
-    let down = |at| match (3000..3300).contains(&at) {
-        true => SampleValue::Fails("status 502".into()),
-        false => SampleValue::Holds,
+    let down = |at| {
+        if (3000..3300).contains(&at) {
+            SampleValue::Fails("status 502".into())
+        } else {
+            SampleValue::Holds
+        }
     };
     assert_eq!(code(spec(), &drill(|_| SampleValue::Holds)), Code::Ok);
     assert_eq!(code(spec(), &drill(down)), Code::ProbeFailed);
@@ -288,9 +291,12 @@ fn return_is_not_charged_with_another_fault() {
 #[test]
 fn probe_that_goes_blind_at_the_heal_is_no_pass() {
     let blind_until = |end| {
-        drill(move |at| match (5000..end).contains(&at) {
-            true => SampleValue::Unknown("no data".into()),
-            false => SampleValue::Number(0.01),
+        drill(move |at| {
+            if (5000..end).contains(&at) {
+                SampleValue::Unknown("no data".into())
+            } else {
+                SampleValue::Number(0.01)
+            }
         })
     };
     let codes = [5500, 7000, 9000].map(|end| code(within(1, Since::Injection), &blind_until(end)));

@@ -45,9 +45,10 @@ fn phase_summary(spec: &Probe, record: &Record, readings: &Readings, share: &Sha
     let resolution = ms(share.resolution);
     let samples = describe::count(share.inside.len(), "sample");
     let required = requirement(spec);
-    let sample_more = match share.resolution <= readings.timing.refresh {
-        true => "scrape more often, or let the fault last longer",
-        false => "take samples more often (`every`)",
+    let sample_more = if share.resolution <= readings.timing.refresh {
+        "scrape more often, or let the fault last longer"
+    } else {
+        "take samples more often (`every`)"
     };
     let mut unknown = share.inside.iter().filter(|reading| reading.is_good.is_none());
     match (share.evaluation.code(), share.unobserved.map(describe::fault), unknown.next()) {
@@ -91,9 +92,10 @@ fn phase_summary(spec: &Probe, record: &Record, readings: &Readings, share: &Sha
             };
             let held = held.unwrap_or_default();
             let lag = lag_remark(readings);
-            let resolution = match share.resolution.is_zero() {
-                true => String::new(),
-                false => format!(", resolution {resolution}"),
+            let resolution = if share.resolution.is_zero() {
+                String::new()
+            } else {
+                format!(", resolution {resolution}")
             };
             format!("{measured}{held}{resolution}{lag}; required {required}{remark}")
         }
@@ -101,9 +103,10 @@ fn phase_summary(spec: &Probe, record: &Record, readings: &Readings, share: &Sha
 }
 
 fn lag_remark(readings: &Readings) -> String {
-    match readings.timing.lag.is_zero() {
-        true => String::new(),
-        false => format!(", lag {}", ms(readings.timing.lag)),
+    if readings.timing.lag.is_zero() {
+        String::new()
+    } else {
+        format!(", lag {}", ms(readings.timing.lag))
     }
 }
 

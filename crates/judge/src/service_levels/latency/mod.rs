@@ -215,9 +215,10 @@ fn range_of_started(
     let latency = returned.since(operation.intended);
     let stall_end = load.last_stall_end(operation.intended, returned);
     let least = stall_end.map_or(latency, |end| returned.since(end));
-    match point.is_ok() {
-        true => Some((least, Some(latency))),
-        false => is_unanswered(load, point).then_some((least, None)),
+    if point.is_ok() {
+        Some((least, Some(latency)))
+    } else {
+        is_unanswered(load, point).then_some((least, None))
     }
 }
 

@@ -61,9 +61,10 @@ pub fn line(result: &FaultResult, within: Duration) -> String {
             format!("all members caught up at most {} after the heal", ms(*most))
         }
         RedundancyOutcome::TooShort { left, before_fault } => {
-            let until = match before_fault {
-                true => "the next fault: leave more time between them",
-                false => "the last poll of the members",
+            let until = if before_fault {
+                "the next fault: leave more time between them"
+            } else {
+                "the last poll of the members"
             };
             format!("no figure, with only {} until {until}", ms(*left))
         }
@@ -133,9 +134,10 @@ pub fn member_events(record: &Record, statuses: &MemberStatuses, member: &NodeId
     }
     let last = statuses.polls(member).last();
     lines.extend(last.map(|f| {
-        match last_status.is_some_and(|last_status| last_status.eq_ignoring_digits(f.status)) {
-            true => format!("{until}  {member}: last poll: unchanged"),
-            false => format!("{until}  {member}: {}", f.status.describe()),
+        if last_status.is_some_and(|last_status| last_status.eq_ignoring_digits(f.status)) {
+            format!("{until}  {member}: last poll: unchanged")
+        } else {
+            format!("{until}  {member}: {}", f.status.describe())
         }
     }));
     let skipped = lines.len().saturating_sub(MAX_EVENTS);

@@ -151,9 +151,10 @@ fn dry_run(platform: &KubernetesPlatform, prepared: &mut Prepared) -> Result<(),
     let upcoming = plan.upcoming();
     let has_agent =
         |c: &Condition| is_networked(c) || crate::needs_process_agent(c) || crate::prefers_agent(c);
-    let [on_old_kernels, on_other_architectures] = match upcoming.values().any(has_agent) {
-        true => runtime().map_err(|r| r.diagnose(scenario))?.block_on(survey.on_unusual_machines()),
-        false => Default::default(),
+    let [on_old_kernels, on_other_architectures] = if upcoming.values().any(has_agent) {
+        runtime().map_err(|r| r.diagnose(scenario))?.block_on(survey.on_unusual_machines())
+    } else {
+        Default::default()
     };
     let needs_test = |node: &NodeId, condition: &Condition| {
         is_shaped(condition) || is_networked(condition) && on_old_kernels.contains(node)

@@ -30,10 +30,7 @@ impl Names {
 
     /// Returns the number itself, unless it lies in the range reserved for names.
     pub fn number(&mut self, number: i64) -> i64 {
-        match number < i64::MIN + RESERVED {
-            true => self.intern(number.to_string()),
-            false => number,
-        }
+        if number < i64::MIN + RESERVED { self.intern(number.to_string()) } else { number }
     }
 
     /// Returns the value of a word, which may be a number or a name.

@@ -105,9 +105,12 @@ impl Layout {
         if upper.y > lower.y {
             return self.curve((b, a), [heads[1], heads[0]]);
         }
-        let head = |is_drawn: bool, x: i32, y: i32, length: i32| match is_drawn {
-            true => (format!("M{x} {y}l-4.5 {length}h9z"), y + length),
-            false => (String::new(), y),
+        let head = |is_drawn: bool, x: i32, y: i32, length: i32| {
+            if is_drawn {
+                (format!("M{x} {y}l-4.5 {length}h9z"), y + length)
+            } else {
+                (String::new(), y)
+            }
         };
         let bottom = upper.y + BOX_HEIGHT;
         if upper.y == lower.y {

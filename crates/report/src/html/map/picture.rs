@@ -164,9 +164,10 @@ impl<'a> Painter<'a> {
                 link.heads[usize::from(caller <= server)] = true;
                 link.ports.insert(route.port);
                 link.effects.insert(effect(route));
-                match is_earlier {
-                    true => link.earlier_rate += per_second(volume.bytes(), period),
-                    false => link.volume += volume,
+                if is_earlier {
+                    link.earlier_rate += per_second(volume.bytes(), period);
+                } else {
+                    link.volume += volume;
                 }
             }
         }

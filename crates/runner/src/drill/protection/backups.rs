@@ -55,15 +55,16 @@ impl<'a> Backups<'a> {
             while let Some(path) = paths.pop() {
                 let Ok(found) = fs::symlink_metadata(&path) else { continue };
                 changed = changed.max(found.modified().ok());
-                match found.is_dir() {
-                    true => paths.extend(
+                if found.is_dir() {
+                    paths.extend(
                         fs::read_dir(path)
                             .into_iter()
                             .flatten()
                             .flatten()
                             .map(|entry| entry.path()),
-                    ),
-                    false => size += found.len(),
+                    )
+                } else {
+                    size += found.len();
                 }
             }
             (entry.file_name().to_string_lossy().into_owned(), (size, changed))

@@ -61,9 +61,10 @@ impl Options {
 
     /// Creates that folder, if the scenario needs it.
     pub(super) fn create_backup_folder(&self) -> Result<(), Abort> {
-        match self.prepared.scenario.has_backups() {
-            true => files::create_folder(&self.backups()).map_err(Abort::failed),
-            false => Ok(()),
+        if self.prepared.scenario.has_backups() {
+            files::create_folder(&self.backups()).map_err(Abort::failed)
+        } else {
+            Ok(())
         }
     }
 }

@@ -76,9 +76,10 @@ pub(super) fn observation(
     let mut others = HashSet::new();
     for (file, labels) in &scan.labels {
         for label in labels {
-            match removed.contains(label) {
-                true => _ = found.entry(*label).or_insert(file),
-                false => _ = others.insert(label),
+            if removed.contains(label) {
+                _ = found.entry(*label).or_insert(file);
+            } else {
+                _ = others.insert(label);
             }
         }
     }

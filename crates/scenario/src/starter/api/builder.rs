@@ -398,9 +398,12 @@ fn last_variable_end(path: &str) -> usize {
 /// A value for a path or a query.
 fn url_text(value: &Value) -> String {
     let text = value.as_str().map_or_else(|| value.to_string(), String::from);
-    let encode = |byte: u8| match byte.is_ascii_alphanumeric() || b"-._~{}".contains(&byte) {
-        true => char::from(byte).to_string(),
-        false => format!("%{byte:02X}"),
+    let encode = |byte: u8| {
+        if byte.is_ascii_alphanumeric() || b"-._~{}".contains(&byte) {
+            char::from(byte).to_string()
+        } else {
+            format!("%{byte:02X}")
+        }
     };
     text.bytes().map(encode).collect()
 }

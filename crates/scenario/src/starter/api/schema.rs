@@ -118,11 +118,14 @@ impl<'a> Schema<'a> {
 
 /// The JSONPath of a field below `start`, such as `$`.
 pub(super) fn json_path(start: &str, names: &[&str]) -> String {
-    let step = |name: &&str| match name.starts_with(char::is_alphabetic)
-        && name.chars().all(|c| c.is_alphanumeric() || c == '_')
-    {
-        true => format!(".{name}"),
-        false => format!("['{}']", name.replace('\\', "\\\\").replace('\'', "\\'")),
+    let step = |name: &&str| {
+        if name.starts_with(char::is_alphabetic)
+            && name.chars().all(|c| c.is_alphanumeric() || c == '_')
+        {
+            format!(".{name}")
+        } else {
+            format!("['{}']", name.replace('\\', "\\\\").replace('\'', "\\'"))
+        }
     };
     start.to_string() + &String::from_iter(names.iter().map(step))
 }

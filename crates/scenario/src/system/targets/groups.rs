@@ -160,16 +160,18 @@ impl<'de> Deserialize<'de> for ContainerGroup {
             }
             fn visit_seq<A: SeqAccess<'de>>(self, list: A) -> Result<ContainerGroup, A::Error> {
                 let names = Vec::deserialize(SeqAccessDeserializer::new(list))?;
-                match names.is_empty() {
-                    true => Err(de::Error::custom("expected services, found an empty list")),
-                    false => Ok(ContainerGroup::Names(names)),
+                if names.is_empty() {
+                    Err(de::Error::custom("expected services, found an empty list"))
+                } else {
+                    Ok(ContainerGroup::Names(names))
                 }
             }
             fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<ContainerGroup, A::Error> {
                 let labels = LabelSelector::deserialize(MapAccessDeserializer::new(map))?;
-                match labels.selector.is_empty() {
-                    true => Err(de::Error::custom("expected labels, found an empty list")),
-                    false => Ok(ContainerGroup::Labels(labels)),
+                if labels.selector.is_empty() {
+                    Err(de::Error::custom("expected labels, found an empty list"))
+                } else {
+                    Ok(ContainerGroup::Labels(labels))
                 }
             }
         }

@@ -327,9 +327,10 @@ impl<'de> Deserialize<'de> for ComposeFiles {
             }
             fn visit_seq<A: SeqAccess<'de>>(self, list: A) -> Result<ComposeFiles, A::Error> {
                 let files = Vec::deserialize(SeqAccessDeserializer::new(list))?;
-                match files.is_empty() {
-                    true => Err(de::Error::custom("expected a Compose file, found an empty list")),
-                    false => Ok(ComposeFiles(files)),
+                if files.is_empty() {
+                    Err(de::Error::custom("expected a Compose file, found an empty list"))
+                } else {
+                    Ok(ComposeFiles(files))
                 }
             }
         }

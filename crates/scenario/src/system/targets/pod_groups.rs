@@ -55,9 +55,10 @@ impl<'de> Deserialize<'de> for PodGroup {
             }
             fn visit_seq<A: SeqAccess<'de>>(self, list: A) -> Result<PodGroup, A::Error> {
                 let sets = Vec::deserialize(SeqAccessDeserializer::new(list))?;
-                match sets.is_empty() {
-                    true => Err(de::Error::custom("expected pods, found an empty list")),
-                    false => Ok(PodGroup(sets)),
+                if sets.is_empty() {
+                    Err(de::Error::custom("expected pods, found an empty list"))
+                } else {
+                    Ok(PodGroup(sets))
                 }
             }
             fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<PodGroup, A::Error> {

@@ -81,9 +81,10 @@ impl<'de, T: DeserializeOwned> Visitor<'de> for Written<T> {
     }
     fn visit_seq<A: SeqAccess<'de>>(self, items: A) -> Result<Self, A::Error> {
         let steps = Vec::deserialize(SeqAccessDeserializer::new(items))?;
-        match steps.is_empty() {
-            true => Err(Error::invalid_length(0, &self)),
-            false => Ok(Written(Login { steps, is_list: true })),
+        if steps.is_empty() {
+            Err(Error::invalid_length(0, &self))
+        } else {
+            Ok(Written(Login { steps, is_list: true }))
         }
     }
 }

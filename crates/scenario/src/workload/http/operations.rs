@@ -429,9 +429,10 @@ impl HttpClient {
         let known = known.iter().map(|name| name.to_string()).collect();
         let is_capture = self.captures().any(|(other, _)| other == name)
             || self.session_values().any(|other| other == name);
-        match is_capture || name == "key" {
-            true => Invalid::UnavailablePlaceholder(name.into()).into(),
-            false => Invalid::UnknownPlaceholder { name: name.into(), known }.into(),
+        if is_capture || name == "key" {
+            Invalid::UnavailablePlaceholder(name.into()).into()
+        } else {
+            Invalid::UnknownPlaceholder { name: name.into(), known }.into()
         }
     }
 

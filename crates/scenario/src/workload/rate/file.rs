@@ -187,12 +187,11 @@ impl RateFile {
             corners.reverse();
         }
         let is_counter = above().any(|text| text.contains("_total") && !text.contains('('));
-        match period.is_none()
-            && is_counter
-            && corners.is_sorted_by_key(|(_, rate)| rate.per_second())
+        if period.is_none() && is_counter && corners.is_sorted_by_key(|(_, rate)| rate.per_second())
         {
-            true => Err(RateError::Counter),
-            false => Ok(corners),
+            Err(RateError::Counter)
+        } else {
+            Ok(corners)
         }
     }
 }

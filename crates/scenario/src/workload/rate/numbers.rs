@@ -149,9 +149,10 @@ pub fn choose(
         return Ok(decimal);
     }
     let digits = |cell: &'_ str| split(cell).map_or(String::new(), |(digits, _)| digits.into());
-    let [fraction, groups] = match digits(cells[position]).contains('.') {
-        true => [Decimal::Point, Decimal::Comma],
-        false => [Decimal::Comma, Decimal::Point],
+    let [fraction, groups] = if digits(cells[position]).contains('.') {
+        [Decimal::Point, Decimal::Comma]
+    } else {
+        [Decimal::Comma, Decimal::Point]
     };
     let whole = cells
         .iter()

@@ -192,15 +192,13 @@ impl<'de> Deserializer<'de> for Decoder<'de> {
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
-        match self.0.is_null() {
-            true => visitor.visit_none(),
-            false => visitor.visit_some(self),
-        }
+        if self.0.is_null() { visitor.visit_none() } else { visitor.visit_some(self) }
     }
     fn deserialize_unit<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
-        match self.0.is_null() {
-            true => self.locate(visitor.visit_unit()),
-            false => self.unexpected(&"nothing"),
+        if self.0.is_null() {
+            self.locate(visitor.visit_unit())
+        } else {
+            self.unexpected(&"nothing")
         }
     }
     fn deserialize_unit_struct<V: Visitor<'de>>(

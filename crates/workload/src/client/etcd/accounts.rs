@@ -30,9 +30,10 @@ impl Etcd {
     async fn change_users(&self, path: &str, body: Value, repeated: &str) -> Outcome {
         match self.manage(path, body).await {
             Err(failure) if !failure.error.to_string().contains(repeated) => {
-                match failure.is_definite {
-                    true => Outcome::Fail(failure.error.into()),
-                    false => Outcome::Unknown(failure.error.into()),
+                if failure.is_definite {
+                    Outcome::Fail(failure.error.into())
+                } else {
+                    Outcome::Unknown(failure.error.into())
                 }
             }
             _ => Outcome::Ok(Reply::Done),
@@ -70,9 +71,10 @@ impl Accounts for Etcd {
             let mut etcd = Gateway::new(Arc::new(members), 0, self.timeout)?;
             let deadline = Instant::now() + self.timeout;
             let login = json!({"name": user.name, "password": user.password});
-            let result = match is_anonymous {
-                true => etcd.snapshot(&[self.objects.account(0)], true, deadline).await.map(drop),
-                false => etcd.post("auth/authenticate", &login, deadline).await.map(drop),
+            let result = if is_anonymous {
+                etcd.snapshot(&[self.objects.account(0)], true, deadline).await.map(drop)
+            } else {
+                etcd.post("auth/authenticate", &login, deadline).await.map(drop)
             };
             let Err(RequestError { error, .. }) = result else { return Ok(true) };
             match error.to_string() {

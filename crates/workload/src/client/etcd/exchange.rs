@@ -46,9 +46,10 @@ pub(super) async fn send(
 /// Classifies a failed exchange. Without a connection, no request was sent.
 fn classify_transport_error(error: &reqwest::Error) -> RequestError {
     let cause = Box::new(Error::from_request(error));
-    match error.is_connect() || error.is_builder() {
-        true => RequestError::definite(Error::NoConnection(cause)),
-        false => RequestError::in_doubt(EtcdError::ConnectionLost(cause)),
+    if error.is_connect() || error.is_builder() {
+        RequestError::definite(Error::NoConnection(cause))
+    } else {
+        RequestError::in_doubt(EtcdError::ConnectionLost(cause))
     }
 }
 
@@ -62,9 +63,10 @@ fn parse_response(status: u16, text: &[u8]) -> Result<Value, RequestError> {
     let message = ["message", "error"].into_iter().find_map(|field| body[field].as_str());
     let message = message.or_else(|| plain_text_message(text));
     let error = EtcdError::Status { status, message: message.map(String::from) };
-    match is_refusal(status, body["code"].as_i64(), message.unwrap_or_default()) {
-        true => Err(RequestError::definite(error)),
-        false => Err(RequestError::in_doubt(error)),
+    if is_refusal(status, body["code"].as_i64(), message.unwrap_or_default()) {
+        Err(RequestError::definite(error))
+    } else {
+        Err(RequestError::in_doubt(error))
     }
 }
 

@@ -127,11 +127,10 @@ impl Etcd {
             let round = &round;
             let is_proxy = proxies.contains(&node);
             async move {
-                let member_status = match is_proxy {
-                    true => {
-                        MemberStatus::Unknown("another member answers at its port `client`".into())
-                    }
-                    false => self.check_member(index, node, status, round).await,
+                let member_status = if is_proxy {
+                    MemberStatus::Unknown("another member answers at its port `client`".into())
+                } else {
+                    self.check_member(index, node, status, round).await
                 };
                 (node.clone(), member_status)
             }
@@ -187,9 +186,10 @@ impl Round<'_> {
         let is_removed = |ids: &[String]| {
             !node_ids.is_empty() && node_ids.iter().all(|(id, _)| !ids.contains(id))
         };
-        match self.listed.is_some_and(is_removed) {
-            true => format!("{error}; it is no longer in the member list"),
-            false => error.to_string(),
+        if self.listed.is_some_and(is_removed) {
+            format!("{error}; it is no longer in the member list")
+        } else {
+            error.to_string()
         }
     }
 

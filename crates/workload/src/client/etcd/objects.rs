@@ -38,9 +38,10 @@ fn failed(reason: impl Into<Arc<str>>) -> Outcome {
 }
 
 fn write_outcome(failure: RequestError) -> Outcome {
-    match failure.is_definite {
-        true => Outcome::Fail(failure.error.into()),
-        false => Outcome::Unknown(failure.error.into()),
+    if failure.is_definite {
+        Outcome::Fail(failure.error.into())
+    } else {
+        Outcome::Unknown(failure.error.into())
     }
 }
 
@@ -231,12 +232,11 @@ impl Objects {
             }
             Call::Dequeue { .. } => {
                 let mut all: Vec<i64> = parse(stored(first_key))?.unwrap_or_default();
-                match all.is_empty() {
-                    true => Decision::Return(Reply::Value(None)),
-                    false => {
-                        let head = all.remove(0);
-                        write(text(&all), Reply::Value(Some(head)))
-                    }
+                if all.is_empty() {
+                    Decision::Return(Reply::Value(None))
+                } else {
+                    let head = all.remove(0);
+                    write(text(&all), Reply::Value(Some(head)))
                 }
             }
             Call::Append { key, message } => {
@@ -290,10 +290,7 @@ impl Objects {
         let puts: Vec<_> =
             lists.into_iter().map(|(name, list_members)| (name, text(&list_members))).collect();
         let reply = Reply::Txn(replies.into());
-        Ok(match puts.is_empty() {
-            true => Decision::Return(reply),
-            false => Decision::Write(puts, reply),
-        })
+        Ok(if puts.is_empty() { Decision::Return(reply) } else { Decision::Write(puts, reply) })
     }
 
     /// Parses the messages, and checks that their offsets have no gaps.

@@ -361,9 +361,12 @@ impl Replicas for Exec {
     fn members(&self) -> BoxFuture<'_, Option<Members>> {
         Box::pin(async {
             let members = self.prepared.get()?.members.as_ref()?;
-            let membership = |node: NodeId| match members.contains(&node) {
-                true => (node, Membership::Replica),
-                false => (node, Membership::Outsider),
+            let membership = |node: NodeId| {
+                if members.contains(&node) {
+                    (node, Membership::Replica)
+                } else {
+                    (node, Membership::Outsider)
+                }
             };
             Some(self.options.book.nodes().into_iter().map(membership).collect())
         })

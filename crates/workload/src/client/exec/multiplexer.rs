@@ -201,9 +201,10 @@ impl Multiplexer {
         let mut state = self.requests.state.lock();
         let unanswered = state.pinged_at.map(|at| at.elapsed()).unwrap_or_default();
         let delay = std::mem::take(&mut state.ping_delay).max(unanswered);
-        match std::mem::take(&mut state.has_failed) || state.is_down {
-            true => Some(self.requests.timeout),
-            false => (delay >= MIN_DELAY).then(|| delay * WAITS_PER_CALL),
+        if std::mem::take(&mut state.has_failed) || state.is_down {
+            Some(self.requests.timeout)
+        } else {
+            (delay >= MIN_DELAY).then(|| delay * WAITS_PER_CALL)
         }
     }
 }

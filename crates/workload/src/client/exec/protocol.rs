@@ -342,9 +342,10 @@ impl Envelope {
             }
             response => response,
         };
-        match response.fits(request) {
-            true => Ok(response),
-            false => Err(ExecError::Mismatch { line: excerpt }),
+        if response.fits(request) {
+            Ok(response)
+        } else {
+            Err(ExecError::Mismatch { line: excerpt })
         }
     }
 }
@@ -377,9 +378,10 @@ impl Response {
                 Response::Unsupported,
             ) => false,
             (Request::Other { call }, Response::Outcome(Outcome::Ok(reply))) => {
-                match call["f"] == "use" {
-                    true => matches!(reply, Reply::Value(Some(0 | 1))),
-                    false => *reply == Reply::Done,
+                if call["f"] == "use" {
+                    matches!(reply, Reply::Value(Some(0 | 1)))
+                } else {
+                    *reply == Reply::Done
                 }
             }
             (

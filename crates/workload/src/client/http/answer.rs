@@ -64,9 +64,10 @@ impl Answer {
             response.chunk().await.map_err(|e| Error::External(root_cause(&e)))?
         {
             length += chunk.len();
-            match keeps_body || length <= REPORT_LIMIT {
-                true => body.extend_from_slice(&chunk),
-                false => body.clear(),
+            if keeps_body || length <= REPORT_LIMIT {
+                body.extend_from_slice(&chunk)
+            } else {
+                body.clear()
             }
             if body.len() > BODY_LIMIT {
                 return Err(AnswerError::TooLong(BODY_LIMIT).into());
@@ -116,9 +117,12 @@ impl Answer {
 
     /// The body as JSON. JSON lines are an array.
     fn json(&self) -> Option<&Value> {
-        let parse = || match is_json_lines(&self.headers) {
-            true => serde_json::Deserializer::from_slice(&self.body).into_iter::<Value>().collect(),
-            false => serde_json::from_slice(&self.body),
+        let parse = || {
+            if is_json_lines(&self.headers) {
+                serde_json::Deserializer::from_slice(&self.body).into_iter::<Value>().collect()
+            } else {
+                serde_json::from_slice(&self.body)
+            }
         };
         self.json.get_or_init(|| parse().ok()).as_ref()
     }
@@ -227,11 +231,13 @@ pub struct Capture {
 impl Capture {
     /// Finds its value.
     pub(super) fn find(&self, answer: &Answer) -> Result<Value, HttpError> {
-        let value =
-            self.selector.one(answer).and_then(|value| match value.is_object() || value == "" {
-                true => Err(self.selector.not("a number, or a text with content")),
-                false => Ok(value),
-            });
+        let value = self.selector.one(answer).and_then(|value| {
+            if value.is_object() || value == "" {
+                Err(self.selector.not("a number, or a text with content"))
+            } else {
+                Ok(value)
+            }
+        });
         value.map_err(|error| HttpError::Capture(self.name.clone(), error))
     }
 }

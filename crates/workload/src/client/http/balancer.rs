@@ -131,12 +131,11 @@ impl Balancer {
     pub(super) fn finish(&self, position: &mut Position, server: &Server, is_open: bool) -> bool {
         let count = self.operations.fetch_add(1, Ordering::Relaxed);
         let closes = self.renewal.is_some_and(|every| count % every == 0);
-        match closes || !is_open {
-            true => *position = self.next_position(),
-            false => {
-                position.connected.clone_from(&server.address);
-                position.backends.clone_from(&server.backends);
-            }
+        if closes || !is_open {
+            *position = self.next_position();
+        } else {
+            position.connected.clone_from(&server.address);
+            position.backends.clone_from(&server.backends);
         }
         closes
     }

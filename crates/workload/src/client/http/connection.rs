@@ -349,13 +349,12 @@ impl Connection {
     fn note_request(&self, request: &Request, Outgoing { method, to, body, .. }: &Outgoing) {
         operation::note(|exchange| {
             exchange.answer.clear();
-            exchange.request = match self.has_credentials(request) {
-                true => request.name.clone().unwrap_or_else(|| method.to_string()),
-                false => {
-                    let path = to.uri.path_and_query().map_or("/", |path| path.as_str());
-                    let head = format!("{method} {path}");
-                    operation::excerpt(&head, body, |text| self.session.redact(text))
-                }
+            exchange.request = if self.has_credentials(request) {
+                request.name.clone().unwrap_or_else(|| method.to_string())
+            } else {
+                let path = to.uri.path_and_query().map_or("/", |path| path.as_str());
+                let head = format!("{method} {path}");
+                operation::excerpt(&head, body, |text| self.session.redact(text))
             };
         });
     }

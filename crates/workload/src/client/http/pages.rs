@@ -40,9 +40,12 @@ impl User {
         let answer = self
             .send(&read.request, service.placeholders_with(key, arguments), page.as_ref(), limit)
             .await?;
-        let (values, answer) = read.result(answer, |selector, answer| match is_list {
-            true => selector.all(answer),
-            false => selector.optional(answer).map(Vec::from_iter),
+        let (values, answer) = read.result(answer, |selector, answer| {
+            if is_list {
+                selector.all(answer)
+            } else {
+                selector.optional(answer).map(Vec::from_iter)
+            }
         })?;
         let exists = values.is_some();
         let values = values.unwrap_or_default();

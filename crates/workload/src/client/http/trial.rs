@@ -83,13 +83,10 @@ impl Trial<'_> {
     async fn write(&mut self, item: Item) -> Result<Option<u64>, RequestError> {
         let data = self.data;
         let text = self.text(item);
-        match data.operations.is_by_id {
-            true => self
-                .user
-                .create(data, self.key, self.id(item), &[("value", text)])
-                .await
-                .map(|()| None),
-            false => self.user.write(data, self.key, text).await,
+        if data.operations.is_by_id {
+            self.user.create(data, self.key, self.id(item), &[("value", text)]).await.map(|()| None)
+        } else {
+            self.user.write(data, self.key, text).await
         }
     }
 
@@ -136,9 +133,10 @@ impl Trial<'_> {
         let mut skipped = 0;
         loop {
             let is_last = Instant::now() >= deadline;
-            let listing = match self.data.operations.is_by_id {
-                true => self.look_up(item).await?,
-                false => self.read(from).await?,
+            let listing = if self.data.operations.is_by_id {
+                self.look_up(item).await?
+            } else {
+                self.read(from).await?
             };
             let is_found = listing.found.contains(&Found::Own(item));
             // A queue returns the item only once.

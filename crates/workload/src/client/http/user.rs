@@ -200,9 +200,10 @@ impl User {
             Some(status) => !request.has_failed(status) && !failure.is_refused(),
             None => failure.is_lost,
         };
-        match is_uncertain && request.may_change() && !self.connection.is_logging_in {
-            true => Outcome::Unknown(failure.error.into()),
-            false => Outcome::Fail(failure.error.into()),
+        if is_uncertain && request.may_change() && !self.connection.is_logging_in {
+            Outcome::Unknown(failure.error.into())
+        } else {
+            Outcome::Fail(failure.error.into())
         }
     }
 }

@@ -119,9 +119,8 @@ impl Socket {
         let replies = self.replies.iter().filter(|(to, _)| to.matches(frame));
         let mut captures = replies.flat_map(|(_, reply)| &reply.captures);
         let is_login = captures.any(|(name, _)| transcript::is_secret_name(name));
-        transcript::show("frame <", || match is_login {
-            true => without_values(frame.text, ""),
-            false => self.session.redact(frame.text),
+        transcript::show("frame <", || {
+            if is_login { without_values(frame.text, "") } else { self.session.redact(frame.text) }
         });
         self.confirm.iter().for_each(|confirm| show_match("`confirm`", confirm, frame));
     }

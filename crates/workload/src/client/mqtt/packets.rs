@@ -39,9 +39,10 @@ pub(super) enum Incoming {
 
 pub(super) fn encode(packet: Outgoing, is_version_5: bool) -> Result<BytesMut, Error> {
     let mut bytes = BytesMut::new();
-    match is_version_5 {
-        true => version_5(packet).write(&mut bytes, None).map_err(Error::external)?,
-        false => version_3(packet).write(&mut bytes, MAX_PACKET).map_err(Error::external)?,
+    if is_version_5 {
+        version_5(packet).write(&mut bytes, None).map_err(Error::external)?
+    } else {
+        version_3(packet).write(&mut bytes, MAX_PACKET).map_err(Error::external)?
     };
     Ok(bytes)
 }

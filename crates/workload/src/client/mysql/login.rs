@@ -212,9 +212,10 @@ impl Access {
             plain.write(&response_header(true)).await?;
         }
         let Packets { stream, sequence } = plain;
-        let stream: Box<dyn Transport> = match uses_tls {
-            true => Box::new(self.encryption.handshake(host, stream).await.map_err(io_error)?),
-            false => Box::new(stream),
+        let stream: Box<dyn Transport> = if uses_tls {
+            Box::new(self.encryption.handshake(host, stream).await.map_err(io_error)?)
+        } else {
+            Box::new(stream)
         };
         let mut packets = Packets { stream, sequence };
         self.authenticate(&mut packets, greeting, uses_tls).await?;

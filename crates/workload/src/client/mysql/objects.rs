@@ -66,9 +66,10 @@ impl Objects {
 
     /// The condition for all rows of the run.
     fn condition(&self) -> String {
-        match self.has_labels {
-            true => format!("run LIKE {}", literal(&format!("{}%", self.name))),
-            false => format!("run = {}", self.run),
+        if self.has_labels {
+            format!("run LIKE {}", literal(&format!("{}%", self.name)))
+        } else {
+            format!("run = {}", self.run)
         }
     }
 

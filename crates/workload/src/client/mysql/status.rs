@@ -93,9 +93,10 @@ impl Role {
         if role.variables.is_on("wsrep_on") && role.variables.get("wsrep_provider") != "none" {
             role.galera = Some(Fields::read(session, COUNTERS).await?);
         }
-        let statements = match role.is_mariadb() {
-            true => ["SHOW ALL REPLICAS STATUS", "SHOW ALL SLAVES STATUS"],
-            false => ["SHOW REPLICA STATUS", "SHOW SLAVE STATUS"],
+        let statements = if role.is_mariadb() {
+            ["SHOW ALL REPLICAS STATUS", "SHOW ALL SLAVES STATUS"]
+        } else {
+            ["SHOW REPLICA STATUS", "SHOW SLAVE STATUS"]
         };
         role.channels = Fields::read_rows(session, statements).await?;
         Ok(role)
@@ -132,9 +133,10 @@ impl Role {
         let state = galera.get("wsrep_local_state_comment");
         // A donor is often the only member that is left to serve clients.
         let is_current = state == "Synced" || state.starts_with("Donor");
-        match component == "Primary" && is_current && galera.is_on("wsrep_ready") {
-            true => Ok(()),
-            false => Err(MysqlError::GaleraNotReady(format!("{component}, {state}"))),
+        if component == "Primary" && is_current && galera.is_on("wsrep_ready") {
+            Ok(())
+        } else {
+            Err(MysqlError::GaleraNotReady(format!("{component}, {state}")))
         }
     }
 
@@ -173,13 +175,11 @@ impl Status {
         let counters = Fields::read(session, COUNTERS).await?;
         let user = session.query("SELECT USER()").await?;
         let peer = user.value().and_then(|user| user.rsplit_once('@')).map(|(_, host)| host.into());
-        let replicas = match role.is_mariadb() {
-            true => counters.number("replicas_connected"),
-            false => {
-                let rows =
-                    Fields::read_rows(session, ["SHOW REPLICAS", "SHOW SLAVE HOSTS"]).await?;
-                rows.map(|rows| rows.len())
-            }
+        let replicas = if role.is_mariadb() {
+            counters.number("replicas_connected")
+        } else {
+            let rows = Fields::read_rows(session, ["SHOW REPLICAS", "SHOW SLAVE HOSTS"]).await?;
+            rows.map(|rows| rows.len())
         };
         let has_fallen_back = role.variables.is_on("rpl_semi_sync_source_enabled")
             && !counters.is_on("rpl_semi_sync_source_status");

@@ -178,9 +178,10 @@ async fn outcome(call: &Call, last: &'static str, error: Option<u16>, is_galera:
                     .unwrap();
                 return server.stream.shutdown().await.unwrap();
             }
-            let answer: &[&[u8]] = match query[1..].starts_with(b"SELECT") {
-                true => &[&[1], &[0; 5], &[0xfe], b"\x010", &[0xfe]],
-                false => &[&[0, 1]],
+            let answer: &[&[u8]] = if query[1..].starts_with(b"SELECT") {
+                &[&[1], &[0; 5], &[0xfe], b"\x010", &[0xfe]]
+            } else {
+                &[&[0, 1]]
             };
             for packet in answer {
                 server.write(packet).await.unwrap();

@@ -371,9 +371,10 @@ impl Protocol for Arc<Cluster> {
             connection.publish(&subject, &text).await?;
             return connection.flush().await.map(|()| Outcome::Ok(Reply::Done));
         }
-        let answer = match self.options.sends_ids {
-            true => connection.publish_once(&subject, &text).await,
-            false => connection.request(&subject, &text).await,
+        let answer = if self.options.sends_ids {
+            connection.publish_once(&subject, &text).await
+        } else {
+            connection.request(&subject, &text).await
         };
         match answer {
             Ok(_) => Ok(Outcome::Ok(Reply::Done)),

@@ -197,12 +197,11 @@ impl Replicas for Postgres {
             let read = async {
                 let session = server.session(false).await?;
                 // A proxy has no replica.
-                Ok::<_, Failure>(
-                    match server.status(&session).await?.server.as_ref() == Some(node) {
-                        true => Some(self.objects.execute_call(&session, call, deadline).await),
-                        false => None,
-                    },
-                )
+                Ok::<_, Failure>(if server.status(&session).await?.server.as_ref() == Some(node) {
+                    Some(self.objects.execute_call(&session, call, deadline).await)
+                } else {
+                    None
+                })
             };
             Some(match timeout_at(deadline, read).await {
                 Ok(Ok(result)) => result?.outcome,

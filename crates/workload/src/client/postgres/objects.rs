@@ -86,9 +86,10 @@ impl CallResult {
     }
     fn from_error(call: &Call, failure: StatementError) -> CallResult {
         let reason = failure.error.into();
-        let outcome = match failure.is_definite || call.is_read() {
-            true => Outcome::Fail(reason),
-            false => Outcome::Unknown(reason),
+        let outcome = if failure.is_definite || call.is_read() {
+            Outcome::Fail(reason)
+        } else {
+            Outcome::Unknown(reason)
         };
         let is_read_only = failure.is_definite && !failure.is_session_usable;
         CallResult { outcome, is_session_usable: failure.is_session_usable, is_read_only }

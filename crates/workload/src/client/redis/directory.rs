@@ -95,9 +95,10 @@ impl Directory {
     /// Connects to the primary. `turn` selects the node to ask for it first. On an error, only queries have been
     /// sent.
     pub(super) async fn primary(&self, turn: usize, deadline: Instant) -> Result<Link, Failure> {
-        let named = match self.endpoints(SENTINEL).is_empty() {
-            false => self.find_by_sentinel(turn, deadline).await?.client_address()?,
-            true => self.find_by_role(turn, deadline).await?,
+        let named = if self.endpoints(SENTINEL).is_empty() {
+            self.find_by_role(turn, deadline).await?
+        } else {
+            self.find_by_sentinel(turn, deadline).await?.client_address()?
         };
         let name = || self.server_at(&named).map_or(named.clone(), |node| node.to_string());
         let mut link = self.dial(&named).await.map_err(|failure| failure.at_server(name()))?;

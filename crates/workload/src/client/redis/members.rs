@@ -49,9 +49,10 @@ impl Redis {
             let info = response.as_ref()?.1.as_ref().ok()?;
             (info.get("role")? == "master").then(|| (primary.clone(), info.clone()))
         };
-        let cluster = match self.directory.cluster.is_known() {
-            true => Some(self.directory.fetch_cluster_view(STATUS_TIMEOUT).await),
-            false => None,
+        let cluster = if self.directory.cluster.is_known() {
+            Some(self.directory.fetch_cluster_view(STATUS_TIMEOUT).await)
+        } else {
+            None
         };
         let single = leader.as_ref().and_then(info_of);
         let single = single.ok_or(RedisClientError::NoSinglePrimary);
@@ -149,9 +150,10 @@ fn position(response: &Result<Info, Error>, primary: &Primary) -> Result<u64, Me
     let behind = |reason: String| Err(MemberStatus::Behind(reason));
     let (leader, primary) = primary.as_ref().map_err(|e| MemberStatus::Behind(e.to_string()))?;
     if get("role") == "master" {
-        return match get("master_replid") == primary.get("master_replid").map_or("", |id| id) {
-            true => Ok(number(info, "master_repl_offset").unwrap_or(0)),
-            false => behind(format!("it acts as a primary, but the primary is {leader}")),
+        return if get("master_replid") == primary.get("master_replid").map_or("", |id| id) {
+            Ok(number(info, "master_repl_offset").unwrap_or(0))
+        } else {
+            behind(format!("it acts as a primary, but the primary is {leader}"))
         };
     }
     if get("master_sync_in_progress") == "1" {

@@ -238,9 +238,10 @@ impl Redis {
 
     /// Connects to the primary, or in a cluster to that of this slot.
     async fn primary(&self, slot: u16) -> Result<Link, Failure> {
-        match self.directory.cluster.is_known() {
-            true => self.directory.primary_of_slot(slot).await,
-            false => self.directory.primary(0, Instant::now() + self.timeout).await,
+        if self.directory.cluster.is_known() {
+            self.directory.primary_of_slot(slot).await
+        } else {
+            self.directory.primary(0, Instant::now() + self.timeout).await
         }
     }
 }
@@ -418,9 +419,10 @@ impl Client for Connection {
         Box::pin(self.execute(call, deadline))
     }
     fn node(&self, call: &Call) -> Option<NodeId> {
-        match self.directory.cluster.is_known() {
-            true => self.directory.cluster.node(Objects::key(call)),
-            false => self.last_primary.clone(),
+        if self.directory.cluster.is_known() {
+            self.directory.cluster.node(Objects::key(call))
+        } else {
+            self.last_primary.clone()
         }
     }
 }

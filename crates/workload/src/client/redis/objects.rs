@@ -150,9 +150,10 @@ impl Objects {
             Err(error) => (error_message(&error), is_refusal(&error)),
         };
         let reason = format!("{}: {message}", link.name()).into();
-        let outcome = match is_definite || call.is_read() {
-            true => Outcome::Fail(reason),
-            false => Outcome::Unknown(reason),
+        let outcome = if is_definite || call.is_read() {
+            Outcome::Fail(reason)
+        } else {
+            Outcome::Unknown(reason)
         };
         // Drop the connection after a refusal too, because the server may not be the primary any more.
         CallResult { outcome, is_link_usable: false, is_read_only, redirection }

@@ -120,9 +120,10 @@ impl View {
         };
         let followed = self.members.get(primary).and_then(|member| member.node.clone());
         let followed = followed.ok_or(RedisClientError::UnknownPrimary)?;
-        match self.serves(primary) {
-            true => Ok(followed),
-            false => Err(RedisClientError::PrimaryWithoutSlots(followed)),
+        if self.serves(primary) {
+            Ok(followed)
+        } else {
+            Err(RedisClientError::PrimaryWithoutSlots(followed))
         }
     }
 
@@ -221,9 +222,12 @@ mod tests {
     fn view(reports: &[(&str, &str, &str)]) -> View {
         let mut view = View::default();
         for (node, id, response) in reports {
-            let lines = response.lines().map(|line| match line.starts_with(id) {
-                true => line.replace("master", "myself,master").replace("slave", "myself,slave"),
-                false => line.to_string(),
+            let lines = response.lines().map(|line| {
+                if line.starts_with(id) {
+                    line.replace("master", "myself,master").replace("slave", "myself,slave")
+                } else {
+                    line.to_string()
+                }
             });
             view.add(&NodeId::new(*node), &lines.collect::<Vec<_>>().join("\n"));
         }

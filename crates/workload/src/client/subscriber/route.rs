@@ -41,13 +41,16 @@ impl Server {
         if !book.regions().is_empty() {
             let all =
                 Region::all_entries(book.regions()).into_iter().flat_map(|entry| &entry.servers);
-            let find = |id: &NodeId| match EntryPoint::is_url(id.as_str()) {
-                true => Some(Server {
-                    name: id.to_string(),
-                    node: Some(id.clone()),
-                    address: id.to_string(),
-                }),
-                false => server(id.to_string(), Some(id.clone()), &book.endpoints(id)),
+            let find = |id: &NodeId| {
+                if EntryPoint::is_url(id.as_str()) {
+                    Some(Server {
+                        name: id.to_string(),
+                        node: Some(id.clone()),
+                        address: id.to_string(),
+                    })
+                } else {
+                    server(id.to_string(), Some(id.clone()), &book.endpoints(id))
+                }
             };
             return all.filter_map(find).collect();
         }

@@ -25,9 +25,10 @@ impl Facts<'_> {
         let is_clear = read_interval < 400.0;
         let mut truth = Truth { best: 0.0, worst: 0.0, limit, is_clear, margin, figures: vec![] };
         for fault in selected() {
-            let (best, worst) = match from_heal {
-                true => self.time_from_heal(fault),
-                false => self.time_from_injection(fault),
+            let (best, worst) = if from_heal {
+                self.time_from_heal(fault)
+            } else {
+                self.time_from_injection(fault)
             };
             truth.best = truth.best.max(best - early);
             truth.worst = truth.worst.max(worst + late);

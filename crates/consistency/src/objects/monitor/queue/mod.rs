@@ -376,9 +376,8 @@ fn minimal_cover<'e, 'a, O: QueueOperation>(
     let mut best: Option<&Element<O>> = None;
     for element in elements {
         // The first element must be in the queue at the start, each later one before its predecessor leaves.
-        let late = |e: &Element<O>| match chosen.is_empty() {
-            true => e.present_by() >= from,
-            false => e.present_by() >= covered,
+        let late = |e: &Element<O>| {
+            if chosen.is_empty() { e.present_by() >= from } else { e.present_by() >= covered }
         };
         if late(element)
             && let Some(next) = best.take()

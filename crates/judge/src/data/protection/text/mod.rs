@@ -147,9 +147,10 @@ pub(super) fn unreadable(fault: Injected, why: &str) -> String {
 }
 
 pub(super) fn unread(fault: Injected, key: Key) -> String {
-    match fault.is_copy() {
-        true => format!("the copy of {} was never read", name(fault)),
-        false => format!("k{key} was not read after {}", name(fault)),
+    if fault.is_copy() {
+        format!("the copy of {} was never read", name(fault))
+    } else {
+        format!("k{key} was not read after {}", name(fault))
     }
 }
 
