@@ -43,6 +43,7 @@ pub mod hooks;
 mod invariants;
 pub mod live_checker;
 pub mod load;
+mod load_stage;
 mod members;
 mod monitor;
 mod names;

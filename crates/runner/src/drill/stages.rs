@@ -4,7 +4,7 @@
 //! run_stages      setup                                                                restore, teardown
 //! with_nodes         start the nodes                                            search the stopped nodes
 //! with_clients          prepare the clients                       final reads, invariants, cleanup
-//! run_load                 steady state, faults (see `schedule`)
+//! load_stage               steady state, faults (see `schedule`)
 //! ```
 //!
 //! This module only creates the parts and calls them in order.
@@ -15,48 +15,30 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::task::JoinHandle;
-use tokio_util::sync::CancellationToken;
 
-use super::admission::Admission;
 use super::calls::Calls;
 use super::catch_up::CatchUp;
 use super::cleanup::Cleanup;
 use super::commands::CommandRunner;
 use super::context::Context;
 use super::decryption;
-use super::deploys::Deploys;
-use super::disks::{DiskFaults, Writes};
 use super::entries::Entries;
-use super::extension::{self, Extension};
-use super::faults::{Faults, Observers};
 use super::final_reads::FinalReads;
 use super::groups::{Group, Systems, markers};
 use super::health::Health;
 use super::hooks::Hooks;
 use super::invariants;
 use super::live_checker::{self, Alarm};
-use super::load::Load;
+use super::load_stage;
 use super::members::LatestPoll;
 use super::monitor::Monitor;
-use super::names;
 use super::nodes::{self, NodeStates};
-use super::pace::LoadRate;
-use super::pods::Pods;
-use super::preflight::Preflight;
-use super::probing::Probes;
-use super::protection::{self, Backups, Credentials, Reads, Restores, Search};
+use super::protection::{Credentials, Reads, Search};
 use super::reach::ReachTest;
-use super::readiness::Readiness;
 use super::reconcile::Reconciler;
-use super::runbook::{self, PrimaryCount, Runbooks};
-use super::scaling::Sizes;
-use super::schedule::Schedule;
-use super::stalls::Stalls;
-use super::steady_state::SteadyGate;
 use super::subscribers::Audience;
-use super::test_programs::{self, TestPrograms};
-use super::timeline::{Timeline, planned_span};
-use super::traffic::TrafficRecorder;
+use super::test_programs;
+use super::timeline::planned_span;
 use super::{MakeDriver, Options, Safety, close};
 use crate::control::{Commands, Stop};
 use crate::error::Abort;
@@ -65,15 +47,14 @@ use crate::record::Recorder;
 use firedrill_core::event::{EventKind, Start};
 use firedrill_core::wait;
 use firedrill_record::history::file::HistoryError;
-use firedrill_record::history::geography::GeographyFact;
 use firedrill_record::history::run::{GroupRecord, Stage};
-use firedrill_record::history::{End, LoadSpan, Time};
+use firedrill_record::history::{End, Time};
 use firedrill_record::inventory::Inventory;
 use firedrill_scenario::Scenario;
 use firedrill_scenario::ZoneLink;
 use firedrill_target::Target;
+use firedrill_workload::Clock;
 use firedrill_workload::engine::Summary;
-use firedrill_workload::{Clock, Sink};
 
 /// How long the target may take to shut down after a second Ctrl-C.
 const HARD_STOP_LIMIT: Duration = Duration::from_secs(5);
@@ -85,23 +66,23 @@ pub(super) struct Drill {
     pub target: Arc<dyn Target>,
     pub safety: Safety,
     pub nodes: Arc<NodeStates>,
-    monitor: Arc<Monitor>,
+    pub monitor: Arc<Monitor>,
     /// Signals a violation that the live checker has found.
-    alarm: Alarm,
-    search: Search,
+    pub alarm: Alarm,
+    pub search: Search,
     /// Whether it ends as soon as its first fault could start.
     pub is_tryout: bool,
 }
 
 /// The parts that exist while the clients do.
-struct Clients<'a> {
-    systems: &'a Systems,
-    reconciler: Reconciler,
-    commands: CommandRunner<'a>,
-    audience: Audience<'a>,
-    calls: Calls<'a>,
-    reads: Reads<'a>,
-    entries: Entries<'a>,
+pub(super) struct Clients<'a> {
+    pub systems: &'a Systems,
+    pub reconciler: Reconciler,
+    pub commands: CommandRunner<'a>,
+    pub audience: Audience<'a>,
+    pub calls: Calls<'a>,
+    pub reads: Reads<'a>,
+    pub entries: Entries<'a>,
 }
 
 impl Drill {
@@ -227,8 +208,8 @@ impl Drill {
         let markers = Vec::from_iter(systems.with_clients().filter_map(markers::write));
 
         let mut healed = None;
-        let loaded = Box::pin(self.run_load(clients, inventory, &members, commands, &mut healed));
-        let loaded = loaded.await;
+        let loaded = load_stage::run(self, clients, inventory, &members, commands, &mut healed);
+        let loaded = Box::pin(loaded).await;
 
         // Each observer completes its record, even if the load has ended with an error.
         drop(markers);
@@ -255,203 +236,6 @@ impl Drill {
             return Err(Abort::StillDegraded(reason));
         }
         self.health().check()
-    }
-
-    /// Runs the workload, if there is one, and the planned faults. All faults are healed when it returns, even after an
-    /// error, and `healed` has the time of the last heal.
-    async fn run_load(
-        &self,
-        clients: &Clients<'_>,
-        inventory: &Inventory,
-        members: &[LatestPoll],
-        commands: &mut Commands,
-        healed: &mut Option<Time>,
-    ) -> Result<Option<Summary>, Abort> {
-        let Drill { context, options, monitor, nodes, search, .. } = self;
-        let Clients { systems, reconciler, audience, calls, reads, .. } = clients;
-        let target = self.target.as_ref();
-        let has_clients = options.load.workload.is_some();
-        let workload = &options.record.header.workload;
-        let end = CancellationToken::new();
-
-        let runbooks = Runbooks::new(&clients.commands, reconciler, options.admission.as_deref());
-        context.unless_stopped(runbooks.find_programs()).await??;
-        for fault in options.plan.certain_faults() {
-            runbook::announce(context, fault);
-        }
-
-        // Prepare all that measures.
-        let subscribers = (audience, monitor, &self.reach());
-        let mut load =
-            Load::prepare(context, &options.load, &systems.workload, subscribers).await?;
-        let probes = &Probes::new(context, &options.probes);
-        probes.prepare(&options.readiness.probe_limits(), &end).await?;
-        let writes = Writes { monitor, workload, exist: has_clients, marks: search.marks() };
-        let disks = DiskFaults::new(context, target, reconciler, writes);
-        context.unless_stopped(disks.sync()).await??;
-        let sizes = &Sizes::new(context, target.containers(), &options.scaling);
-        sizes.count(false).await.map_err(Abort::failed)?;
-        let traffic = &TrafficRecorder::new(context, target, &options.traffic, &options.book);
-        let is_measured = context.unless_stopped(traffic.start_counting(has_clients)).await?;
-        let prepared = options.admission.as_deref();
-        let tests = &TestPrograms::new(&clients.commands, prepared, nodes, commands.has_program)?;
-
-        // Start the load.
-        let start = context.now();
-        context.bus.emit_at(start, EventKind::Stage(Stage::Load));
-        context.emit(EventKind::LoadStarted(LoadSpan { began: start, ended: None }));
-        probes.start(&end);
-        let mut rate = LoadRate::new(context, monitor, load.source.remote(), workload.rate);
-        if let Some(pace) = &options.load.pace {
-            rate.start(pace, start);
-        }
-        let sink: Arc<dyn Sink> = match &reads.ledger {
-            Some(ledger) => ledger.clone(),
-            None => monitor.clone(),
-        };
-        load.start(start, rate.pace.clone(), sink, end.clone());
-
-        // Create the parts that decide when a fault starts, and those that carry it out.
-        let rate = &rate;
-        let samples = &*probes.samples;
-        let readiness = &Readiness {
-            options: &options.readiness,
-            has_clients,
-            monitor,
-            rate,
-            samples,
-            members,
-        };
-        let driver = systems.workload.driver.as_ref();
-        let steady = &SteadyGate { context, readiness, audience, driver, nodes };
-        let backups = &Backups::new(options.protection.as_ref(), &clients.commands, search);
-        let source = load.source.clone();
-        let primaries = &PrimaryCount::new(context, systems);
-        let faults = &Faults {
-            context,
-            reconciler,
-            systems,
-            inventory,
-            deploys: Deploys::new(&clients.commands, reconciler, traffic, audience),
-            disks,
-            runbooks,
-            pods: Pods {
-                context,
-                reconciler,
-                traffic,
-                cluster: target.orchestrator(),
-                prepared: options.admission.as_deref(),
-            },
-            restores: Restores::new(reconciler, backups, reads, &self.safety.providers),
-            reads,
-            rate,
-            observers: Observers { source, audience, probes, traffic, calls, search, primaries },
-        };
-
-        // Follow the plan. Its end also ends the load and all observers.
-        let schedule = async {
-            let mut timeline = Timeline::new(&options.plan, start);
-            let extension = Extension {
-                context,
-                readiness,
-                audience,
-                probes,
-                sizes,
-                traffic,
-                state: extension::State::new(readiness),
-            };
-            let result =
-                self.follow_plan(&mut timeline, faults, steady, extension, tests, commands).await;
-            tests.requests.close();
-            clients.commands.ending.cancel();
-            end.cancel();
-            let began = timeline.counts_from();
-            readiness.record_guards(context, began);
-            context.emit(EventKind::LoadEnded(LoadSpan { began, ended: Some(context.now()) }));
-            *healed = timeline.last_heal();
-            faults.review().await;
-            context.stop.hard.run_until_cancelled(Box::pin(faults.runbooks.note_end())).await;
-            if !matches!(result, Err(Abort::Interrupted)) {
-                let spans = timeline.all_spans();
-                context.stop.soft.run_until_cancelled(Box::pin(faults.pods.review(&spans))).await;
-            }
-            if result.is_ok() && healed.is_some() {
-                context.unless_stopped(primaries.count_at_end(&faults.runbooks)).await?;
-            }
-            result
-        };
-        let protection = async {
-            protection::follow(backups, reads, search, &end).await;
-            probes.record_tls_limits();
-        };
-
-        // The observers run next to the schedule. A second Ctrl-C cancels them.
-        let hard = &context.stop.hard;
-        let (result, ..) = tokio::join!(
-            biased;
-            schedule,
-            Box::pin(hard.run_until_cancelled(tests.run())),
-            Box::pin(hard.run_until_cancelled(protection)),
-            Box::pin(hard.run_until_cancelled(sizes.follow(&end))),
-            Box::pin(hard.run_until_cancelled(traffic.follow(is_measured, &end))),
-            Box::pin(hard.run_until_cancelled(calls.follow(&end))),
-            Box::pin(hard.run_until_cancelled(faults.runbooks.follow_leaders(&end))),
-            Box::pin(end.run_until_cancelled(primaries.count_at_start())),
-            Box::pin(end.run_until_cancelled(clients.entries.compare(monitor, reconciler))),
-            Box::pin(end.run_until_cancelled(names::follow(context, &options.load.names))),
-        );
-
-        let summary = load.finish().await;
-        for note in driver.notes() {
-            context.emit(EventKind::Note(note));
-        }
-        for node in driver.avoided_nodes() {
-            context.emit(EventKind::Geography(GeographyFact::Avoided(node)));
-        }
-        result.and(summary)
-    }
-
-    /// Runs the schedule. A tryout only waits for the steady state.
-    async fn follow_plan(
-        &self,
-        timeline: &mut Timeline,
-        faults: &Faults<'_>,
-        steady: &SteadyGate<'_>,
-        extension: Extension<'_>,
-        tests: &TestPrograms<'_>,
-        commands: &mut Commands,
-    ) -> Result<(), Abort> {
-        let Drill { context, options, .. } = self;
-        let health = self.health();
-        if self.is_tryout {
-            tests.requests.close();
-            return context
-                .unless_stopped(steady.try_out(&options.plan, health, tests))
-                .await
-                .flatten();
-        }
-        let prepared = options.admission.as_ref();
-        let readiness = steady.readiness;
-        let admission = &Admission { context, prepared, target: self.target.as_ref(), readiness };
-        let preflight = Preflight::new(context, options.protection.as_ref());
-        let monitor = readiness.has_clients.then_some(readiness.monitor);
-        let stalls = Stalls::new(context, monitor, timeline.origin());
-        let schedule = Schedule {
-            context,
-            timeline,
-            faults,
-            changes: Default::default(),
-            admission,
-            steady,
-            wait: Default::default(),
-            preflight,
-            stalls,
-            extension,
-            health,
-            tests,
-            pause: Default::default(),
-        };
-        schedule.run(commands, &self.alarm).await
     }
 
     /// Runs the final reads of the workload and of the groups, and searches the nodes.
@@ -677,7 +461,7 @@ impl Drill {
         self.options.admission.as_ref().map(|prepared| &prepared.scenario)
     }
 
-    fn reach(&self) -> ReachTest<'_> {
+    pub fn reach(&self) -> ReachTest<'_> {
         ReachTest { network: self.target.network(), options: &self.options.traffic }
     }
 
