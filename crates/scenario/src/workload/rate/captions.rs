@@ -4,6 +4,8 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 
+use super::pattern;
+
 /// The seconds of each unit of time, with its names.
 const UNITS: [(f64, &str); 5] = [
     (1e-3, "ms millis milliseconds millisekunden"),
@@ -24,16 +26,14 @@ const UNITS: [(f64, &str); 5] = [
     (86_400.0, "d day days tag tage jour jours día días dia dias giorno giorni"),
 ];
 
-static PER: LazyLock<Option<Regex>> = LazyLock::new(|| {
+static PER: LazyLock<Regex> = LazyLock::new(|| {
     let start = r"\S/|^/| / |\b(?:per|pro|par|por|je|al|в) |(?:increase|count over time)\(.*\[";
     let period = format!(r"(?:{start})\s*(\d*) ?(\p{{L}}+)");
-    Regex::new(&format!(r"{period}|\b[km]?(?:[rcoqtem]|req|msg)p([smh])\b")).ok()
+    pattern(&format!(r"{period}|\b[km]?(?:[rcoqtem]|req|msg)p([smh])\b"))
 });
-static FORMULA_END: LazyLock<Option<Regex>> =
-    LazyLock::new(|| Regex::new(r"\)\s*([*/])\s*(\d+)\s*$").ok());
-static THOUSANDS: LazyLock<Option<Regex>> = LazyLock::new(|| {
-    Regex::new(r"\bk ?(?:[rcoqt]p[smh]\b|(?:req|ops?|msg)/)|[x×] ?1[., ]?000\b|thousands|tausend")
-        .ok()
+static FORMULA_END: LazyLock<Regex> = LazyLock::new(|| pattern(r"\)\s*([*/])\s*(\d+)\s*$"));
+static THOUSANDS: LazyLock<Regex> = LazyLock::new(|| {
+    pattern(r"\bk ?(?:[rcoqt]p[smh]\b|(?:req|ops?|msg)/)|[x×] ?1[., ]?000\b|thousands|tausend")
 });
 
 /// The seconds of a unit of time.
@@ -61,15 +61,16 @@ fn normalize(caption: &str) -> String {
 
 /// The seconds of the unit that the heading of times names. In `hour of day`, that is the first one.
 pub fn time_unit(caption: &str) -> Option<f64> {
-    let text = normalize(caption);
-    let mut words = text.split(|c: char| !c.is_alphabetic());
-    words.find_map(seconds_of).filter(|_| period(caption).is_none())
+    if period(caption).is_some() {
+        return None;
+    }
+    normalize(caption).split(|c: char| !c.is_alphabetic()).find_map(seconds_of)
 }
 
 /// The seconds in which the values of a caption were counted.
 pub fn period(caption: &str) -> Option<f64> {
     let text = normalize(caption);
-    let named = PER.as_ref()?.captures_iter(&text).find_map(|parts| {
+    let named = PER.captures_iter(&text).find_map(|parts| {
         let count = parts.get(1).and_then(|count| count.as_str().parse().ok()).unwrap_or(1.0);
         Some(count * seconds_of(parts.get(2).or(parts.get(3))?.as_str())?)
     });
@@ -77,7 +78,7 @@ pub fn period(caption: &str) -> Option<f64> {
         .iter()
         .any(|words| text.contains(words));
     // A formula may convert the unit, as `rate(...) * 60` does.
-    let converted = FORMULA_END.as_ref()?.captures(&text).and_then(|parts| {
+    let converted = FORMULA_END.captures(&text).and_then(|parts| {
         let before = named.unwrap_or(1.0);
         let number = parts[2].parse::<f64>().ok()?;
         let after = if &parts[1] == "*" { before * number } else { before / number };
@@ -96,5 +97,5 @@ pub fn is_count(caption: &str) -> bool {
 
 /// Whether the values of a caption are thousands.
 pub fn has_thousands(caption: &str) -> bool {
-    THOUSANDS.as_ref().is_some_and(|pattern| pattern.is_match(&caption.to_lowercase()))
+    THOUSANDS.is_match(&caption.to_lowercase())
 }

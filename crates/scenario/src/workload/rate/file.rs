@@ -106,7 +106,10 @@ impl RateFile {
             let is_cut =
                 |text: &str| text.split_once("E+").is_some_and(|(digits, _)| digits.len() < 10);
             let parse = |(at, cell): (usize, &Cell)| {
-                decimal.parse(&cell.text).filter(|_| !is_cut(&cell.text)).ok_or(Flaw::Invalid(at))
+                if is_cut(&cell.text) {
+                    return Err(Flaw::Invalid(at));
+                }
+                decimal.parse(&cell.text).ok_or(Flaw::Invalid(at))
             };
             let unit = self.time_unit.map(TimeUnit::seconds).or_else(|| {
                 columns.captions[0].iter().rev().find_map(|text| captions::time_unit(text))

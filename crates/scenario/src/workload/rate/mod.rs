@@ -26,6 +26,12 @@ pub use file::RateFile;
 /// The longest curve, which is the longest load.
 const LENGTH_MAX: Duration = Duration::from_secs(24 * 3600);
 
+/// Compiles one of this module's own patterns. A mistyped one fails each test that uses it.
+#[expect(clippy::expect_used, reason = "the patterns are constants")]
+fn pattern(text: &str) -> regex::Regex {
+    regex::Regex::new(text).expect("a valid pattern")
+}
+
 /// The planned rate of a workload. After its end, the last rate holds.
 #[derive(Debug, Clone, PartialEq)]
 pub struct RatePlan {
@@ -80,10 +86,10 @@ impl<'de> Deserialize<'de> for StageRate {
         let is_zero = unit != text
             && !unit.starts_with(char::is_numeric)
             && format!("1{unit}").parse::<Rate>().is_ok();
-        match Rate::per_second_of(file::RATE_MIN).filter(|_| is_zero) {
-            Some(least) => Ok(StageRate(least)),
-            None => Rate::deserialize(StrDeserializer::new(&text)).map(StageRate),
+        if is_zero && let Some(least) = Rate::per_second_of(file::RATE_MIN) {
+            return Ok(StageRate(least));
         }
+        Rate::deserialize(StrDeserializer::new(&text)).map(StageRate)
     }
 }
 

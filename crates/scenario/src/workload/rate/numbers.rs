@@ -5,6 +5,8 @@
 use std::sync::LazyLock;
 
 use regex::Regex;
+
+use super::pattern;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -25,16 +27,15 @@ pub const DECIMALS: [Decimal; 2] = [Decimal::Point, Decimal::Comma];
 /// Things that a unit can count, directly after the letter of a factor.
 const COUNTED: &str = "c|p|op|ops|req|requests|msg|evt|rd|wr|io|rec|rows";
 
-static QUANTITY: LazyLock<Option<Regex>> =
-    LazyLock::new(|| Regex::new(r"^'?\+?(-?[\d.,][\d.,\s'’]*(?:[eE][-+]?\d+)?)\s*(.*)$").ok());
-static FACTOR: LazyLock<Option<Regex>> = LazyLock::new(|| {
-    Regex::new(&format!(r"^(k|K|Mil|M)(?:$|\s+(.*)$|((?:{COUNTED})?/.*|rp[sm]|Hz)$)")).ok()
+static QUANTITY: LazyLock<Regex> =
+    LazyLock::new(|| pattern(r"^'?\+?(-?[\d.,][\d.,\s'’]*(?:[eE][-+]?\d+)?)\s*(.*)$"));
+static FACTOR: LazyLock<Regex> = LazyLock::new(|| {
+    pattern(&format!(r"^(k|K|Mil|M)(?:$|\s+(.*)$|((?:{COUNTED})?/.*|rp[sm]|Hz)$)"))
 });
-static UNIT: LazyLock<Option<Regex>> = LazyLock::new(|| {
-    Regex::new(
+static UNIT: LazyLock<Regex> = LazyLock::new(|| {
+    pattern(
         r"^(?:([\p{L}_ ]*|1)\s*(?:/|\b(?:per|pro) )\s*(\w+)|(?:r|c|o|q|t|e|m|req|msg)p([smh]))$",
     )
-    .ok()
 });
 
 /// Whether a cell says that there is no value.
@@ -64,15 +65,18 @@ pub fn is_missing(cell: &str) -> bool {
 /// The factor from a unit such as `msg/min` or `rpm` to operations per second.
 fn per_second(unit: &str) -> Option<f64> {
     let unit = unit.trim().to_lowercase();
-    let Some(parts) = UNIT.as_ref()?.captures(&unit) else {
+    let Some(parts) = UNIT.captures(&unit) else {
         return ["hz", "ops", "iops"].contains(&unit.as_str()).then_some(1.0);
     };
     let counted = parts.get(1).map_or("", |word| word.as_str().trim());
     let size = counted.trim_start_matches(['k', 'm', 'g']).trim_start_matches('i');
     let is_data = ["b", "bit", "bits", "byte", "bytes"].contains(&size);
+    if is_data {
+        return None;
+    }
     let is_counted = |word: &str| COUNTED.split('|').any(|known| known == word);
     let factor = if counted.strip_prefix('m').is_some_and(is_counted) { 1e-3 } else { 1.0 };
-    Some(factor / seconds_of(parts.get(2).or(parts.get(3))?.as_str()).filter(|_| !is_data)?)
+    Some(factor / seconds_of(parts.get(2).or(parts.get(3))?.as_str())?)
 }
 
 impl Decimal {
@@ -103,7 +107,7 @@ impl Decimal {
     /// Parses a rate such as `1.2K req/s`. `unit`: the factor of one without a unit.
     pub fn rate(self, cell: &str, unit: f64) -> Option<f64> {
         let (digits, rest) = split(cell)?;
-        let (size, rest) = match FACTOR.as_ref()?.captures(rest) {
+        let (size, rest) = match FACTOR.captures(rest) {
             Some(parts) => {
                 let size = if parts[1].starts_with('M') { 1e6 } else { 1e3 };
                 (size, parts.get(2).or(parts.get(3)).map_or("", |rest| rest.as_str()))
@@ -119,7 +123,7 @@ pub fn split(cell: &str) -> Option<(&str, &str)> {
     if cell.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.') {
         return (!cell.is_empty()).then_some((cell, ""));
     }
-    let parts = QUANTITY.as_ref()?.captures(cell)?;
+    let parts = QUANTITY.captures(cell)?;
     Some((parts.get(1)?.as_str().trim(), parts.get(2)?.as_str()))
 }
 

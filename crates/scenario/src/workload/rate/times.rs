@@ -6,6 +6,8 @@ use std::sync::LazyLock;
 
 use jiff::civil::{Date, Weekday};
 use regex::Regex;
+
+use super::pattern;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -29,12 +31,9 @@ const MONTHS: [&str; 12] = [
 /// The days since 1900 with which spreadsheets write the years from 1995 to 2064.
 const SERIAL_DAYS: std::ops::Range<f64> = 35_000.0..60_000.0;
 
-static CLOCK: LazyLock<Option<Regex>> = LazyLock::new(|| {
+static CLOCK: LazyLock<Regex> = LazyLock::new(|| {
     let zone = r"(?:gmt|utc|z)?\s*(?:([-+])(\d\d?):?(\d\d)?)?";
-    Regex::new(&format!(
-        r"t?(\d+):(\d\d)(?::(\d\d(?:[.,]\d+)?))?\s*(?:([ap])\.?\s?m\b\.?)?\s*{zone}"
-    ))
-    .ok()
+    pattern(&format!(r"t?(\d+):(\d\d)(?::(\d\d(?:[.,]\d+)?))?\s*(?:([ap])\.?\s?m\b\.?)?\s*{zone}"))
 });
 
 /// Other notations, each with the usual one.
@@ -52,9 +51,7 @@ static NOTATIONS: LazyLock<Vec<(Regex, &str)>> = LazyLock::new(|| {
         // Spreadsheets leave out the hours if they show parts of a second.
         (r"^(\d\d:\d\d[.,]\d+)$", "0:$1"),
     ];
-    all.into_iter()
-        .filter_map(|(pattern, usual)| Some((Regex::new(pattern).ok()?, usual)))
-        .collect()
+    all.into_iter().filter_map(|(pattern, usual)| Some((pattern(pattern)?, usual))).collect()
 });
 
 /// Whether numbers are dates such as `20260331`, or times of day such as `0930` and `9.30`.
@@ -76,18 +73,18 @@ pub fn are_packed<'a>(cells: impl Iterator<Item = &'a str> + Clone) -> bool {
 /// Adds the colon to a time of day such as `0930` or `9.30`, and with `has_no_hours`, the hours.
 pub fn unpack(cell: &str, has_no_hours: bool) -> String {
     let digits = cell.replacen('.', "", 1);
-    match digits.parse::<u16>() {
-        Ok(number) if (3..=4).contains(&digits.len()) => {
-            format!("{}:{:02}", number / 100, number % 100)
-        }
-        _ => {
-            match cell.split_once(':').filter(|_| has_no_hours).map(|(a, b)| (a.parse::<u32>(), b))
-            {
-                Some((Ok(minutes), rest)) => format!("{}:{:02}:{rest}", minutes / 60, minutes % 60),
-                _ => cell.into(),
-            }
-        }
+    if (3..=4).contains(&digits.len())
+        && let Ok(number) = digits.parse::<u16>()
+    {
+        return format!("{}:{:02}", number / 100, number % 100);
     }
+    if has_no_hours
+        && let Some((minutes, rest)) = cell.split_once(':')
+        && let Ok(minutes) = minutes.parse::<u32>()
+    {
+        return format!("{}:{:02}:{rest}", minutes / 60, minutes % 60);
+    }
+    cell.into()
 }
 
 /// Which of day and month comes first in a date.
@@ -190,7 +187,7 @@ impl Written {
         {
             text = pattern.replace(&text, *usual).into();
         }
-        let Some(parts) = CLOCK.as_ref()?.captures(&text) else {
+        let Some(parts) = CLOCK.captures(&text) else {
             return Some(Written { dates: Some(dates(&text)?), clock: None, offset: None });
         };
         let number = |group| {
@@ -335,11 +332,11 @@ pub fn of_written(all: &[Written], order: Option<DateOrder>) -> Result<Vec<f64>,
                 .iter()
                 .enumerate()
                 .filter_map(|(at, one)| Some((at, [one.dates?[0]?, one.dates?[1]?])));
-            match both.find(|(_, [a, b])| a != b).filter(|_| !has_hours && length(&a) != length(&b))
-            {
-                Some((at, dates)) => Err(Flaw::DayOrMonth(at, dates)),
-                None => Ok(if length(&a) <= length(&b) { a } else { b }),
+            let is_ambiguous = !has_hours && length(&a) != length(&b);
+            if is_ambiguous && let Some((at, dates)) = both.find(|(_, [a, b])| a != b) {
+                return Err(Flaw::DayOrMonth(at, dates));
             }
+            Ok(if length(&a) <= length(&b) { a } else { b })
         }
         [Ok(times), _] | [_, Ok(times)] => Ok(times),
         [Err(Flaw::Invalid(a)), Err(Flaw::Invalid(b))] => Err(Flaw::Invalid(a.max(b))),
