@@ -240,6 +240,7 @@ faults: [{{at: 0s, inject: {{disaster: {{nodes: n1, restore: {}}}}}, failback: {
 #[test]
 fn each_list_refuses_the_fields_of_others() {
     for (rest, error) in [
+        ("tests: [{run: [a], sart: n1}]", "known: run, env, timeout, name, in, repeat, faults"),
         ("tests: [{run: [a], retry: true}]", "a test takes no `retry`"),
         ("tests: [{name: a}]", "missing field `run`"),
         ("tests: [{run: [a]}, {run: [a, b]}]", "another test has the name `a`"),

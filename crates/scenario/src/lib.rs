@@ -98,8 +98,7 @@ pub use workload::{
     RedisClient, SentinelLogin, Workload,
 };
 
-use crate::fault::command_step::short_steps;
-use crate::fault::{At, CommandStep};
+use crate::fault::{At, CommandStep, step_list};
 use firedrill_core::model::Model;
 use firedrill_core::secret;
 use firedrill_judge::RunCheck;
@@ -145,7 +144,7 @@ pub struct Scenario {
     /// The operations that clients perform during the drill. Without them, `tests` or the real users are the load.
     pub workload: Option<Workload>,
     /// Your own programs, such as a test suite, which run during the faults. Each must exit with 0.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "step_list::tests")]
     pub tests: Vec<At<CommandStep>>,
     /// Figures and conditions to sample during the drill, for checks, guards and `steady_state`. Those of
     /// `firedrill.yaml` are added.
@@ -160,13 +159,13 @@ pub struct Scenario {
     /// Default: only if the drill starts the system, because any other may have real data.
     pub show_logs: Option<bool>,
     /// Commands to run in order before the nodes start.
-    #[serde(default, deserialize_with = "short_steps")]
+    #[serde(default, deserialize_with = "step_list::setup")]
     pub setup: Vec<At<CommandStep>>,
     /// Commands to run in order after the nodes have started, and before the load begins.
-    #[serde(default, deserialize_with = "short_steps")]
+    #[serde(default, deserialize_with = "step_list::initialize")]
     pub initialize: Vec<At<CommandStep>>,
     /// Commands to run in order after all faults are healed, even if the drill fails.
-    #[serde(default, deserialize_with = "short_steps")]
+    #[serde(default, deserialize_with = "step_list::teardown")]
     pub teardown: Vec<At<CommandStep>>,
     /// The faults to inject.
     #[serde(default)]

@@ -9,7 +9,7 @@ use std::marker::PhantomData;
 use std::ops::Deref;
 
 use schemars::{JsonSchema, Schema, SchemaGenerator};
-use serde::de::{self, Deserializer, SeqAccess, Visitor};
+use serde::de::{self, DeserializeSeed, Deserializer, SeqAccess, Visitor};
 use serde::{Deserialize, Serialize, Serializer};
 
 /// The newtype name with which [`At`] asks the deserializer for the position. A deserializer that knows the name
@@ -90,25 +90,35 @@ impl<T: Serialize> Serialize for At<T> {
 
 impl<'de, T: Deserialize<'de>> Deserialize<'de> for At<T> {
     fn deserialize<D: Deserializer<'de>>(d: D) -> Result<Self, D::Error> {
-        d.deserialize_newtype_struct(PLACE, AtVisitor(PhantomData))
+        AtSeed(PhantomData).deserialize(d)
     }
 }
 
-struct AtVisitor<T>(PhantomData<T>);
+/// Reads a value with the given seed, and adds its position.
+#[derive(Clone, Copy)]
+pub(crate) struct AtSeed<S>(pub S);
 
-impl<'de, T: Deserialize<'de>> Visitor<'de> for AtVisitor<T> {
-    type Value = At<T>;
+impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for AtSeed<S> {
+    type Value = At<S::Value>;
+    fn deserialize<D: Deserializer<'de>>(self, d: D) -> Result<Self::Value, D::Error> {
+        d.deserialize_newtype_struct(PLACE, self)
+    }
+}
+
+impl<'de, S: DeserializeSeed<'de>> Visitor<'de> for AtSeed<S> {
+    type Value = At<S::Value>;
     fn expecting(&self, f: &mut fmt::Formatter) -> fmt::Result {
         f.write_str("a value")
     }
-    fn visit_newtype_struct<D: Deserializer<'de>>(self, d: D) -> Result<At<T>, D::Error> {
-        T::deserialize(d).map(At::without_place)
+    fn visit_newtype_struct<D: Deserializer<'de>>(self, d: D) -> Result<Self::Value, D::Error> {
+        self.0.deserialize(d).map(At::without_place)
     }
-    fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<At<T>, A::Error> {
+    fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<Self::Value, A::Error> {
         let mut number = || seq.next_element::<u32>().map(Option::unwrap_or_default);
         let place =
             Place { source: number()?, line: number()?, column: number()?, width: number()? };
-        let value = seq.next_element()?.ok_or_else(|| de::Error::custom("expected a value"))?;
+        let value =
+            seq.next_element_seed(self.0)?.ok_or_else(|| de::Error::custom("expected a value"))?;
         Ok(At { value, place })
     }
 }

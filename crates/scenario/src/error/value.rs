@@ -129,6 +129,12 @@ pub enum ValueError {
     InvalidFilePattern { pattern: String, reason: &'static str },
     #[error("expected 1 to 4194304 processes, found {0}")]
     ProcessesOutOfRange(u32),
+    #[error(
+        "unknown field `{name}` in {}: {}",
+        .list.label(),
+        crate::error::suggest::name_hint(name, &list.fields()).unwrap_or_default()
+    )]
+    UnknownStepField { name: String, list: crate::fault::StepKind },
     #[error("expected `read`, `write` or both")]
     MissingThroughput,
     #[error("expected `size`, or `oom: true` to fill the node's whole limit")]

@@ -1,5 +1,5 @@
-//! A *step* runs a command of the user. All lists of a scenario have this one type of step, and its [`StepKind`] says
-//! which fields a list takes.
+//! A *step* runs a command of the user. All lists of a scenario have this one type of step, and its
+//! [`StepKind`](super::StepKind) says which fields a list takes.
 
 use std::collections::BTreeMap;
 
@@ -14,8 +14,7 @@ use crate::values::placeholders::Variable;
 use firedrill_core::secret::{Secret, scrub};
 use firedrill_record::quantity::Span;
 
-/// The default time limits: around the load, and during it.
-const SHORT_TIMEOUT: Span = Span::secs(60);
+/// The default time limit during the load.
 pub(crate) const LONG_TIMEOUT: Span = Span::secs(3_600);
 
 /// A step of `setup`, `initialize`, `tests`, `teardown`, a restore, a migration or a runbook.
@@ -99,64 +98,6 @@ pub enum RestorePhase {
     AfterStart,
 }
 
-/// The list that has a step.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum StepKind {
-    /// `setup`.
-    Setup,
-    /// `initialize`.
-    Initialize,
-    /// `tests`.
-    Test,
-    /// That of a `disaster` or a `restore-copy`.
-    Restore,
-    /// `before` of a `deploy`.
-    Migration,
-    /// A failover, a failback or a switchover.
-    Runbook,
-    /// `teardown`.
-    Teardown,
-}
-
-impl StepKind {
-    /// The fields that its steps take in addition to `run`, `env` and `timeout`.
-    pub(crate) fn fields(self) -> &'static [&'static str] {
-        match self {
-            StepKind::Setup => &["retry", "until"],
-            StepKind::Initialize => &["in", "retry", "until"],
-            StepKind::Test => &["name", "in", "repeat", "faults", "junit"],
-            StepKind::Restore => &["name", "in", "retry", "until", "when"],
-            StepKind::Migration => &["name", "in", "retry", "until"],
-            StepKind::Runbook => &["name", "in", "retry", "until", "wait", "ask", "stop", "start"],
-            StepKind::Teardown => &[],
-        }
-    }
-
-    /// Its name in a sentence.
-    pub fn label(self) -> &'static str {
-        match self {
-            StepKind::Setup => "setup",
-            StepKind::Initialize => "initialize",
-            StepKind::Test => "a test",
-            StepKind::Restore => "a restore",
-            StepKind::Migration => "a migration",
-            StepKind::Runbook => "a runbook",
-            StepKind::Teardown => "teardown",
-        }
-    }
-}
-
-/// Reads the steps of `setup`, `initialize` or `teardown`.
-pub(crate) fn short_steps<'de, D: Deserializer<'de>>(
-    deserializer: D,
-) -> Result<Vec<At<CommandStep>>, D::Error> {
-    let mut steps = Vec::<At<CommandStep>>::deserialize(deserializer)?;
-    for step in &mut steps {
-        step.value.timeout.get_or_insert(SHORT_TIMEOUT);
-    }
-    Ok(steps)
-}
-
 impl CommandStep {
     /// Its name in the report. The default has no arguments, which may be secret.
     pub fn name(&self) -> String {
@@ -189,27 +130,6 @@ impl CommandStep {
     fn command_with(&self, run: At<Argv>, retry: bool) -> StepCommand {
         let timeout = self.timeout();
         StepCommand { run, nodes: self.nodes.clone(), env: self.env.clone(), retry, timeout }
-    }
-
-    /// The first of its fields that a list of this kind does not take.
-    pub(crate) fn misplaced_field(&self, kind: StepKind) -> Option<&'static str> {
-        let fields = [
-            ("name", self.name.is_some()),
-            ("in", self.nodes.is_some()),
-            // A migration is read as a restore, which fills in the default.
-            ("when", self.when.is_some() && kind != StepKind::Migration),
-            ("retry", self.retry),
-            ("until", self.until.is_some()),
-            ("repeat", self.repeat),
-            ("faults", self.faults.is_some()),
-            ("junit", self.junit.is_some()),
-            ("wait", self.wait.is_some()),
-            ("ask", self.ask.is_some()),
-            ("stop", self.stop.is_some()),
-            ("start", self.start.is_some()),
-        ];
-        let used = fields.into_iter().filter(|(_, is_used)| *is_used);
-        used.map(|(name, _)| name).find(|name| !kind.fields().contains(name))
     }
 
     /// Describes what it does before `until`. A valid step has at most one action.

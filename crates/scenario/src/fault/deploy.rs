@@ -56,7 +56,7 @@ fn yes() -> bool {
 }
 
 fn migration<'de, D: Deserializer<'de>>(d: D) -> Result<Option<Restore>, D::Error> {
-    let mut migration = Restore::deserialize(d)?;
+    let mut migration = Restore::read(d, super::StepKind::Migration)?;
     if migration.0.iter().any(|step| step.when == Some(RestorePhase::AfterStart)) {
         return Err(D::Error::custom(DeployError::LateMigration));
     }

@@ -37,7 +37,8 @@ pub(crate) mod restore;
 mod rng;
 pub(crate) mod runbook;
 mod selection;
-mod step_list;
+mod step_kind;
+pub(crate) mod step_list;
 mod surge;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -51,7 +52,7 @@ pub use crate::error::place::{At, Place};
 pub use crate::values::argv::Argv;
 pub use clock_dns::{ClockFault, DnsFault};
 pub use command::Command;
-pub use command_step::{CommandStep, FaultTiming, RestorePhase, StepCommand, StepKind};
+pub use command_step::{CommandStep, FaultTiming, RestorePhase, StepCommand};
 pub use datacenter::{Clients, DatacenterLoss, DatacenterPartition, Loss};
 pub use dependency::{DependencyFault, GrpcStatus, Lost};
 pub use deploy::Deploy;
@@ -71,6 +72,7 @@ pub use restore::{CopyTarget, Disaster, Restore, RestoreCopy};
 pub use rng::SeededRng;
 pub use runbook::{Runbook, RunbookSteps, Switchover};
 pub use selection::{Leader, Leaders, Selector};
+pub use step_kind::StepKind;
 pub use surge::Surge;
 
 use firedrill_core::condition::{Condition, Delivery, Drive, Life, Port};

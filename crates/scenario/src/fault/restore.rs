@@ -8,7 +8,7 @@ use std::fmt;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Deserializer, Serialize};
 
-use super::{Argv, At, CommandStep, Effect, Nodes, Spec, step_list};
+use super::{Argv, At, CommandStep, Effect, Nodes, Spec, StepKind, step_list};
 use crate::values::bounds;
 
 /// Kill nodes, destroy their data, restore it, and start them again. `for` delays the restore, and is optional.
@@ -90,7 +90,17 @@ pub(super) const DEFAULT_NAME: &str = "restore";
 
 impl<'de> Deserialize<'de> for Restore {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Restore, D::Error> {
-        let mut steps = step_list::read(deserializer, false)?;
+        Restore::read(deserializer, StepKind::Restore)
+    }
+}
+
+impl Restore {
+    /// Reads a restore or a migration, and fills in the defaults of a restore.
+    pub(super) fn read<'de, D: Deserializer<'de>>(
+        d: D,
+        kind: StepKind,
+    ) -> Result<Restore, D::Error> {
+        let mut steps = step_list::read(d, kind)?;
         for step in &mut steps {
             step.value.name.get_or_insert(DEFAULT_NAME.into());
             step.value.when.get_or_insert_default();

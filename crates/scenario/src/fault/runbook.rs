@@ -5,7 +5,9 @@ use std::borrow::Cow;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Deserializer, Serialize};
 
-use super::{At, CommandStep, Effect, FaultError, Nodes, Selector, Spec, names, step_list};
+use super::{
+    At, CommandStep, Effect, FaultError, Nodes, Selector, Spec, StepKind, names, step_list,
+};
 use crate::values::bounds;
 use firedrill_record::history::runbook::Phase;
 use firedrill_record::quantity::Span;
@@ -43,7 +45,7 @@ pub struct RunbookSteps(pub Vec<At<CommandStep>>);
 
 impl<'de> Deserialize<'de> for RunbookSteps {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<RunbookSteps, D::Error> {
-        step_list::read(deserializer, true).map(RunbookSteps)
+        step_list::read(deserializer, StepKind::Runbook).map(RunbookSteps)
     }
 }
 

@@ -1,21 +1,50 @@
-//! The list of a restore or a runbook, which is either one command or several steps.
+//! Reads the lists of steps. Each list answers an unknown field with the fields that it takes itself.
 
 use std::fmt;
 
 use schemars::{Schema, SchemaGenerator, json_schema};
-use serde::de::value::MapAccessDeserializer;
-use serde::de::{Error, MapAccess, Visitor};
+use serde::de::value::{MapAccessDeserializer, StrDeserializer};
+use serde::de::{DeserializeSeed, Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
-use super::{Argv, At, CommandStep};
-use crate::error::ProtectionError;
+use super::{Argv, At, CommandStep, StepKind};
+use crate::error::place::AtSeed;
+use crate::error::{ProtectionError, ValueError};
+use firedrill_record::quantity::Span;
 
-/// Reads the steps. A list of arguments is a single step.
-pub(super) fn read<'de, D: Deserializer<'de>>(
-    deserializer: D,
-    may_be_empty: bool,
-) -> Result<Vec<At<CommandStep>>, D::Error> {
-    let At { value: items, place } = At::<Vec<At<Item>>>::deserialize(deserializer)?;
+/// The default time limit of the steps around the load.
+const SHORT_TIMEOUT: Span = Span::secs(60);
+
+type Steps = Vec<At<CommandStep>>;
+
+pub(crate) fn setup<'de, D: Deserializer<'de>>(d: D) -> Result<Steps, D::Error> {
+    short_steps(d, StepKind::Setup)
+}
+
+pub(crate) fn initialize<'de, D: Deserializer<'de>>(d: D) -> Result<Steps, D::Error> {
+    short_steps(d, StepKind::Initialize)
+}
+
+pub(crate) fn teardown<'de, D: Deserializer<'de>>(d: D) -> Result<Steps, D::Error> {
+    short_steps(d, StepKind::Teardown)
+}
+
+pub(crate) fn tests<'de, D: Deserializer<'de>>(d: D) -> Result<Steps, D::Error> {
+    ListSeed(AtSeed(StepSeed(StepKind::Test))).deserialize(d)
+}
+
+fn short_steps<'de, D: Deserializer<'de>>(d: D, kind: StepKind) -> Result<Steps, D::Error> {
+    let mut steps = ListSeed(AtSeed(StepSeed(kind))).deserialize(d)?;
+    for step in &mut steps {
+        step.value.timeout.get_or_insert(SHORT_TIMEOUT);
+    }
+    Ok(steps)
+}
+
+/// Reads a restore, a migration or a runbook. A list of arguments is a single step.
+pub(super) fn read<'de, D: Deserializer<'de>>(d: D, kind: StepKind) -> Result<Steps, D::Error> {
+    let At { value: items, place } = AtSeed(ListSeed(AtSeed(ItemSeed(kind)))).deserialize(d)?;
+    let may_be_empty = kind == StepKind::Runbook;
     let mut arguments = vec![];
     let mut steps = vec![];
     for At { value, place } in items {
@@ -48,15 +77,18 @@ enum Item {
     Step(Box<CommandStep>),
 }
 
-impl<'de> Deserialize<'de> for Item {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Item, D::Error> {
-        deserializer.deserialize_any(ItemVisitor)
+#[derive(Clone, Copy)]
+struct ItemSeed(StepKind);
+
+impl<'de> DeserializeSeed<'de> for ItemSeed {
+    type Value = Item;
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Item, D::Error> {
+        deserializer.deserialize_any(self)
     }
 }
 
-struct ItemVisitor;
-
-impl<'de> Visitor<'de> for ItemVisitor {
+impl<'de> Visitor<'de> for ItemSeed {
     type Value = Item;
 
     fn expecting(&self, f: &mut fmt::Formatter) -> fmt::Result {
@@ -72,6 +104,80 @@ impl<'de> Visitor<'de> for ItemVisitor {
         Ok(Item::Argument(value.to_string()))
     }
     fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Item, A::Error> {
-        Box::deserialize(MapAccessDeserializer::new(map)).map(Item::Step)
+        StepSeed(self.0).visit_map(map).map(|step| Item::Step(step.into()))
+    }
+}
+
+#[derive(Clone, Copy)]
+struct StepSeed(StepKind);
+
+impl<'de> DeserializeSeed<'de> for StepSeed {
+    type Value = CommandStep;
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<CommandStep, D::Error> {
+        deserializer.deserialize_any(self)
+    }
+}
+
+impl<'de> Visitor<'de> for StepSeed {
+    type Value = CommandStep;
+
+    fn expecting(&self, f: &mut fmt::Formatter) -> fmt::Result {
+        write!(f, "a mapping with {}", self.0.fields().join(", "))
+    }
+    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<CommandStep, A::Error> {
+        CommandStep::deserialize(MapAccessDeserializer::new(InList { inner: map, kind: self.0 }))
+    }
+}
+
+/// The fields of a step, or the seed of one field's name, in a list of this kind.
+struct InList<T> {
+    inner: T,
+    kind: StepKind,
+}
+
+impl<'de, A: MapAccess<'de>> MapAccess<'de> for InList<A> {
+    type Error = A::Error;
+
+    fn next_key_seed<K: DeserializeSeed<'de>>(
+        &mut self,
+        seed: K,
+    ) -> Result<Option<K::Value>, A::Error> {
+        self.inner.next_key_seed(InList { inner: seed, kind: self.kind })
+    }
+    fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value, A::Error> {
+        self.inner.next_value_seed(seed)
+    }
+}
+
+impl<'de, K: DeserializeSeed<'de>> DeserializeSeed<'de> for InList<K> {
+    type Value = K::Value;
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<K::Value, D::Error> {
+        let name = String::deserialize(deserializer)?;
+        let field = self.inner.deserialize(StrDeserializer::<D::Error>::new(&name));
+        field.map_err(|_| Error::custom(ValueError::UnknownStepField { name, list: self.kind }))
+    }
+}
+
+/// Reads each entry of a list with the given seed.
+struct ListSeed<S>(S);
+
+impl<'de, S: DeserializeSeed<'de> + Copy> DeserializeSeed<'de> for ListSeed<S> {
+    type Value = Vec<S::Value>;
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Self::Value, D::Error> {
+        deserializer.deserialize_seq(self)
+    }
+}
+
+impl<'de, S: DeserializeSeed<'de> + Copy> Visitor<'de> for ListSeed<S> {
+    type Value = Vec<S::Value>;
+
+    fn expecting(&self, f: &mut fmt::Formatter) -> fmt::Result {
+        f.write_str("a list")
+    }
+    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Self::Value, A::Error> {
+        std::iter::from_fn(|| list.next_element_seed(self.0).transpose()).collect()
     }
 }

@@ -48,8 +48,8 @@ impl Rules<'_> {
 }
 
 fn check_fields(kind: StepKind, step: &CommandStep) -> Result<(), RuleError> {
-    if let Some(field) = step.misplaced_field(kind) {
-        let known = [&["run", "env", "timeout"], kind.fields()].concat().join(", ");
+    if let Some(field) = kind.misplaced_field(step) {
+        let known = kind.fields().join(", ");
         return Err(RuleError::MisplacedField { field, list: kind.label(), known });
     }
     let has_command = step.commands().next().is_some();
