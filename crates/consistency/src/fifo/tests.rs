@@ -32,7 +32,7 @@ fn operations(ops: &[Op]) -> Vec<Operation> {
             returned: known.then_some(Time(call + length)),
             stage: Stage::Load,
             call: queue_call,
-            outcome: if known { Outcome::Ok(reply) } else { Outcome::Unknown("lost".into()) },
+            outcome: if *known { Outcome::Ok(reply) } else { Outcome::Unknown("lost".into()) },
         }
     };
     ops.iter().enumerate().map(convert).collect()

@@ -63,7 +63,7 @@ impl Elements {
         let mut returns = Vec::with_capacity(ops.len());
         let order = events(ops);
         for (rank, (op, is_return)) in order.iter().enumerate() {
-            if is_return {
+            if *is_return {
                 spans[*op].1 = rank as u32;
                 returns.push((rank as u32, *op as u32));
             } else {
