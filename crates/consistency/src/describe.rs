@@ -132,7 +132,7 @@ pub fn explain<'a, O: Object>(
         process: o.process.into(),
         label: label(o, names),
         invoked: o.invoked.0,
-        returned: o.returned.filter(|_| o.outcome.is_ok()).map(|t| t.0),
+        returned: if o.outcome.is_ok() { o.returned.map(|t| t.0) } else { None },
         line: None,
     };
     let all = operations.iter().map(to_timeline).collect();

@@ -171,7 +171,7 @@ fn ops(operations: &[&Operation]) -> Vec<Op<ContainerCall>> {
     let convert = |o: &&Operation| Op {
         call: QueueOperation::call(*o),
         invoked: o.invoked.0,
-        returned: o.returned.filter(|_| o.outcome.is_ok()).map(|t| t.0),
+        returned: if o.outcome.is_ok() { o.returned.map(|t| t.0) } else { None },
     };
     operations.iter().map(convert).collect()
 }

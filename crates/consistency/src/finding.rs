@@ -79,11 +79,14 @@ impl Finding {
         self.fault = fault.map(|fault| fault.id);
         self
     }
-    /// Names the fault that no operation has met, if that decides.
+    /// Names the fault that no operation has met, if the code of the finding is `NoWitness`.
     #[must_use]
     #[doc(hidden)]
     pub fn without_witness(mut self, fault: Option<&FaultSpan>) -> Finding {
-        let Some(fault) = fault.filter(|_| self.code == Code::NoWitness) else { return self };
+        if self.code != Code::NoWitness {
+            return self;
+        }
+        let Some(fault) = fault else { return self };
         self.summary += &describe::without_witness(fault);
         self.during(Some(fault))
     }

@@ -96,10 +96,13 @@ impl LostWrites {
         } else {
             Finding::pass(summary)
         };
-        let listed = loss.lost.iter().map(|(o, _)| *o).take(20);
-        let listed = listed.chain(loss.reads.iter().copied().take(4));
+        let mut listed: Vec<&Operation> = vec![];
+        if min_lost > 0 {
+            listed.extend(loss.lost.iter().map(|(o, _)| *o).take(20));
+            listed.extend(loss.reads.iter().copied().take(4));
+        }
         let unidentified = (loss.unidentified.0 > 0).then(|| text::UNIDENTIFIED.to_string());
-        let oldest_lost = loss.oldest().filter(|_| finding.code == Code::LostWrite);
+        let oldest_lost = if finding.code == Code::LostWrite { loss.oldest() } else { None };
         let during = oldest_lost.and_then(|(_, o, _)| {
             describe::overlapping(record, latest_effect(o), latest_effect(o))
         });
@@ -108,7 +111,7 @@ impl LostWrites {
         Finding { object, ..finding }
             .during(during)
             .with_evidence(unidentified)
-            .with_operations(record, listed.filter(|_| min_lost > 0))
+            .with_operations(record, listed)
             .with_figure("lost_writes", min_lost as f64)
             .with_figure("lost_writes_at_most", max_lost as f64)
             .with_figure("oldest_lost_ms", oldest)

@@ -211,13 +211,13 @@ impl Check for Queue {
             let duplicated = queue.duplicated();
             let redelivers = self.0 == Delivery::AtLeastOnce;
             let is_ordered = !redelivers || (duplicated.is_none() && queue.unknown == 0);
-            if let Some((element, operations)) = duplicated.filter(|_| !redelivers) {
+            if !redelivers && let Some((element, operations)) = duplicated {
                 violations.push((*key, Violation::Duplicated(element), operations));
             }
             if let Some((violation, operations)) = queue.phantom() {
                 violations.push((*key, violation, operations));
             }
-            if let Some(operations) = queue.out_of_order().filter(|_| is_ordered) {
+            if is_ordered && let Some(operations) = queue.out_of_order() {
                 violations.push((*key, Violation::OutOfOrder, operations));
             }
         }

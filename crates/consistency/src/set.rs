@@ -201,10 +201,13 @@ fn find_violations<'a>(key: Key, set: &mut SetHistory<'a>) -> Vec<Violation<'a>>
         let (one, last) = missing.fold((None, None), |(a, _), i| (a.or(Some(i)), Some(i)));
         let (Some(one), Some(last)) = (one, last) else { continue };
         let is_acknowledged = set.inserts.get(&element).is_some_and(|o| o.outcome.is_ok());
-        let kind = match found_by.iter().any(|i| *i > last) {
-            true => ViolationKind::Stale,
-            false if is_acknowledged => ViolationKind::Lost,
-            false => ViolationKind::Vanished,
+        let is_found_later = found_by.iter().any(|i| *i > last);
+        let kind = if is_found_later {
+            ViolationKind::Stale
+        } else if is_acknowledged {
+            ViolationKind::Lost
+        } else {
+            ViolationKind::Vanished
         };
         let witness = if kind == ViolationKind::Stale { one } else { last };
         let insert = set.inserts.get(&element).copied();

@@ -48,7 +48,7 @@ pub fn first_broken<O: Object>(object: &O, ops: &[Op<O::Call>]) -> Option<usize>
         let seen: Vec<Op<O::Call>> = invoked
             .iter()
             .map(|at| Op {
-                returned: ops[*at].returned.filter(|_| done.contains(at)),
+                returned: if done.contains(at) { ops[*at].returned } else { None },
                 ..ops[*at].clone()
             })
             .collect();

@@ -148,7 +148,9 @@ pub fn search(graph: &Graph, input: SearchInput<'_>) -> Found {
                 }
             }
         }
-        if let Some(hops) = other.filter(|_| known.and(proscribed).is_empty()) {
+        if let Some(hops) = other
+            && known.and(proscribed).is_empty()
+        {
             found.take(&mut known, hops);
         }
         // The component contains a cycle, even if no search identified it.

@@ -460,6 +460,6 @@ fn report(
     });
     let mut evidence: Vec<Evidence> = facts.chain(cycles).collect();
     evidence.sort_by_key(|e| (e.anomaly, e.txns.len()));
-    let why = why.filter(|_| verdict == Verdict::Unknown);
+    let why = if verdict == Verdict::Unknown { why } else { None };
     Report { verdict, anomalies: reportable, not, also_not, evidence, why }
 }

@@ -130,12 +130,13 @@ pub enum Dependency {
 }
 
 impl Evidence {
-    /// Returns the key, if there is only one.
+    /// Returns the key that the proof is about, if there is only one.
     pub(crate) fn key(&self) -> Option<u32> {
         match &self.proof {
             Proof::Fact { key, .. } => Some(*key),
             Proof::NeitherFirst([order, _]) => Some(order.key),
-            Proof::NoOrder(keys) => keys.first().copied().filter(|_| keys.len() == 1),
+            Proof::NoOrder(keys) if keys.len() == 1 => Some(keys[0]),
+            Proof::NoOrder(_) => None,
             Proof::Cycle { steps, .. } => {
                 let mut keys = steps.iter().filter_map(|step| step.dependency.key());
                 keys.next().filter(|first| keys.all(|key| key == *first))

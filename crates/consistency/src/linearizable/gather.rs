@@ -57,7 +57,7 @@ impl Access {
             (Call::Cas { key, from, to }, _) => (key, Kind::Swapped, *from, *to),
             _ => return None,
         };
-        let returned = o.returned.filter(|_| o.outcome.is_ok());
+        let returned = if o.outcome.is_ok() { o.returned } else { None };
         let access = Access {
             invoked: o.invoked.0,
             returned: returned.map_or(0, |t| t.0),

@@ -63,8 +63,10 @@ pub(super) fn search(mut ops: Vec<Op>, budget: &mut Budget) -> Answer {
     let observed: HashSet<Value, RandomState> =
         ops.iter().filter_map(|op| op.call.observed()).collect();
     let number = |value| if observed.contains(&value) { value } else { Value::MAX };
-    for op in ops.iter_mut().filter(|_| !budget.proves()) {
-        op.call = op.call.renumbered(number);
+    if !budget.proves() {
+        for op in &mut ops {
+            op.call = op.call.renumbered(number);
+        }
     }
     let mut search_budget = budget.with_memory_limit(budget.bytes(MEMORY));
     let answer = objects::search(&Cell, &ops, &mut search_budget);

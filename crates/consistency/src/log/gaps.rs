@@ -99,8 +99,8 @@ impl<'a> LogHistory<'a> {
     }
 }
 
-/// Returns the record with positions in place of ids, as in the last read of each log. `None`: it has no gaps. The
-/// error is a log without such a read.
+/// Returns the record with positions in place of ids, as in the last read of each log. `None`: no log has gaps. The
+/// error is the key of a log without such a read.
 pub fn with_positions(record: &Record) -> Result<Option<Record>, Key> {
     let logs = group_by_key(record);
     if !logs.values().any(|log| log.has_gaps) {
@@ -108,7 +108,10 @@ pub fn with_positions(record: &Record) -> Result<Option<Record>, Key> {
     }
     let mut positions = BTreeMap::new();
     for (key, log) in &logs {
-        let all = log.whole_read().filter(|_| log.is_read_at_end()).ok_or(*key)?.1;
+        let (_, all) = log.whole_read().ok_or(*key)?;
+        if !log.is_read_at_end() {
+            return Err(*key);
+        }
         let places: HashMap<Message, u64> = all.iter().copied().zip(0..).collect();
         let ids = all.iter().zip(0..).filter_map(|(m, place)| Some((log.offset(m)?, place)));
         positions.insert(*key, (places, ids.collect::<BTreeMap<u64, u64>>(), all.len() as u64));

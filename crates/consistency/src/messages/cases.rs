@@ -147,7 +147,7 @@ impl Cases<'_> {
             let by = message.sender;
             let Some(sender) = view.places.sender(view.history, message) else { continue };
             // A message without a known offset may never have been in the log.
-            let bound = bounds[key as usize].filter(|_| message.has_offset());
+            let bound = if message.has_offset() { bounds[key as usize] } else { None };
             match bound.filter(|bound| message.last <= bound.offset) {
                 Some(bound) => {
                     let lost = Place { key, offset: message.last, value, by };

@@ -19,7 +19,7 @@ fn call(
             Ok(None)
         }
         [sent] if sent.what == ActKind::Send => {
-            let answer = offset(sent.offset).filter(|_| operation.outcome == Outcome::Ok);
+            let answer = if operation.outcome == Outcome::Ok { offset(sent.offset) } else { None };
             Ok(Some((sent.key, LogCall::Append(sent.value, answer))))
         }
         [from, read @ ..] if from.what == ActKind::Turn && from.offset.is_some() => {

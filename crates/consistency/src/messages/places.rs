@@ -150,7 +150,10 @@ impl Places {
             for act in history.acts(operation) {
                 let counts =
                     act.what == ActKind::Read || act.what == ActKind::Send && self.happened[at];
-                let Some(offset) = act.offset.filter(|_| counts) else { continue };
+                if !counts {
+                    continue;
+                }
+                let Some(offset) = act.offset else { continue };
                 let key = act.key;
                 let value = act.value;
                 let by = at as u32;

@@ -54,9 +54,8 @@ impl Cases<'_> {
                 (ActKind::Turn, _) => drop(position.last.remove(&act.key)),
                 (ActKind::Read, Some(offset)) => {
                     let place = Place { key: act.key, offset, value: act.value, by };
-                    let first = last.insert(act.key, place).is_none();
-                    let before = position.last.get(&act.key).filter(|_| first);
-                    if let Some(before) = before.copied() {
+                    let is_first = last.insert(act.key, place).is_none();
+                    if is_first && let Some(before) = position.last.get(&act.key).copied() {
                         let kinds = (Anomaly::PollSkip, Anomaly::NonmonotonicPoll);
                         self.check_read_order(kinds, before, place, position.subscribed);
                     }

@@ -72,7 +72,7 @@ pub fn finding(record: &Record, budget: Budget) -> Finding {
 /// The operations of an object, by their indexes in the record, its failed writes, and its history.
 type ObjectHistory<H> = (Vec<usize>, Vec<Failed>, H);
 
-/// Separates the objects.
+/// Splits the operations of clients into one history for each object.
 fn split_by_key<C: Values>(
     record: &Record,
     mut call: impl FnMut(&Operation) -> Option<(Key, C)>,
@@ -80,7 +80,10 @@ fn split_by_key<C: Values>(
 ) -> BTreeMap<Key, ObjectHistory<History>> {
     let mut objects: BTreeMap<Key, ObjectHistory<Vec<Op<C>>>> = BTreeMap::new();
     for (at, o) in record.operations.iter().enumerate() {
-        let Some((key, call)) = call(o).filter(|_| is_client_operation(o)) else { continue };
+        let Some((key, call)) = call(o) else { continue };
+        if !is_client_operation(o) {
+            continue;
+        }
         if may_take_effect(o) {
             let returned = o.outcome.is_ok().then(|| latest_effect(o).0);
             let (places, _, ops) = objects.entry(key).or_default();

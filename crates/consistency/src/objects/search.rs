@@ -70,7 +70,10 @@ pub(super) fn order<O: Object>(
 ) -> Option<Vec<usize>> {
     let space = Space::new(object, ops).ok()?;
     let (answer, choices) = take_turns(&space, budget);
-    space.order(&choices).filter(|_| answer == Answer::Yes)
+    if answer != Answer::Yes {
+        return None;
+    }
+    space.order(&choices)
 }
 
 /// The answer of the search that ends first, and its path to the end if a proof is requested.
@@ -92,10 +95,12 @@ fn take_turns<O: Object>(space: &Space<O>, budget: &mut Budget) -> (Answer, Vec<
             });
             match progress {
                 Some(Progress::Done(answer)) => {
-                    let choices = if depth_first {
-                        depth.filter(|_| records_path).map(|depth| depth.choices(space))
-                    } else {
+                    let choices = if !depth_first {
                         breadth.map(|breadth| breadth.choices())
+                    } else if records_path {
+                        depth.map(|depth| depth.choices(space))
+                    } else {
+                        None
                     };
                     return (answer, choices.unwrap_or_default());
                 }

@@ -155,7 +155,9 @@ impl<'a, O: Object> Space<'a, O> {
         flights: &[InFlight],
         mut same: u32,
     ) -> bool {
-        while let Some(flight) = flights.get(same as usize).filter(|_| same != NONE) {
+        while same != NONE
+            && let Some(flight) = flights.get(same as usize)
+        {
             if !node.done.has(flight.slot) {
                 return true;
             }

@@ -126,7 +126,10 @@ fn parts(o: &Operation, happened: bool) -> (bool, bool) {
 fn writes(operations: &[&Operation]) -> Result<Writes, Outcome> {
     let mut writes = Writes::default();
     for (place, o) in operations.iter().enumerate() {
-        let Some((key, value)) = written(o).filter(|_| may_write(o)) else { continue };
+        let Some((key, value)) = written(o) else { continue };
+        if !may_write(o) {
+            continue;
+        }
         if writes.insert((key, value), place as u32).is_some() {
             return Err(Outcome::Undecided(Undecided::WrittenTwice(key, value)));
         }

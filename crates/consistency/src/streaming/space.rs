@@ -126,7 +126,7 @@ impl<'a> Space<'a> {
     /// Tries operations of unknown outcome.
     fn unknown(&mut self, state: &State, effort: &mut Effort, into: &mut Antichain) {
         let kinds = self.kinds;
-        let spare = kinds.newest_old().filter(|_| kinds.spare(state) > effort.spare);
+        let spare = if kinds.spare(state) > effort.spare { kinds.newest_old() } else { None };
         let any = self.flights.must_change(state.required, state.value);
         let candidates: Vec<u32> = if any {
             kinds.all().collect()

@@ -245,8 +245,12 @@ fn snapshots(txns: usize, serial: bool, skewed: bool) -> Transactions {
             continue;
         }
         for (key, value, writes) in steps {
-            let read = value.map_or(Action::Nil, Action::Value);
-            all.push(keys[key], value.filter(|_| writes).map_or(read, Action::Write));
+            let action = match value {
+                Some(value) if writes => Action::Write(value),
+                Some(value) => Action::Value(value),
+                None => Action::Nil,
+            };
+            all.push(keys[key], action);
             if writes {
                 state[key] = value;
                 committed[key] = now;

@@ -20,7 +20,7 @@ fn folder() -> Option<PathBuf> {
 /// Returns the words in the brackets after a keyword; `None` if it is missing or `nil`.
 fn bracketed<'a>(options: &'a str, keyword: &str) -> Option<Vec<&'a str>> {
     let rest = options.split_once(keyword)?.1.trim_start();
-    let inside = rest.strip_prefix(['[', '{', '(']).filter(|_| !rest.starts_with("nil"))?;
+    let inside = rest.strip_prefix(['[', '{', '('])?;
     let end = inside.find([']', '}', ')'])?;
     let split = inside[..end].split([' ', ',', '"']);
     Some(split.map(|word| word.trim_start_matches(':')).filter(|word| !word.is_empty()).collect())

@@ -86,7 +86,7 @@ fn operation(
 ) -> Operation {
     let line = line as u32;
     let invoked = invocation.invoked;
-    let returned = completion.filter(|_| outcome != Outcome::Info);
+    let returned = if outcome == Outcome::Info { None } else { completion };
     let does = OperationKind::Messages;
     Operation { process, line, invoked, returned, outcome, does, from: 0, to: 0 }
 }

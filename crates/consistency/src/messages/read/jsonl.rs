@@ -105,7 +105,7 @@ fn add(history: &mut Messages, line: &Line, number: usize) -> Result<(), ReadErr
         "info" => Outcome::Info,
         other => return Err(ReadError::UnknownStatus { status: other.into() }),
     };
-    let returned = line.t1.filter(|_| outcome != Outcome::Info);
+    let returned = if outcome == Outcome::Info { None } else { line.t1 };
     if returned.is_some_and(|end| end < line.t0) {
         return Err(ReadError::ReturnBeforeCall);
     }

@@ -67,9 +67,10 @@ pub(super) fn complete<C>(
         for at in search::order(&Cell, &ops, budget)? {
             let op = ops.get(at)?;
             now = op.invoked.max(now);
-            match op.returned == Some(op.invoked) {
-                true => now += 1, // operations after this one get a later time
-                false => order.push((now, *places.get(at)?)),
+            if op.returned == Some(op.invoked) {
+                now += 1; // operations after this one get a later time
+            } else {
+                order.push((now, *places.get(at)?));
             }
         }
     }

@@ -189,13 +189,11 @@ impl Part {
                 }
             }
             for (class, (touch, count)) in (0..).zip(&self.unknown) {
-                let value = touch.after(case.value).filter(|value| *value != case.value);
+                let Some(value) = touch.after(case.value) else { continue };
                 let is_out_of_order = has_unused_unknown && touch.found.is_none();
-                let Some(value) =
-                    value.filter(|_| !is_out_of_order && !same(*touch, &self.flights))
-                else {
+                if value == case.value || is_out_of_order || same(*touch, &self.flights) {
                     continue;
-                };
+                }
                 let mut after = Case { value, ..case.clone() };
                 after.used.take(class);
                 if after.used.count(class) <= *count {

@@ -89,7 +89,7 @@ pub fn find_out_of_bounds(counter: &Counter, ops: &[Op<CounterCall>]) -> Option<
         let least = counter.initial + up + less;
         let most = counter.initial + down + more;
         let is_within = (least..=most).contains(&found);
-        let earlier = earlier(invoked, found).filter(|_| is_within);
+        let earlier = if is_within { earlier(invoked, found) } else { None };
         let out_of_bounds = OutOfBounds { at, found, least, most, earlier };
         (!is_within || earlier.is_some()).then_some(((returned, at), out_of_bounds))
     });

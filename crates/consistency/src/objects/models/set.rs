@@ -71,7 +71,7 @@ impl Object for Set {
         64 + size_of_val(state.as_slice())
     }
     fn group(&self, call: &SetCall) -> Option<i64> {
-        element(call).filter(|_| !self.is_read)
+        if self.is_read { None } else { element(call) }
     }
 }
 

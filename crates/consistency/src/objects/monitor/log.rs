@@ -178,7 +178,7 @@ impl History<'_> {
         for (op, call, span) in self.invoked_within(events) {
             let LogCall::Append(value, answer) = call else { continue };
             let place = known.appended.get(value).and_then(|(_, place)| *place);
-            let answer = answer.filter(|_| span.1 == NEVER);
+            let answer = if span.1 == NEVER { *answer } else { None };
             let is_open = |at: usize| at < length && known.values[at].is_none();
             let is_open = answer.is_some_and(is_open);
             match (place, answer) {

@@ -150,7 +150,7 @@ fn value<'e, 'a>(event: Option<&'e Edn<'a>>) -> Option<&'e Edn<'a>> {
 
 /// The answer to an operation, if it is known.
 fn answer<'e, 'a>(pair: &'e Pair<'a>) -> Option<&'e Edn<'a>> {
-    value(pair.done.as_ref()).filter(|_| pair.end == End::Ok)
+    if pair.end == End::Ok { value(pair.done.as_ref()) } else { None }
 }
 
 fn unknown<T>(pair: &Pair, known: &'static str) -> Result<T, ReadError> {

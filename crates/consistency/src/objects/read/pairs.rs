@@ -96,7 +96,9 @@ pub(super) fn read(text: &str) -> Result<Vec<Pair<'_>>, LineError> {
             _ => End::Info,
         };
         pair.ended = Some(now);
-        pair.returned = pair.ended.filter(|_| pair.end == End::Ok);
+        if pair.end == End::Ok {
+            pair.returned = Some(now);
+        }
         pair.done = Some(value);
     }
     reader.end()?;

@@ -61,11 +61,15 @@ fn acts(operations: &[Operation]) -> Option<Acts> {
     let mut turns = [0; 10];
     for (i, o) in operations.iter().enumerate() {
         let session = o.process as usize * 100 + turns[o.process as usize];
-        if let Some((key, _)) = value_read(o).filter(|_| happened[i] || o.call.is_read()) {
+        if (happened[i] || o.call.is_read())
+            && let Some((key, _)) = value_read(o)
+        {
             all.push(Act { operation: i, session, key, kind: StepKind::Read(None) });
             operation_of.push(i);
         }
-        if let Some((key, _)) = value_written(o).filter(|_| happened[i]) {
+        if happened[i]
+            && let Some((key, _)) = value_written(o)
+        {
             all.push(Act { operation: i, session, key, kind: StepKind::Write });
             operation_of.push(i);
         }

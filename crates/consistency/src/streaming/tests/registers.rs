@@ -31,7 +31,7 @@ fn prefix(ops: &[Op], events: &[(u64, bool, usize)], n: usize) -> Vec<Counted> {
         let called = place(false, id)?;
         let returned = place(true, id);
         let outcome = returned.map(|_| &op.outcome);
-        let certain = returned.filter(|_| op.outcome.is_ok());
+        let certain = if op.outcome.is_ok() { returned } else { None };
         let effect = match (&op.call, outcome) {
             (_, Some(Outcome::Fail(_))) => return None,
             (Call::Read { .. }, Some(Outcome::Ok(Reply::Value(value)))) => Effect::Found(*value),
@@ -228,8 +228,9 @@ fn agrees(ops: &[Op], once: bool) -> Result<(), TestCaseError> {
     for mut streaming in all(once).take(1) {
         streaming.limits.spare = 0;
         let violation = feed(&mut streaming, ops);
-        let expected = expected.filter(|_| streaming.undecided().is_empty());
-        if violation.is_some() || streaming.undecided().is_empty() {
+        let is_decided = streaming.undecided().is_empty();
+        let expected = if is_decided { expected } else { None };
+        if violation.is_some() || is_decided {
             prop_assert_eq!(violation.map(|v| v.operation), expected, "{:#?}", ops);
         }
     }

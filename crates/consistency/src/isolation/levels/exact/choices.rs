@@ -137,7 +137,7 @@ impl Choices {
                 let first = clause[0];
                 let free = (2..clause.len()).find(|i| !self.is_false(clause[*i]));
                 let is_kept = self.is_true(first);
-                if let Some(free) = free.filter(|_| !is_kept) {
+                if !is_kept && let Some(free) = free {
                     clause.swap(1, free);
                     self.watches[clause[1].0 as usize].push(number);
                     self.watches[falsified.0 as usize].swap_remove(self.examined);
@@ -247,7 +247,7 @@ impl Choices {
                 Source::Settled(choice) => {
                     let reason = self.assigned[choice as usize].reason;
                     let is_known = std::mem::replace(&mut choices[choice as usize], true);
-                    if let Some(reason) = reason.filter(|_| !is_known) {
+                    if !is_known && let Some(reason) = reason {
                         next.push(Source::Clause(reason));
                         next.extend(self.clauses[reason as usize].iter().map(settled));
                     }

@@ -100,7 +100,8 @@ impl Explainer<'_> {
             }
         };
         let mut steps = steps(hops, dependency);
-        if let Some(Step { dependency, .. }) = steps.last_mut().filter(|_| assumed)
+        if assumed
+            && let Some(Step { dependency, .. }) = steps.last_mut()
             && let Dependency::Replaced { key, .. } = *dependency
         {
             *dependency = Dependency::Assumed { key };
