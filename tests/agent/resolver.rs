@@ -67,13 +67,13 @@ fn answer(message: &[u8], over_udp: bool) -> Option<Vec<u8>> {
         std::thread::sleep(SLOW);
     }
     let truncated = over_udp && name.starts_with("big");
+    let missing = name.starts_with("missing");
     let address: Option<IpAddr> = match kind {
+        _ if missing || truncated => None,
         A => Some(TRUE_V4.parse().unwrap()),
         AAAA => Some(TRUE_V6.parse().unwrap()),
         _ => None,
     };
-    let missing = name.starts_with("missing");
-    let address = address.filter(|_| !missing && !truncated);
     let mut bytes = message.get(..end)?.to_vec();
     bytes[2] = 0x81 | if truncated { 2 } else { 0 };
     bytes[3] = 0x80 | if missing { NXDOMAIN } else { 0 };

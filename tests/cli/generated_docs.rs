@@ -91,10 +91,11 @@ fn arguments(command: &clap::Command, are_global: bool) -> String {
             argument.get_short().map(|name| format!("-{name},")),
             argument.get_long().map(|name| format!("--{name}")),
         ];
-        let value = argument
-            .get_value_names()
-            .filter(|_| argument.get_action().takes_values())
-            .map(|names| names[0].to_string());
+        let takes_value = argument.get_action().takes_values();
+        let value = match argument.get_value_names() {
+            Some(names) if takes_value => Some(names[0].to_string()),
+            _ => None,
+        };
         let usage = Vec::from_iter(names.into_iter().chain([value]).flatten()).join(" ");
         let values = Vec::from_iter(
             argument
@@ -103,21 +104,14 @@ fn arguments(command: &clap::Command, are_global: bool) -> String {
                 .filter(|v| !v.is_hide_set())
                 .map(|v| v.get_name().to_string()),
         );
-        let takes_value = argument.get_action().takes_values();
-        let extras = [
-            (takes_value && !values.is_empty())
-                .then(|| format!(" [values: {}]", values.join(", "))),
-            argument
-                .get_default_values()
-                .first()
-                .filter(|_| takes_value)
-                .map(|value| format!(" [default: {}]", value.display())),
-        ];
-        let help = argument.get_long_help().or(argument.get_help()).unwrap().to_string();
-        format!(
-            "| `{usage}` | {} |\n",
-            cell(&(help + &String::from_iter(extras.into_iter().flatten())))
-        )
+        let mut help = argument.get_long_help().or(argument.get_help()).unwrap().to_string();
+        if takes_value && !values.is_empty() {
+            help += &format!(" [values: {}]", values.join(", "));
+        }
+        if takes_value && let Some(default) = argument.get_default_values().first() {
+            help += &format!(" [default: {}]", default.display());
+        }
+        format!("| `{usage}` | {} |\n", cell(&help))
     };
     let rows = String::from_iter(shown.map(row));
     if rows.is_empty() { rows } else { format!("\n| argument | meaning |\n|---|---|\n{rows}") }
@@ -189,21 +183,17 @@ fn list_of_shipped_drills_is_current() {
         .unwrap();
         let (folder, file) = name.rsplit_once('/').unwrap_or(("", &name));
         let mut all = variants(&entry);
+        if !entry["tested_in"].is_null() {
+            all.clear();
+        }
         all.sort_by_key(|(variables, flags, codes)| {
             (!codes.is_empty(), variables.len() + flags.len())
         });
-        let results = all.into_iter().filter(|_| entry["tested_in"].is_null()).map(
-            |(variables, flags, codes)| {
-                let result =
-                    codes.first().map_or("passes".into(), |code| format!("fails (`{code}`)"));
-                let change = format!("{variables}{}", flags.trim());
-                if change.is_empty() {
-                    result
-                } else {
-                    format!("with `{}`, {result}", change.trim())
-                }
-            },
-        );
+        let results = all.into_iter().map(|(variables, flags, codes)| {
+            let result = codes.first().map_or("passes".into(), |code| format!("fails (`{code}`)"));
+            let change = format!("{variables}{}", flags.trim());
+            if change.is_empty() { result } else { format!("with `{}`, {result}", change.trim()) }
+        });
         let description = cell(scenario["description"].as_str().unwrap_or_default());
         let results = Vec::from_iter(results).join("; ");
         let place = entry["place"].as_str().map(|place| format!(" ({place})")).unwrap_or_default();

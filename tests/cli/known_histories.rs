@@ -112,8 +112,11 @@ fn known_histories_get_their_known_verdicts() {
         };
         // For transactions, the output must name the known anomalies.
         let known = note.split_once("anomalies=(").and_then(|(_, rest)| rest.split_once(')'));
-        let names = known.filter(|_| code == 1).map_or("", |(names, _)| names).split('"');
-        let named = names.map(str::trim).all(|name| output.out.contains(name));
+        let names = match known {
+            Some((names, _)) if code == 1 => names,
+            _ => "",
+        };
+        let named = names.split('"').map(str::trim).all(|name| output.out.contains(name));
         let is_explained = (code != 1 || output.out.contains(by)) && named;
         if output.code != Some(code) || !is_explained {
             mismatches.push(format!(

@@ -92,7 +92,8 @@ impl Surroundings {
             Ok(scenario::forecast::warnings(&scenario, &plan))
         });
         match planned {
-            Ok(all) => all.into_iter().filter(|_| is_timed).map(|one| one.message).collect(),
+            Ok(all) if is_timed => all.into_iter().map(|one| one.message).collect(),
+            Ok(_) => vec![],
             Err(all) => all.into_iter().map(|error| error.render()).collect(),
         }
     }

@@ -113,16 +113,18 @@ fn groups(system: &str) -> Groups {
             |name| nodes.iter().filter(|node| node.as_str().ends_with(name)).cloned().collect();
         return names.map(|name| (name.into(), members(name))).collect();
     }
+    if !["chat-api", "datacenters"].contains(&system) {
+        return Groups::new();
+    }
     let all = [
         ("api", "api1 api2"),
         ("db", if system == "datacenters" { "db1 db2" } else { "pg1 pg2" }),
         ("etcd", "etcd"),
         ("users", "users"),
         ("push-gateway", "push-gateway"),
-    ]
-    .into_iter();
-    let all = all.filter(|_| ["chat-api", "datacenters"].contains(&system));
-    all.map(|(group, members)| (group.into(), members.split(' ').map(NodeId::new).collect()))
+    ];
+    all.into_iter()
+        .map(|(group, members)| (group.into(), members.split(' ').map(NodeId::new).collect()))
         .collect()
 }
 

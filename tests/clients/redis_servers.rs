@@ -86,12 +86,12 @@ impl Group {
                     sentinels / 2 + 1
                 )
             } else {
-                let role_options = match setting.contains("cluster-enabled") {
-                    true => {
-                        format!("cluster-port {}\ncluster-config-file {name}", bus_ports[i])
-                    }
-                    false if i > 0 => format!("replicaof 127.0.0.1 {}", ports[0]),
-                    false => String::new(),
+                let role_options = if setting.contains("cluster-enabled") {
+                    format!("cluster-port {}\ncluster-config-file {name}", bus_ports[i])
+                } else if i > 0 {
+                    format!("replicaof 127.0.0.1 {}", ports[0])
+                } else {
+                    String::new()
                 };
                 let storage = format!("save \"\"\ndbfilename {name}.rdb");
                 format!("{storage}\nrepl-diskless-sync-delay 0\n{role_options}\n")

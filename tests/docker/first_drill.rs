@@ -24,8 +24,9 @@ fn page_gives_the_verdicts_that_it_shows() {
                     "a standby needs no load: {}",
                     result.out
                 );
-                let code = result.code;
-                verdicts.extend(code.filter(|_| line.contains("firedrill run")));
+                if line.contains("firedrill run") {
+                    verdicts.extend(result.code);
+                }
             }
             Block::Yaml(shown) if shown.starts_with("target:") => {
                 let written = home.read("scenario.yaml");

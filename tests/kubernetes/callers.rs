@@ -53,8 +53,10 @@ fn request(members: &Members, from: &str, address: &str) -> Option<f64> {
     let exec = format!("--namespace {} exec {from} -c app -- {wget}", members.namespace);
     let output = members.cluster.try_kubectl(&exec);
     let text = String::from_utf8_lossy(&output.stderr);
-    let seconds = text.lines().find_map(|line| line.strip_prefix("real ")?.parse().ok());
-    Some(seconds.unwrap_or_else(|| panic!("{text}"))).filter(|_| output.status.success())
+    let seconds: Option<f64> =
+        text.lines().find_map(|line| line.strip_prefix("real ")?.parse().ok());
+    assert!(seconds.is_some(), "{text}");
+    if output.status.success() { seconds } else { None }
 }
 
 /// Checks what the node `caller` and the outsider feel. A busy machine can only slow a request down, so one that is

@@ -11,7 +11,10 @@ mod long {
 
     /// Deploys the application in a namespace of its own.
     fn deploy() -> Option<Members> {
-        let cluster = cluster().filter(|_| containers::engine())?;
+        let cluster = cluster()?;
+        if !containers::engine() {
+            return None;
+        }
         if !cluster.is_lab() {
             println!("skipped: only the lab can load the images of scenarios/images");
             return None;

@@ -5,7 +5,10 @@ use firedrill_testkit::{containers, repository};
 
 #[test]
 fn copy_is_restored_read_and_removed() {
-    let Some(cluster) = cluster().filter(|_| containers::engine()) else { return };
+    let Some(cluster) = cluster() else { return };
+    if !containers::engine() {
+        return;
+    }
     if !cluster.is_lab() {
         return println!("skipped: only the lab can load the images of scenarios/images");
     }

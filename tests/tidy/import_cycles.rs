@@ -240,7 +240,10 @@ fn expand(before: &[String], tree: &str, into: &mut Vec<(String, Path)>) {
         .map_or((tree, None), |(names, imported_name)| (names, Some(imported_name)));
     let mut path = path(names);
     path.pop_if(|last| last == "self");
-    let Some(last) = path.last().cloned().filter(|_| !tree.is_empty()) else { return };
+    if tree.is_empty() {
+        return;
+    }
+    let Some(last) = path.last().cloned() else { return };
     path.pop_if(|last| last == "*");
     into.push((imported_name.map_or(last, |imported_name| imported_name.trim().into()), path));
 }

@@ -178,10 +178,13 @@ fn walk(folder: &Path, found: &mut Vec<PathBuf>) {
         let name = entry.file_name();
         let is_output = name == "target" && folder == firedrill_testkit::repository();
         let skipped = is_output || [".git", "reports", "Cargo.lock"].iter().any(|s| name == *s);
-        match path.is_dir() {
-            _ if skipped => {}
-            true => walk(&path, found),
-            false => found.push(path),
+        if skipped {
+            continue;
+        }
+        if path.is_dir() {
+            walk(&path, found);
+        } else {
+            found.push(path);
         }
     }
 }

@@ -51,22 +51,24 @@ pub fn found_by(check: &RunCheck) -> Vec<Defect> {
                 ];
                 [of_store(store::found_by(spec)), late.map(Defect::Disks).into(), others].concat()
             }
-            spec @ (Spec::Availability(_) | Spec::Recovery(_)) => [
-                of_store(store::found_by(spec)),
-                deploys::DEFECTS.map(Defect::Deploys).into(),
-                outages::DEFECTS.map(Defect::Outages).into(),
-                runbooks::OUTAGE_DEFECTS.map(Defect::Runbooks).into(),
-                [regions::Defect::WestFails, regions::Defect::WestHangs]
-                    .into_iter()
-                    .filter(|_| spec.name() == "recovery")
-                    .map(Defect::Regions)
-                    .collect(),
-            ]
-            .concat(),
+            spec @ (Spec::Availability(_) | Spec::Recovery(_)) => {
+                let mut defects: Vec<Defect> = [
+                    of_store(store::found_by(spec)),
+                    deploys::DEFECTS.map(Defect::Deploys).into(),
+                    outages::DEFECTS.map(Defect::Outages).into(),
+                    runbooks::OUTAGE_DEFECTS.map(Defect::Runbooks).into(),
+                ]
+                .concat();
+                if spec.name() == "recovery" {
+                    defects.push(Defect::Regions(regions::Defect::WestFails));
+                    defects.push(Defect::Regions(regions::Defect::WestHangs));
+                }
+                defects
+            }
             spec => of_store(store::found_by(spec)),
         },
         RunCheck::Protection(check, _) => {
-            let defects: &[_] = match check.name() {
+            let of_backups: &[_] = match check.name() {
                 "data-loss" => &[backups::Defect::LaggingBackup, backups::Defect::ReusesSnapshot],
                 "erasure" => &[backups::Defect::ForgetsRemovals, backups::Defect::SoftDeletes],
                 "revocation" => &[backups::Defect::ForgetsRemovals],
@@ -77,14 +79,11 @@ pub fn found_by(check: &RunCheck) -> Vec<Defect> {
                 ],
                 name => panic!("{name} needs a defect"),
             };
-            let of_runbooks =
-                runbooks::DATA_DEFECTS.into_iter().filter(|_| check.name() == "data-loss");
+            let mut defects: Vec<_> = of_backups.iter().copied().map(Defect::Backups).collect();
+            if check.name() == "data-loss" {
+                defects.extend(runbooks::DATA_DEFECTS.map(Defect::Runbooks));
+            }
             defects
-                .iter()
-                .copied()
-                .map(Defect::Backups)
-                .chain(of_runbooks.map(Defect::Runbooks))
-                .collect()
         }
         RunCheck::Messages(MessageCheck::Delivery(_), _) => {
             let of_brokers = broker::DELIVERY_DEFECTS.map(Defect::Broker);

@@ -93,13 +93,14 @@ pub fn review(simulation: &impl Simulation) -> Review {
             review.detections.push(name);
         }
     }
-    if let Some(case) = verdicts.objection.as_ref().filter(|_| must_pass) {
+    if must_pass && let Some(case) = &verdicts.objection {
         let message = format!("{}: {}", case.name, case.finding.summary);
         review.add(Law::HealthySystemPasses, "validity", message);
     }
     let clearly_broken = reality.truths.iter().position(|(_, truth)| truth.is_clearly_broken());
-    if let Some(index) =
-        clearly_broken.filter(|_| reality.is_well_designed && verdict != Verdict::Fail)
+    if reality.is_well_designed
+        && verdict != Verdict::Fail
+        && let Some(index) = clearly_broken
     {
         let (name, truth) = &reality.truths[index];
         let summary = &verdicts.checks[index].summary;

@@ -10,7 +10,11 @@ use firedrill_testkit::{Home, repository};
 
 /// A home with the shipped scenarios. `None`: this program is not installed, or the user may not mount.
 fn home(program: &str) -> Option<Home> {
-    crate::recovery::home(program).filter(|_| firedrill_testkit::may_mount())
+    let home = crate::recovery::home(program)?;
+    if !firedrill_testkit::may_mount() {
+        return None;
+    }
+    Some(home)
 }
 
 fn shipped(name: &str) -> String {

@@ -109,8 +109,10 @@ impl Behavior for Application {
         for route in routes.into_iter().chain([Route::new(Party::Clients, node("api"), 80)]) {
             *state.flows.entry(route).or_default() += Volume::new(1, 2, 100, 100);
         }
-        let fault = state.fault.clone().filter(|_| setup.defect.is_none());
-        fault.is_none_or(|Range { start, end }| {
+        if setup.defect.is_some() {
+            return true;
+        }
+        state.fault.clone().is_none_or(|Range { start, end }| {
             let back_at = (start + setup.failover).min(end + setup.startup.unwrap_or_default());
             !(start + setup.grace..back_at).contains(&now)
         })
@@ -207,11 +209,13 @@ impl Simulation for Setup {
             Platform::new(options, Arc::new(Application(self.clone(), Mutex::default())))
         };
         let (drill, ()) = drill::run(&self.yaml(), None, start, |_| ());
-        // The time that the fault takes where it is felt.
-        let time = if self.from_heal {
-            self.startup.filter(|_| self.failover == NEVER).unwrap_or_default()
-        } else {
+        // The true recovery time, if the fault affects the application.
+        let time = if !self.from_heal {
             self.failover
+        } else if self.failover == NEVER {
+            self.startup.unwrap_or_default()
+        } else {
+            0.0
         };
         // One operation in ten is a read, and reads have to show that they are back, too.
         let mut truth = truth_of_time(time, self.within, 300.0 + 100_000.0 / self.rate);

@@ -204,10 +204,14 @@ struct Archive {
 impl History for Archive {
     fn read(&mut self, key: Key, _: bool) -> BoxFuture<'_, Result<Listing, Error>> {
         let log = self.broker.log.lock().unwrap();
-        let copies = |entry: &Entry| match entry.is_in_fault {
-            true if self.loses => 0,
-            true if self.broker.has(Defect::RepeatsHistory) => 2,
-            _ => 1,
+        let copies = |entry: &Entry| {
+            if entry.is_in_fault && self.loses {
+                0
+            } else if entry.is_in_fault && self.broker.has(Defect::RepeatsHistory) {
+                2
+            } else {
+                1
+            }
         };
         let own = log.iter().filter(|entry| entry.key == key);
         let stored =

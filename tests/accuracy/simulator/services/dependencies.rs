@@ -111,7 +111,7 @@ impl State {
             let mut call = DependencyCall::default();
             call.to = "push".into();
             call.at = Time(at * 1_000_000);
-            call.key = key.filter(|_| setup.has_values);
+            call.key = if setup.has_values { key } else { None };
             call.ended = call.at;
             call.rules = self.fault.iter().map(CallFault::id).collect();
             call.values.extend(setup.has_values.then(|| value.clone()));

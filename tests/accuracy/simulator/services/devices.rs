@@ -178,8 +178,11 @@ impl Subscriber for App {
             let _connection = Connection(self);
             inbox.confirm();
             while self.platform.faults().len() == faults.len() {
-                for (key, message, _) in self.take(faults.len()).into_iter().filter(|_| !is_deaf) {
-                    inbox.deliver(key, message);
+                // A deaf device empties its queue, too.
+                for (key, message, _) in self.take(faults.len()) {
+                    if !is_deaf {
+                        inbox.deliver(key, message);
+                    }
                 }
                 self.platform.changed.notified().await;
             }

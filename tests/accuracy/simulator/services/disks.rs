@@ -75,9 +75,10 @@ impl Setup {
 impl State {
     /// The time up to which writes have reached the disk.
     fn saved_until(&self, setup: &Setup, now: Millis) -> Millis {
-        let held_at =
-            self.held_at.filter(|_| setup.defect != Some(Defect::SubmitsSyncsAfterAnswer));
-        setup.synced_until(held_at.unwrap_or(now))
+        if setup.defect == Some(Defect::SubmitsSyncsAfterAnswer) {
+            return setup.synced_until(now);
+        }
+        setup.synced_until(self.held_at.unwrap_or(now))
     }
 
     fn count_saved(&self, setup: &Setup, now: Millis) -> u64 {

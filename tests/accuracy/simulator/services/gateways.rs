@@ -90,7 +90,7 @@ impl Subscriber for Connection {
                 || format!("n{}", gateways.connections.fetch_add(1, Ordering::Relaxed) % 3 + 1);
             let node = inbox.only_server().map_or_else(next, String::from);
             let is_new = gateways.is_new(&node);
-            let defect = gateways.defect.filter(|_| is_new);
+            let defect = if is_new { gateways.defect } else { None };
             if defect == Some(Defect::RefusesSubscribers) {
                 return Err(Error::NoNodes);
             }

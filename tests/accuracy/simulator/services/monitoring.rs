@@ -80,18 +80,22 @@ impl Probe for Monitor {
         let Setup { times, lag, defect, .. } = self.setup;
         let now = self.platform.now();
         let faults = self.platform.faults();
-        let is_shown = |fault: &&Range<Millis>| match self.is_alert {
-            true => {
+        let is_shown = |fault: &&Range<Millis>| {
+            if self.is_alert {
                 let fires_at = fault.start + times.fires;
-                fires_at < fault.end && (fires_at..fault.end + times.resolves).contains(&now)
+                return fires_at < fault.end
+                    && (fires_at..fault.end + times.resolves).contains(&now);
             }
-            false if defect == Some(Defect::ErrorsAfterHeal) && now - lag >= fault.end => true,
-            false => {
-                (fault.start..fault.end.min(fault.start + times.errors)).contains(&(now - lag))
+            if defect == Some(Defect::ErrorsAfterHeal) && now - lag >= fault.end {
+                return true;
             }
+            (fault.start..fault.end.min(fault.start + times.errors)).contains(&(now - lag))
         };
         let cause = faults.iter().find(is_shown);
-        let age = cause.filter(|_| self.is_alert).map(|fault| duration(now - fault.start));
+        let age = match cause {
+            Some(fault) if self.is_alert => Some(duration(now - fault.start)),
+            _ => None,
+        };
         let values = vec![SampleValue::number(u8::from(cause.is_some()).into())];
         Box::pin(async move { Ok(Reading { values, age }) })
     }

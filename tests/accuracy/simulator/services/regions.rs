@@ -80,9 +80,11 @@ impl Behavior for Sites {
                 .map(|one| one.value)
         };
         let is_alone = site == 1 && self.cut.lock().unwrap().contains(&now);
-        let reply = match (self.setup.defect.filter(|_| is_alone), call.clone()) {
-            (Some(Defect::WestFails), _) => return Some((5.0, Outcome::Fail("status 500".into()))),
-            (Some(Defect::WestHangs), _) => {
+        let reply = match (self.setup.defect, call.clone()) {
+            (Some(Defect::WestFails), _) if is_alone => {
+                return Some((5.0, Outcome::Fail("status 500".into())));
+            }
+            (Some(Defect::WestHangs), _) if is_alone => {
                 return Some((1_000.0, Outcome::Unknown("time-out".into())));
             }
             (_, Call::Elements { key }) => Reply::Values(values(key).collect()),

@@ -131,14 +131,18 @@ impl Behavior for Database {
             }
             _ => {}
         }
-        if let Some(delay) = setup.late_interruption.filter(|_| name == "reload") {
+        if name == "reload"
+            && let Some(delay) = setup.late_interruption
+        {
             state.late_outage = now + delay..now + delay + setup.interruption;
         }
         if name == "rewind" {
             state.is_split = false;
             state.is_rewound = true;
-            let since =
-                state.lost_at.filter(|_| setup.defect == Some(CopiesOldData)).unwrap_or(NEVER);
+            let since = match state.lost_at {
+                Some(lost_at) if setup.defect == Some(CopiesOldData) => lost_at,
+                _ => NEVER,
+            };
             state.lost += state.items.extract_if(.., |item| item.0 > since).count();
         }
     }

@@ -65,9 +65,9 @@ impl Behavior for Shop {
         if !node.as_str().starts_with("db") || std::mem::replace(&mut state.is_down, is_down) {
             return;
         }
-        let kept_until = match self.0.defect.filter(|_| is_down) {
-            Some(Defect::Forgets) => 0.0,
-            Some(Defect::Lags | Defect::Corrupts) => now - 1_000.0,
+        let kept_until = match self.0.defect {
+            Some(Defect::Forgets) if is_down => 0.0,
+            Some(Defect::Lags | Defect::Corrupts) if is_down => now - 1_000.0,
             _ => NEVER,
         };
         let lost = state.orders.extract_if(.., |_, at| *at > kept_until);

@@ -30,7 +30,8 @@ impl Cache {
 
     /// Returns the time whose data a read gets. `None`: the call has to go to the store.
     pub fn lookup(&self, call: &Call) -> Option<Millis> {
-        self.entries.get(&key(call)).copied().filter(|_| call.is_read())
+        let key = key(call);
+        if call.is_read() { self.entries.get(&key).copied() } else { None }
     }
 
     /// Notes a call that the store has carried out.

@@ -112,8 +112,10 @@ impl Cluster {
         {
             return period.start - 1_000.0;
         }
-        let absences = self.members.iter().filter_map(|member| member.away_since);
-        absences.filter(|_| self.system.has(Defect::StaleReads)).fold(NEVER, f64::min)
+        if !self.system.has(Defect::StaleReads) {
+            return NEVER;
+        }
+        self.members.iter().filter_map(|member| member.away_since).fold(NEVER, f64::min)
     }
 
     /// Returns when the state changes next without an outside cause.

@@ -80,12 +80,13 @@ pub fn setup(seed: u64) -> Setup {
         system.tail = machine.between(40.0, 150.0);
     }
     let setup = Setup { system, scenario, interference: interference.or(stalls) };
-    match model == Model::Register && setup.system.has(Defect::LosesWrites) && variants.chance(0.4)
-    {
-        true => with_small_loss(&mut variants, setup),
-        false if seed % 100 == 99 => with_hidden_outage(&mut variants, setup),
-        false if seed % 100 == 98 => with_hidden_stale_reads(&mut variants, setup),
-        false => setup,
+    if model == Model::Register && setup.system.has(Defect::LosesWrites) && variants.chance(0.4) {
+        return with_small_loss(&mut variants, setup);
+    }
+    match seed % 100 {
+        99 => with_hidden_outage(&mut variants, setup),
+        98 => with_hidden_stale_reads(&mut variants, setup),
+        _ => setup,
     }
 }
 

@@ -222,11 +222,13 @@ impl Target for Platform {
                 self.cluster().note_heal();
             }
             let must_start = life.has_process() && !before.life.has_process();
-            let kill_time = self.cluster().system.kill_time.filter(|_| life == Life::Killed);
+            let kill_time = self.cluster().system.kill_time;
             let delay = if must_start {
                 self.cluster().system.startup
-            } else {
+            } else if life == Life::Killed {
                 kill_time.unwrap_or(ORDER_DELAY)
+            } else {
+                ORDER_DELAY
             };
             sleep(duration(delay)).await;
             let cut_from = links.keys().filter_map(|peer| match peer {
@@ -331,10 +333,14 @@ impl Replicas for Platform {
     fn member_statuses(&self) -> BoxFuture<'_, Option<Vec<(NodeId, MemberStatus)>>> {
         Box::pin(async {
             let cluster = self.cluster();
-            let status = |index: usize| match cluster.is_caught_up(index) {
-                true => MemberStatus::Full,
-                false if cluster.members[index].is_down => MemberStatus::Absent("no answer".into()),
-                false => MemberStatus::Behind("not caught up".into()),
+            let status = |index: usize| {
+                if cluster.is_caught_up(index) {
+                    MemberStatus::Full
+                } else if cluster.members[index].is_down {
+                    MemberStatus::Absent("no answer".into())
+                } else {
+                    MemberStatus::Behind("not caught up".into())
+                }
             };
             Some((0..cluster.members.len()).map(|index| (node_id(index), status(index))).collect())
         })

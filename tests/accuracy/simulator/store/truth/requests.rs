@@ -160,7 +160,10 @@ impl Facts<'_> {
         let refuses = system.gateway == Gateway::Refuses
             && system.cache.is_none()
             && !system.has(Defect::Stalls);
-        let hidden = self.runner_stalls().into_iter().filter(|_| refuses).flat_map(|stall| {
+        if !refuses {
+            return 0.0;
+        }
+        let hidden = self.runner_stalls().into_iter().flat_map(|stall| {
             let end = stall.end - self.slowest_answer();
             let outages = self.cluster.outages.iter();
             outages.map(move |o| o.period.start.max(stall.start)..o.period.end.min(end))
