@@ -181,14 +181,17 @@ impl Outcome {
     /// `header` returns the value of the header with this name in lower case.
     pub fn of<'a>(status: u16, header: impl Fn(&str) -> Option<&'a [u8]>) -> Outcome {
         let text = |name| std::str::from_utf8(header(name)?).ok().map(str::trim);
-        let grpc = text("grpc-status").and_then(|code| code.parse().ok()).filter(|_| status == 200);
-        let answer = grpc.map_or(Answer::Status(status), Answer::Grpc);
+        let answer = match text("grpc-status").and_then(|code| code.parse().ok()) {
+            Some(code) if status == 200 => Answer::Grpc(code),
+            _ => Answer::Status(status),
+        };
         let until =
             |date| httpdate::parse_http_date(date).ok()?.duration_since(SystemTime::now()).ok();
         let seconds = |text: &str| Duration::try_from_secs_f64(text.parse().ok()?).ok();
         let wait = text("retry-after").and_then(|text| seconds(text).or_else(|| until(text)));
         let pushback = text("grpc-retry-pushback-ms").and_then(|text| Some(seconds(text)? / 1_000));
-        Outcome { answer, retry_after: wait.or(pushback).filter(|_| !answer.is_success()) }
+        let retry_after = if answer.is_success() { None } else { wait.or(pushback) };
+        Outcome { answer, retry_after }
     }
 
     pub fn of_response(response: &Response) -> Outcome {

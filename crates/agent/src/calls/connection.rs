@@ -22,7 +22,7 @@ enum Kind {
 }
 
 impl Kind {
-    /// `None`: these bytes are too few.
+    /// Detects the protocol from the first bytes of a connection. Returns `None` if it needs more bytes.
     fn of(bytes: &[u8]) -> Option<Kind> {
         if tls::is_start(bytes) {
             return Some(Kind::Tls(tls::server_name(&tls::client_hello(bytes)?)));
@@ -36,9 +36,8 @@ impl Kind {
             (_, Some(_)) => Some(Kind::Http1),
             (Err(_), None) => Some(Kind::Other),
             // Messages of other protocols can be a single word, and must not wait.
-            (Ok(_), None) => {
-                request.path.is_none().then_some(Kind::Other).filter(|_| !may_be_request(bytes))
-            }
+            (Ok(_), None) if request.path.is_none() && !may_be_request(bytes) => Some(Kind::Other),
+            (Ok(_), None) => None,
         }
     }
 }
@@ -182,11 +181,11 @@ impl Interceptor {
     /// The host of a dependency that has this address now, and did not have it before.
     async fn host_at(&self, address: SocketAddr) -> Option<String> {
         let table = self.table.borrow().clone();
-        let routes =
-            table.rules.routes.iter().filter(|_| table.dependencies(address, None).is_empty());
-        for (host, port) in
-            routes.flat_map(|route| &route.host).filter(|(_, port)| *port == address.port())
-        {
+        if !table.dependencies(address, None).is_empty() {
+            return None;
+        }
+        let hosts = table.rules.routes.iter().flat_map(|route| &route.host);
+        for (host, port) in hosts.filter(|(_, port)| *port == address.port()) {
             let found = timeout(REST_TIMEOUT, lookup_host((host.as_str(), *port))).await;
             if found.is_ok_and(|all| all.is_ok_and(|mut all| all.any(|found| found == address))) {
                 return Some(host.clone());

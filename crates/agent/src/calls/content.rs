@@ -67,12 +67,12 @@ impl Content {
         };
         let encoding = self.header("content-encoding").or(self.header("grpc-encoding"));
         let mut unpacked = vec![];
-        // Each message of gRPC is packed on its own.
-        for start in
-            memchr::memmem::find_iter(&self.body, &GZIP_START).filter(|_| encoding.is_some())
-        {
-            let room = (BODY_MAX - unpacked.len()) as u64;
-            let _ = GzDecoder::new(&self.body[start..]).take(room).read_to_end(&mut unpacked);
+        if encoding.is_some() {
+            // Each message of gRPC is packed on its own.
+            for start in memchr::memmem::find_iter(&self.body, &GZIP_START) {
+                let room = (BODY_MAX - unpacked.len()) as u64;
+                let _ = GzDecoder::new(&self.body[start..]).take(room).read_to_end(&mut unpacked);
+            }
         }
         let body = if unpacked.is_empty() { &self.body } else { &unpacked };
         let is_unknown = |name: &[u8]| !matches!(name, b"gzip" | b"identity");

@@ -113,8 +113,10 @@ impl Log {
     }
 
     pub fn take(&self, is_last: bool) -> Batch {
-        let open = Vec::from_iter(self.state.lock().open.keys().copied().filter(|_| is_last));
-        open.into_iter().for_each(|number| self.close(number));
+        if is_last {
+            let open = Vec::from_iter(self.state.lock().open.keys().copied());
+            open.into_iter().for_each(|number| self.close(number));
+        }
         let mut state = self.state.lock();
         let now = self.now();
         let mut facts = std::mem::take(&mut state.facts);

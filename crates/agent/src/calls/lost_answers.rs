@@ -37,7 +37,10 @@ impl LostAnswers {
     pub fn note_answer(&mut self, data: &[u8], fault: Option<&Table>) -> bool {
         self.established_at.get_or_insert_with(|| Instant::now() + LOGIN_TIME);
         let counts = std::mem::take(&mut self.has_request) && !data.ends_with(IN_TRANSACTION);
-        let Some(table) = fault.filter(|_| counts) else { return false };
+        if !counts {
+            return false;
+        }
+        let Some(table) = fault else { return false };
         let position = || table.turn.fetch_add(1, Ordering::Relaxed) % POSITIONS;
         self.remaining = self.remaining.unwrap_or_else(position).checked_sub(1);
         self.remaining.is_none()

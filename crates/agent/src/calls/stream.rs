@@ -119,7 +119,8 @@ impl<'a> Stream<'a> {
     /// Notes data of the dependency, and returns whether to drop it.
     fn note_answer(&self, data: &[u8], effect: &Effect) -> bool {
         let state = &mut *self.state.lock();
-        let fault = state.table.as_deref().filter(|_| effect.action == CallAction::LoseAnswer);
+        let loses_answers = effect.action == CallAction::LoseAnswer;
+        let fault = if loses_answers { state.table.as_deref() } else { None };
         state.is_answered = true;
         match &mut state.lost_answers {
             Some(choice) => choice.note_answer(data, fault),
@@ -274,10 +275,10 @@ impl<'a> Stream<'a> {
                 waiting.push_back((Instant::now(), server.buffer.split()));
             }
             let latency = effect.latency.map(|(latency, _)| latency).unwrap_or_default();
-            let due = waiting
-                .front()
-                .filter(|_| effect.action != CallAction::Hang)
-                .map(|(at, _)| *at + latency);
+            let due = match waiting.front() {
+                Some((at, _)) if effect.action != CallAction::Hang => Some(*at + latency),
+                _ => None,
+            };
             if due.is_some_and(|due| due <= Instant::now())
                 && let Some((_, data)) = waiting.pop_front()
             {

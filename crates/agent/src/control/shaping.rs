@@ -69,7 +69,7 @@ pub fn missing_feature(condition: &Condition, features: Features) -> Option<Stri
 /// Returns the fault that a node's agent applies to traffic from a peer. Clients and outside hosts have no agent, so
 /// their bandwidth is limited here.
 pub(super) fn received(peer: &Peer, link: Link) -> Link {
-    let bandwidth = link.bandwidth.filter(|_| !matches!(peer, Peer::Node(_)));
+    let bandwidth = if matches!(peer, Peer::Node(_)) { None } else { link.bandwidth };
     Link { bandwidth, ..link.delivery_only() }
 }
 

@@ -104,9 +104,9 @@ pub(super) fn damage(disks: &[&Disk], order: &DamageOrder) -> Result<DiskFact, D
     }
     all.sort_by_key(|file| std::cmp::Reverse(file.length));
     let largest = Vec::from_iter(all.iter().take(LISTED_MAX).map(|f| f.name.display().to_string()));
-    Err(match order.files.clone().filter(|_| !largest.is_empty()) {
-        Some(pattern) => DriveError::NoMatch { pattern, largest },
-        None => DriveError::NoFiles,
+    Err(match order.files.clone() {
+        Some(pattern) if !largest.is_empty() => DriveError::NoMatch { pattern, largest },
+        _ => DriveError::NoFiles,
     })
 }
 

@@ -83,9 +83,12 @@ impl Disk {
     pub fn sync(&mut self) -> Result<(), DriveError> {
         let root = self.root()?;
         self.before_load = root.list();
-        let paths = self.before_load.keys().filter(|_| self.folder.faults.is_damaged);
-        let used = |path: &PathBuf| Some((path.clone(), root.used_length(path).ok()?));
-        self.used_before_load = paths.filter_map(used).collect();
+        self.used_before_load = if self.folder.faults.is_damaged {
+            let used = |path: &PathBuf| Some((path.clone(), root.used_length(path).ok()?));
+            self.before_load.keys().filter_map(used).collect()
+        } else {
+            BTreeMap::new()
+        };
         Ok(self.device.as_ref().map_or(Ok(()), |_| syncfs(&root.0))?)
     }
 

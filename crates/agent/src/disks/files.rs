@@ -61,7 +61,10 @@ impl Root {
         while let Some(folder) = folders.pop() {
             for entry in fs::read_dir(self.path().join(&folder)).into_iter().flatten().flatten() {
                 let is_mount = tree::is_mount(&entry.path()).unwrap_or(true);
-                let Some(found) = entry.metadata().ok().filter(|_| !is_mount) else { continue };
+                let Ok(found) = entry.metadata() else { continue };
+                if is_mount {
+                    continue;
+                }
                 let path = folder.join(entry.file_name());
                 if found.is_dir() {
                     folders.push(path);

@@ -120,10 +120,15 @@ pub struct Missing {
 }
 
 impl Missing {
-    /// What it lacks for these faults.
+    /// Returns what the machine lacks for the faults of this drive.
     pub fn of(&self, drive: &Drive) -> Option<String> {
-        let power = self.power.clone().filter(|_| drive.is_off);
-        power.or_else(|| self.stall.clone().filter(|_| !drive.stall.is_healthy()))
+        if drive.is_off && self.power.is_some() {
+            self.power.clone()
+        } else if !drive.stall.is_healthy() {
+            self.stall.clone()
+        } else {
+            None
+        }
     }
 }
 

@@ -199,7 +199,7 @@ impl Disks {
         for (index, disk) in self.all.iter().enumerate() {
             // Another fault may have cut the node already.
             let is_due = disk.copy.is_none() && names().any(|node| *node == disk.folder.node);
-            if let Some(device) = disk.device.as_ref().filter(|_| is_due) {
+            if is_due && let Some(device) = &disk.device {
                 copies.push((index, disk.copy(device)?));
             }
         }

@@ -282,10 +282,12 @@ impl State {
 
     /// Whether a thread has to wait at the start or the end of its system call.
     fn holds(&mut self, thread: Thread) -> bool {
-        let place = match self.syncing.remove(&thread) {
-            true => Hold::AtEnd,
-            false if self.inspect_call(thread) && self.syncing.insert(thread) => Hold::AtStart,
-            false => return false,
+        let place = if self.syncing.remove(&thread) {
+            Hold::AtEnd
+        } else if self.inspect_call(thread) && self.syncing.insert(thread) {
+            Hold::AtStart
+        } else {
+            return false;
         };
         let is_held = self.hold == Some(place);
         self.held.extend(is_held.then_some(thread));

@@ -114,7 +114,10 @@ pub(super) fn device_of(path: &Path) -> Option<u64> {
 }
 
 pub(super) fn created_at(path: &Path) -> Option<SystemTime> {
-    let born = status(path).filter(|_| is_regular(path))?.stx_btime;
+    let born = status(path)?.stx_btime;
+    if !is_regular(path) {
+        return None;
+    }
     SystemTime::UNIX_EPOCH.checked_add(Duration::new(born.tv_sec as u64, born.tv_nsec))
 }
 

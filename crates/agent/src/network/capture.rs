@@ -63,10 +63,11 @@ fn parse(packet: &[u8]) -> Option<(IpAddr, usize)> {
         6 => (<[u8; 16]>::try_from(packet.get(8..24)?).ok()?.into(), packet[6], 40),
         _ => return None,
     };
-    let offset = packet.get(header + 12).filter(|_| protocol == TCP);
-    Some((
-        source,
-        offset
-            .map_or(0, |offset| packet.len().saturating_sub(header + 4 * usize::from(offset >> 4))),
-    ))
+    let data_length = match packet.get(header + 12) {
+        Some(offset) if protocol == TCP => {
+            packet.len().saturating_sub(header + 4 * usize::from(offset >> 4))
+        }
+        _ => 0,
+    };
+    Some((source, data_length))
 }

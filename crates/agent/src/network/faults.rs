@@ -303,10 +303,10 @@ impl NetworkFaults {
                 Shaping::Netem => netem::check_link(&fault.link).map_err(NetworkError::Netem)?,
                 Shaping::Tap(_) => {}
             }
-            let mut peers = fault
-                .peers
-                .iter()
-                .filter(|_| matches!(fault.scope, Scope::Peer | Scope::Shared(_)));
+            if !matches!(fault.scope, Scope::Peer | Scope::Shared(_)) {
+                continue;
+            }
+            let mut peers = fault.peers.iter();
             if let Some(duplicate) =
                 peers.find(|peer| !shaped.insert((fault.way, peer.to_canonical(), &fault.ports)))
             {

@@ -55,7 +55,7 @@ fn interface(reply: &Reply) -> Option<Interface> {
         index: number(reply.body.get(4..)?)?,
         name,
         mtu: attributes.get(4).and_then(number).unwrap_or(1500),
-        ethernet: address.filter(|_| kind == ETHERNET),
+        ethernet: if kind == ETHERNET { address } else { None },
     })
 }
 

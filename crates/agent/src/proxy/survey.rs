@@ -132,7 +132,10 @@ impl Survey {
                 [0, 1, 2].map(|at| counts[at].saturating_sub(earlier.unwrap_or_default()[at]));
             let volume = Volume::new(is_new(&ends).into(), messages, sent, received);
             let route = self.route(ends, inode, &owners).filter(|r| r.caller != r.server);
-            if let Some(route) = route.filter(|_| before.is_some() && volume != Volume::default()) {
+            if let Some(route) = route
+                && before.is_some()
+                && volume != Volume::default()
+            {
                 *flows.entry(route).or_default() += volume;
             }
         }

@@ -177,7 +177,9 @@ impl<'c> Exchange<'c> {
     }
 
     fn note_delivery(&self) {
-        if let Some(outcome) = self.outcome.filter(|_| self.answer == Gate::Pass) {
+        if let Some(outcome) = self.outcome
+            && self.answer == Gate::Pass
+        {
             self.call.note_answer(outcome);
         }
     }

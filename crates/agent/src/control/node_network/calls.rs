@@ -90,15 +90,19 @@ impl NodeNetwork {
             && collector.receivers.have_seen(nodes, &place.addresses, from)
     }
 
-    /// Whether the agent holds the requested rules. Only the node's own calls show that they match.
+    /// Whether the agent holds the requested rules. Only the node's own calls show that the rules match.
     pub(super) fn prove_calls(&self) -> Option<Measurement> {
         let names =
             Vec::from_iter(self.calls.dependencies().into_iter().map(|to| to.name.as_str()))
                 .join(", ");
-        Some(match self.alive().is_some() && self.intercepted.calls == self.calls {
-            _ if names.is_empty() => return None,
-            true => confirmed(format!("its calls to {names} pass its agent")),
-            false => refuted(format!("no agent intercepts its calls to {names}")),
+        if names.is_empty() {
+            return None;
+        }
+        let is_intercepted = self.alive().is_some() && self.intercepted.calls == self.calls;
+        Some(if is_intercepted {
+            confirmed(format!("its calls to {names} pass its agent"))
+        } else {
+            refuted(format!("no agent intercepts its calls to {names}"))
         })
     }
 }

@@ -119,17 +119,14 @@ impl State {
             report.origin = *source
                 .origin
                 .insert(source.origin.map_or(report.origin, |known| known.min(report.origin)));
-            // What a new agent has missed, it has missed since the end of the one before.
+            // If a new agent has missed calls, the gap starts at the end of the previous agent.
             let is_late = report
                 .facts
                 .iter()
                 .any(|fact| matches!(fact, CallFact::Gap { from: Time::ZERO, .. }));
-            reports.extend(
-                self.known_until
-                    .get(&node)
-                    .filter(|_| is_late)
-                    .map(|since| gap(node.clone(), *since, report.origin)),
-            );
+            if is_late && let Some(gap_start) = self.known_until.get(&node) {
+                reports.push(gap(node.clone(), *gap_start, report.origin));
+            }
             reports.push(report);
         }
         source.read_at = now;

@@ -41,10 +41,10 @@ impl NodeNetwork {
         let replaced = &self.names.replaced;
         let patterns: BTreeSet<&NamePattern> =
             replaced.iter().chain([requested]).flat_map(|dns| dns.names.keys()).collect();
-        let Some(agent) = node.agent.as_ref().filter(|_| node.place.running && !node.place.paused)
-        else {
+        if !node.place.running || node.place.paused {
             return (vec![], None);
-        };
+        }
+        let Some(agent) = &node.agent else { return (vec![], None) };
         let lookups = patterns.into_iter().map(|pattern| async move {
             let name = name_to_look_up(pattern, &node.place.name);
             let plain = name.trim_end_matches('.');

@@ -178,7 +178,8 @@ impl NodeNetwork {
         let host = self.outside.get(name).cloned().unwrap_or_default();
         let link = sent(&self.links).get(&Peer::Outside(name.into())).copied().unwrap_or_default();
         let wait = link.latency.0.saturating_sub(link.jitter.0).min(SILENCE);
-        if let Some(to) = host.answering(DEFAULT_PORT).first().copied().filter(|_| !wait.is_zero())
+        if !wait.is_zero()
+            && let Some(to) = host.answering(DEFAULT_PORT).first().copied()
         {
             return match agent.request(Order::Connect { to, wait }).await {
                 Ok(Done::Connected { how, took })
@@ -211,9 +212,11 @@ impl NodeNetwork {
         match &peer {
             Peer::Node(other) => {
                 let Some(sender) = topology.network_node(other).await else { return vec![] };
-                let source = sender.agent.filter(|_| sender.place.running && !sender.place.paused);
+                if !sender.place.running || sender.place.paused {
+                    return vec![];
+                }
                 let address = node.place.address_for(&sender.place);
-                let (Some(source), Some(address)) = (source, address) else { return vec![] };
+                let (Some(source), Some(address)) = (sender.agent, address) else { return vec![] };
                 let label = format!("{other} -> {id}:{port}");
                 vec![
                     measure_connect(

@@ -89,7 +89,9 @@ impl NodeNetwork {
         let (dns_findings, names) = self.prove_dns(&node).await;
         findings.extend(cut_findings.into_iter().chain(dns_findings));
         findings.extend(self.prove_ports(topology, id, &node).await);
-        findings.extend(self.prove_calls().filter(|_| place.running));
+        if place.running {
+            findings.extend(self.prove_calls());
+        }
         (findings, ProvenRevisions { links: self.replaced_links.revision(), cuts, names })
     }
 
@@ -154,9 +156,10 @@ async fn measure_link(
 ) -> Vec<Measurement> {
     let Some(sender) = topology.network_node(from).await else { return vec![] };
     // A node without a process has no link to measure; another finding reports the missing process.
-    let source = sender.agent.filter(|_| sender.place.running);
-    let sink = node.agent.clone().filter(|_| node.place.running);
-    let (Some(source), Some(sink)) = (source, sink) else { return vec![] };
+    if !sender.place.running || !node.place.running {
+        return vec![];
+    }
+    let (Some(source), Some(sink)) = (sender.agent, node.agent.clone()) else { return vec![] };
     let Some(address) = node.place.address_for(&sender.place) else {
         return vec![confirmed(format!("{from} -> {to}: no common network"))];
     };
@@ -176,7 +179,9 @@ async fn measure_link(
         })
         .await,
     ];
-    if let Some(limit) = link.bandwidth.filter(|_| link.delivery <= Delivery::Reset) {
+    if let Some(limit) = link.bandwidth
+        && link.delivery <= Delivery::Reset
+    {
         let series = burst(limit);
         let measure = || {
             let arrivals = ends.send(series, link);
@@ -207,9 +212,10 @@ async fn measure_client_links(
     from: Link,
     was_refusing: bool,
 ) -> Vec<Measurement> {
-    let Some(address) = node.place.addresses.first().filter(|_| node.place.running) else {
+    if !node.place.running {
         return vec![];
-    };
+    }
+    let Some(address) = node.place.addresses.first() else { return vec![] };
     let clients = client_side(topology);
     let (Some(agent), Some(clients)) = (&node.agent, &clients) else { return vec![] };
     let label = &format!("clients -> {address}");
@@ -218,7 +224,8 @@ async fn measure_client_links(
     let port = SocketAddr::new(*address, agent.hello.probe_port);
     let mut findings = vec![];
     let limited = to.bandwidth.is_some() || from.bandwidth.is_some();
-    if (link.has_random_faults() || limited) && link.delivery <= Delivery::Reset {
+    let passes_datagrams = link.delivery <= Delivery::Reset;
+    if (link.has_random_faults() || limited) && passes_datagrams {
         let measure = || {
             let arrivals = measure_echoes(clients, port, sample(link), link);
             async move { Ok(check_sample(label, link, &arrivals.await?, arrival_timeout(link))) }
@@ -226,15 +233,14 @@ async fn measure_client_links(
         };
         findings.push(with_retries(measure).await);
     }
-    let passing = |link: Link| link.bandwidth.filter(|_| link.delivery <= Delivery::Reset);
-    if let Some(limit) = passing(Link { bandwidth: from.bandwidth, ..link }) {
+    if passes_datagrams && let Some(limit) = from.bandwidth {
         let measure = || {
             let arrivals = measure_arrivals(clients, agent, port, burst(limit), link);
             async move { Ok(check_rate(label, limit, burst(limit), &arrivals.await?)) }.boxed()
         };
         findings.push(with_retries(measure).await);
     }
-    if let Some(limit) = passing(Link { bandwidth: to.bandwidth, ..link }) {
+    if passes_datagrams && let Some(limit) = to.bandwidth {
         let measure = || {
             let arrivals = measure_echoes(clients, port, echo_burst(limit), link);
             let label = format!("{address} -> clients");

@@ -72,7 +72,7 @@ impl Settings {
             latency,
             jitter,
             rate,
-            bucket_rate: rate.filter(|_| reorder.threshold > 0),
+            bucket_rate: if reorder.threshold > 0 { rate } else { None },
             limit: frames.clamp(FRAMES.0, FRAMES.1) as u32,
             loss: if bursts.is_some() {
                 Probability::default()

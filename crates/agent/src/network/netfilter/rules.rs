@@ -74,18 +74,20 @@ pub(super) fn write(
         cuts(batch, links, direction, features);
     }
     refusals::write(batch, links, features);
-    for attachment in attachments.iter().filter(|_| features.ingress) {
-        devices(batch, links, attachment, features);
-        if attachment.interface.ethernet.is_some() {
-            into_lanes(batch, links, attachment, lanes);
-        }
-        if let Some(tap) = &attachment.shaper {
-            through_tap(batch, links, attachment, tap);
-        }
-        let device = &attachment.interface.name;
-        unshaped_losses(batch, links, Direction::In, &ingress_chain(device));
-        if features.egress {
-            unshaped_losses(batch, links, Direction::Out, &egress_chain(device));
+    if features.ingress {
+        for attachment in attachments {
+            devices(batch, links, attachment, features);
+            if attachment.interface.ethernet.is_some() {
+                into_lanes(batch, links, attachment, lanes);
+            }
+            if let Some(tap) = &attachment.shaper {
+                through_tap(batch, links, attachment, tap);
+            }
+            let device = &attachment.interface.name;
+            unshaped_losses(batch, links, Direction::In, &ingress_chain(device));
+            if features.egress {
+                unshaped_losses(batch, links, Direction::Out, &egress_chain(device));
+            }
         }
     }
     for lane in lanes {
@@ -153,9 +155,9 @@ fn cuts(batch: &mut Batch, links: &[LinkFault], direction: Direction, features: 
             selector.write(e, direction, in_frame);
             e.share(share);
             e.count();
-            match selector.address().filter(|_| !in_frame && is_outgoing) {
-                Some(peer) => drop_unnoticed(e, peer, features),
-                None => drop_frame(e, direction),
+            match selector.address() {
+                Some(peer) if !in_frame && is_outgoing => drop_unnoticed(e, peer, features),
+                _ => drop_frame(e, direction),
             }
         });
     }
@@ -191,11 +193,13 @@ fn announcements(batch: &mut Batch, links: &[LinkFault], direction: Direction) {
         let [peers, assigned] = [&fault.peers, &fault.segment.assigned]
             .map(|all| all.iter().map(IpAddr::to_canonical).collect::<Vec<_>>());
         for version in [Version::V4, Version::V6] {
-            for mac in fault.segment.hardware.iter().filter(|_| direction == Direction::In) {
-                drop_if(&|e| {
-                    e.hardware(End::Source, *mac);
-                    e.announcement(version, &peers, None);
-                });
+            if direction == Direction::In {
+                for mac in &fault.segment.hardware {
+                    drop_if(&|e| {
+                        e.hardware(End::Source, *mac);
+                        e.announcement(version, &peers, None);
+                    });
+                }
             }
             if direction == Direction::Out && !assigned.is_empty() {
                 drop_if(&|e| {

@@ -69,7 +69,8 @@ pub(super) fn selectors(
         };
         let hardware = fault.segment.hardware.iter();
         let hardware = hardware.flat_map(|mac| KINDS.map(|kind| By::Hardware(*mac, kind)));
-        let multicast = KINDS.into_iter().filter(|_| fault.segment.multicast).map(By::Multicast);
+        let multicast =
+            if fault.segment.multicast { Vec::from(KINDS.map(By::Multicast)) } else { vec![] };
         addresses.into_iter().chain(hardware).chain(multicast).flat_map(move |by| {
             port_matches(fault).into_iter().map(move |port| Selector { number, fault, by, port })
         })

@@ -58,8 +58,10 @@ impl MarkovChain {
             self.last = None;
             return share == Ratio::ALL;
         }
-        let repeated = self.last.filter(|_| random.random_bool(correlation.fraction()));
-        let occurred = repeated.unwrap_or_else(|| random.random_bool(share.fraction()));
+        let occurred = match self.last {
+            Some(last) if random.random_bool(correlation.fraction()) => last,
+            _ => random.random_bool(share.fraction()),
+        };
         self.last = Some(occurred);
         occurred
     }

@@ -61,9 +61,10 @@ pub fn site(image: &[u8], text: &Range<usize>, function: &Range<usize>) -> Optio
     for instruction in decoder(image, function).iter() {
         let at = usize::try_from(instruction.ip()).ok()?;
         let end = at + instruction.len();
-        let word =
-            word_offset(at).filter(|_| is_movable(&instruction) && instruction.len() >= JUMP);
-        if let (Some(word), Some(undo)) = (word, prologue.undo())
+        if is_movable(&instruction)
+            && instruction.len() >= JUMP
+            && let Some(word) = word_offset(at)
+            && let Some(undo) = prologue.undo()
             && !is_entered(image, text, function.start, end)
         {
             let site = Site { at, word, end, undo };

@@ -154,7 +154,10 @@ impl Stub {
     }
 
     fn put(&mut self, at: usize, max_length: usize, code: &[u8]) -> Option<()> {
-        let place = self.bytes.get_mut(at..at + code.len()).filter(|_| code.len() <= max_length)?;
+        if code.len() > max_length {
+            return None;
+        }
+        let place = self.bytes.get_mut(at..at + code.len())?;
         place.copy_from_slice(code);
         Some(())
     }
