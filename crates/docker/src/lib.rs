@@ -162,10 +162,14 @@ pub async fn nodes(
 ) -> Result<(Vec<PlannedNode>, Vec<String>), Error> {
     if let (Some(compose), Selector::Project { services, .. }) = (compose, selector) {
         let all = compose.services()?;
-        let joining = all.iter().filter(|_| compose.all_services);
-        let notes = joining
-            .filter_map(|s| Some(discovery::discover::not_a_node(&s.name, s.joins.as_ref()?)));
-        return Ok((discovery::discover::planned(&all, services, zones)?, notes.collect()));
+        let notes = if compose.all_services {
+            all.iter()
+                .filter_map(|s| Some(discovery::discover::not_a_node(&s.name, s.joins.as_ref()?)))
+                .collect()
+        } else {
+            vec![]
+        };
+        return Ok((discovery::discover::planned(&all, services, zones)?, notes));
     }
     let api = api::engine::connect(engine).await?;
     let (found, notes, _) = discovery::discover::find_all(&api, selector, zones).await?;

@@ -137,8 +137,10 @@ pub(crate) fn machine(engine: Option<&str>) -> (String, bool) {
     } else {
         address.parse::<hyper::Uri>().ok().and_then(|uri| uri.host().map(String::from))
     };
-    let host = host.filter(|_| !is_local).unwrap_or_else(|| Ipv4Addr::LOCALHOST.to_string());
-    (host, is_local)
+    match host {
+        Some(host) if !is_local => (host, is_local),
+        _ => (Ipv4Addr::LOCALHOST.to_string(), is_local),
+    }
 }
 
 /// Returns the variables with which Compose uses the same engine. Older versions of Compose do not know contexts.

@@ -73,8 +73,10 @@ async fn end_planning(api: &bollard::Docker) -> Result<(), Error> {
     }
     for container in engine::containers(api, Some(options.clone())).await? {
         let run = container.labels.unwrap_or_default().remove(RUN_LABEL).unwrap_or_default();
-        if let Some(id) = container.id.filter(|_| runs.contains(&run)) {
-            // It may have ended.
+        if let Some(id) = container.id
+            && runs.contains(&run)
+        {
+            // The container may have ended.
             let _ = api.remove_container(&id, Some(force_remove_options())).await;
         }
     }

@@ -69,7 +69,9 @@ pub(crate) async fn volumes_with_mounts(
     let mut volumes = BTreeMap::new();
     for name in all.into_iter().flat_map(|c| c.mounts).flatten().filter_map(|mount| mount.name) {
         let is_own = is_anonymous(&name) || name.starts_with(&format!("{project}_"));
-        if let Some(volume) = api.inspect_volume(&name).await.ok().filter(|_| is_own) {
+        if let Ok(volume) = api.inspect_volume(&name).await
+            && is_own
+        {
             volumes.insert(name, volume.mountpoint.into());
         }
     }

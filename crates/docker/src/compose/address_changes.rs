@@ -95,9 +95,10 @@ impl AddressChanges {
         let mut local =
             mentions.iter().filter(|mention| self.host.matches_name(mention.host, true));
         let is_in_copy = local.any(|mention| self.find(mention.port).is_some());
-        self.first_conflict()
-            .filter(|_| !is_in_copy)
-            .map_or(Ok(()), |conflict| Err(AddressError::ExternalPrometheus(conflict)))
+        match self.first_conflict() {
+            Some(conflict) if !is_in_copy => Err(AddressError::ExternalPrometheus(conflict)),
+            _ => Ok(()),
+        }
     }
 
     /// Fails if a command line of Docker addresses the user's own project.

@@ -57,11 +57,11 @@ pub(crate) fn as_text(value: &Value) -> String {
 
 fn parse_plain_scalar(text: &str) -> Value {
     let is_decimal = text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'.' | b'-'));
-    let number = text.parse::<Number>().ok().filter(|_| is_decimal);
+    let number = text.parse::<Number>().ok();
     match (text, number) {
         ("" | "~" | "null", _) => Value::Null,
         ("true" | "false", _) => Value::Bool(text == "true"),
-        (_, Some(number)) => Value::Number(number),
+        (_, Some(number)) if is_decimal => Value::Number(number),
         _ => text.into(),
     }
 }

@@ -67,7 +67,10 @@ pub(crate) fn all_services(compose: &Compose) -> Result<Vec<Component>, Error> {
 /// The container's TCP port in an entry of `ports` or `expose`.
 fn container_port(entry: &Value) -> Option<u16> {
     if entry.is_object() {
-        return as_text(&entry["target"]).parse().ok().filter(|_| entry["protocol"] != "udp");
+        if entry["protocol"] == "udp" {
+            return None;
+        }
+        return as_text(&entry["target"]).parse().ok();
     }
     as_text(entry).rsplit(':').next()?.trim_end_matches("/tcp").parse().ok()
 }

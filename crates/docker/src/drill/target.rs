@@ -339,10 +339,14 @@ impl Target for Docker {
             if state.life != Life::Paused {
                 // A container that is down starts first, so its pause begins at an unknown time.
                 state.paused_at_ms =
-                    target.context.now_ms().filter(|_| state.life == Life::Running);
+                    if state.life == Life::Running { target.context.now_ms() } else { None };
             }
-            let life = left.and_then(|left| self.life_change(condition.life, &state, left));
-            let life = life.filter(|_| !condition.is_fenced);
+            let life = match left {
+                Some(left) if !condition.is_fenced => {
+                    self.life_change(condition.life, &state, left)
+                }
+                _ => None,
+            };
             let devices = self.device_change(&target, condition, &state);
             let limits = target.limits_to_restore(member, &mut state, condition).await;
             let change = life.into_iter().chain(devices).chain(limits);

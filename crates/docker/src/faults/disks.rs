@@ -42,9 +42,12 @@ fn needs_mounts(options: &Options) -> bool {
 
 /// Labels the services of a project, so that its removal knows of the mounts.
 pub(crate) fn label(options: &Options, model: &mut Value) {
-    let services = model["services"].as_object_mut().filter(|_| needs_mounts(options));
-    for service in services.into_iter().flat_map(|all| all.values_mut()) {
-        service["labels"][LABEL] = "true".into();
+    if let Some(services) = model["services"].as_object_mut()
+        && needs_mounts(options)
+    {
+        for service in services.values_mut() {
+            service["labels"][LABEL] = "true".into();
+        }
     }
 }
 
@@ -88,7 +91,10 @@ async fn folders(
             }
         }
     }
-    match (shared, options.drives.keys().next().filter(|_| folders.is_empty())) {
+    if !folders.is_empty() {
+        return Ok(folders);
+    }
+    match (shared, options.drives.keys().next()) {
         (_, None) => Ok(folders),
         (Some((node, path)), _) => {
             Err(TargetError::of_node(&node, NodeError::SharedVolume { path }))

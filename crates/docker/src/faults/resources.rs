@@ -227,7 +227,9 @@ impl Member {
         let original = original.clone().unwrap_or_default();
         let mut found = vec![];
         for (slot, original) in [(load, Some(&original)), (disk_and_clock, None)] {
-            if let Some(agent) = slot.agent.as_ref().filter(|_| !slot.faults.is_idle()) {
+            if let Some(agent) = &slot.agent
+                && !slot.faults.is_idle()
+            {
                 found.extend(slot.faults.prove(agent, original).await);
             }
         }

@@ -245,13 +245,10 @@ impl RunningTarget {
     /// Compares the image of a replaced node with the requested one, and its addresses with those before a `restart`.
     pub(crate) async fn prove_version(&self, state: &NodeState) -> Vec<Measurement> {
         let NodeState { replacement, observed, .. } = state;
-        let Some(original) = replacement
-            .original
-            .as_ref()
-            .filter(|_| state.life == Life::Running && observed.running)
-        else {
+        if state.life != Life::Running || !observed.running {
             return vec![];
-        };
+        }
+        let Some(original) = &replacement.original else { return vec![] };
         let name = &observed.name;
         let release = replacement.version.combined();
         let expected = match &release.image {
@@ -311,7 +308,8 @@ impl RunningTarget {
         let log: Vec<_> = log.try_collect().await.unwrap_or_default();
         let container = inspect(context, &member.container()).await.ok()?;
         // The engine says why it could not start the process, and what the health check has printed.
-        let checks = container["State"]["Health"]["Log"].as_array().filter(|_| is_unhealthy);
+        let checks =
+            if is_unhealthy { container["State"]["Health"]["Log"].as_array() } else { None };
         let remarks = [
             Some(&container["State"]["Error"]),
             checks.and_then(|all| Some(&all.last()?["Output"])),

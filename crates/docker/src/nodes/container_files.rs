@@ -58,13 +58,15 @@ impl Member {
         let is_mounted = |path: &Path| {
             mounts.iter().flat_map(|mount| &mount.destination).any(|mount| path.starts_with(mount))
         };
-        // A new folder is read as a whole.
-        let is_chosen = |path: &&Path| match is_for_logs {
-            true => log_files::has_log_name(path) && !folders.contains(path),
-            false if added.contains(path) => {
+        let is_chosen = |path: &&Path| {
+            if is_for_logs {
+                log_files::has_log_name(path) && !folders.contains(path)
+            } else if added.contains(path) {
+                // A new folder is read as a whole.
                 path.parent().is_none_or(|parent| !added.contains(parent))
+            } else {
+                !folders.contains(path)
             }
-            false => !folders.contains(path),
         };
         for path in
             added.iter().copied().chain(modified).filter(is_chosen).filter(|path| !is_mounted(path))

@@ -35,7 +35,7 @@ impl Member {
     }
 
     fn update_relay(&self, port: u16, state: &NodeState) -> io::Result<()> {
-        let endpoint = state.observed.endpoint(port).filter(|_| state.observed.running);
+        let endpoint = if state.observed.running { state.observed.endpoint(port) } else { None };
         let is_published =
             endpoint.is_some() && state.observed.published.get(&port) == endpoint.as_ref();
         let mut relays = self.relays.lock();

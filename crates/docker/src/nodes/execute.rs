@@ -52,10 +52,12 @@ pub(crate) async fn execute(
         // A command may close its output before it exits.
         loop {
             let state = api.inspect_exec(&id).await?;
-            match state.exit_code.filter(|_| state.running != Some(true)) {
-                Some(code) => return Ok::<_, bollard::errors::Error>(code),
-                None => sleep(Duration::from_millis(50)).await,
+            if let Some(code) = state.exit_code
+                && state.running != Some(true)
+            {
+                return Ok::<_, bollard::errors::Error>(code);
             }
+            sleep(Duration::from_millis(50)).await;
         }
     };
     let result = timeout(limit, run).await;

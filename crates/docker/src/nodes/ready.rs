@@ -130,27 +130,25 @@ impl Member {
             let needs_health = is_first_start || state.replacement.is_on_trial;
             let healthy =
                 state.observed.running && (!needs_health || state.observed.healthy != Some(false));
-            let check_ready_port = match healthy {
-                true => self.check_ready_port(context, state).await?,
-                false if state.observed.restarting => {
-                    Err(NotReady::CrashLoop { container: state.observed.name.clone() })
-                }
-                false => Err(unhealthy(&state.observed)),
+            let readiness = if healthy {
+                self.check_ready_port(context, state).await?
+            } else if state.observed.restarting {
+                Err(NotReady::CrashLoop { container: state.observed.name.clone() })
+            } else {
+                Err(unhealthy(&state.observed))
             };
-            let Err(error) = check_ready_port else {
+            let Err(error) = readiness else {
                 state.ready = true;
                 state.replacement.is_on_trial = false;
                 self.notice(context, NodeEventKind::Ready);
                 return Ok(());
             };
             if Instant::now() >= deadline {
-                return match can_start {
-                    true => {
-                        Err(self
-                            .error(NodeError::NotReady { timeout: ready_timeout, source: error }))
-                    }
-                    false => Ok(()), // the proof measures whether it is ready
-                };
+                if !can_start {
+                    return Ok(()); // the proof measures whether the node is ready
+                }
+                let not_ready = NodeError::NotReady { timeout: ready_timeout, source: error };
+                return Err(self.error(not_ready));
             }
             wait::report(error);
             sleep(POLL_INTERVAL * 2).await;
@@ -246,19 +244,21 @@ pub(crate) enum PortState {
 
 /// Connects to a port inside the node's network.
 async fn accepted_inside(agent: &Agent, observed: &ContainerState, port: u16) -> PortState {
-    let internal: Vec<IpAddr> = match observed.addresses.is_empty() {
-        true => vec![Ipv4Addr::LOCALHOST.into()], // it shares the network of another container
-        false => observed.addresses.iter().copied().collect(),
+    let internal: Vec<IpAddr> = if observed.addresses.is_empty() {
+        // The node shares the network of another container.
+        vec![Ipv4Addr::LOCALHOST.into()]
+    } else {
+        observed.addresses.iter().copied().collect()
     };
     let attempts = internal.iter().map(|address| async move {
         let to = SocketAddr::new(*address, port);
         let answer = agent.request(Order::Connect { to, wait: CONNECT_TIMEOUT }).await;
         matches!(answer, Ok(Done::Connected { how: Connect::Accepted, .. }))
     });
-    let check_ready_port = join_all(attempts).await.contains(&true);
+    let is_open = join_all(attempts).await.contains(&true);
     let internal = internal.first().map(|address| SocketAddr::new(*address, port).to_string());
     let internal = internal.unwrap_or_default();
-    if check_ready_port { PortState::Open(internal) } else { PortState::Closed(internal) }
+    if is_open { PortState::Open(internal) } else { PortState::Closed(internal) }
 }
 
 /// Connects to a port inside the node's network, then from this machine.

@@ -163,11 +163,16 @@ impl RunningTarget {
     /// Starts the agent that measures the clients' links, if this machine cannot.
     pub(crate) async fn ensure_client(&self) {
         let mut to = None;
-        for member in self.members.values().filter(|_| !self.context.route.is_direct()) {
-            let state = member.state.lock().await;
-            let port = state.agents.network.alive().map(|agent| agent.hello.connect_port);
-            let address = state.observed.addresses.first().filter(|_| state.observed.running);
-            to = to.or(address.zip(port).map(|(address, port)| SocketAddr::new(*address, port)));
+        if !self.context.route.is_direct() {
+            for member in self.members.values() {
+                let state = member.state.lock().await;
+                if state.observed.running
+                    && let Some(address) = state.observed.addresses.first()
+                    && let Some(agent) = state.agents.network.alive()
+                {
+                    to = to.or(Some(SocketAddr::new(*address, agent.hello.connect_port)));
+                }
+            }
         }
         self.context.route.ensure_client(&self.context, to).await;
     }

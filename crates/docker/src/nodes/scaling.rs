@@ -175,7 +175,10 @@ impl RunningTarget {
     /// Whether the ready port of an added container has accepted a connection from the agent of a node.
     async fn accepts(&self, like: &Member, state: &ContainerState) -> bool {
         let is_known = self.added.lock().contains(state);
-        let Some(port) = like.ready_port(&self.context).filter(|_| !is_known) else { return true };
+        if is_known {
+            return true;
+        }
+        let Some(port) = like.ready_port(&self.context) else { return true };
         let agents = self.members.values().filter(|member| member.service == like.service);
         let agent = agents
             .filter_map(|member| member.state.try_lock().ok()?.agents.network.alive().cloned())
@@ -209,8 +212,11 @@ impl RunningTarget {
     /// Whether a container that has just ended is being removed, as by `docker compose up --scale`.
     pub(crate) async fn is_scaled_down(&self, member: &Member) -> bool {
         let is_possible = self.context.options.scaling.is_some() && !member.is_auto_removed;
+        if !is_possible {
+            return false;
+        }
         let (checks, pause) = REMOVAL_CHECKS;
-        for _ in (0..checks).filter(|_| is_possible) {
+        for _ in 0..checks {
             match discover::inspect(&self.context.api, &member.container()).await {
                 Ok(None) => return true,
                 Ok(Some(state)) if !state.running && !state.restarting => sleep(pause).await,

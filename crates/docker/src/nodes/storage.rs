@@ -90,7 +90,10 @@ impl Member {
     async fn data_volume(&self, context: &Context) -> Result<Volume, NodeError> {
         let mut all = self.volumes(context).await?;
         let paths = Vec::from_iter(all.iter().map(|volume| volume.path.clone()));
-        all.pop().filter(|_| all.is_empty()).ok_or(NodeError::NoSingleVolume { paths })
+        match all.pop() {
+            Some(volume) if all.is_empty() => Ok(volume),
+            _ => Err(NodeError::NoSingleVolume { paths }),
+        }
     }
 
     async fn examine(

@@ -219,9 +219,11 @@ impl Host {
         let is_local = info.name.as_deref() == uname.nodename().to_str().ok();
         let data = info.docker_root_dir.unwrap_or_default();
         let device = |path: &str| std::fs::metadata(path).map(|found| found.dev()).ok();
-        match device(&data).filter(|_| is_local) {
-            Some(data) => Host { devices: device("/").into_iter().chain([data]).collect() },
-            None => Host { devices: vec![] },
+        match device(&data) {
+            Some(data) if is_local => {
+                Host { devices: device("/").into_iter().chain([data]).collect() }
+            }
+            _ => Host { devices: vec![] },
         }
     }
 

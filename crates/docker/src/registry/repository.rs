@@ -145,7 +145,7 @@ impl Repository {
     ) -> Result<Response, RegistryError> {
         // URLs on other hosts already contain their authorization.
         let is_registry = url.starts_with(&format!("{}/", self.origin));
-        let cached = self.authorization.clone().filter(|_| is_registry);
+        let cached = if is_registry { self.authorization.clone() } else { None };
         let response = self.send(method.clone(), url, body.clone(), cached.as_deref()).await?;
         if response.status != StatusCode::UNAUTHORIZED || !is_registry {
             return Ok(response);
@@ -201,9 +201,9 @@ impl Repository {
         };
         let json: serde_json::Value = serde_json::from_slice(&response.body).unwrap_or_default();
         let token = json["token"].as_str().or(json["access_token"].as_str());
-        match token.filter(|_| response.status.is_success()) {
-            Some(token) => Ok(format!("Bearer {token}")),
-            None => Err(self.denied()),
+        match token {
+            Some(token) if response.status.is_success() => Ok(format!("Bearer {token}")),
+            _ => Err(self.denied()),
         }
     }
 

@@ -269,7 +269,8 @@ impl Rewriter<'_> {
             let in_use = self.used_resources.port_in(ports.clone());
             let taken_by = in_use.map(|(_, owner)| owner.to_string());
             self.changes.published.push(Published { service: name.into(), ports, taken_by });
-            let pinned = self.changes.pinned.get(&first).copied().filter(|_| first == last);
+            let pinned =
+                if first == last { self.changes.pinned.get(&first).copied() } else { None };
             match in_use {
                 Some((port, owner)) => self.notes.push(format!(
                     "port {port} of the host is used by container {owner}: service {name} gets a \

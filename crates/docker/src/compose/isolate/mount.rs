@@ -26,6 +26,9 @@ impl Mount {
             Value::Object(long) => {
                 let text = |key: &str| long.get(key).and_then(Value::as_str);
                 let kind = text("type")?;
+                if kind != "bind" && kind != "volume" {
+                    return None;
+                }
                 let creates = long.get("bind").and_then(|bind| bind.get("create_host_path"));
                 Some(Mount {
                     source: text("source")?.to_string(),
@@ -35,7 +38,6 @@ impl Mount {
                     // Current versions of Compose do not print the default, `true`.
                     creates: creates != Some(&Value::Bool(false)),
                 })
-                .filter(|_| kind == "bind" || kind == "volume")
             }
             _ => None,
         }

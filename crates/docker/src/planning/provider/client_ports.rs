@@ -29,7 +29,10 @@ pub(super) fn check(spec: &Docker, prepared: &Prepared) -> Result<(), Vec<Diagno
     // Sentinels announce their servers.
     let has_no_port = !spec.ports.contains_key("sentinel")
         && of_workload(spec, prepared).is_some_and(|all| all.is_empty());
-    let Some(workload) = scenario.workload.as_ref().filter(|_| has_no_port) else { return Ok(()) };
+    if !has_no_port {
+        return Ok(());
+    }
+    let Some(workload) = &scenario.workload else { return Ok(()) };
     let port = scenario.workload_port(&[]).unwrap_or_default();
     let (owner, service) = match &workload.group {
         Some(group) => (format!("member of {}", group.value), group.as_str()),

@@ -128,8 +128,8 @@ async fn inspect(
         notes.extend(compose.notes().await?);
         let folder = compose.host_folder().await?;
         keeps_data = folder.is_some();
-        if let Some((service, folder)) =
-            folder.filter(|_| scenario.has_disaster() || scenario.has_disk_faults())
+        if let Some((service, folder)) = folder
+            && (scenario.has_disaster() || scenario.has_disk_faults())
         {
             let why = format!(
                 "firedrill destroys only data that this run created, and service {service} can \
@@ -244,13 +244,15 @@ fn target(
 
 /// The nodes that may die silently. None if there are generators, which could not reach a relay.
 fn relayed(prepared: &Prepared) -> BTreeSet<NodeId> {
+    if !prepared.generators.is_empty() {
+        return BTreeSet::new();
+    }
     let upcoming = prepared.plan.upcoming();
     let may_be_silent = |node: &&NodeId| {
         !prepared.scenario.on_demand.is_empty()
             || upcoming.get(*node).is_some_and(Condition::ends_silently)
     };
-    let nodes = prepared.plan.inventory.ids().filter(|_| prepared.generators.is_empty());
-    nodes.filter(may_be_silent).cloned().collect()
+    prepared.plan.inventory.ids().filter(may_be_silent).cloned().collect()
 }
 
 fn compose(spec: &scenario::Docker, file: &Path) -> Result<Option<Compose>, Error> {
@@ -349,22 +351,26 @@ impl DockerPlatform {
     }
 
     fn cannot_replace(&self, node: &NodeId, condition: &Condition) -> Option<String> {
-        let name = self
-            .service_of
-            .get(node)
-            .filter(|_| condition.recreate || !condition.version.is_original())?;
-        self.services.iter().find_map(|service| match service.name == *name {
-            true if condition.recreate && (service.is_fixed || service.joins.is_some()) => {
-                Some(format!(
+        let is_replaced = condition.recreate || !condition.version.is_original();
+        if !is_replaced {
+            return None;
+        }
+        let name = self.service_of.get(node)?;
+        for service in &self.services {
+            let keeps_address = service.is_fixed || service.joins.is_some();
+            if service.name == *name && condition.recreate && keeps_address {
+                return Some(format!(
                     "{node} cannot get another address; remove its `ipv4_address` or `network_mode`"
-                ))
+                ));
             }
-            _ if service.joins.as_ref() == Some(name) => Some(format!(
-                "service {} shares the network of {node}, and would lose it with that container",
-                service.name
-            )),
-            _ => None,
-        })
+            if service.joins.as_ref() == Some(name) {
+                return Some(format!(
+                    "service {} shares the network of {node}, and would lose it with that container",
+                    service.name
+                ));
+            }
+        }
+        None
     }
 
     fn cannot_use_host(&self, node: &NodeId, condition: &Condition) -> Option<String> {

@@ -57,7 +57,9 @@ pub(super) fn follow(
     result.map_err(|(place, conflict)| {
         vec![prepared.scenario.sources.diagnose(place, conflict.to_string(), None)]
     })?;
-    if let Some(conflict) = changes.first_conflict().filter(|_| runs_programs(prepared)) {
+    if let Some(conflict) = changes.first_conflict()
+        && runs_programs(prepared)
+    {
         prepared.notes.push(format!(
             "firedrill cannot see addresses in scripts and variables: the scenario's programs must \
              not use {conflict}"
@@ -108,7 +110,10 @@ fn rewrite_addresses(scenario: &mut Scenario, changes: &mut AddressChanges) -> R
         let path = &located.path;
         let is_address =
             path.ends_with(".url") || path.ends_with(".proxy") || path.contains(".env.");
-        let Some(old) = located.secret.reveal().filter(|_| is_address) else { continue };
+        if !is_address {
+            continue;
+        }
+        let Some(old) = located.secret.reveal() else { continue };
         let new = changes.follow(old).map_err(at(located.place, path))?;
         match located.secret.reference() {
             _ if new == old => {}
