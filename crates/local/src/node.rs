@@ -196,12 +196,12 @@ impl LocalNode {
             let exit = process.wait().await;
             listeners.update(&node);
             let cause = exit.to_string();
-            let (kind, exit) = match is_exit_expected.load(Ordering::Acquire) {
-                true => (NodeEventKind::Ended(cause), None),
-                false if is_in_background(&roster, &node, &exit).await => {
-                    (NodeEventKind::Died(format!("{cause}: {IN_BACKGROUND}")), None)
-                }
-                false => (NodeEventKind::Died(cause), code_or_signal(&exit)),
+            let (kind, exit) = if is_exit_expected.load(Ordering::Acquire) {
+                (NodeEventKind::Ended(cause), None)
+            } else if is_in_background(&roster, &node, &exit).await {
+                (NodeEventKind::Died(format!("{cause}: {IN_BACKGROUND}")), None)
+            } else {
+                (NodeEventKind::Died(cause), code_or_signal(&exit))
             };
             // The receiver may be gone.
             let _ = notices.send(Notice { at: Instant::now(), node, kind, exit });
@@ -246,9 +246,11 @@ impl LocalNode {
                 return Ok(());
             }
             if left.is_zero() && !can_start {
-                return Ok(()); // the proof measures whether it is ready
+                return Ok(()); // the proof measures whether the node is ready
             }
-            if let Some((port, address)) = self.ready.clone().filter(|_| left.is_zero()) {
+            if left.is_zero()
+                && let Some((port, address)) = self.ready.clone()
+            {
                 return Err(
                     self.not_ready(state, NotReady::Timeout { port, address, timeout: limit })
                 );

@@ -79,7 +79,9 @@ impl RunningTarget {
             let of_ports = ports.iter().map(|port| both_ways(&peer, Some(port)));
             due.extend(of_ports.filter(|pair| !is_unchanged(pair)));
         }
-        due.extend(idle.pop().filter(|_| control));
+        if control {
+            due.extend(idle.pop());
+        }
         let measured =
             due.iter().map(|(forward, reverse)| probe::measure(&self.fronts, forward, reverse));
         let findings: Vec<Measurement> = join_all(measured).await.into_iter().flatten().collect();

@@ -133,8 +133,8 @@ pub(super) fn prove(state: &State) -> Option<Measurement> {
         .split_terminator('\0')
         .filter_map(|entry| entry.split_once('='))
         .find(|(name, value)| {
-            let set = launch.env.get(*name).filter(|_| release.env.contains_key(*name));
-            set.is_some_and(|set| !value.contains(set.as_str()))
+            release.env.contains_key(*name)
+                && launch.env.get(*name).is_some_and(|set| !value.contains(set.as_str()))
         });
     if let Some((name, _)) = changed {
         return Some(refuted(format!(
