@@ -40,7 +40,9 @@ impl Provider for ExternalProvider {
             Node { endpoints, ..node.clone() }
         };
         let mut addresses = BTreeSet::from_iter(spec.nodes.values().map(|at| at.to_string()));
-        addresses.extend(hosts_of_urls(scenario).filter(|_| scenario.site.is_none()));
+        if scenario.site.is_none() {
+            addresses.extend(hosts_of_urls(scenario));
+        }
         let nodes = Inventory::new(inventory.nodes().iter().map(with_endpoints).collect());
         let platform = Arc::new(External { nodes, addresses });
         Ok(Inspection { inventory, groups, platform, notes: vec![], keeps_data: true })

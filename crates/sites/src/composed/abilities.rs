@@ -355,9 +355,10 @@ impl Orchestrator for Sites {
         let mut all = vec![];
         for site in self.sites().iter().filter(|site| site.gone.borrow().is_none()) {
             let own = Vec::from_iter(nodes.iter().filter_map(|node| node.within(&site.name)));
-            let Some(cluster) = site.target.orchestrator().filter(|_| !own.is_empty()) else {
+            if own.is_empty() {
                 continue;
-            };
+            }
+            let Some(cluster) = site.target.orchestrator() else { continue };
             all.extend(
                 cluster.labelled(&own, selector)?.iter().map(|node| node.qualified(&site.name)),
             );

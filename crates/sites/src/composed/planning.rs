@@ -228,16 +228,17 @@ impl SitesPlatform {
                             && group.is_none_or(|all| all.contains(node))
                     })
                     .map(|node| Unsupported::ClientsOfExternal(node.clone()))
+            } else if affected.next().is_some()
+                && self.platform(at).is_forwarded()
+                && !site.nodes.iter().all(|node| links(node).is_some_and(cuts_clients))
+            {
+                Some(Unsupported::ForwardedClients(site.name.clone()))
             } else {
-                affected
-                    .next()
-                    .filter(|_| {
-                        self.platform(at).is_forwarded()
-                            && !site.nodes.iter().all(|node| links(node).is_some_and(cuts_clients))
-                    })
-                    .map(|_| Unsupported::ForwardedClients(site.name.clone()))
+                None
             };
-            error.map_or(Ok(()), |error| Err(Refused::because(error.to_string())))?;
+            if let Some(error) = error {
+                return Err(Refused::because(error.to_string()));
+            }
         }
         Ok(())
     }

@@ -172,7 +172,9 @@ impl Sites {
                 .iter()
                 .any(|one| all.get(one).is_some_and(|own| cuts_clients(&own.links)))
         };
-        if let Some(cluster) = site.target.orchestrator().filter(|_| site.is_forwarded) {
+        if site.is_forwarded
+            && let Some(cluster) = site.target.orchestrator()
+        {
             cluster.hold_forwarded(is_held);
         }
         let whole = whole_condition(&self.between, &self.conditions, node);
