@@ -169,8 +169,11 @@ impl Settings<'_> {
             Some(PathBuf::from("/run/podman/podman.sock")),
         ];
         let exists = |path: &PathBuf| (self.exists)(path);
-        let other = others.into_iter().flatten().find(exists);
-        let other = other.filter(|_| !(self.exists)(Path::new(SOCKET)));
+        let other = if (self.exists)(Path::new(SOCKET)) {
+            None
+        } else {
+            others.into_iter().flatten().find(exists)
+        };
         let is_default = other.is_none();
         let socket = other.unwrap_or_else(|| SOCKET.into());
         let host = format!("unix://{}", socket.display());
