@@ -56,8 +56,11 @@ impl Machine {
         if session.seq > from.seq {
             return Some(Answer::Superseded);
         }
-        let known = session.answers.iter().find(|(part, _)| *part == from.part);
-        known.filter(|_| session.seq == from.seq).map(|(_, answer)| answer.clone())
+        if session.seq < from.seq {
+            return None;
+        }
+        let (_, answer) = session.answers.iter().find(|(part, _)| *part == from.part)?;
+        Some(answer.clone())
     }
 
     fn cache_answer(&mut self, from: Origin, answer: Answer) {

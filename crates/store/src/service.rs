@@ -134,7 +134,7 @@ impl Service {
         ops: Vec<Op>,
         timeout: Duration,
     ) -> Response {
-        let seq = seq.filter(|_| !self.has(Bug::DuplicateAppend));
+        let seq = if self.has(Bug::DuplicateAppend) { None } else { seq };
         let mut replies = vec![];
         for (part, op) in (0..).zip(ops) {
             let from = seq.map(|seq| Origin { client, seq, part });
