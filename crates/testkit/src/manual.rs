@@ -71,12 +71,15 @@ pub fn edit_scenario(home: &Home, yaml: &str) {
     for line in home.read("scenario.yaml").lines() {
         if line == "workload:" && yaml.starts_with(line) {
             break;
-        } else if let Some((name, _)) =
-            line.split_once(':').filter(|_| line.starts_with(char::is_alphabetic))
+        }
+        if line.starts_with(char::is_alphabetic)
+            && let Some((name, _)) = line.split_once(':')
         {
             is_replaced = yaml.lines().any(|new| new.starts_with(&format!("{name}:")));
         }
-        kept.extend([line, "\n"].into_iter().filter(|_| !is_replaced));
+        if !is_replaced {
+            kept.extend([line, "\n"]);
+        }
     }
     let is_start = yaml.starts_with("target:");
     home.write("scenario.yaml", &if is_start { format!("{yaml}{kept}") } else { kept + yaml });

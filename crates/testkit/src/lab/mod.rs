@@ -196,12 +196,12 @@ impl Cluster {
             has_optional_permissions: false,
             allowed: Mutex::default(),
         };
-        let manifest = LAB_REPLACEMENTS
-            .iter()
-            .filter(|_| self.is_lab())
-            .fold(manifest.to_string(), |text, (public, lab_value)| {
-                text.replace(public, lab_value)
-            });
+        let mut manifest = manifest.to_string();
+        if self.is_lab() {
+            for (public, lab_value) in LAB_REPLACEMENTS {
+                manifest = manifest.replace(public, lab_value);
+            }
+        }
         members.apply(&manifest);
         members
     }
