@@ -192,10 +192,12 @@ impl Exploration {
 
     /// The verdict of the whole search.
     pub fn verdict(&self) -> Status {
-        match self.findings.is_empty() {
-            false => Status::Fail,
-            true if self.is_conclusive() => Status::Pass,
-            true => Status::Inconclusive,
+        if !self.findings.is_empty() {
+            Status::Fail
+        } else if self.is_conclusive() {
+            Status::Pass
+        } else {
+            Status::Inconclusive
         }
     }
 }

@@ -84,7 +84,7 @@ impl<'a> Search<'a> {
         )
     }
 
-    /// The trial to start next to the running ones. `None`: there is none, unless one of these changes that.
+    /// The trial to start next to the running ones. `None`: there is none, unless a running trial's result adds one.
     pub fn next(&self, trials: &[Trial], running: &[Proposal]) -> Option<Proposal> {
         let mut all = self.shrink_all(trials);
         let may_search = all.is_empty() || !self.stops_at_failure;
@@ -104,7 +104,8 @@ impl<'a> Search<'a> {
             latest.take_while(|proposal| proposal.position.is_none()).count() >= SHRINKS_IN_A_ROW;
         match for_finding {
             Some((next, _)) if !(is_due && may_search) => Some(next),
-            _ => self.next_in_order(trials, running).filter(|_| may_search),
+            _ if may_search => self.next_in_order(trials, running),
+            _ => None,
         }
     }
 

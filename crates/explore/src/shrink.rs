@@ -143,12 +143,14 @@ fn candidates(space: &Space, schedule: &Schedule) -> Vec<Schedule> {
         all.extend((candidate != *schedule).then_some(candidate));
     };
     let count = schedule.steps.len();
-    for size in [count / 2, 1].into_iter().filter(|_| count > 1) {
-        for start in (0..count).step_by(size) {
-            add(&|Schedule { steps, .. }| {
-                steps.drain(start..count.min(start + size));
-                steps.iter_mut().skip(start).take(1).for_each(|step| step.overlaps = false);
-            });
+    if count > 1 {
+        for size in [count / 2, 1] {
+            for start in (0..count).step_by(size) {
+                add(&|Schedule { steps, .. }| {
+                    steps.drain(start..count.min(start + size));
+                    steps.iter_mut().skip(start).take(1).for_each(|step| step.overlaps = false);
+                });
+            }
         }
     }
     for (index, step) in schedule.steps.iter().enumerate() {

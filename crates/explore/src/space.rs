@@ -124,7 +124,10 @@ impl<'a> Space<'a> {
 
     /// Fails if a trial would not spare the majorities of a running system that has this topology now.
     pub fn spares(&self, schedule: &Schedule, topology: &Topology) -> Result<(), Exclusion> {
-        for (index, phase) in schedule.phases().enumerate().filter(|_| !self.support.is_fresh) {
+        if self.support.is_fresh {
+            return Ok(());
+        }
+        for (index, phase) in schedule.phases().enumerate() {
             let subjects = Vec::from_iter(phase.iter().map(|step| self.subject(step.cell)));
             // After an earlier fault, a pod may have moved into the zone.
             if let Some(zone) =

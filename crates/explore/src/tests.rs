@@ -62,9 +62,11 @@ fn try_space(text: &str) -> Result<&'static Space<'static>, String> {
         Target::Local(local) => (local.inventory(), true),
         _ => (shop("api1 api2 db1 db2 db3 lb"), false),
     };
-    for node in inventory.ids().filter(|_| text == CHAT) {
-        let group = node.as_str().trim_end_matches(char::is_numeric);
-        scenario.members.entry(group.into()).or_default().push(node.clone());
+    if text == CHAT {
+        for node in inventory.ids() {
+            let group = node.as_str().trim_end_matches(char::is_numeric);
+            scenario.members.entry(group.into()).or_default().push(node.clone());
+        }
     }
     let support = Support { is_fresh, cannot: &|_, _| None, accept: &|_| Ok(()) };
     let space = Space::new(scenario, Box::leak(Box::new(inventory)), support);
@@ -94,7 +96,9 @@ fn explore(
     let shard = shard.parse().unwrap();
     let search = Search::new(space, seed, shard);
     let mut all = Exploration::new(space, seed, shard, &[]);
-    while let Some(proposal) = search.next(&all.trials, &[]).filter(|_| all.trials.len() < count) {
+    while let Some(proposal) = search.next(&all.trials, &[])
+        && all.trials.len() < count
+    {
         let outcome = system(&proposal.schedule);
         let ended_s = all.trials.len() as f64;
         all.trials.push(Trial {

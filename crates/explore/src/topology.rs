@@ -110,9 +110,9 @@ impl Topology {
             } else if let Some(subject) =
                 all.iter().find(|s| s.label == name || Some(s.label.as_str()) == role)
             {
-                named.extend(
-                    subject.candidates().into_iter().filter(|_| name.contains('/')).cloned(),
-                );
+                if name.contains('/') {
+                    named.extend(subject.candidates().into_iter().cloned());
+                }
                 let role = if matches!(subject.role, Role::Leader { .. }) {
                     Role::Leader { follower: None }
                 } else {
@@ -285,24 +285,28 @@ fn subjects(
             .groups
             .get(name)
             .is_some_and(|group| group.client.is_some() || group.leader.is_some());
-        let prefix = match has_leader {
-            true if is_uniform => Some(String::new()),
-            _ => (has_query || has_leader && workload_group == Some(name))
-                .then(|| format!("{name}/")),
+        let prefix = if has_leader && is_uniform {
+            Some(String::new())
+        } else if has_query || has_leader && workload_group == Some(name) {
+            Some(format!("{name}/"))
+        } else {
+            None
         };
-        match prefix.filter(|_| nodes.len() > 1) {
-            Some(prefix) => {
+        match prefix {
+            Some(prefix) if nodes.len() > 1 => {
                 let follower = format!("{prefix}follower");
                 let role = Role::Leader { follower: is_fresh.then(|| follower.clone()) };
                 all.push(Subject::one(format!("{prefix}leader"), role, nodes));
                 all.push(Subject::one(follower, Role::Node, nodes));
             }
-            None => all.extend(nodes.iter().take(NODES_MAX).map(Subject::named)),
+            _ => all.extend(nodes.iter().take(NODES_MAX).map(Subject::named)),
         }
-        let label = format!("{name}/all");
-        let selection =
-            if scenario.members.get(name) == Some(nodes) { json!(label) } else { json!(nodes) };
-        all.extend(whole(label, selection, nodes).filter(|_| !is_uniform));
+        if !is_uniform {
+            let label = format!("{name}/all");
+            let is_declared = scenario.members.get(name) == Some(nodes);
+            let selection = if is_declared { json!(label) } else { json!(nodes) };
+            all.extend(whole(label, selection, nodes));
+        }
     }
     // A zone of one node, or of all, adds nothing.
     let zones: Vec<Subject> = inventory.zones().iter().map(|name| zone(inventory, name)).collect();

@@ -217,16 +217,16 @@ impl Trial {
 impl Outcome {
     pub(crate) fn of(report: &RunReport, after_outage: bool) -> Outcome {
         let with_status = |status| report.cases.iter().filter(move |case| case.status == status);
-        let failure = |case: &CaseReport| Failure {
-            check: case.name.clone(),
-            code: case.code,
-            summary: case
-                .blame
-                .iter()
-                .flat_map(|blame| blame.sentences())
-                .filter(|_| report.faults.len() > 1)
-                .fold(case.summary.clone(), |all, one| format!("{all}; {one}")),
-            line: case.line,
+        let failure = |case: &CaseReport| {
+            let mut summary = case.summary.clone();
+            if report.faults.len() > 1
+                && let Some(blame) = &case.blame
+            {
+                for sentence in blame.sentences() {
+                    summary = format!("{summary}; {sentence}");
+                }
+            }
+            Failure { check: case.name.clone(), code: case.code, summary, line: case.line }
         };
         if report.verdict == Status::Fail {
             return Outcome::Failed(with_status(Status::Fail).map(failure).collect());
