@@ -365,7 +365,8 @@ impl DockerPlatform {
             }
             if service.joins.as_ref() == Some(name) {
                 return Some(format!(
-                    "service {} shares the network of {node}, and would lose it with that container",
+                    "service {} shares the network of {node}, and would lose it with that \
+                     container",
                     service.name
                 ));
             }
