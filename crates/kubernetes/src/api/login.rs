@@ -232,10 +232,11 @@ impl<Connect: Fn(Config) -> Result<Client, kube::Error>> Login<Connect> {
             return Ok(response);
         }
         let renewed = self.plugin.credentials(Some(&used)).await.map_err(failed)?;
-        match copy.filter(|_| !Arc::ptr_eq(&used, &renewed)) {
-            Some(copy) => self.client(&renewed)?.send(copy).await,
-            None => Ok(response),
+        let has_new_credentials = !Arc::ptr_eq(&used, &renewed);
+        if has_new_credentials && let Some(copy) = copy {
+            return self.client(&renewed)?.send(copy).await;
         }
+        Ok(response)
     }
 }
 
@@ -246,12 +247,17 @@ pub(crate) fn client(
     connect: impl Fn(Config) -> Result<Client, kube::Error> + Send + Sync + 'static,
 ) -> Result<Client, kube::Error> {
     let user = &mut config.auth_info;
-    // These have priority, as in kubectl.
-    let has_other = user.token.is_some()
+    // The plugin is removed in any case, so that kube never runs it itself.
+    let exec = user.exec.take();
+    // Other credentials have priority over the plugin, as in kubectl.
+    let has_other_credentials = user.token.is_some()
         || user.token_file.is_some()
         || user.password.is_some()
         || user.auth_provider.is_some();
-    let Some(exec) = user.exec.take().filter(|_| !has_other) else { return connect(config) };
+    if has_other_credentials {
+        return connect(config);
+    }
+    let Some(exec) = exec else { return connect(config) };
     let plugin = Plugin::shared(exec, &config);
     let namespace = config.default_namespace.clone();
     let login = Arc::new(Login { plugin, config, connect, current: Mutex::default() });

@@ -49,10 +49,12 @@ impl<T: Default + PartialEq> Setting<T> {
     }
 
     /// Records whether the fault has ended. `difference` describes how the object differs from the value. `read_at` is
-    /// when the object was requested: it says nothing about a later change.
+    /// when the object was requested: the object says nothing about a later change.
     pub fn observe(&mut self, read_at: Instant, difference: impl FnOnce(&T) -> Option<String>) {
-        let applied = self.applied.as_ref().filter(|(_, since)| *since <= read_at);
-        let Some((value, since)) = applied.filter(|_| self.is_active()) else { return };
+        let Some((value, since)) = &self.applied else { return };
+        if read_at < *since || !self.is_active() {
+            return;
+        }
         let Some(description) = difference(value) else { return };
         let after = (read_at - *since).as_secs_f64();
         let lapse = format!("the fault ended early: after {after:.1} s, {description}");

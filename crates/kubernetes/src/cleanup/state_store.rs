@@ -91,9 +91,12 @@ impl NamespaceStore {
             let is_drill = command.is_some_and(|command| command.contains(&Value::from("run")));
             let is_active = matches!(data["status"]["phase"].as_str(), Some("Pending" | "Running"));
             let is_known = metadata.name.as_ref().is_some_and(|pod| hosts.contains(pod));
+            if !is_drill || !is_active || is_known {
+                continue;
+            }
             let job =
                 metadata.owner_references.into_iter().flatten().find(|owner| owner.kind == "Job");
-            let Some(job) = job.filter(|_| is_drill && is_active && !is_known) else { continue };
+            let Some(job) = job else { continue };
             match cluster.jobs().delete(&job.name, &DeleteParams::background()).await {
                 Err(error) if !is_missing(&error) => return Err(store_error(error)),
                 _ => ended.push(format!("job {}", job.name)),

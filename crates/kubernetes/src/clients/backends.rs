@@ -137,17 +137,19 @@ impl Backends {
 
     pub async fn inventory(&self) -> Result<Inventory, TargetError> {
         let mut nodes = vec![];
-        for member in self.context.members.values().filter(|_| self.context.options.forwarded) {
-            let ports = self.context.options.ports.of_node(&member.id);
-            let open = Forwards::open(
-                &self.context.cluster_of(member).pods(),
-                &ports,
-                &member.current,
-                &self.context.silence,
-            );
-            let open = open.map_err(|e| member.failed(NodeError::LocalPort(e)))?;
-            let mut forwards = self.forwards.lock();
-            forwards.insert(member.id.clone(), open);
+        if self.context.options.forwarded {
+            for member in self.context.members.values() {
+                let ports = self.context.options.ports.of_node(&member.id);
+                let open = Forwards::open(
+                    &self.context.cluster_of(member).pods(),
+                    &ports,
+                    &member.current,
+                    &self.context.silence,
+                );
+                let open = open.map_err(|e| member.failed(NodeError::LocalPort(e)))?;
+                let mut forwards = self.forwards.lock();
+                forwards.insert(member.id.clone(), open);
+            }
         }
         for member in self.context.members.values() {
             let state = member.state.lock().await;

@@ -55,7 +55,7 @@ pub(crate) struct EntryRequest {
 }
 
 impl EntryRequest {
-    /// The permissions to find and follow it.
+    /// The permissions to find and follow the entry point.
     pub fn permissions(&self) -> Vec<Permission> {
         let (group, resource, purpose) = if self.is_ingress {
             ("networking.k8s.io", "ingresses", "to find the address for clients")
@@ -63,10 +63,14 @@ impl EntryRequest {
             ("", "services", "to send clients to the Service's endpoints")
         };
         let get = Permission::new("get", group, resource, purpose);
-        let slices = ["list", "watch"].into_iter().filter(|_| !self.is_ingress);
-        let slices =
-            slices.map(|v| Permission::new(v, "discovery.k8s.io", "endpointslices", purpose));
-        [Permission { names: vec![self.name.clone()], ..get }].into_iter().chain(slices).collect()
+        let mut permissions = vec![Permission { names: vec![self.name.clone()], ..get }];
+        if !self.is_ingress {
+            for verb in ["list", "watch"] {
+                let slices = Permission::new(verb, "discovery.k8s.io", "endpointslices", purpose);
+                permissions.push(slices);
+            }
+        }
+        permissions
     }
 
     /// Reads the object. Also returns the addresses of a Service's pods.

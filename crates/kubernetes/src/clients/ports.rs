@@ -62,9 +62,9 @@ impl Ports {
         all.map(|(name, port)| (name, *port))
     }
 
-    /// The ports whose Services decide on the workload's backends. The Service of another group must not.
+    /// The ports whose Services decide on the workload's backends. The Service of another group has no say.
     pub(crate) fn routed(&self) -> Vec<u16> {
-        let only = self.workload.as_ref().filter(|_| !self.groups.is_empty());
+        let only = if self.groups.is_empty() { None } else { self.workload.as_ref() };
         let routed = self.all().filter(|(name, _)| only.is_none_or(|only| only == *name));
         routed.map(|(_, port)| port).collect()
     }

@@ -80,18 +80,20 @@ async fn pods_of_service(
         .list(&ListParams::default().labels(&selector))
         .await;
     let mut pods = pods.map_err(failed(Lookup::Pods))?.items;
-    if let Some((key, value)) = roles
-        .first()
-        .filter(|_| !selector.is_empty())
-        .and_then(|(role, _)| member_label(&pods, role))
+    if !selector.is_empty()
+        && let Some((role, _)) = roles.first()
+        && let Some((key, value)) = member_label(&pods, role)
     {
         pods.retain(|pod| pod.labels().get(&key) == Some(&value));
         selector += &format!(",{key}={value}");
     }
-    let Some(pod) = pods.first().filter(|_| !selector.is_empty()) else {
-        let namespace = cluster.namespace.clone();
-        let selector = PodSelector::Labels(selector);
-        return Err(SetupError::NoPods { namespace, selector });
+    let pod = match pods.first() {
+        Some(pod) if !selector.is_empty() => pod,
+        _ => {
+            let namespace = cluster.namespace.clone();
+            let selector = PodSelector::Labels(selector);
+            return Err(SetupError::NoPods { namespace, selector });
+        }
     };
     let template = json!({"metadata": pod.metadata, "spec": pod.data["spec"]});
     Ok((("selector", selector), json!({"replicas": pods.len(), "template": template})))

@@ -23,7 +23,9 @@ pub(crate) fn map_machines<'a>(
         let label = labels.get(machine).and_then(Option::as_deref);
         by_label.entry(label).or_default().insert(zone);
     }
-    let only = |zones: &BTreeSet<&'a str>| zones.first().copied().filter(|_| zones.len() == 1);
+    let only = |zones: &BTreeSet<&'a str>| {
+        if zones.len() == 1 { zones.first().copied() } else { None }
+    };
     let zone = |machine: &str, label: Option<&'a str>| match (
         by_machine.get(machine),
         by_label.get(&label),

@@ -274,15 +274,15 @@ async fn prove_gone(context: &Context, member: &Member, state: &NodeState) -> Ve
     let mut findings =
         vec![confirmed(format!("pod {pod} ({}) is gone; {afterwards}", short_uid(uid)))];
     // With port-forwarding, the pods' addresses never respond from here.
-    let old = addresses
-        .iter()
-        .filter(|_| !context.options.forwarded)
-        .find(|address| !state.current.addresses.contains(*address));
+    if context.options.forwarded {
+        return findings;
+    }
+    let old = addresses.iter().find(|address| !state.current.addresses.contains(*address));
     if let Some(address) = old {
-        let requested_at = state.termination_requested_at.filter(|_| state.life != Life::Killed);
-        let is_in_grace_period = requested_at.is_some_and(|requested_at| {
-            requested_at.elapsed() < state.affected_pod.grace + SETTLE_TIMEOUT
-        });
+        let is_in_grace_period = state.life != Life::Killed
+            && state.termination_requested_at.is_some_and(|requested_at| {
+                requested_at.elapsed() < state.affected_pod.grace + SETTLE_TIMEOUT
+            });
         let grace = is_in_grace_period.then_some(state.affected_pod.grace);
         let ports = context.options.ports.listening(&member.id).into_iter();
         let attempts = ports.map(|port| prove_port_closed(SocketAddr::new(*address, port), grace));

@@ -213,16 +213,11 @@ impl Search<'_> {
         let everywhere = self.cluster.everywhere::<Service>().list(&ListParams::default()).await;
         let is_complete = everywhere.is_ok();
         let mut services = everywhere.map(|all| all.items).unwrap_or_default();
-        for site in self.selection.sites().into_iter().filter(|_| !is_complete) {
-            services.extend(
-                self.cluster
-                    .at(site)
-                    .services()
-                    .list(&ListParams::default())
-                    .await
-                    .into_iter()
-                    .flatten(),
-            );
+        if !is_complete {
+            for site in self.selection.sites() {
+                let listed = self.cluster.at(site).services().list(&ListParams::default()).await;
+                services.extend(listed.into_iter().flatten());
+            }
         }
         let addresses = |service: &Service| {
             Vec::from_iter(

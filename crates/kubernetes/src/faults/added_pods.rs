@@ -123,10 +123,10 @@ impl AddedPodFaults {
             }
         };
         let peers_updated = self.network.update_peers(&added_pod.id).await;
-        match added_pod.current.borrow().uid.is_empty() {
-            true => peers_updated, // it was deleted in the meantime
-            false => applied.and(peers_updated),
+        if added_pod.current.borrow().uid.is_empty() {
+            return peers_updated; // the pod was deleted in the meantime
         }
+        applied.and(peers_updated)
     }
 
     /// Updates all added pods of a zone after a change of a node there.

@@ -277,7 +277,9 @@ impl ClusterFaults {
                 guard.finish(outcome)?;
             }
         }
-        if let Some(to) = requested.replicas.filter(|_| previous.replicas != requested.replicas) {
+        if previous.replicas != requested.replicas
+            && let Some(to) = requested.replicas
+        {
             self.wait_for_scale_down(member, name, to).await?;
         }
         if previous.rollout && !requested.rollout {
@@ -421,8 +423,10 @@ impl ClusterFaults {
         member: &Member,
         requested: &Controller,
     ) -> Option<Measurement> {
-        let ControllerId { kind, name, .. } =
-            member.origin.controller.as_ref().filter(|_| !requested.is_healthy())?.clone();
+        if requested.is_healthy() {
+            return None;
+        }
+        let ControllerId { kind, name, .. } = member.origin.controller.clone()?;
         let current =
             match controller::read_status(&self.context.cluster_of(member), kind, &name).await {
                 Ok(current) => current,

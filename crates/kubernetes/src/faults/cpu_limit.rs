@@ -25,7 +25,7 @@ impl Member {
         cpu_limit::lower(&pods, pod, &context.options.run, cpus.thousandths(), true).await
     }
 
-    /// Gives the node's pod the limit of a condition, or its original one. Idempotent.
+    /// Gives the node's pod the CPU limit of a condition, or its original limit. Idempotent.
     pub(crate) async fn apply_cpu_limit(
         &self,
         context: &Context,
@@ -35,8 +35,8 @@ impl Member {
         let run = &context.options.run;
         let current = self.current.borrow().clone();
         let has_pod = !current.uid.is_empty() && !current.terminating;
-        let requested =
-            condition.load.cpu_limit.filter(|_| has_pod && condition.life.has_process());
+        let has_process = has_pod && condition.life.has_process();
+        let requested = if has_process { condition.load.cpu_limit } else { None };
 
         let mut state = self.state.lock().await;
         if let CpuLimit::Lowered { pod, uid, .. } = &state.cpu_limit

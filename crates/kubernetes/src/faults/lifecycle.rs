@@ -153,10 +153,12 @@ impl Member {
         let deadline = since + time_limit;
         let mut current = self.current.subscribe();
         let is_ready = |current: &PodState| {
-            match current.container.running {
-                _ if current.uid.is_empty() => wait::report("it has no pod"),
-                true => wait::report(format_args!("pod {} is not ready", current.pod)),
-                false => wait::report(format_args!("its container {}", current.container.reason)),
+            if current.uid.is_empty() {
+                wait::report("it has no pod");
+            } else if current.container.running {
+                wait::report(format_args!("pod {} is not ready", current.pod));
+            } else {
+                wait::report(format_args!("its container {}", current.container.reason));
             }
             current.ready && !current.terminating
         };

@@ -146,7 +146,8 @@ impl Member {
         let replicas = context.members.values().filter(|other| {
             other.origin.workload == self.origin.workload && other.origin.site == self.origin.site
         });
-        let toleration = pod.loss.toleration.filter(|_| replaces_evicted_pod(&kind, pod.grace));
+        let is_replaced = replaces_evicted_pod(&kind, pod.grace);
+        let toleration = if is_replaced { pod.loss.toleration } else { None };
         let grace_period = Span(context.options.grace_period);
         LostPod::new(format!("{kind} {name}"), replicas.count(), grace_period, toleration.map(Span))
     }
@@ -203,7 +204,7 @@ impl Member {
         }
     }
 
-    /// Advances the hold that began at this time, until it ends.
+    /// Advances the hold that began at `since`, until it ends.
     async fn follow_timeline(&self, context: &Context, since: Instant) {
         let mut pod = self.current.subscribe();
         loop {
@@ -215,8 +216,10 @@ impl Member {
                 tracing::warn!("{error}");
                 return state.agents.note(error.to_string());
             }
-            let next_phase_at = state.held.as_ref().and_then(HeldPod::next_phase_at);
-            let next_phase_at = next_phase_at.filter(|_| !state.stays_down);
+            let next_phase_at = match &state.held {
+                Some(held) if !state.stays_down => held.next_phase_at(),
+                _ => None,
+            };
             drop(state);
             tokio::select! {
                 Some(()) = OptionFuture::from(next_phase_at.map(sleep_until)) => {}

@@ -21,7 +21,10 @@ const CALL_TIME: Duration = Duration::from_secs(1);
 
 /// Calls a Service from a node. Returns the address that its endpoints see, if it is never the node's own.
 pub(crate) async fn find_masquerade(context: &Context, service: &NodeService) -> Option<IpAddr> {
-    let to = service.entrance.filter(|_| !service.has_other_endpoints)?;
+    if service.has_other_endpoints {
+        return None;
+    }
+    let to = service.entrance?;
     let id = context.members.keys().min_by_key(|id| service.nodes.contains(*id))?;
     service.nodes.iter().find(|node| *node != id)?;
     let caller = context.network_node(id).await?;

@@ -202,7 +202,10 @@ impl Services<'_> {
         let has_pod_faults = !links.from_others.is_healthy()
             || !links.to_others.is_healthy()
             || self.context.members.keys().any(|other| links.involves(&Peer::Node(other.clone())));
-        let services = self.routing.traffic.get().filter(|_| has_pod_faults)?.by_name.iter();
+        if !has_pod_faults {
+            return None;
+        }
+        let services = self.routing.traffic.get()?.by_name.iter();
         let services: Vec<_> = services.filter(|(_, s)| s.nodes.contains(id)).collect();
         if let Some((name, seen)) = services.iter().find_map(|(n, s)| Some((n, s.masquerade?))) {
             return Some(refuted(format!(

@@ -248,12 +248,11 @@ impl Member {
     /// Waits until the ports of the deleted pod accept no connections. The cluster reports a pod as deleted before
     /// its Kubernetes node has ended the processes. On a timeout, the proof reports the open port.
     async fn wait_until_ports_close(&self, context: &Context, state: &NodeState) {
-        let ports = context
-            .options
-            .ports
-            .listening(&self.id)
-            .into_iter()
-            .filter(|_| !context.options.forwarded);
+        // With port-forwarding, the pod's addresses never respond from here.
+        if context.options.forwarded {
+            return;
+        }
+        let ports = context.options.ports.listening(&self.id).into_iter();
         let addresses: Vec<SocketAddr> = ports
             .flat_map(|port| {
                 state.affected_pod.addresses.iter().map(move |a| SocketAddr::new(*a, port))

@@ -119,8 +119,10 @@ impl Rollouts<'_> {
             upcoming.iter().filter(|(_, c)| !c.version.is_original())
         {
             let member = self.context.member(id)?;
-            let is_new = !seen.contains(&&member.origin.controller);
-            let Some(template) = self.template(member).filter(|_| is_new) else { continue };
+            if seen.contains(&&member.origin.controller) {
+                continue;
+            }
+            let Some(template) = self.template(member) else { continue };
             seen.push(&member.origin.controller);
             let status =
                 controller::read_status(&template.cluster, template.kind, template.name).await;
@@ -140,7 +142,10 @@ impl Rollouts<'_> {
 
     /// The journal's entry for a version.
     pub async fn version_change(&self, member: &Member, version: &Version) -> Option<What> {
-        let template = self.template(member).filter(|_| !version.is_original())?;
+        if version.is_original() {
+            return None;
+        }
+        let template = self.template(member)?;
         // The mark has the revision, too, so an entry without it still works.
         let revision = async { template.earlier_revision(&template.read().await?).await };
         Some(What::Version {
@@ -332,11 +337,10 @@ impl Rollouts<'_> {
 
     /// The state of a pod's container, and the end of its log.
     pub async fn describe_failure(&self, pod: &PodState, reason: &str) -> String {
-        let container = pod
-            .restarted
-            .as_ref()
-            .filter(|_| pod.container.restarts == 0)
-            .unwrap_or(&pod.container);
+        let container = match &pod.restarted {
+            Some(restarted) if pod.container.restarts == 0 => restarted,
+            _ => &pod.container,
+        };
         let name = &container.name;
         let previous = container.running && container.restarts > 0;
         let params = LogParams {

@@ -135,8 +135,9 @@ pub fn cron_job(drill: &DrillManifest) -> String {
         let field = quoted(&format!("metadata.labels['{JOB_LABEL}']"));
         env.push(format!("{{name: {JOB_NAME}, valueFrom: {{fieldRef: {{fieldPath: {field}}}}}}}"));
         let is_hourly = schedule == "@hourly" || schedule.split_whitespace().nth(1) == Some("*");
-        let zone = drill.time_zone.as_deref().filter(|_| !is_hourly).map(quoted);
-        env.extend(zone.map(|zone| format!("{{name: {JOB_TIME_ZONE}, value: {zone}}}")));
+        if !is_hourly && let Some(zone) = drill.time_zone.as_deref() {
+            env.push(format!("{{name: {JOB_TIME_ZONE}, value: {}}}", quoted(zone)));
+        }
     }
     let files = drill.files.iter().map(|(name, text)| format!("  {name}: {}\n", quoted(text)));
     let evicting = drill.taints.iter().filter(|taint| taint.effect == TaintEffect::NoExecute);

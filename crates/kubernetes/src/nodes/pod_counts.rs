@@ -33,7 +33,7 @@ pub(crate) struct CountedPod {
 }
 
 impl PodCounts {
-    /// Records the state of a pod. Returns its controller and how many pods it has left, if the pod is ending.
+    /// Records the state of a pod. If the pod is ending, returns its controller and the number of pods that remain.
     pub fn update(
         &self,
         pods: &PodSelection,
@@ -53,9 +53,8 @@ impl PodCounts {
         };
         let remaining =
             before.and_then(|before| before.remaining).or_else(|| state.terminating.then(siblings));
-        if (!has_ended(pod) || pod.metadata.deletion_timestamp.is_some())
-            && (pods.is_member(pod) || !groups.is_empty())
-        {
+        let is_ending = pod.metadata.deletion_timestamp.is_some();
+        if (!has_ended(pod) || is_ending) && (pods.is_member(pod) || !groups.is_empty()) {
             let is_scheduled = !state.machine.is_empty();
             let is_ready = state.ready;
             let workload = workload(pod);
@@ -74,7 +73,7 @@ impl PodCounts {
                 },
             );
         }
-        workload(pod).zip(remaining).filter(|_| pod.metadata.deletion_timestamp.is_some())
+        if is_ending { workload(pod).zip(remaining) } else { None }
     }
 
     /// Forgets the pods with these uids.

@@ -280,11 +280,13 @@ pub(super) fn required_permissions(facts: &DrillFacts) -> Vec<Permission> {
             Permission::new(verb, "coordination.k8s.io", "leases", purpose).named(&[name.into()]);
         permissions.push(Permission { optional: true, advised: true, ..permission });
     }
-    for verb in ["list", "watch"].into_iter().filter(|_| !has_service) {
-        let path = "endpointslices";
-        let purpose = "to send clients only to ready endpoints";
-        let permission = Permission::new(verb, "discovery.k8s.io", path, purpose);
-        permissions.push(Permission { optional: true, advised: true, ..permission });
+    if !has_service {
+        for verb in ["list", "watch"] {
+            let path = "endpointslices";
+            let purpose = "to send clients only to ready endpoints";
+            let permission = Permission::new(verb, "discovery.k8s.io", path, purpose);
+            permissions.push(Permission { optional: true, advised: true, ..permission });
+        }
     }
     if machines {
         let permission = Permission::new(
@@ -305,18 +307,25 @@ pub(super) fn required_permissions(facts: &DrillFacts) -> Vec<Permission> {
     merged(permissions, deploy_permissions(facts))
 }
 
-/// Without these, a deploy notices a missing image only in the rollout, and may not know why a pod does not start.
+/// The optional permissions of a deploy. Without them, it notices a missing image only in the rollout, and may not know
+/// why a pod does not start.
 fn deploy_permissions(facts: &DrillFacts) -> Vec<Permission> {
     let releases = || facts.faults.iter().flat_map(|(_, condition)| condition.version.releases());
-    let jobs = ["create", "delete"]
-        .map(|verb| Permission::new(verb, "batch", "jobs", "to test the image of a deploy first"));
-    let jobs = jobs.into_iter().filter(|_| releases().any(|release| release.image.is_some()));
-    let causes = [("list", "events"), ("get", "pods/log")]
+    let mut permissions: Vec<Permission> = vec![];
+    if releases().any(|release| release.image.is_some()) {
+        let purpose = "to test the image of a deploy first";
+        for verb in ["create", "delete"] {
+            permissions.push(Permission::new(verb, "batch", "jobs", purpose));
+        }
+    }
+    if releases().next().is_some() {
+        let purpose = "to say why a new pod does not start";
+        for (verb, path) in [("list", "events"), ("get", "pods/log")] {
+            permissions.push(Permission::new(verb, "", path, purpose));
+        }
+    }
+    permissions
         .into_iter()
-        .filter(|_| releases().next().is_some());
-    let causes = causes
-        .map(|(verb, path)| Permission::new(verb, "", path, "to say why a new pod does not start"));
-    jobs.chain(causes)
         .map(|permission| Permission { optional: true, advised: true, ..permission })
         .collect()
 }

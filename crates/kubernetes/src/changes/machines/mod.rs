@@ -141,7 +141,7 @@ impl MachineRequest {
         let taints = if is_node_host { fault.taints.clone() } else { BTreeSet::new() };
         MachineRequest {
             settings: MachineSettings { closed, taints },
-            command: command.filter(|_| is_node_host),
+            command: if is_node_host { command } else { None },
         }
     }
 
@@ -225,7 +225,7 @@ impl MachineFaults {
         {
             changes.observe(Instant::now(), machine, &node);
         }
-        if let Some(active_command) = changes.active_command.as_mut().filter(|_| is_healed) {
+        if is_healed && let Some(active_command) = changes.active_command.as_mut() {
             changes.lost.end(&self.lapses);
             match self.heal_command(api, machine, active_command).await {
                 Ok(()) => changes.active_command = None,

@@ -157,20 +157,20 @@ impl PodWatch {
         self.vacant |= current.uid.is_empty() || current.terminating;
         let startup = self.surge_pods.remove(&current.uid).map(|surge| surge.startup);
         // Without a fault of the controller, the pod may have started long before, for another reason.
-        let startup = startup.filter(|_| member.may_move());
+        let startup = if member.may_move() { startup } else { None };
         update_member(&self.target, member, current, startup.unwrap_or_default());
     }
 
     /// Replaces a node's pod that begins to end by a ready one of the same owner, as in a rollout. The node is
     /// never without a ready pod then. Returns whether there was such a pod.
     fn hand_over(&mut self, member: &Member, old: &Pod) -> bool {
+        if !member.may_move() || member.origin.is_by_name {
+            return false;
+        }
         let is_next = |surge: &&SurgePod| {
             surge.startup.ready_at.is_some() && workload(&surge.pod) == workload(old)
         };
-        let is_expected = member.may_move() && !member.origin.is_by_name;
-        let Some(next) = self.surge_pods.values().find(is_next).filter(|_| is_expected) else {
-            return false;
-        };
+        let Some(next) = self.surge_pods.values().find(is_next) else { return false };
         member.current.send_modify(|current| current.terminating = true);
         self.update_pod(next.pod.clone());
         Some(&member.current.borrow().uid) != old.metadata.uid.as_ref()
@@ -204,7 +204,8 @@ impl PodWatch {
         }
         let backend = match member {
             Some(Member { id, .. }) => ports.of_backend(&ports.groups_of(id), Some(id)),
-            None => ports.of_backend(&pods.groups_of(&pod), None).filter(|_| is_member),
+            None if is_member => ports.of_backend(&pods.groups_of(&pod), None),
+            None => None,
         };
         let backend = backend.map(|ports| (current.clone(), ports));
         match member {
@@ -330,16 +331,19 @@ fn update_member(
         }
     }
     // An end before `Started` is that of the previous process.
-    let mut exit = match same_pod {
-        _ if before.is_draining || same_pod && current.is_draining => Some(Exit::Drained),
-        true => container.reason.exit(),
-        false => Some(Exit::Deleted),
+    let is_drained = before.is_draining || same_pod && current.is_draining;
+    let mut exit = if is_drained {
+        Some(Exit::Drained)
+    } else if same_pod {
+        container.reason.exit()
+    } else {
+        Some(Exit::Deleted)
     };
     let notices = startup.timed(events).into_iter().map(|(at, kind)| {
         if kind == NodeEventKind::Started {
             exit = container.reason.exit();
         }
-        let exit = exit.filter(|_| matches!(kind, NodeEventKind::Died(_)));
+        let exit = if matches!(kind, NodeEventKind::Died(_)) { exit } else { None };
         Notice { at, node: member.id.clone(), kind, exit }
     });
     crate::nodes::group_sizes::notify(

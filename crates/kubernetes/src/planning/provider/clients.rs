@@ -38,7 +38,10 @@ fn unresolved_host(prepared: &Prepared) -> Option<UnresolvedHost> {
     else {
         return None;
     };
-    let url = client.url.as_ref().filter(|_| client.node_access().is_none())?.reveal()?;
+    if client.node_access().is_some() {
+        return None;
+    }
+    let url = client.url.as_ref()?.reveal()?;
     let authority = url.split_once("://")?.1.split(['/', '?', '#']).next()?;
     let host = authority.rsplit('@').next()?;
     let host = host.split_once(':').map_or(host, |(name, _)| name);

@@ -346,7 +346,9 @@ impl Platform for KubernetesPlatform {
             .or_else(|| Some(unsupported_fault(spec, has_controller, condition)?.to_string()))
             .or_else(|| {
                 let is_daemon_set = self.survey.controller_of(node)?.kind == Kind::DaemonSet;
-                condition.controller.replicas.filter(|_| is_daemon_set)?;
+                if !is_daemon_set || condition.controller.replicas.is_none() {
+                    return None;
+                }
                 Some(UnsupportedFault::ScaledDaemonSet.to_string())
             })
             .or_else(|| self.survey.limit_blocker(node, condition))

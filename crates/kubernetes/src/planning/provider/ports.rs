@@ -33,7 +33,8 @@ pub(super) fn read(scenario: &Scenario, spec: &Kubernetes) -> Ports {
     }
     let group = scenario.workload.as_ref().and_then(|workload| workload.group.as_deref());
     let has_entry_point = spec.service.is_some() || spec.ingress.is_some();
-    let names = Vec::from_iter(spec.ports.keys().filter(|_| group.is_none() && !has_entry_point));
+    let names =
+        if group.is_some() || has_entry_point { vec![] } else { Vec::from_iter(spec.ports.keys()) };
     ports.workload = scenario.workload_port(&names);
     ports.workload_group = group.cloned();
     ports
@@ -47,9 +48,10 @@ pub(super) fn assign(
     inventory: &Inventory,
     groups: Groups,
 ) -> Result<(), SetupError> {
-    let owner = |name: String| match inventory.get(&name).filter(|_| !groups.contains_key(&name)) {
-        Some(node) => node.id.to_string(), // it may be the name of the node's pod
-        None => name,
+    let owner = |name: String| match inventory.get(&name) {
+        // The name may be that of the node's pod. A group with the same name has priority.
+        Some(node) if !groups.contains_key(&name) => node.id.to_string(),
+        _ => name,
     };
     for (name, numbers) in std::mem::take(&mut ports.specific) {
         ports.specific.entry(owner(name)).or_default().extend(numbers);

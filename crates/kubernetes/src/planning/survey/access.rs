@@ -138,10 +138,12 @@ impl Survey {
         }
         let mut advised =
             if self.needs.judges_scaling { autoscalers::permissions(workloads) } else { vec![] };
-        advised.extend(relays::permissions().into_iter().filter(|_| has_relays));
-        advised.extend(
-            faults.iter().any(|(_, one)| needs_services(one)).then(service_traffic::permission),
-        );
+        if has_relays {
+            advised.extend(relays::permissions());
+        }
+        if faults.iter().any(|(_, one)| needs_services(one)) {
+            advised.push(service_traffic::permission());
+        }
         if self.needs.loses_zones || self.needs.drains {
             advised.extend(spared::permissions());
         }

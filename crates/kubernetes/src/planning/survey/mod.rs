@@ -280,11 +280,14 @@ impl Survey {
         self.needs.grace_period.unwrap_or(default_grace_period(self.release))
     }
 
-    /// How long after that the cluster replaces the node's pod. `None`: it never does.
+    /// How long after the grace period the cluster replaces the node's pod. `None`: it never does.
     pub(crate) fn toleration(&self, node: &NodeId) -> Option<Duration> {
         let found = self.found.iter().find(|found| found.node == *node)?;
         let (kind, _) = found.origin.workload.as_ref()?;
-        found.state.loss.toleration.filter(|_| replaces_evicted_pod(kind, found.state.grace))
+        if !replaces_evicted_pod(kind, found.state.grace) {
+            return None;
+        }
+        found.state.loss.toleration
     }
 
     /// The nodes behind the workload's Service.
@@ -333,11 +336,11 @@ impl Survey {
             return Some(format!("the volume of the claim {claim}"));
         }
         let found = self.found.iter().find(|found| found.node == *node)?;
-        let name = found
-            .state
-            .ephemeral_volume
-            .as_ref()
-            .filter(|_| terminates_pod(condition) || !condition.version.is_original())?;
+        let name = found.state.ephemeral_volume.as_ref()?;
+        let deletes_pod = terminates_pod(condition) || !condition.version.is_original();
+        if !deletes_pod {
+            return None;
+        }
         Some(format!("the ephemeral volume {name}"))
     }
 
@@ -474,9 +477,12 @@ fn unusual_machines(machines: &[Node]) -> [BTreeSet<String>; 2] {
         let Some(info) = status.as_ref().and_then(|status| status.node_info.as_ref()) else {
             continue;
         };
-        let is_foreign = info.architecture.as_ref().is_some_and(|found| found != own);
-        old.extend(metadata.name.clone().filter(|_| is_old_kernel(&info.kernel_version)));
-        foreign.extend(metadata.name.clone().filter(|_| is_foreign));
+        if is_old_kernel(&info.kernel_version) {
+            old.extend(metadata.name.clone());
+        }
+        if info.architecture.as_ref().is_some_and(|found| found != own) {
+            foreign.extend(metadata.name.clone());
+        }
     }
     [old, foreign]
 }
