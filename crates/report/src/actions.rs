@@ -53,24 +53,26 @@ pub fn describe(action: &Action) -> String {
 
 /// The actions as events of a report, with the times to detect and to mitigate.
 pub(crate) fn events(run: &Run) -> Vec<EventReport> {
+    if run.actions.is_empty() {
+        return vec![];
+    }
     let actions =
         run.actions.iter().map(|a| EventReport { at_s: a.at.as_secs_f64(), what: describe(a) });
-    let responses =
-        run.record.faults.iter().filter(|_| !run.actions.is_empty()).flat_map(|fault| {
-            let times = response(run, fault);
-            [("detect", times.time_to_detect), ("mitigate", times.time_to_mitigate)].map(
-                |(verb, time)| {
-                    let what = format!(
-                        "fault {}{RESPONSE}{verb} {:.1} s",
-                        fault.number(),
-                        time?.as_secs_f64()
-                    );
-                    Some(EventReport {
-                        at_s: (fault.injected.as_ref()?.effective + time?).as_secs_f64(),
-                        what,
-                    })
-                },
-            )
-        });
+    let responses = run.record.faults.iter().flat_map(|fault| {
+        let times = response(run, fault);
+        [("detect", times.time_to_detect), ("mitigate", times.time_to_mitigate)].map(
+            |(verb, time)| {
+                let what = format!(
+                    "fault {}{RESPONSE}{verb} {:.1} s",
+                    fault.number(),
+                    time?.as_secs_f64()
+                );
+                Some(EventReport {
+                    at_s: (fault.injected.as_ref()?.effective + time?).as_secs_f64(),
+                    what,
+                })
+            },
+        )
+    });
     actions.chain(responses.flatten()).collect()
 }

@@ -157,9 +157,10 @@ type Path<'a> = (Vec<&'a NodeId>, u16);
 
 /// The shortest chains of calls to the victims, from the nodes without a fault at which operations went wrong.
 fn hidden_paths<'a>(run: &'a Run, blame: &Blame, victims: &BTreeSet<&NodeId>) -> Vec<Path<'a>> {
-    let period =
-        blame.periods.first().filter(|_| matches!(blame.kind, Kind::Errors | Kind::Delays));
-    let Some(period) = period else { return vec![] };
+    if !matches!(blame.kind, Kind::Errors | Kind::Delays) {
+        return vec![];
+    }
+    let Some(period) = blame.periods.first() else { return vec![] };
     let routes = Vec::from_iter(run.traffic.around(Time::ZERO, period[0]).flows().into_keys());
     let bad = run.record.operations.iter().filter(|o| {
         let is_bad = blame.kind == Kind::Delays || !o.outcome.is_ok();

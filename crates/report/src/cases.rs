@@ -30,7 +30,7 @@ pub(super) fn mark(status: Status) -> (&'static str, Style) {
     }
 }
 
-/// `room`: the lines for all failures. `None`: they have all their evidence.
+/// `room` is the number of lines that all failures share. With `None`, each failure shows all its evidence.
 pub(super) fn render(
     run: &RunReport,
     mut cases: Vec<&CaseReport>,
@@ -52,7 +52,7 @@ pub(super) fn render(
     let room = room.map(|room| ROOM_MIN.max(room.saturating_sub(out.len()) / failures.max(1)));
     for case in cases {
         let is_failed = is_failed(&case);
-        let room = room.filter(|_| is_failed);
+        let room = if is_failed { room } else { None };
         let limit = |lines: usize| room.map_or(usize::MAX, |_| lines);
         let head = head(case, limit(SUMMARY_LINES), colour);
         let hint = run.explanation(case).map(|entry| entry.hint(INDENT)).unwrap_or_default();
@@ -105,7 +105,9 @@ fn fit(parts: [Part; 4], room: usize) -> Vec<String> {
     let order =
         [(0, usize::MAX), (1, 2), (2, 2), (3, usize::MAX), (1, usize::MAX), (2, usize::MAX)];
     for (part, most) in order {
-        while let Some(text) = parts[part].get(counts[part]).filter(|_| counts[part] < most) {
+        while let Some(text) = parts[part].get(counts[part])
+            && counts[part] < most
+        {
             let Some(rest) = left.checked_sub(text.len()) else { break };
             left = rest;
             counts[part] = counts[part] + 1;
@@ -118,8 +120,11 @@ fn fit(parts: [Part; 4], room: usize) -> Vec<String> {
 
 fn head(case: &CaseReport, limit: usize, colour: Colour) -> Vec<String> {
     let (mark, style) = mark(case.status);
-    let line = case.line.filter(|_| matches!(case.status, Status::Fail | Status::Inconclusive));
-    let line = line.map(|line| format!(" (line {line})")).unwrap_or_default();
+    let is_problem = matches!(case.status, Status::Fail | Status::Inconclusive);
+    let line = match case.line {
+        Some(line) if is_problem => format!(" (line {line})"),
+        _ => String::new(),
+    };
     // The age of a loss mostly measures the final wait, and the labelled lines have its times.
     let has_times =
         limit < usize::MAX && case.blame.as_ref().is_some_and(|all| !all.times_s.is_empty());
@@ -177,14 +182,17 @@ fn example(case: &CaseReport) -> Part {
 
 /// A short screen leaves out what the labelled lines have said: lost operations, and the times of other faults.
 fn evidence(case: &CaseReport, is_short: bool) -> Part {
+    if !matches!(case.status, Status::Fail | Status::Inconclusive) {
+        return vec![];
+    }
     let has_time = is_short && case.blame.as_ref().is_some_and(|blame| !blame.times_s.is_empty());
     let is_told = |line: &str| match case.code {
         Code::RecoveryTooSlow | Code::NotRecovered => line.starts_with("fault "),
         code => is_loss(code) && (line.contains("  process ") || line.starts_with("... and ")),
     };
     let is_new = |line: &&String| **line != case.summary && !(has_time && is_told(line));
-    let all = case.evidence.iter().filter(is_new).chain(case.facts.iter().filter(|_| !is_short));
-    let all = all.filter(|_| matches!(case.status, Status::Fail | Status::Inconclusive));
+    let facts: &[String] = if is_short { &[] } else { &case.facts };
+    let all = case.evidence.iter().filter(is_new).chain(facts);
     let lines = all.flat_map(|line| {
         let line = plain(line).replace('\t', "  ");
         Vec::from_iter(line.lines().map(|line| layout::evidence("        ", line)))

@@ -62,7 +62,7 @@ impl RunReport {
         let is_only_cause = self.verdict == Status::Inconclusive
             && self.left_behind.is_empty()
             && open.all(follows);
-        has(Code::RunnerBusy).filter(|_| is_only_cause)
+        if is_only_cause { has(Code::RunnerBusy) } else { None }
     }
 
     /// The case to show first: the deciding one, or the early end from which it follows.
@@ -77,7 +77,7 @@ impl RunReport {
         let (clause, _) = first_clause(&case.summary);
         // The figure of a check does not say why it is inconclusive.
         let needs_meaning = clause.len() > REASON_MAX || case.status == Status::Inconclusive;
-        let meaning = self.explanation(case).filter(|_| needs_meaning);
+        let meaning = if needs_meaning { self.explanation(case) } else { None };
         Some(match case.kind {
             CaseKind::Drill => clause,
             _ => format!("{}: {}", case.name, meaning.map_or(&*clause, |entry| entry.meaning)),
@@ -86,13 +86,21 @@ impl RunReport {
 
     /// The explanation of a case that failed or is inconclusive.
     pub(crate) fn explanation(&self, case: &CaseReport) -> Option<Entry> {
-        let is_problem = matches!(case.status, Status::Fail | Status::Inconclusive);
+        if !matches!(case.status, Status::Fail | Status::Inconclusive) {
+            return None;
+        }
         // The steady state says more about the next step than the abort that follows from it.
         let steady = self.cases.iter().find(|other| {
             other.code == Code::SteadyStateNotHeld && self.follows_from_early_end(other)
         });
-        let code = steady.filter(|_| case.code == Code::Aborted).unwrap_or(case).code;
-        explain::find(code.name()).filter(|_| is_problem && code != Code::Other)
+        let code = match steady {
+            Some(steady) if case.code == Code::Aborted => steady.code,
+            _ => case.code,
+        };
+        if code == Code::Other {
+            return None;
+        }
+        explain::find(code.name())
     }
 }
 

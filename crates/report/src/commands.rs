@@ -30,9 +30,10 @@ pub(super) fn repeat(run: &RunReport) -> Vec<String> {
     // People decide the faults of `inject` and `serve`, which begin with these overrides.
     let is_unplanned =
         run.set.get(1..3).is_some_and(|set| set == ["duration=null", "inject_only=true"]);
-    let Some(seed) = run.seed.filter(|_| run.file != COMMAND_LINE && !is_unplanned) else {
+    if run.file == COMMAND_LINE || is_unplanned {
         return vec![];
-    };
+    }
+    let Some(seed) = run.seed else { return vec![] };
     let file = shell_quote(&one_line(&run.file));
     let config = run.config.iter().map(|config| shell_quote(&one_line(config)));
     let config = config.map(|config| format!(" --config {config}")).collect::<String>();

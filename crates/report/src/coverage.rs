@@ -164,18 +164,22 @@ impl Coverage {
             }));
         }
         let zones = header.inventory.zones();
-        for zone in zones.iter().filter(|_| zones.len() > 1) {
-            let nodes = Vec::from_iter(header.inventory.in_zone(zone));
-            let is_spared = run.spared.iter().any(|spared| spared.zone == **zone);
-            parts.push(part(PartKind::Zone, zone, zone, &|fault| {
-                let is_whole = nodes.iter().all(|node| fault.nodes.contains(node));
-                let node = nodes.iter().find(|node| is_whole && is_felt(fault, node))?;
-                match failure(run, fault, node)? {
-                    "partition" if fault.kind() != FaultKind::DatacenterLoss => Some("partition"),
-                    "kill" | "partition" => (!is_spared).then_some("loss"),
-                    _ => None,
-                }
-            }));
+        if zones.len() > 1 {
+            for zone in zones.iter() {
+                let nodes = Vec::from_iter(header.inventory.in_zone(zone));
+                let is_spared = run.spared.iter().any(|spared| spared.zone == **zone);
+                parts.push(part(PartKind::Zone, zone, zone, &|fault| {
+                    let is_whole = nodes.iter().all(|node| fault.nodes.contains(node));
+                    let node = nodes.iter().find(|node| is_whole && is_felt(fault, node))?;
+                    match failure(run, fault, node)? {
+                        "partition" if fault.kind() != FaultKind::DatacenterLoss => {
+                            Some("partition")
+                        }
+                        "kill" | "partition" => (!is_spared).then_some("loss"),
+                        _ => None,
+                    }
+                }));
+            }
         }
         for name in dependencies {
             parts.push(part(PartKind::Dependency, name, name, &|fault| {

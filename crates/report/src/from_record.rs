@@ -212,7 +212,7 @@ fn operations(record: &Record, load_start: Time) -> Operations {
     }
 }
 
-/// The same counts for each kind of operation, in the order of their names. Empty if there is only one.
+/// The counts of outcomes for each kind of operation, sorted by the kind's name. Empty if there is only one kind.
 fn kinds(run: &Run, load_start: Time) -> Vec<OperationKind> {
     let end = run.record.end_of_plan().unwrap_or(Time(u64::MAX));
     let is_load =
@@ -221,8 +221,10 @@ fn kinds(run: &Run, load_start: Time) -> Vec<OperationKind> {
     for operation in run.record.operations.iter().filter(is_load) {
         kinds.entry(run.operation_name(&operation.call)).or_default().push(operation);
     }
-    let is_mix = kinds.len() > 1;
-    let kinds = kinds.into_iter().filter(|_| is_mix).map(|(name, all)| {
+    if kinds.len() < 2 {
+        return vec![];
+    }
+    let kinds = kinds.into_iter().map(|(name, all)| {
         let count = |is: fn(&Outcome) -> bool| all.iter().filter(|o| is(&o.outcome)).count() as u64;
         OperationKind {
             name: name.into(),

@@ -93,7 +93,7 @@ fn test_case(run: &RunReport, case: &CaseReport, classname: &str, name: &str) ->
         output.push(details);
     }
     let failed = matches!(case.status, Status::Fail | Status::Inconclusive);
-    if let Some(path) = run.attachment.as_ref().filter(|_| failed) {
+    if failed && let Some(path) = &run.attachment {
         output.push(format!("[[ATTACHMENT|{}]]", one_line(path)));
     }
     let mut test_case = TestCase::new(name, status);
@@ -112,12 +112,15 @@ fn details(run: &RunReport, case: &CaseReport) -> String {
     let mut lines = vec![case.summary.clone()];
     lines.extend(case.blame.iter().flat_map(|blame| blame.sentences()));
     lines.extend(case.evidence.iter().chain(&case.facts).cloned());
-    let logged = run.log_lines.iter().filter(|_| case.status == Status::Fail);
-    lines.extend(logged.map(|line| format!("new in the logs: {line}")));
-    let entry = explain::find(case.code.name()).filter(|_| case.code != Code::Other);
-    lines.extend(
-        entry.filter(|_| case.status > Status::Pass).iter().flat_map(|entry| entry.hint("")),
-    );
+    if case.status == Status::Fail {
+        lines.extend(run.log_lines.iter().map(|line| format!("new in the logs: {line}")));
+    }
+    if case.status > Status::Pass
+        && case.code != Code::Other
+        && let Some(entry) = explain::find(case.code.name())
+    {
+        lines.extend(entry.hint(""));
+    }
     lines.join("\n")
 }
 

@@ -471,7 +471,7 @@ impl RunReport {
 
     /// Lets the texts of this thread have the same clock as its sentences.
     pub fn clock(&self) -> LoadClock {
-        let began = self.load_began_s.filter(|_| self.has_load_clock);
+        let began = if self.has_load_clock { self.load_began_s } else { None };
         LoadClock::set(began.map(|seconds| Time((seconds * 1e9).round() as u64)))
     }
 

@@ -228,11 +228,15 @@ fn fault_rows(fault: &FaultReport, all_proofs: bool) -> Vec<(f64, String, Vec<St
     let name = format!("fault {}: {}", u64::from(fault.id) + 1, one_line(&fault.what));
     let mut rows = vec![];
     for (change, verb) in [(&fault.injected, "injected"), (&fault.healed, "healed")] {
-        let has_change = verb != "healed" || FaultKind::of(&fault.fault).has_heal();
-        let Some(change) = change.as_ref().filter(|_| has_change) else { continue };
+        if verb == "healed" && !FaultKind::of(&fault.fault).has_heal() {
+            continue;
+        }
+        let Some(change) = change else { continue };
         let took = layout::millis(change.seconds() * 1e3);
-        let proofs = change.proof.iter().filter(|_| all_proofs);
-        let mut details: Vec<String> = proofs.map(|line| one_line(line)).collect();
+        let mut details: Vec<String> = vec![];
+        if all_proofs {
+            details.extend(change.proof.iter().map(|line| one_line(line)));
+        }
         let what = match &change.unproven {
             None => format!("{name}: {verb} (took {took})"),
             Some(reason) => {
@@ -271,9 +275,12 @@ fn figures(run: &RunReport) -> Vec<String> {
 fn verdict(run: &RunReport, name: &str, is_full: bool, colour: Colour) -> Vec<String> {
     let mut lines = vec![];
     for entry in &run.not_tested {
-        let brief = entry.brief().filter(|_| !is_full);
-        let explanation = explain::find(&entry.code).filter(|_| brief.is_none());
-        lines.extend(wrap("not tested  ", &one_line(&brief.unwrap_or_else(|| entry.describe()))));
+        if !is_full && let Some(brief) = entry.brief() {
+            lines.extend(wrap("not tested  ", &one_line(&brief)));
+            continue;
+        }
+        lines.extend(wrap("not tested  ", &one_line(&entry.describe())));
+        let explanation = explain::find(&entry.code);
         lines.extend(explanation.iter().flat_map(|entry| entry.hint("            ")));
     }
     let (runbooks, changes): (Vec<_>, Vec<_>) =

@@ -45,7 +45,10 @@ fn dependencies(run: &Run) -> String {
             .min_by_key(|group| group.nodes.len())
     };
     let entry = |Route { caller, server, port, .. }: &Route| {
-        let caller = caller.node().filter(|_| ![Route::UNIX_SOCKET, DNS_PORT].contains(port))?;
+        if [Route::UNIX_SOCKET, DNS_PORT].contains(port) {
+            return None;
+        }
+        let caller = caller.node()?;
         let (field, name) = match server {
             Party::Node(node) => {
                 ("group", &group(node).filter(|group| !group.nodes.contains(caller))?.name)

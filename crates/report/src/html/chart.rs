@@ -71,7 +71,7 @@ impl Chart {
     ) -> Chart {
         let mut tops: Vec<Vec<Option<f64>>> = vec![];
         for Series { values, .. } in &series {
-            let below = tops.last().filter(|_| style == Style::Stacked);
+            let below = if style == Style::Stacked { tops.last() } else { None };
             let base = |at: usize| below.and_then(|below| below[at]).unwrap_or(0.0);
             tops.push(values.iter().enumerate().map(|(at, v)| Some((*v)? + base(at))).collect());
         }

@@ -53,7 +53,10 @@ pub(super) fn states(run: &Run, node: &NodeId) -> Vec<(NodeState, Span)> {
     let mut states: Vec<(NodeState, Span)> = vec![];
     for fault in &run.record.faults {
         let is_proven = fault.injected.as_ref().is_some_and(|change| change.unproven.is_none());
-        let state = state_during(run, fault, node).filter(|_| is_proven);
+        if !is_proven {
+            continue;
+        }
+        let state = state_during(run, fault, node);
         let Some((state, (from, to))) = state.zip(active_time(fault)) else { continue };
         // An orchestrator may replace the node before the heal.
         let is_replaced = state == NodeState::Down;
@@ -97,8 +100,11 @@ fn versions(axis: &Axis, run: &Run, node: &NodeId) -> Vec<Bar> {
         deployed += if step.is_rollback { -1 } else { 1 };
         let name = match &step.fact {
             DeployFact::Replaced { before, after, .. } => {
-                let first = before.as_deref().filter(|_| starts.is_empty());
-                starts.extend(first.map(|name| (axis.from, "up", name)));
+                if starts.is_empty()
+                    && let Some(name) = before.as_deref()
+                {
+                    starts.push((axis.from, "up", name));
+                }
                 after
             }
             _ if step.is_rollback => "old version",

@@ -76,7 +76,8 @@ fn with_ends<'a>(name: &str, samples: &[&'a Sample]) -> Vec<(&'a Sample, Time)> 
         samples.windows(2).map(|s| s[1].at.0.saturating_sub(s[0].at.0)).collect();
     gaps.sort_unstable();
     // Notifications come only when the state changes.
-    let usual = gaps.get(gaps.len() / 2).filter(|_| !name.starts_with("notification of "));
+    let is_notification = name.starts_with("notification of ");
+    let usual = if is_notification { None } else { gaps.get(gaps.len() / 2) };
     let longest = usual.map_or(u64::MAX, |gap| gap.saturating_mul(GAP_MAX));
     let end = |(at, sample): (usize, &&'a Sample)| {
         let latest = Time(sample.returned.0.saturating_add(longest));

@@ -75,7 +75,8 @@ pub(super) fn time_of(case: &CaseReport, report: &RunReport, run: &Run) -> Optio
         return Some((*from, *to));
     }
     let operations = &run.record.operations;
-    let times = case.operations.iter().filter(|_| !is_loss(case.code)).filter_map(|id| {
+    let ids = if is_loss(case.code) { &[][..] } else { &case.operations[..] };
+    let times = ids.iter().filter_map(|id| {
         let operation = &operations[operations.binary_search_by_key(id, |o| o.id).ok()?];
         (operation.stage == Stage::Load).then(|| operation.invoked.as_secs_f64())
     });
@@ -94,7 +95,8 @@ fn when(case: &CaseReport, page: Page) -> Vec<(String, String)> {
     };
     match &case.blame {
         Some(blame) => blame.lines.clone(),
-        None => plain().filter(|_| case.status != Status::Pass).into_iter().collect(),
+        None if case.status == Status::Pass => vec![],
+        None => plain().into_iter().collect(),
     }
 }
 
@@ -138,7 +140,7 @@ pub(super) fn summary(page: Page, limit: usize) -> Value {
             "drawings": drawings.collect::<Vec<_>>(),
         })
     };
-    let failed = diagnosed.filter(|_| report.verdict == Status::Fail);
+    let failed = if report.verdict == Status::Fail { diagnosed } else { None };
     json!({
         "sentence": sentence(report),
         "log_lines": failed.map(|(run, found)| found.log_lines(run)),

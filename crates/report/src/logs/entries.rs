@@ -36,7 +36,9 @@ pub(super) fn split<'a>(mut lines: &'a [Line<'a>]) -> impl Iterator<Item = Entry
         };
         let mut length = 1 + (1..lines.len()).take_while(continues).count();
         let mut title = first;
-        if let Some(last) = lines.get(length).filter(|_| first.starts_with(TRACEBACK)) {
+        if first.starts_with(TRACEBACK)
+            && let Some(last) = lines.get(length)
+        {
             title = last.text;
             length = length + 1;
         }

@@ -216,7 +216,10 @@ pub(super) fn java_title(line: &str) -> Option<String> {
             && !["-", ":"].contains(&word)
             && (has_text || has_logger && level.is_some())
         {
-            return level.filter(|_| has_logger).map(|level| format!("{level} {rest}"));
+            if !has_logger {
+                return None;
+            }
+            return level.map(|level| format!("{level} {rest}"));
         }
         rest = rest[end..].trim_start();
     }

@@ -36,13 +36,17 @@ impl Wanted {
     }
 }
 
-/// The texts of an operation. Its answer may be cut off, so it is not parsed.
+/// The texts that identify an operation in logs. Its answer may be cut off, so it is not parsed.
 pub(crate) fn wanted(exchange: &Exchange) -> Vec<Wanted> {
     let own = [&exchange.value, &exchange.trace].into_iter().filter(|text| !text.is_empty());
+    let mut texts: Vec<Wanted> = own.map(|text| text.as_str().into()).collect();
+    if exchange.value.is_empty() {
+        return texts;
+    }
     let path = exchange.request.split([' ', '?']).nth(1).unwrap_or_default();
     let resource = path.rsplit('/').find(|part| part.starts_with(char::is_alphabetic));
     let parts = Vec::from_iter(exchange.answer.split("\":"));
-    let ids = parts.windows(2).filter(|_| !exchange.value.is_empty()).filter_map(|pair| {
+    let ids = parts.windows(2).filter_map(|pair| {
         let name = pair[0].rsplit('"').next()?;
         let noun = match name {
             "id" | "_id" | "ID" | "uuid" => resource.unwrap_or("id").trim_end_matches('s'),
@@ -56,5 +60,6 @@ pub(crate) fn wanted(exchange: &Exchange) -> Vec<Wanted> {
         (text != "null" && !sent.any(|word| word == text))
             .then(|| Wanted { text: text.into(), noun })
     });
-    own.map(|text| text.as_str().into()).chain(ids.take(IDS_MAX)).collect()
+    texts.extend(ids.take(IDS_MAX));
+    texts
 }

@@ -14,8 +14,10 @@ pub struct Grafana {
 
 impl Grafana {
     pub(super) fn request(&self, notice: &Notice) -> Option<Request> {
-        let fault =
-            notice.fault.as_ref().filter(|_| notice.event == Kind::Healed || notice.test)?;
+        if notice.event != Kind::Healed && !notice.test {
+            return None;
+        }
+        let fault = notice.fault.as_ref()?;
         let mut tags = vec!["firedrill", &notice.about.scenario, &notice.about.target];
         tags.retain(|tag| !tag.is_empty());
         let mut body = json!({

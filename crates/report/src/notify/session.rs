@@ -214,7 +214,9 @@ async fn attempt(delivery: &Delivery, request: &Request) -> Result<Response, Del
         return Ok(response);
     }
     let header = |name| response.headers().get(name).and_then(|value| value.to_str().ok());
-    if let Some(location) = header(LOCATION).filter(|_| status.is_redirection()) {
+    if status.is_redirection()
+        && let Some(location) = header(LOCATION)
+    {
         // The query of a login page repeats the original URL.
         let location = quoted(location.split('?').next().unwrap_or_default());
         return Err(DeliveryError::Redirect { status: status.as_u16(), location });

@@ -14,7 +14,10 @@ pub struct Webhook {
 
 impl Webhook {
     pub(super) fn request(&self, notice: &Notice) -> Option<Request> {
-        let body = serde_json::to_string(notice).ok().filter(|_| notice.is_selected(&self.on))?;
+        if !notice.is_selected(&self.on) {
+            return None;
+        }
+        let body = serde_json::to_string(notice).ok()?;
         Some(Request::json(String::new(), body))
     }
 }

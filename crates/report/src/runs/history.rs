@@ -127,7 +127,10 @@ fn overview(runs: &[&RunSummary], options: &Options) -> Option<Overview> {
 
 fn trend(metric: Metric, runs: &[&RunSummary]) -> Option<Trend> {
     let measured = runs.iter().filter_map(|run| {
-        let figures = run.comparable().filter(|_| !run.unplanned)?;
+        if run.unplanned {
+            return None;
+        }
+        let figures = run.comparable()?;
         Some((figures, (figures.get(metric)?.ranked(), run.verdict)))
     });
     let (mut runs, mut values): (Vec<&KeyFigures>, Vec<_>) =
@@ -163,7 +166,10 @@ fn row(run: &RunSummary) -> Vec<String> {
     let remark = if run.left_behind.is_empty() { "" } else { ", not restored" };
     let own = if run.unplanned { format!(" ({})", run.verdict.name()) } else { String::new() };
     let first = [date(&run.began), format!("{}{own}{remark}", verdict(run))];
-    let name = run.reason.as_ref().filter(|_| run.refused).unwrap_or(&run.run);
+    let name = match &run.reason {
+        Some(reason) if run.refused => reason,
+        _ => &run.run,
+    };
     first.into_iter().chain(figures(run)).chain([one_line(name)]).collect()
 }
 
@@ -197,9 +203,13 @@ pub fn text(runs: &[RunSummary], options: &Options) -> String {
             vec![format!("trend of {}", trend.label), chart.collect(), trend.trend.into()]
         };
         let trends = overview.trends.iter().filter(|trend| trend.bars.len() > 1);
-        let strip = vec!["verdicts".into(), latest(&runs).iter().map(|run| sign(run)).collect()];
-        let strip = Some(strip).filter(|_| runs.len() > 1);
-        out += &table(&strip.into_iter().chain(trends.map(line)).collect::<Vec<_>>());
+        let mut charts: Vec<Vec<String>> = vec![];
+        if runs.len() > 1 {
+            let signs = latest(&runs).iter().map(|run| sign(run)).collect();
+            charts.push(vec!["verdicts".into(), signs]);
+        }
+        charts.extend(trends.map(line));
+        out += &table(&charts);
         let reasons =
             [("latest failure", overview.last_failure), ("no verdict", overview.without_verdict)];
         for (label, failure) in reasons {

@@ -39,6 +39,9 @@ pub(crate) fn summarize(reports: &[RunReport]) -> Vec<Repetitions> {
     let summaries: Vec<RunSummary> = reports.iter().map(RunSummary::from).collect();
     let summarize = |runs: Vec<&RunSummary>| {
         let comparable: Vec<_> = runs.iter().filter_map(|run| run.comparable()).collect();
+        if comparable.len() < 2 {
+            return None;
+        }
         let spread = |&metric: &Metric| {
             let figures = comparable.iter().filter_map(|figures| figures.get(metric));
             let values: Vec<f64> = figures.map(|figure| figure.ranked()).collect();
@@ -49,7 +52,7 @@ pub(crate) fn summarize(reports: &[RunReport]) -> Vec<Repetitions> {
             let label = comparable.last()?.label(metric);
             Some(Spread { metric, label, figure: metric.name(), sample, interval, confidence })
         };
-        let first = runs.first().filter(|_| comparable.len() > 1)?;
+        let first = runs.first()?;
         Some(Repetitions {
             scenario: first.scenario.clone(),
             target: first.target.clone(),

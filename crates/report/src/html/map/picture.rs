@@ -158,8 +158,10 @@ impl<'a> Painter<'a> {
         let mut links = BTreeMap::<_, Link>::new();
         for (period, is_earlier) in [(first, true), (self.period(phase), false)] {
             for (route, volume) in period.flows() {
-                let ends = self.units.ends(route).filter(|_| route.caller != route.server);
-                let Some((caller, server)) = ends else { continue };
+                if route.caller == route.server {
+                    continue;
+                }
+                let Some((caller, server)) = self.units.ends(route) else { continue };
                 let link = links.entry((caller.min(server), caller.max(server))).or_default();
                 link.heads[usize::from(caller <= server)] = true;
                 link.ports.insert(route.port);

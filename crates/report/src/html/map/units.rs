@@ -102,7 +102,8 @@ fn combine<'a>(run: &'a Run, nodes: &BTreeSet<&'a NodeId>) -> BTreeMap<Key<'a>, 
         // Each service of a Compose project is a group, also if it has one container.
         let groups = run.groups.iter().filter(|g| g.nodes.len() > 1 && g.nodes.contains(node));
         let group = groups.min_by_key(|group| group.nodes.len()).map(|group| group.name.as_str());
-        let zone = inventory.get(node.as_str()).filter(|_| has_zones).map(|n| n.zone.as_str());
+        let zone =
+            if has_zones { inventory.get(node.as_str()).map(|n| n.zone.as_str()) } else { None };
         let by_group = (None, group.unwrap_or(node.as_str()));
         [
             (group.or(zone), node.as_str()),
