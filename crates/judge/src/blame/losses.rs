@@ -19,9 +19,8 @@ const LOSSES_MAX: usize = 3;
 
 pub(super) fn add<'a>(blame: &mut Blame<'a>, run: &'a Run, finding: &Finding) {
     let record = &run.record;
-    let own = finding
-        .fault
-        .filter(|_| matches!(finding.code, Code::DataLossTooHigh | Code::LostInFailback));
+    let is_about_one_fault = matches!(finding.code, Code::DataLossTooHigh | Code::LostInFailback);
+    let own = if is_about_one_fault { finding.fault } else { None };
     let (mut lost, mut surviving) = protection::lost_writes(run, own);
     if lost.is_empty() && run.subscriptions.is_none() {
         lost = listed(record, finding).into_iter().filter_map(|o| follow(record, o)).collect();

@@ -154,9 +154,13 @@ impl KeyFigures {
 
     /// Only the recovery time of the fault at this position. Faults that vary between runs have none.
     pub fn of_fault(&self, position: usize) -> KeyFigures {
-        let figure = self.recovery_by_fault.get(position).copied().flatten();
+        let figure = if self.conditions.contains_key(FAULTS) {
+            self.recovery_by_fault.get(position).copied().flatten()
+        } else {
+            None
+        };
         let mut figures = KeyFigures::default();
-        figures.set(Metric::Recovery, figure.filter(|_| self.conditions.contains_key(FAULTS)));
+        figures.set(Metric::Recovery, figure);
         figures
     }
 

@@ -83,9 +83,12 @@ impl Measurement {
         Measurement { fault: fault.map(|fault| fault.id), ..self }
     }
 
-    /// Names the fault that no operation has met, if that decides.
+    /// Names the fault that no operation has met, if the missing witness decides the result.
     pub fn without_witness(mut self, fault: Option<&FaultSpan>) -> Measurement {
-        let Some(fault) = fault.filter(|_| self.evaluation == Code::NoWitness) else { return self };
+        if self.evaluation != Code::NoWitness {
+            return self;
+        }
+        let Some(fault) = fault else { return self };
         self.summary += &describe::without_witness(fault);
         self.during(Some(fault))
     }

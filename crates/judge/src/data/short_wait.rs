@@ -6,10 +6,10 @@ use firedrill_record::history::run::Run;
 
 /// Only the writes that a read had shown before are then certainly lost. The others may still be in a queue.
 pub(crate) fn qualify(run: &Run, allowed: u64, mut measured: Measurement) -> Measurement {
-    let Some(reason) = run.short_wait.as_ref().filter(|_| measured.evaluation == Code::LostWrite)
-    else {
+    let Some(reason) = &run.short_wait else { return measured };
+    if measured.evaluation != Code::LostWrite {
         return measured;
-    };
+    }
     let (missing, _) = protection::lost_writes(run, None);
     let certain = missing.iter().filter(|write| write.vanished[0] > write.acknowledged_at).count();
     if certain as u64 > allowed {

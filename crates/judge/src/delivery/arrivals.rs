@@ -203,7 +203,7 @@ impl Inspection<'_> {
                 let cause =
                     injections.find(|c| (c.issued..=c.effective + UNINTERRUPTED).contains(&end));
                 // A newcomer also leaves at a heal, which may coincide with the next injection.
-                let cause = cause.filter(|_| !self.connections.is_newcomer);
+                let cause = if self.connections.is_newcomer { None } else { cause };
                 let mut steps = self.facts.replacements.iter();
                 let step = steps.find(|[from, to]| (*from..=*to + UNINTERRUPTED).contains(&end));
                 let broken = cause.map(|cause| cause.issued).or(step.map(|[from, _]| *from));
@@ -268,12 +268,13 @@ impl Inspection<'_> {
         let due_from = if is_newcomer { self.newcomer_due_from(arrivals) } else { first.from };
         for (position, publication) in channel.iter().enumerate() {
             let is_due = publication.sent >= due_from && arrivals.times[position].is_none();
+            if !is_due {
+                continue;
+            }
             // A message of unknown outcome is due when it has reached another subscriber.
             let is_unknown = matches!(publication.operation.outcome, Outcome::Unknown(_));
-            let reached = received[position].filter(|_| is_unknown && !is_newcomer);
-            let Some(acknowledged) = publication.acknowledged.or(reached).filter(|_| is_due) else {
-                continue;
-            };
+            let reached = if is_unknown && !is_newcomer { received[position] } else { None };
+            let Some(acknowledged) = publication.acknowledged.or(reached) else { continue };
             let is_over = |end: Time| {
                 let is_gone = self.connections.all.last().is_some_and(|last| last.end.is_some());
                 let waited = if is_gone && !is_newcomer {
@@ -284,7 +285,8 @@ impl Inspection<'_> {
                 waited >= self.spec.within.0
             };
             let is_in_gap = explained.as_ref().is_some_and(|all| all[position]);
-            let filled_at = filled.get(&publication.message).copied().filter(|_| is_in_gap);
+            let filled_at =
+                if is_in_gap { filled.get(&publication.message).copied() } else { None };
             if let Some(late) = filled_at.and_then(|at| self.lateness(publication, at)) {
                 report(late);
             }
@@ -335,13 +337,13 @@ impl Inspection<'_> {
         }
         let end = self.facts.subscriptions.drained?;
         let within = self.spec.within.0;
-        // Without messages, the backoff only grows. So a subscriber that has lasted until the last one may stay away.
+        // Without messages, the backoff only grows. So a subscriber that received the last message may stay away.
         let last = self.channel().iter().rposition(|one| one.acknowledged.is_some());
         let has_last = last.is_some_and(|position| arrivals.times[position].is_some());
-        let load_end = self.facts.record.load.and_then(|load| load.ended).filter(|_| has_last);
+        let load_end = self.facts.record.load.and_then(|load| load.ended);
         if let Some((at, _)) = self.connections.all.last()?.end
             && end.since(at) >= within
-            && load_end.is_none_or(|load_end| at <= load_end)
+            && (!has_last || load_end.is_none_or(|load_end| at <= load_end))
         {
             return problem(Kind::Disconnected, at);
         }

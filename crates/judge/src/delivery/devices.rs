@@ -14,9 +14,10 @@ use firedrill_record::history::deliveries::{
 };
 use firedrill_record::history::{Message, Time};
 
-/// The devices of each user.
+/// The devices of each user. Empty for rooms.
 fn by_user(all: &Subscriptions) -> impl Iterator<Item = &[Subscriber]> {
-    all.subscribers.chunk_by(|a, b| a.key == b.key).filter(|_| all.is_direct)
+    let devices: &[Subscriber] = if all.is_direct { &all.subscribers } else { &[] };
+    devices.chunk_by(|a, b| a.key == b.key)
 }
 
 /// The users, by their channels. Empty for rooms.

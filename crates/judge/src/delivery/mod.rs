@@ -247,11 +247,13 @@ struct Facts<'a> {
 /// The restored and added nodes at which no new subscriber has received a message.
 pub(crate) fn untested_nodes(run: &Run) -> Vec<&str> {
     let Some(all) = &run.subscriptions else { return vec![] };
-    match all.is_direct {
-        true => devices::abandoned_nodes(all),
-        false if all.additional.iter().all(|one| one.server.is_none()) => vec![],
-        false => newcomers::untested(&Facts::new(run, &run.record, all)).into_keys().collect(),
+    if all.is_direct {
+        return devices::abandoned_nodes(all);
     }
+    if all.additional.iter().all(|one| one.server.is_none()) {
+        return vec![];
+    }
+    newcomers::untested(&Facts::new(run, &run.record, all)).into_keys().collect()
 }
 
 impl<'a> Facts<'a> {

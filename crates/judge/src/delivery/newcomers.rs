@@ -83,6 +83,9 @@ pub fn locked_out(facts: &Facts, spec: &DeliveryCheck) -> Vec<Problem> {
 
 /// Fails a measurement of `reconnect` if a newcomer or a late joiner stayed without messages.
 pub fn fail_if_silent(facts: &Facts, spec: &ReconnectCheck, measured: Measurement) -> Measurement {
+    if measured.evaluation.is_violation() {
+        return measured;
+    }
     let spec = &DeliveryCheck { within: spec.within, ..DeliveryCheck::default() };
     let mut newcomers = facts
         .subscribers()
@@ -93,8 +96,7 @@ pub fn fail_if_silent(facts: &Facts, spec: &ReconnectCheck, measured: Measuremen
         let problem = inspection.check_newcomer(&inspection.check_deliveries(&mut |_| {}));
         problem.filter(|problem| problem.kind == Kind::Silent)
     });
-    let silent = silent.or_else(|| locked_out(facts, spec).pop());
-    let Some(silent) = silent.filter(|_| !measured.evaluation.is_violation()) else {
+    let Some(silent) = silent.or_else(|| locked_out(facts, spec).pop()) else {
         return measured;
     };
     let summary = text::problem(facts, spec, &silent);

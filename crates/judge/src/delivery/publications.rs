@@ -38,7 +38,7 @@ impl<'a> Publications<'a> {
         let mut all = Publications::default();
         for operation in record.operations.iter().filter(|o| o.stage == Stage::Load) {
             let Call::Append { key, message } = operation.call else { continue };
-            let acknowledged = operation.returned.filter(|_| operation.outcome.is_ok());
+            let acknowledged = if operation.outcome.is_ok() { operation.returned } else { None };
             let publication =
                 Publication { key, message, sent: operation.invoked, acknowledged, operation };
             all.channels.entry(key).or_default().push(publication);

@@ -71,7 +71,7 @@ pub fn judge(facts: &Facts, spec: &ReconnectCheck) -> Measurement {
             .any(|e| e.disconnected > 0 || e.interruptions.iter().any(|i| i.least > UNINTERRUPTED))
     };
     let (evaluation, deciding) = combine(&times, |time: &ReturnTime<Recovery>| {
-        let helped = time.detail.helped_by.filter(|_| has_interrupted);
+        let helped = if has_interrupted { time.detail.helped_by } else { None };
         time.claim
             .unbounded(helped.map(|_| Code::EndedByHeal))
             .without_witnesses((!has_interrupted).then_some(Code::NotInterrupted))

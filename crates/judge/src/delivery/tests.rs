@@ -132,7 +132,10 @@ fn naive(run: &Run, spec: &DeliveryCheck) -> BTreeSet<Code> {
             let source = operations.iter().find(|o| published(o) == (d.key, d.message));
             found(Code::Phantom, source.is_none());
             found(Code::WrongChannel, d.key != s.key);
-            let Some(source) = source.filter(|_| d.key == s.key) else { continue };
+            if d.key != s.key {
+                continue;
+            }
+            let Some(source) = source else { continue };
             found(Code::AbortedRead, matches!(source.outcome, Outcome::Fail(_)));
             let is_repeated = position(s, source) != Some(index);
             found(Code::Duplicate, is_repeated && spec.guarantee != DeliveryGuarantee::AtLeastOnce);

@@ -99,7 +99,7 @@ pub fn count(facts: &Facts, timeline: &Timeline, spec: &DeliveryCheck) -> Totals
                     Some(received[position].map_or(delivery.at, |at| at.min(delivery.at)));
             }
         }
-        let user = facts.users.get(key as usize).filter(|_| facts.is_any_device(spec));
+        let user = if facts.is_any_device(spec) { facts.users.get(key as usize) } else { None };
         if let Some(subscriber) = user {
             let number = facts.first_user() + key as usize;
             let connections = Connections::of(subscriber);

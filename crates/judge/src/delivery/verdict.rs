@@ -42,8 +42,9 @@ pub fn judge(facts: &Facts, phases: &Timeline, spec: &DeliveryCheck) -> Measurem
         about(facts, Measurement::new(code(*kind), summary()), tally.examples.first())
     } else if let Some((key, _)) = totals.cycles.first() {
         Measurement::new(Code::OrdersDiffer, summary()).about(text::channel(facts, *key))
-    } else if let Some((_, at, _)) =
-        totals.gaps.first().filter(|_| has_too_many_gaps && !is_overloaded)
+    } else if has_too_many_gaps
+        && !is_overloaded
+        && let Some((_, at, _)) = totals.gaps.first()
     {
         Measurement::new(Code::TooManyGaps, summary()).during(text::latest_fault(facts.record, *at))
     } else if violations().next().is_some() || has_too_many_gaps {
@@ -52,11 +53,11 @@ pub fn judge(facts: &Facts, phases: &Timeline, spec: &DeliveryCheck) -> Measurem
         Measurement::new(Code::NoDeliveries, text::problem(facts, spec, problem))
     } else if facts.subscriptions.drained.is_none() {
         Measurement::new(Code::NotDrained, text::NOT_DRAINED)
-    } else if let Some(problem) = unsure(Kind::Pending).filter(|_| !may_lose) {
+    } else if !may_lose && let Some(problem) = unsure(Kind::Pending) {
         Measurement::new(Code::NotDrained, text::problem(facts, spec, problem))
     } else if let Some(problem) = unsure(Kind::Untested) {
         Measurement::new(Code::TooShort, text::problem(facts, spec, problem))
-    } else if let Some(listing) = stored::incomplete(facts).filter(|_| !may_lose) {
+    } else if !may_lose && let Some(listing) = stored::incomplete(facts) {
         Measurement::new(Code::HistoryUnread, text::incomplete_history(facts, listing))
     } else if !may_lose && resuming::is_untested(facts) {
         Measurement::new(Code::ResumeUntested, text::NO_REPLAY)

@@ -24,9 +24,12 @@ pub(crate) fn ended_early(run: &Run, fault: &FaultSpan, checks: &[RunCheck]) -> 
     Some((Code::FaultCutShort, text::cut_short(fault, action, length, &loss)))
 }
 
-/// Says which verdict a drill loses if a person heals a fault at this time. `None`: it loses none.
+/// Says which verdict a drill loses if a person heals a fault at this time. `None`: the drill loses no verdict.
 pub fn loss_by_heal(run: &Run, fault: &FaultSpan, checks: &[RunCheck], at: Time) -> Option<String> {
-    cut_short(fault, at).filter(|_| !checks.is_empty() || !run.hypotheses.is_empty())?;
+    let has_verdicts = !checks.is_empty() || !run.hypotheses.is_empty();
+    if !has_verdicts || cut_short(fault, at).is_none() {
+        return None;
+    }
     let has_clients = run.record.header.workload.has_clients();
     if has_clients && !Recovery(recovery_rule(checks)).has_survived(&run.record, fault, at) {
         return Some(text::NOT_BACK.into());

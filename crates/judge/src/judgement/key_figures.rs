@@ -153,9 +153,12 @@ impl KeyFigures {
         self.set_condition("recovery", Vec::from_iter(rules).join(", "));
         let all =
             Vec::from_iter(probes.map(|probe| crate::monitoring::probe::returns(probe, record)));
-        let faults = (0..record.faults.len()).filter(|_| record.faults.len() > 1);
-        self.recovery_by_fault =
-            faults.map(|at| slowest(all.iter().map(|times| times[at]))).collect();
+        let fault_count = record.faults.len();
+        self.recovery_by_fault = if fault_count > 1 {
+            (0..fault_count).map(|at| slowest(all.iter().map(|times| times[at]))).collect()
+        } else {
+            vec![]
+        };
     }
 
     /// Whether the recovery time counts from the heal, and so is not the outage.

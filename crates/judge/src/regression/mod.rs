@@ -194,8 +194,9 @@ impl RegressionCheck {
         all.sort_by_key(|comparison| std::cmp::Reverse(comparison.evaluation().rank()));
         let evaluation = all.first().map_or(Code::BaselineUnusable.into(), Comparison::evaluation);
         let mut measured = Measurement::new(evaluation, text::summary(&all, figures));
-        measured.object =
-            all.first().filter(|_| !evaluation.is_met()).map(|c| c.metric.name().into());
+        if !evaluation.is_met() {
+            measured.object = all.first().map(|worst| worst.metric.name().into());
+        }
         for comparison in all.iter().filter(|comparison| comparison.fault.is_none()) {
             if let Outcome::Measured { figure, median, .. } = comparison.outcome {
                 let name = comparison.metric.name();

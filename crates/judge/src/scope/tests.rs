@@ -12,12 +12,13 @@ fn mixed_run(outage: std::ops::Range<u32>) -> Run {
     let mut random = 1_u64;
     for at in (0..30_000).step_by(10) {
         random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-        let (call, outcome) = match (random >> 33).is_multiple_of(10) {
-            true if outage.contains(&at) => {
-                (Call::Elements { key: 0 }, Outcome::Fail("down".into()))
-            }
-            true => (Call::Elements { key: 0 }, Outcome::Ok(Reply::Values(vec![]))),
-            false => (Call::Insert { key: 0, element: at.into() }, done()),
+        let is_read = (random >> 33).is_multiple_of(10);
+        let (call, outcome) = if !is_read {
+            (Call::Insert { key: 0, element: at.into() }, done())
+        } else if outage.contains(&at) {
+            (Call::Elements { key: 0 }, Outcome::Fail("down".into()))
+        } else {
+            (Call::Elements { key: 0 }, Outcome::Ok(Reply::Values(vec![])))
         };
         let invoked = ms(at.into());
         let returned = ms(f64::from(at) + 2.0);

@@ -24,7 +24,10 @@ pub fn judge(
 
 /// Returns a fault that a check of this phase judges, and that no operation has met.
 pub fn unmet_fault<'a>(load: &Load<'a>, when: When) -> Option<&'a FaultSpan> {
-    Window::first_without_witness(load).filter(|_| matches!(when, When::All | When::Faulted))
+    if !matches!(when, When::All | When::Faulted) {
+        return None;
+    }
+    Window::first_without_witness(load)
 }
 
 /// Returns the name of a phase.

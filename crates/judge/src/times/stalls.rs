@@ -131,9 +131,12 @@ pub fn hidden_faults<'a>(
     record: &'a Record,
     stalls: &Intervals,
 ) -> Vec<(&'a FaultSpan, Range<Time>)> {
+    if stalls.is_empty() {
+        return vec![];
+    }
     let end = record.load.and_then(|load| load.ended).unwrap_or(Time(u64::MAX));
     let mut entries = BTreeMap::<_, Vec<_>>::new();
-    for fault in record.faults.iter().filter(|_| !stalls.is_empty()) {
+    for fault in &record.faults {
         let to = fault.healed.as_ref().map_or(end, |heal| heal.effective);
         let time = fault.injected.as_ref().map(|injected| (fault, injected.issued..to));
         entries

@@ -45,8 +45,9 @@ pub struct NetworkFault<'a> {
 impl<'a> NetworkFault<'a> {
     /// All network faults of a run whose traffic was measured.
     pub fn all(run: &'a Run) -> impl Iterator<Item = NetworkFault<'a>> + Clone {
-        let scopes = run.traffic.faults.iter().filter(|_| !run.traffic.samples.is_empty());
-        scopes.filter_map(move |scope| {
+        let is_measured = !run.traffic.samples.is_empty();
+        let scopes = if is_measured { run.traffic.faults.as_slice() } else { &[] };
+        scopes.iter().filter_map(move |scope| {
             let fault = run.record.faults.iter().find(|fault| fault.id == scope.fault)?;
             Some(NetworkFault { run, window: Window::of(&run.record, fault)?, scope })
         })
@@ -206,15 +207,21 @@ impl<'a> NetworkFault<'a> {
         })
     }
 
-    /// Why the system may not have felt it. `is_planned`: the author of a scenario expects that it does.
+    /// Why the system may not have felt the fault. `is_planned`: the author of a scenario expects an effect.
     fn doubt(&self, is_planned: bool) -> Option<Doubt> {
         if let Some(route) = self.bypass() {
             return Some((Code::FaultBypassed, text::bypassed(self.span(), route)));
         }
-        if let Some(route) = self.spared_caller().filter(|_| is_planned) {
+        if !is_planned {
+            return None;
+        }
+        if let Some(route) = self.spared_caller() {
             return Some((Code::FaultBypassed, text::spared(self.span(), route)));
         }
-        let group = self.silent_group().filter(|_| is_planned && self.unmeasured().is_empty())?;
+        let group = self.silent_group()?;
+        if !self.unmeasured().is_empty() {
+            return None;
+        }
         Some((Code::NoTraffic, text::silent(self.span(), group, self.run.traffic.all())))
     }
 }
@@ -240,7 +247,7 @@ pub(crate) fn whole_groups(run: &Run) -> Vec<&GroupRecord> {
 pub(crate) fn judge(run: &Run, analysis: &Analysis, has_checks: bool) -> Option<Finding> {
     let all = run.traffic.all();
     let faults = NetworkFault::all(run);
-    let unreached = groups::doubt(run, analysis).filter(|_| has_checks);
+    let unreached = if has_checks { groups::doubt(run, analysis) } else { None };
     if unreached.is_none() {
         run.record.header.inventory.ids().find(|node| all.measures(node))?;
     }

@@ -86,9 +86,10 @@ impl<'a> Period<'a> {
         if let Some(reason) = &change.unproven {
             return Err(NoStart::Unproven(since, reason));
         }
-        let is_after_heal = since == Since::Heal;
-        let origin = if is_after_heal { change.issued } else { change.effective };
-        let injection = fault.injected.as_ref().filter(|_| is_after_heal);
+        let (origin, injection) = match since {
+            Since::Injection => (change.effective, None),
+            Since::Heal => (change.issued, Some(injected)),
+        };
         Ok(Period { injection, ..Period::among_faults(record, origin, until) })
     }
 
@@ -141,8 +142,8 @@ impl<'a> Period<'a> {
         self.next_end(self.origin)
     }
 
-    /// Moves the origin to the heal of an overlapping fault, if it was not back before that. Also returns an earlier
-    /// heal from which the time may have to count.
+    /// Moves the origin to the heal of an overlapping fault, if the system was not back before that heal. Also returns
+    /// an earlier heal from which the time may have to count.
     pub fn past_overlapping_faults<T>(
         self,
         observe: impl Fn(Time, Time) -> Seen<T>,
@@ -163,7 +164,7 @@ impl<'a> Period<'a> {
             } else {
                 observe(other.effective, own.issued).is_up(own.issued) == Some(false)
             };
-            earliest = earliest.or(Some(period.origin)).filter(|_| !began_with_other);
+            earliest = if began_with_other { None } else { earliest.or(Some(period.origin)) };
             period.origin = heal;
             period.injection = Some(other);
         }

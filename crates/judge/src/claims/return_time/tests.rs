@@ -23,10 +23,14 @@ fn judge_outage(
     record.faults =
         (0..).zip(faults).map(|(id, (from, to))| kill(id, ms(*from), ms(*to))).collect();
     let period = Period::after(&record, &record.faults[0], since, ms(60e3)).unwrap();
-    let time = period.time_until_back(Duration::from_secs(1), |from, end| match ms(back) < end {
-        _ if end <= ms(down) => Seen::back(from, from, ()),
-        true => Seen::back(ms(back), ms(back), ()),
-        false => Seen::not_back(end, Code::TooShort, ()),
+    let time = period.time_until_back(Duration::from_secs(1), |from, end| {
+        if end <= ms(down) {
+            Seen::back(from, from, ())
+        } else if ms(back) < end {
+            Seen::back(ms(back), ms(back), ())
+        } else {
+            Seen::not_back(end, Code::TooShort, ())
+        }
     });
     (time.claim.judge(Code::RecoveryTooSlow).code(), time.most)
 }

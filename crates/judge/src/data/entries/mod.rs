@@ -113,7 +113,9 @@ fn common_elements<'a>(record: &Record, entries: impl Iterator<Item = &'a Answer
 /// out, as long as two remain.
 pub fn as_replicas(run: &Run) -> Option<Record> {
     let entries = &run.geography.entries;
-    entries.first().filter(|_| run.record.header.workload.client == "http")?;
+    if entries.is_empty() || run.record.header.workload.client != "http" {
+        return None;
+    }
     let unread = Vec::from_iter(unread(run));
     let kept =
         entries.iter().filter(|entry| !unread.contains(entry) || entries.len() < unread.len() + 2);

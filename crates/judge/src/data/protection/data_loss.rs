@@ -158,8 +158,8 @@ fn judge(run: &Run, writes: &Writes, fault: Injected, spec: &DataLoss) -> Measur
             }
         },
     };
-    let oldest =
-        loss.missing.first().filter(|_| measured.evaluation.is_violation() && loss.hole.is_none());
+    let shows_oldest = measured.evaluation.is_violation() && loss.hole.is_none();
+    let oldest = if shows_oldest { loss.missing.first() } else { None };
     let ms = |time: Duration| time.as_secs_f64() * 1e3;
     measured
         .during(Some(fault.span))
@@ -173,8 +173,10 @@ fn judge(run: &Run, writes: &Writes, fault: Injected, spec: &DataLoss) -> Measur
 /// The loss if the fault had come just before the end of a backup. `None`: the drill has no schedule, or the restore
 /// had data that no backup can have.
 fn unlucky_loss(run: &Run, loss: &Loss, spec: &DataLoss) -> Option<UnluckyLoss> {
-    let interval =
-        spec.backup_interval.filter(|_| loss.fault.is_disaster() || loss.fault.is_copy())?.0;
+    let interval = spec.backup_interval?.0;
+    if !loss.fault.is_disaster() && !loss.fault.is_copy() {
+        return None;
+    }
     let backups = || facts::backups(run).filter(|backup| backup.from < loss.fault.to);
     let mut interrupted = run.protection.iter().filter_map(|observation| match observation {
         Observation::BackupInterrupted { from, to } if *from < loss.fault.to => Some(*from..*to),
@@ -201,9 +203,10 @@ fn unlucky_loss(run: &Run, loss: &Loss, spec: &DataLoss) -> Option<UnluckyLoss> 
     let most = lag(start, loss.newest_kept.as_ref());
     let previous = backups().filter(|backup| backup.to <= start).last();
     let is_latest_fresh = previous.as_ref().is_some_and(|previous| written_at > Some(previous.to));
-    let since_previous = previous.filter(|_| !is_latest_fresh).map(|previous| previous.to..start);
-    let is_frozen = since_previous
-        .is_some_and(|time| loss.missing.iter().any(|w| time.contains(&w.acknowledged_at)));
+    let since_previous = previous.map(|previous| previous.to..start);
+    let is_frozen = !is_latest_fresh
+        && since_previous
+            .is_some_and(|time| loss.missing.iter().any(|w| time.contains(&w.acknowledged_at)));
     let stale = stale_backups_in_a_row(backups(), is_latest_fresh);
     // A backup that took far longer than all others before it was interrupted may never have ended.
     let has_hung = interrupted.any(|b| b.end.since(b.start) > 2 * longest + HANG_MARGIN);
@@ -216,7 +219,8 @@ fn unlucky_loss(run: &Run, loss: &Loss, spec: &DataLoss) -> Option<UnluckyLoss> 
         None => (worst, Cause::Schedule),
     };
     let cause = if is_frozen { Cause::Frozen } else { cause };
-    Some(UnluckyLoss { best, worst: Some(worst).filter(|_| !has_hung && !is_frozen), cause })
+    let worst = if has_hung || is_frozen { None } else { Some(worst) };
+    Some(UnluckyLoss { best, worst, cause })
 }
 
 /// The longest series of backups that may have saved no new data: they wrote far less than the latest one, or about as

@@ -221,9 +221,11 @@ pub(crate) fn lost_writes(run: &Run, fault: Option<u32>) -> (Vec<LostWrite>, Vec
         // A write that no read has shown may wait in a queue, until a newer one has passed it.
         let acknowledged_at = write.acknowledged_at;
         let passed = newest.get(newest.partition_point(|(_, written)| *written <= acknowledged_at));
-        let passed = passed.filter(|_| *from == acknowledged_at).map(|(at, _)| *at);
-        let to = passed.unwrap_or_default().max(*to);
-        // It was gone when another write got its id.
+        let to = match passed {
+            Some(&(passed_at, _)) if *from == acknowledged_at => passed_at.max(*to),
+            _ => *to,
+        };
+        // The write was gone when another write got its id.
         let reused = replaced.get(&write.key).and_then(|other| acknowledged.get(other));
         let to = reused.filter(|at| *at > from).map_or(to, |at| to.min(*at));
         LostWrite { acknowledged_at, vanished: [*from, to] }

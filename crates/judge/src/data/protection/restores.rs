@@ -96,7 +96,10 @@ fn reads_during_restores(run: &Run, faults: &[Injected]) -> HashSet<u64> {
             _ => None,
         });
         let continues = steps(run, fault.span).last().is_some_and(|step| step.name != "start");
-        let Some(started_at) = started_at.filter(|_| continues) else { continue };
+        if !continues {
+            continue;
+        }
+        let Some(started_at) = started_at else { continue };
         let is_restored = |node: &NodeId| fault.span.nodes.contains(node);
         // Otherwise the clients reach the restored nodes through others.
         let is_direct = operations().any(|o| o.node.as_ref().is_some_and(is_restored));

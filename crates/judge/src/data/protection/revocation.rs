@@ -44,7 +44,8 @@ pub(super) fn check(run: &Run, within: Span) -> Measurement {
         .collect();
     // The last answer of the system, and of each replica.
     let last = uses.iter().filter(|used| used.operation.stage != Stage::Load).map(|used| {
-        let node = used.operation.node.as_ref().filter(|_| used.operation.stage == Stage::Replica);
+        let is_at_replica = used.operation.stage == Stage::Replica;
+        let node = if is_at_replica { used.operation.node.as_ref() } else { None };
         ((node, used.credential), *used)
     });
     let last: BTreeMap<_, _> = last.collect();

@@ -139,10 +139,13 @@ pub(super) fn follow<'a>(
         }
         _ => None,
     }));
-    let at_entries = entries::last_reads(run).filter(|_| copy.is_none());
-    reads.extend(
-        at_entries.filter_map(|o| Some((true, (o.invoked, latest_effect(o), &o.call, reply(o)?)))),
-    );
+    if copy.is_none() {
+        let at_entries = entries::last_reads(run);
+        reads.extend(
+            at_entries
+                .filter_map(|o| Some((true, (o.invoked, latest_effect(o), &o.call, reply(o)?)))),
+        );
+    }
     reads.sort_by_key(|(_, (from, ..))| *from);
     for (is_last, (from, to, call, reply)) in reads {
         for (key, is_whole, items) in found(call, reply) {
@@ -156,12 +159,13 @@ pub(super) fn follow<'a>(
             all.unread.push(key);
             continue;
         };
-        let mut others = reads.iter().flat_map(|read| &read.items).filter(|_| run.reads_by_id());
-        all.replaced.extend(
-            others.find_map(|item| {
-                Some((key, Key::try_from(-item).ok().filter(|other| *other > 0)?))
-            }),
-        );
+        if run.reads_by_id() {
+            let mut items = reads.iter().flat_map(|read| &read.items);
+            let other = items.find_map(|item| Key::try_from(-item).ok().filter(|other| *other > 0));
+            if let Some(other) = other {
+                all.replaced.insert(key, other);
+            }
+        }
         // A write is missing if any node answers without it.
         let answers =
             reads.iter().filter(|read| read.is_last).map(|read| read.items.iter().collect());

@@ -90,7 +90,8 @@ fn added(run: &Run, began: Time, end: Time) -> Option<Intervals> {
     }
     let heals =
         demanded.iter().filter_map(|fault| Some(fault.healed.as_ref()?.effective.since(last)));
-    let on_demand = heals.max().filter(|_| !planned.is_empty()).unwrap_or_default();
+    let on_demand =
+        if planned.is_empty() { Duration::ZERO } else { heals.max().unwrap_or_default() };
     all.push(end - held(run, last, end).max(on_demand)..end);
     Some(all.into_iter().filter(|time| length(time) > SLACK).collect())
 }

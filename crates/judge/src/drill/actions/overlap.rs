@@ -14,9 +14,12 @@ pub(super) fn span(fault: &FaultSpan) -> Option<Range<Time>> {
 
 /// The planned and the actual overlap.
 fn measure(a: &FaultSpan, b: &FaultSpan) -> Option<[Duration; 2]> {
+    if a.id == b.id || !b.is_planned() {
+        return None;
+    }
     let end = |fault: &FaultSpan| fault.planned_at + fault.planned_for;
     let planned = end(a).min(end(b)).saturating_sub(a.planned_at.max(b.planned_at));
-    let (a, b) = span(a).zip(span(b)).filter(|_| a.id != b.id && b.is_planned())?;
+    let (a, b) = span(a).zip(span(b))?;
     Some([planned, a.end.min(b.end).since(a.start.max(b.start))])
 }
 

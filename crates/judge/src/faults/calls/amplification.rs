@@ -62,9 +62,10 @@ pub(super) fn judge(facts: &Facts, limit: f64) -> Measurement {
     let Some(period) = deciding.or(all.first()) else {
         return Measurement::new(Code::FaultNotInjected, text::NONE_INJECTED);
     };
-    let summary = reason
-        .filter(|_| Some(evaluation.code()) == doubt)
-        .unwrap_or_else(|| text::amplification(facts.unit, period, limit, evaluation.code()));
+    let summary = match reason {
+        Some(reason) if doubt == Some(evaluation.code()) => reason,
+        _ => text::amplification(facts.unit, period, limit, evaluation.code()),
+    };
     let measured =
         Measurement::new(evaluation, summary).during(deciding.map(|period| period.fault));
     measured.with_figure("factor", period.factor(period.expected.middle))

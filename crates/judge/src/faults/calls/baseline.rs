@@ -119,8 +119,11 @@ impl Baseline {
         let times = Vec::from_iter(
             [from + delay].into_iter().chain(calls.iter().map(|call| call.at)).chain([to]),
         );
-        let pause =
-            times.windows(2).map(|pair| pair[1].since(pair[0])).max().filter(|_| sample.is_some());
+        let pause = if sample.is_some() {
+            times.windows(2).map(|pair| pair[1].since(pair[0])).max()
+        } else {
+            None
+        };
         let waiting =
             bits.iter().filter(|(at, _)| *at + pause.unwrap_or_default() >= to).count() as f64;
         let waiting_share = waiting / steady.len() as f64;

@@ -18,11 +18,13 @@ fn writes<'a>(facts: &Facts<'a>) -> Vec<Write<'a>> {
     let mut keys = HashSet::new();
     let mut calls = HashMap::<&Value, Vec<_>>::new();
     for call in facts.calls.iter().filter(|call| call.acceptance != Acceptance::No) {
-        let key = call.key.filter(|_| facts.check.idempotency_key.is_some());
+        let key = if facts.check.idempotency_key.is_some() { call.key } else { None };
         if key.is_none_or(|key| !keys.contains(&key)) {
             call.values.iter().for_each(|value| calls.entry(value).or_default().push(*call));
         }
-        keys.extend(key.filter(|_| call.acceptance == Acceptance::Yes));
+        if call.acceptance == Acceptance::Yes {
+            keys.extend(key);
+        }
     }
     let load =
         facts.run.record.operations.iter().filter(|operation| operation.stage == Stage::Load);

@@ -41,9 +41,12 @@ impl Write<'_> {
         self.calls.iter().filter(|call| call.acceptance == Acceptance::Yes)
     }
 
-    /// How often the dependency may have carried it out.
+    /// How often the dependency may have carried out the write.
     pub fn at_most(&self, has_key: bool) -> usize {
-        let keys = self.calls.iter().map(|call| call.key.filter(|_| has_key));
+        if !has_key {
+            return self.calls.len();
+        }
+        let keys = self.calls.iter().map(|call| call.key);
         BTreeSet::from_iter(keys.clone().flatten()).len() + keys.filter(Option::is_none).count()
     }
 }

@@ -247,7 +247,10 @@ fn conclude(
     doubt: Option<Doubt>,
 ) -> Measurement {
     let (code, reason) = doubt.unzip();
-    let summary = reason.filter(|_| violations == 0).unwrap_or(summary);
+    let summary = match reason {
+        Some(reason) if violations == 0 => reason,
+        _ => summary,
+    };
     Measurement::new(
         Claim::violations(violations).without_witnesses(code).judge(violation),
         summary,
@@ -301,9 +304,10 @@ impl Requirement for CallsCheck {
                 .map(|storm| Measurement { summary: text::of_writes(&storm.summary), ..storm });
             storm.unwrap_or_else(|| facts.judge_limit(limit))
         };
+        let at_most = if drill.run.record.faults.is_empty() { None } else { self.at_most };
         let parts = [
             self.guarantee.map(|guarantee| guarantee::judge(&facts, guarantee)),
-            self.at_most.filter(|_| !drill.run.record.faults.is_empty()).map(amplification),
+            at_most.map(amplification),
             self.retry_after.then(|| waits::judge(&facts)),
         ];
         let parts = Vec::from_iter(parts.into_iter().flatten());

@@ -67,9 +67,11 @@ pub fn not_recorded(to: &str) -> String {
 }
 
 pub fn no_calls(CallsCheck { to, path, .. }: &CallsCheck, all: usize) -> String {
-    match path.as_ref().filter(|_| all > 0) {
-        Some(path) => format!("none of {} to {to} has the path {path}", count(all, "call")),
-        None => format!(
+    match path {
+        Some(path) if all > 0 => {
+            format!("none of {} to {to} has the path {path}", count(all, "call"))
+        }
+        _ => format!(
             "there was no call to {to}; check its port, and its group or its host, which must be \
              the `Host` of the calls"
         ),

@@ -40,9 +40,9 @@ fn retries<'a>(facts: &Facts<'a>, uses_values: bool) -> Vec<Retry<'a>> {
         let content = is_unique.then_some(Identity::Content(call.hash));
         let values = if uses_values { &call.values[..] } else { &[] };
         let others =
-            call.key.map(Identity::Key).into_iter().chain(content).filter(|_| values.is_empty());
+            if values.is_empty() { [call.key.map(Identity::Key), content] } else { [None, None] };
         let mut earlier = None;
-        for identity in values.iter().map(Identity::Value).chain(others) {
+        for identity in values.iter().map(Identity::Value).chain(others.into_iter().flatten()) {
             // A call that started before the answer does not follow from it.
             earlier =
                 earlier.or(waiting.get(&identity).copied().filter(|told| told.ended <= call.at));

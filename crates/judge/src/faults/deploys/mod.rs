@@ -147,9 +147,9 @@ impl<'a> Deploy<'a> {
             _ => None,
         });
         if ended.is_some() {
-            return ended.filter(|_| counts_deaths);
+            return if counts_deaths { ended } else { None };
         }
-        // Its process may run, and fail its health check.
+        // The node's process may run, and fail its health check.
         self.steps.iter().find_map(|later| match &later.fact {
             DeployFact::Died { node: other, cause }
                 if other == node && later.is_rollback == step.is_rollback =>
@@ -170,11 +170,10 @@ impl<'a> Deploy<'a> {
         let Some(Failure { node, is_rollback, time: [from, to], summary }) =
             self.failure(counts_deaths)
         else {
-            let unused = usage::unused(self).filter(|_| has_checks);
-            return unused.map_or_else(
-                || Finding::pass(text::done(self)),
-                |why| Finding::new(Code::VersionUnused, why),
-            );
+            if has_checks && let Some(why) = usage::unused(self) {
+                return Finding::new(Code::VersionUnused, why);
+            }
+            return Finding::pass(text::done(self));
         };
         let other =
             self.other_faults().find(|other| other.injected.issued < to && from < other.end());

@@ -51,9 +51,10 @@ pub fn phases(deploy: &Deploy) -> Vec<Phase> {
     starts.extend(deploy.replacements(true).next().map(|step| ("rollback", step.from)));
     starts.extend(deploy.end(true).map(|at| ("rolled back", at)));
     let healed = Window::of(record, deploy.fault).map_or(load.ended_at, |window| window.end());
-    let end = next_injection(record, healed).unwrap_or(load.ended_at);
-    let last = deploy.steps.last().filter(|_| deploy.end(false).is_none());
-    let end = last.map_or(end, |step| step.to);
+    let end = match deploy.steps.last() {
+        Some(last) if deploy.end(false).is_none() => last.to,
+        _ => next_injection(record, healed).unwrap_or(load.ended_at),
+    };
     let ends = starts.iter().skip(1).map(|(_, at)| *at).chain([end]);
     starts.iter().zip(ends).map(|(&(name, from), to)| measure(&load, name, from, to)).collect()
 }

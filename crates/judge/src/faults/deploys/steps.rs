@@ -10,38 +10,42 @@ use firedrill_record::history::{Change, FaultSpan, Record, Time};
 
 /// Returns a record in which each further replacement is a fault with the number of its deploy, so that a recovery time
 /// includes no pause. The start of the rollback is the heal of those of the rollout. `record` is that of the run, or a
-/// part of it. A slow `command` starts when it takes effect. `None`: it needs no change.
+/// part of it. A slow `command` starts when it takes effect. `None`: the record needs no change.
 pub fn in_steps(run: &Run, record: &Record, since: Since) -> Option<Record> {
     let mut faults = record.faults.clone();
-    for deploy in Deploy::all(run).filter(|_| since == Since::Injection) {
-        let Some(injected) = &deploy.fault.injected else { continue };
-        let first = deploy.replacements(true).next();
-        let healed = deploy.fault.healed.clone().filter(|_| !deploy.is_kept());
-        let healed = healed
-            .map(|heal| Change { effective: first.map_or(heal.effective, |step| step.to), ..heal });
-        let span = |steps: &[&DeployStep], at: Time, healed: Option<Change>| {
-            let injected = Some(Change { issued: at, effective: at, ..injected.clone() });
-            let what = text::replacement(&deploy.fault.what, steps);
-            FaultSpan { what, injected, healed, ..deploy.fault.clone() }
-        };
-        let [rollout, rollback] =
-            [false, true].map(|back| Vec::from_iter(deploy.replacements(back)));
-        let together = |a: &&DeployStep, b: &&DeployStep| a.from == b.from;
-        // The deploy itself stands for its first step, which may be a migration.
-        faults
-            .iter_mut()
-            .filter(|own| own.id == deploy.fault.id)
-            .for_each(|own| own.healed.clone_from(&healed));
-        let later =
-            rollout.chunk_by(together).filter(|steps| deploy.steps[0].from != steps[0].from);
-        faults.extend(later.map(|steps| span(steps, steps[0].from, healed.clone())));
-        faults.extend(
-            rollback.chunk_by(together).skip(1).map(|steps| span(steps, steps[0].from, None)),
-        );
+    if since == Since::Injection {
+        for deploy in Deploy::all(run) {
+            add_replacements(&mut faults, &deploy);
+        }
     }
     start_commands_at_their_effect(&mut faults, record);
     faults.sort_by_key(|fault| fault.id);
     (faults != record.faults).then(|| Record { faults, ..record.clone() })
+}
+
+/// Adds a fault for each further replacement of a deploy, and moves the deploy's heal to the start of the rollback.
+fn add_replacements(faults: &mut Vec<FaultSpan>, deploy: &Deploy) {
+    let Some(injected) = &deploy.fault.injected else { return };
+    let first = deploy.replacements(true).next();
+    let healed = if deploy.is_kept() { None } else { deploy.fault.healed.clone() };
+    let healed = healed
+        .map(|heal| Change { effective: first.map_or(heal.effective, |step| step.to), ..heal });
+    let span = |steps: &[&DeployStep], at: Time, healed: Option<Change>| {
+        let injected = Some(Change { issued: at, effective: at, ..injected.clone() });
+        let what = text::replacement(&deploy.fault.what, steps);
+        FaultSpan { what, injected, healed, ..deploy.fault.clone() }
+    };
+    let [rollout, rollback] = [false, true].map(|back| Vec::from_iter(deploy.replacements(back)));
+    let together = |a: &&DeployStep, b: &&DeployStep| a.from == b.from;
+    // The deploy itself stands for its first step, which may be a migration.
+    faults
+        .iter_mut()
+        .filter(|own| own.id == deploy.fault.id)
+        .for_each(|own| own.healed.clone_from(&healed));
+    let later = rollout.chunk_by(together).filter(|steps| deploy.steps[0].from != steps[0].from);
+    faults.extend(later.map(|steps| span(steps, steps[0].from, healed.clone())));
+    faults
+        .extend(rollback.chunk_by(together).skip(1).map(|steps| span(steps, steps[0].from, None)));
 }
 
 /// Moves the slow injection of each fault `command` to the start of the first outage meanwhile, or else to its end.
@@ -64,11 +68,14 @@ fn start_commands_at_their_effect(faults: &mut [FaultSpan], record: &Record) {
 }
 
 /// Returns a record in which a deploy without a rollback lasts until the end of the load, because the new version does.
-/// `None`: it needs no change.
+/// `None`: the record needs no change.
 pub(crate) fn without_end(run: &Run, record: &Record) -> Option<Record> {
     let kept =
         Vec::from_iter(Deploy::all(run).filter(Deploy::is_kept).map(|deploy| deploy.fault.id));
-    let end = record.load.filter(|_| !kept.is_empty())?.ended?;
+    if kept.is_empty() {
+        return None;
+    }
+    let end = record.load?.ended?;
     let mut record = record.clone();
     for heal in record
         .faults

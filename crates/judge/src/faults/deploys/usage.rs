@@ -46,18 +46,20 @@ fn use_of(run: &Run, (node, time): &Term) -> Use {
         route.peer_of(node).is_some_and(|peer| !is_direct || *peer != Party::Clients)
     };
     let is_busy = || busy_at_times(run, period).iter().any(is_load);
-    match sent.clone().any(|o| is_own(o) && o.outcome.is_ok()) || is_busy() {
-        false if is_direct => Use::None,
-        true => Use::Some,
-        // A time without a whole sample is too short, if the node is measured otherwise.
-        false
-            if period.measures(node) || period.0.is_empty() && run.traffic.all().measures(node) =>
-        {
-            Use::None
-        }
-        false if sent.next().is_none() && !operations.is_empty() => Use::None,
-        false => Use::Unknown,
+    if sent.clone().any(|o| is_own(o) && o.outcome.is_ok()) || is_busy() {
+        return Use::Some;
     }
+    if is_direct {
+        return Use::None;
+    }
+    // A time without a whole sample is too short, if the node is measured otherwise.
+    if period.measures(node) || period.0.is_empty() && run.traffic.all().measures(node) {
+        return Use::None;
+    }
+    if sent.next().is_none() && !operations.is_empty() {
+        return Use::None;
+    }
+    Use::Unknown
 }
 
 /// When the node of a step ran the version that the step gave it.

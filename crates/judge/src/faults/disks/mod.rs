@@ -30,9 +30,12 @@ fn facts<'a>(run: &'a Run, fault: &FaultSpan) -> Vec<(&'a NodeId, &'a DiskFact)>
 pub(crate) fn cases(run: &Run, checks_data: bool) -> Vec<Case> {
     let case = |fault: &FaultSpan| {
         let facts = facts(run, fault);
-        let finding = judge(run, &facts, checks_data)?;
-        let is_open = finding.verdict != Verdict::Fail;
-        let finding = unreadable(run, fault).filter(|_| is_open).unwrap_or(finding);
+        let mut finding = judge(run, &facts, checks_data)?;
+        if finding.verdict != Verdict::Fail
+            && let Some(failure) = unreadable(run, fault)
+        {
+            finding = failure;
+        }
         let evidence = facts.iter().flat_map(|(node, fact)| text::evidence(node, fact));
         Some(Case {
             name: format!("fault {} {}{DISKS_CASE_SUFFIX}", fault.number(), fault.fault),
@@ -75,14 +78,13 @@ fn judge(run: &Run, facts: &Facts, checks_data: bool) -> Option<Finding> {
     }
     // A power loss also tests the service of nodes that store nothing.
     let needs_writes = checks_data || syncs.is_some();
-    elsewhere = elsewhere.filter(|_| needs_writes);
     let about = |node: &NodeId, finding: Finding| finding.about(node.to_string());
     Some(match (down, elsewhere, lost, syncs) {
         (_, _, None, None) => return None,
         (Some((node, log)), ..) => {
             about(node, Finding::new(Code::NodeNotStarted, text::down(node, log)))
         }
-        (_, Some((node, file)), ..) => {
+        (_, Some((node, file)), ..) if needs_writes => {
             about(node, Finding::new(Code::DataElsewhere, text::elsewhere(node, file)))
         }
         (.., Some(0)) if facts.iter().any(|(_, fact)| has_async_io(fact)) => {
@@ -115,7 +117,7 @@ fn unreadable(run: &Run, fault: &FaultSpan) -> Option<Finding> {
     for read in later().filter(|read| {
         read.stage == Stage::Final || read.stage == Stage::Replica && is_at_victim(read)
     }) {
-        let replica = read.node.as_ref().filter(|_| read.stage == Stage::Replica);
+        let replica = if read.stage == Stage::Replica { read.node.as_ref() } else { None };
         attempts.entry((replica, legend::key(&read.call))).or_default().push(read);
     }
     let timeout = record.header.workload.timeout.0;

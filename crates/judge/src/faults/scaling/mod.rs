@@ -109,13 +109,15 @@ impl ScalingCheck {
             return Measurement::new(Code::Undecided, text::was_large(&course));
         }
         let mut measured = course.judge_growth();
-        if let Some(relapse) =
-            course.relapse(curve.as_ref()).filter(|_| !measured.evaluation.is_violation())
+        if !measured.evaluation.is_violation()
+            && let Some(relapse) = course.relapse(curve.as_ref())
         {
             measured.evaluation = Code::NotScaled.into();
             measured.summary += &text::relapse(self, relapse);
         }
-        if let Some(limit) = self.back_within.filter(|_| course.grown().is_some()) {
+        if let Some(limit) = self.back_within
+            && course.grown().is_some()
+        {
             let back = course.judge_return(limit);
             measured.summary += &text::addition(&back.summary);
             measured.figures.extend(back.figures);
@@ -166,7 +168,7 @@ impl Course<'_> {
     fn relapse(&self, curve: Option<&RateCurve>) -> Option<(Time, Time)> {
         let grown_at = self.grown()?.at;
         let Demand { from, until, is_of_rate } = self.demand;
-        let curve = curve.filter(|_| is_of_rate);
+        let curve = if is_of_rate { curve } else { None };
         let corners = curve.into_iter().flat_map(RateCurve::corners).filter(|(at, _)| *at >= from);
         let peak = corners.map(|(_, rate)| rate).fold(0.0, f64::max);
         let is_peak = |at: Time| {
@@ -279,11 +281,10 @@ impl Course<'_> {
         is_relevant: impl Fn(Obstacle) -> bool,
     ) -> Option<&(Obstacle, String)> {
         // After the demand has ended, the obstacles to growth are gone.
-        let deadline = self
-            .demand
-            .until
-            .filter(|_| is_relevant(Obstacle::MaxReplicas))
-            .map_or(deadline, |until| until.min(deadline));
+        let deadline = match self.demand.until {
+            Some(until) if is_relevant(Obstacle::MaxReplicas) => until.min(deadline),
+            _ => deadline,
+        };
         let mut earlier = self.samples.iter().rev().filter(|sample| sample.previous_at <= deadline);
         earlier.find_map(|sample| {
             sample.size.obstacles.iter().filter(|(kind, _)| is_relevant(*kind)).min()

@@ -51,9 +51,10 @@ pub(super) fn add(
         measured.summary += &text::after_plan(later);
     }
     let intervals = intervals(samples);
-    let Some(load) = Load::until(record, None).filter(|_| !intervals.is_empty()) else {
+    if intervals.is_empty() {
         return measured;
-    };
+    }
+    let Some(load) = Load::until(record, None) else { return measured };
     let overlaps = |point: &&Point| !intervals.touching(point.at(), point.returned()).is_empty();
     let during = load.points.iter().filter(overlaps);
     let failed: Vec<&Point> = during.clone().filter(|point| !point.is_ok()).collect();

@@ -35,8 +35,11 @@ pub fn cases(run: &Run, fault: &FaultSpan, checks: &[RunCheck], has_checks: bool
     ] {
         injected.finding.figures.extend(time.map(|time| (name.into(), time.as_secs_f64() * 1e3)));
     }
-    let ended_early =
-        crate::judgement::early_end::ended_early(run, fault, checks).filter(|_| has_checks);
+    let ended_early = if has_checks {
+        crate::judgement::early_end::ended_early(run, fault, checks)
+    } else {
+        None
+    };
     let healed =
         fault.kind().has_heal().then(|| case(CaseKind::Heal, fault.healed.as_ref(), ended_early));
     [injected].into_iter().chain(healed).collect()

@@ -18,9 +18,11 @@ pub fn summary(fault: &FaultSpan, kind: CaseKind, change: Option<&Change>) -> St
         None => format!("it was never {verb}"),
         Some(Change { unproven: Some(reason), .. }) => format!("not proven: {reason}"),
         Some(change) if change.evidence.is_empty() => "nothing was measured".into(),
-        Some(change) => match fault.late_completion(change).filter(|_| kind != CaseKind::Heal) {
-            Some(end) => format!("{verb} in {:.1} s", end.since(change.issued).as_secs_f64()),
-            None => format!("{verb} in {:.1} ms", duration_ms(change)),
+        Some(change) => match fault.late_completion(change) {
+            Some(end) if kind != CaseKind::Heal => {
+                format!("{verb} in {:.1} s", end.since(change.issued).as_secs_f64())
+            }
+            _ => format!("{verb} in {:.1} ms", duration_ms(change)),
         },
     };
     format!("{}: {what}", fault.what)

@@ -157,7 +157,7 @@ fn cases_of_drill(
     if let Some(doubt) = test_programs::missing_fault(run) {
         cases.push(drill_case("faults", doubt));
     } else if record.faults.is_empty() && !run.tests.iter().any(|test| test.expects_faults) {
-        let doubt = actions::finished_without_fault(run).filter(|_| has_checks);
+        let doubt = if has_checks { actions::finished_without_fault(run) } else { None };
         let (code, summary) = doubt.unwrap_or((Code::NotApplicable, text::BASELINE.into()));
         cases.push(drill_case("faults", Finding::new(code, summary)));
     }

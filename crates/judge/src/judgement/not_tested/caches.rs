@@ -42,8 +42,10 @@ pub(crate) fn cached_reads(run: &Run, analysis: &Analysis) -> Option<String> {
     let load = analysis.load.as_ref()?;
     let groups = whole_groups(run);
     Window::all(&run.record).find_map(|window| {
-        let down = groups.iter().find(|group| end_group(run, &[window.fault.id], group));
-        let down = down.filter(|_| spares_reads(load, &window))?;
+        let down = groups.iter().find(|group| end_group(run, &[window.fault.id], group))?;
+        if !spares_reads(load, &window) {
+            return None;
+        }
         let traffic = run.traffic.within(load.started_at, window.end());
         let busy = busy_at_times(run, traffic);
         let serves = |node| {

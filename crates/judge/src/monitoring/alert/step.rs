@@ -192,9 +192,12 @@ impl Window<'_> {
         }
         // A notification says when the alert began to fire. Only Prometheus knows since when it was pending.
         let lead = |sample: &Sample| {
+            if states.is_polled {
+                return states.lead(sample, injected);
+            }
             let nearby = polled.firing(injected, sample.returned + TOLERANCE);
             let pending = nearby.map(|answer| polled.lead(answer, injected)).min().flatten();
-            states.lead(sample, injected).or(pending.filter(|_| !states.is_polled))
+            states.lead(sample, injected).or(pending)
         };
         let found = states.firing(injected, self.end).find(|sample| lead(sample).is_none());
         // Without the fault, the alert has no reason to fire.
@@ -216,11 +219,13 @@ impl Window<'_> {
         };
         let resolved = states.between(last.at, self.end).find(|s| is_firing(s) == Some(false));
         // After a restart, Prometheus lists no alert until it has evaluated its rules again.
-        let gap = resolved.filter(|_| states.is_polled).and_then(|s| states.gap(last.at, s.at));
-        match gap {
-            Some(reason) => Seen::nothing(Code::AlertUnknown, Outcome::Unknown(reason)),
-            None => self.change(resolved, self.end, before.map(|_| Outcome::AlreadyFiring)),
+        if states.is_polled
+            && let Some(resolved) = resolved
+            && let Some(reason) = states.gap(last.at, resolved.at)
+        {
+            return Seen::nothing(Code::AlertUnknown, Outcome::Unknown(reason));
         }
+        self.change(resolved, self.end, before.map(|_| Outcome::AlreadyFiring))
     }
 
     /// Returns the result if Prometheus never answered since this time.

@@ -85,7 +85,10 @@ pub fn measure<'a>(
             Ok(period) => period,
             Err(no) => return (no.code().into(), Outcome::NoStart(no)),
         };
-        let heal = fault.healed.as_ref().filter(|_| from == Since::Injection).map(|h| h.issued);
+        let heal = match &fault.healed {
+            Some(heal) if from == Since::Injection => Some(heal.issued),
+            _ => None,
+        };
         let time = period.time_until_back(within, |origin, next| {
             observe(origin, heal.map_or(next, |heal| heal.min(next)), next)
         });
@@ -178,7 +181,8 @@ impl<'a> Window<'a> {
         let down_until = origin + lower_bound;
         let back_by = origin + upper_bound;
         if upper_bound > within || lower_bound > within {
-            return match bad.filter(|_| lower_bound > within).or(last_not_good) {
+            let deciding = if lower_bound > within { bad.or(last_not_good) } else { last_not_good };
+            return match deciding {
                 Some(bad) if bad.is_good.is_some() => Seen::back(down_until, back_by, back(bad)),
                 Some(unknown) => Seen::not_back(
                     down_until,
@@ -195,7 +199,10 @@ impl<'a> Window<'a> {
         if is_stale && shows_heal.is_none() {
             return Seen::not_back(down_until, Code::TooShort, Outcome::Stale(end.since(origin)));
         }
-        let late = &later[..shows_heal.filter(|_| is_stale).map_or(0, |at| at + 1)];
+        let late = match shows_heal {
+            Some(at) if is_stale => &later[..=at],
+            _ => &[],
+        };
         let good: Vec<&Reading> = good.iter().chain(late).collect();
         let gaps = good.windows(2).map(|pair| pair[1].at.since(pair[0].returned));
         let gap = gaps.chain([end.since(last.returned)]).max().unwrap_or_default();

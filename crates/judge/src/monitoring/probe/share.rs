@@ -53,7 +53,10 @@ pub fn measure<'a>(
     let allowed = 1.0 - spec.holds.map_or(1.0, |ratio| ratio.fraction());
     let lag = readings.timing.lag;
     // Further observation for other checks must not dilute an outage.
-    let end_of_phase = record.end_of_plan().filter(|_| allowed > 0.0).unwrap_or(readings.ended_at);
+    let end_of_phase = match record.end_of_plan() {
+        Some(end_of_plan) if allowed > 0.0 => end_of_plan,
+        _ => readings.ended_at,
+    };
     let phase = analysis.extended().phases().spans(when, readings.started_at, end_of_phase);
     let windows = windows(&phase, when, lag, end_of_phase, readings.ended_at);
     let all = readings.all();
@@ -162,9 +165,11 @@ impl StateDurations {
         {
             // A stall may also have delayed a heal, so its time does not count against the system.
             let is_bad = [previous.1, is_good] == [Some(false); 2];
-            let stalled =
-                stalls.iter().filter(|_| is_bad).map(|stall| stall.within(previous.0, at).total());
-            let stalled = stalled.sum();
+            let stalled: Duration = if is_bad {
+                stalls.iter().map(|stall| stall.within(previous.0, at).total()).sum()
+            } else {
+                Duration::ZERO
+            };
             let between = windows.within(previous.0, at);
             times.changing += stalled;
             times.add([previous.1, is_good], between.total().saturating_sub(stalled));

@@ -31,8 +31,12 @@ pub fn share(spec: &Probe, record: &Record, readings: &Readings, share: &Share) 
         let place = describe::place(record, reading.at);
         format!("{}: {}, {place}", reading.at, value(spec, reading))
     });
-    let failed = share.worst.filter(|_| share.evaluation == Code::ProbeFailed);
-    let active = failed.and_then(|worst| describe::overlapping(record, worst.at, worst.at));
+    let active = match share.worst {
+        Some(worst) if share.evaluation == Code::ProbeFailed => {
+            describe::overlapping(record, worst.at, worst.at)
+        }
+        _ => None,
+    };
     let summary = format!("{}: {}", spec.name, phase_summary(spec, record, readings, share));
     Measurement::new(share.evaluation, summary)
         .with_evidence(evidence)

@@ -95,6 +95,7 @@ impl Latency {
             Latencies { worst: best.clone(), best, unanswered: 0, failures: vec![], left_out: 0 };
         let micros = |time: Duration| u64::try_from(time.as_nanos().div_ceil(1000)).ok();
         let timeout = load.record.header.workload.timeout.0;
+        let counts_timeouts = self.1 == Timeouts::Count;
         // The last operation that was started, going backwards. It had the worker that a dropped one was waiting for.
         let mut next_started = None;
         let runner = Saturation::from_record(load.record);
@@ -114,20 +115,22 @@ impl Latency {
             }
             // Later answers say nothing about the time in which the runner sent nothing.
             let is_unseen = point.is_dropped() && runner.is_stalled(point.at());
-            match range.filter(|_| point.is_ok() || self.1 == Timeouts::Count) {
-                None if is_unseen => all.worst.saturating_record(HIGHEST_US),
-                Some((best, worst)) => {
-                    let worst = worst.filter(|_| !is_unseen);
+            match range {
+                Some((best, worst)) if point.is_ok() || counts_timeouts => {
+                    let worst = if is_unseen { None } else { worst };
                     all.best.saturating_record(micros(best).unwrap_or(HIGHEST_US));
                     all.worst.saturating_record(worst.and_then(micros).unwrap_or(HIGHEST_US));
                     all.unanswered += u64::from(!point.is_ok());
                 }
-                None => {
+                _ if is_unseen => all.worst.saturating_record(HIGHEST_US),
+                _ => {
                     all.left_out += usize::from(!point.is_dropped());
-                    let time = micros(point.returned().since(point.at()));
-                    let time = time.filter(|_| self.1 == Timeouts::Count);
-                    let least = |time| if load.has_met_stall(point) { 0 } else { time };
-                    all.failures.extend(time.map(|time| [least(time), time]));
+                    if counts_timeouts
+                        && let Some(time) = micros(point.returned().since(point.at()))
+                    {
+                        let least = if load.has_met_stall(point) { 0 } else { time };
+                        all.failures.push([least, time]);
+                    }
                 }
             }
         }

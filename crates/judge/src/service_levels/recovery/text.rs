@@ -148,10 +148,12 @@ impl Writer<'_> {
     fn figure(&self, name: &str, time: &Downtime) -> String {
         let lagging = time.outage.and_then(|owned| owned.outage.lagging_kind());
         let subject = lagging.map(|kind| format!(" for {}", self.kind(kind))).unwrap_or_default();
-        let share = time
-            .served_percent
-            .map(|percent| failed_share(self.load.record, percent, !time.has_errors()))
-            .filter(|_| time.outage.is_some());
+        let share = match time.served_percent {
+            Some(percent) if time.outage.is_some() => {
+                Some(failed_share(self.load.record, percent, !time.has_errors()))
+            }
+            _ => None,
+        };
         let detail = |range: Option<String>| {
             let remarks = Vec::from_iter(range.into_iter().chain(share.clone())).join("; ");
             if remarks.is_empty() { subject.clone() } else { format!("{subject} ({remarks})") }

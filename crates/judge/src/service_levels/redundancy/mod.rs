@@ -158,8 +158,10 @@ impl<'a> Evaluator<'a> {
             RedundancyOutcome::NotBack { members, .. } => self.failure_code(healed, members),
             _ => Code::RedundancyTooSlow,
         };
-        let at_most = time.most.filter(|_| time.includes_later_faults);
-        let outcome = at_most.map_or(time.detail, RedundancyOutcome::AtMost);
+        let outcome = match time.most {
+            Some(most) if time.includes_later_faults => RedundancyOutcome::AtMost(most),
+            _ => time.detail,
+        };
         FaultResult { fault, evaluation: time.claim.judge(violation), outcome }
     }
 

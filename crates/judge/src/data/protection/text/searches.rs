@@ -15,8 +15,10 @@ pub fn plaintext(found: &BTreeSet<(Place, &str)>) -> String {
 }
 
 pub fn places(found: &BTreeSet<(Place, &str)>) -> Vec<String> {
-    let lines = found.iter().map(|(place, name)| format!("{place}: {name}"));
-    lines.filter(|_| found.len() > 1).take(40).collect()
+    if found.len() <= 1 {
+        return vec![];
+    }
+    found.iter().map(|(place, name)| format!("{place}: {name}")).take(40).collect()
 }
 
 pub fn skipped(place: Place, why: &str) -> String {
