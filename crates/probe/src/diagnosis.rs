@@ -50,7 +50,9 @@ pub(super) async fn explain(api: &Api, selector: &Selector, active: &[Alert]) ->
     if selected.is_some_and(Alert::is_firing) {
         return explain_routing(api, selector).await;
     }
-    if let Some(other) = named.clone().next().filter(|_| selected.is_none()) {
+    if selected.is_none()
+        && let Some(other) = named.clone().next()
+    {
         let labels = other.labels.iter().filter(|(label, _)| *label != "alertname");
         let labels: Vec<_> = labels.map(|(label, value)| format!("{label}={value:?}")).collect();
         return Some(format!("it was active with other labels: {{{}}}", labels.join(",")));

@@ -69,10 +69,12 @@ impl Page {
             let location = response.headers().get(LOCATION).and_then(|value| value.to_str().ok());
             // The query of a login page often has a token.
             let location = location.and_then(|location| location.split('?').next());
-            let location = location.filter(|_| status.is_redirection());
-            let redirect =
-                location.map(|to| format!(", a redirect to {to} (see `follow_redirects`)"));
-            let reason = format!("status {}{}", status.as_u16(), redirect.unwrap_or_default());
+            let mut reason = format!("status {}", status.as_u16());
+            if status.is_redirection()
+                && let Some(to) = location
+            {
+                reason += &format!(", a redirect to {to} (see `follow_redirects`)");
+            }
             return Ok(Ok(SampleValue::Fails(reason)));
         }
         let body = web::body(response).await?;

@@ -150,8 +150,10 @@ fn to_reading(query: &str, data: QueryResult) -> Result<Reading, Error> {
         }
     }
     numbers.sort_by(f64::total_cmp);
-    let extremes = numbers.first().into_iter().chain(numbers.last().filter(|_| numbers.len() > 1));
-    let mut values: Vec<_> = extremes.map(|number| SampleValue::number(*number)).collect();
+    if let [lowest, .., highest] = numbers[..] {
+        numbers = vec![lowest, highest];
+    }
+    let mut values: Vec<_> = numbers.into_iter().map(SampleValue::number).collect();
     values.extend(unknown.map(SampleValue::Unknown));
     if values.is_empty() {
         let is_bare_ratio = query.contains('/') && !query.contains("vector(");

@@ -88,15 +88,19 @@ impl Selection {
     /// Returns the age of the oldest data that the query reads. An offset counts only if all selectors have one;
     /// otherwise the query compares the present with the past.
     pub fn longest_range(&self) -> Duration {
-        let offset = self.offsets.iter().min().filter(|_| self.offsets.len() >= self.metrics.len());
+        let all_have_offset = self.offsets.len() >= self.metrics.len();
+        let offset = if all_have_offset { self.offsets.iter().min() } else { None };
         let parts = self.ranges.iter().max().into_iter().chain(offset);
         parts.fold(self.subqueries, |sum, part| sum.saturating_add(*part))
     }
 
     /// Returns the time that each selector covers at least.
     pub fn shortest_range(&self) -> Duration {
-        let shortest = self.ranges.iter().min().filter(|_| self.ranges.len() >= self.metrics.len());
-        shortest.copied().unwrap_or_default()
+        let all_have_range = self.ranges.len() >= self.metrics.len();
+        if !all_have_range {
+            return Duration::ZERO;
+        }
+        self.ranges.iter().min().copied().unwrap_or_default()
     }
 }
 

@@ -32,10 +32,12 @@ impl Port {
     /// connections 1, 2, 4, 8 and so on wait for a greeting, until one has arrived.
     fn close(&self, stream: TcpStream, round_trip: Duration) {
         let number = self.connections.fetch_add(1, Relaxed) + 1;
-        let limit = match self.is_mysql.load(Relaxed) {
-            true => mysql::RESUME_TIMEOUT,
-            false if number.is_power_of_two() => mysql::GREETING_TIMEOUT + 2 * round_trip,
-            false => return,
+        let limit = if self.is_mysql.load(Relaxed) {
+            mysql::RESUME_TIMEOUT
+        } else if number.is_power_of_two() {
+            mysql::GREETING_TIMEOUT + 2 * round_trip
+        } else {
+            return;
         };
         let is_mysql = self.is_mysql.clone();
         runtime::spawn(async move {

@@ -168,7 +168,10 @@ impl Probe for Encryption {
 
     fn mark_fault(&self, is_active: bool) {
         self.active_faults.fetch_add(if is_active { 1 } else { u32::MAX }, Relaxed);
-        for state in self.states.iter().filter(|_| !is_active) {
+        if is_active {
+            return;
+        }
+        for state in self.states.iter() {
             state.refuses_old_versions.store(false, Relaxed);
         }
     }

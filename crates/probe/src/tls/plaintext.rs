@@ -64,9 +64,9 @@ impl NodeTest<'_> {
         let is_admitted = secure.starts_with(b"R");
         let is_server = text.contains("pg_hba.conf");
         let can_log_in = rules.has_login || secure.starts_with(LOGGED_IN);
-        let access = match rules.read.as_ref().filter(|_| is_server && can_log_in) {
-            Some(read) => read(self.address.into()).await,
-            None => PlaintextAccess::ClosedToUser,
+        let access = match &rules.read {
+            Some(read) if is_server && can_log_in => read(self.address.into()).await,
+            _ => PlaintextAccess::ClosedToUser,
         };
         match access {
             PlaintextAccess::ClosedToUser if !is_admitted => {

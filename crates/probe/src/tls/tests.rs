@@ -45,9 +45,12 @@ async fn probe(acceptor: TlsAcceptor, secure: Option<Script>, plain: Script) -> 
             tokio::spawn(async move {
                 let mut first = [0];
                 let _ = stream.peek(&mut first).await;
-                match secure.filter(|_| first == [22]) {
-                    Some(script) => answer(acceptor.accept(stream).await.ok()?, script).await,
-                    None => answer(stream, plain).await,
+                let is_tls_handshake = first == [22];
+                match secure {
+                    Some(script) if is_tls_handshake => {
+                        answer(acceptor.accept(stream).await.ok()?, script).await
+                    }
+                    _ => answer(stream, plain).await,
                 }
                 Some(())
             });
