@@ -35,8 +35,10 @@ fn from_utf16(mut text: impl Read, unit: fn([u8; 2]) -> u16) -> io::Result<Strin
     let (pairs, rest) = bytes.as_chunks::<2>();
     let units = pairs.iter().map(|pair| unit(*pair));
     let units: Vec<u16> = units.skip_while(|unit| *unit == 0xfeff).collect();
-    let text = String::from_utf16(&units).ok().filter(|_| rest.is_empty());
-    text.ok_or_else(|| io::Error::other(Malformed::InvalidUtf16))
+    match String::from_utf16(&units) {
+        Ok(text) if rest.is_empty() => Ok(text),
+        _ => Err(io::Error::other(Malformed::InvalidUtf16)),
+    }
 }
 
 /// Reads the text of a file.

@@ -477,8 +477,8 @@ impl Run {
             let unnamed = || format!("request {}", index + 1).into();
             return self.requests.get(index).map_or_else(unnamed, Cow::from);
         }
-        if let Some(call) =
-            AccessCall::of(call).filter(|_| self.record.header.workload.model == "access")
+        if self.record.header.workload.model == "access"
+            && let Some(call) = AccessCall::of(call)
         {
             return call.name().into();
         }

@@ -162,7 +162,7 @@ impl AddressBook {
     }
 
     fn direct_entry<'a>(&self, entries: &'a Entries, node: &NodeId) -> Option<&'a Endpoints> {
-        entries.direct.get(node).filter(|_| self.2 == Access::Direct)
+        if self.2 == Access::Direct { entries.direct.get(node) } else { None }
     }
 
     fn shows(&self, node: &NodeId) -> bool {
@@ -294,10 +294,13 @@ impl AddressBook {
 
     /// Returns the addresses of a node for clients; empty if the node is withdrawn.
     pub fn endpoints(&self, node: &NodeId) -> Endpoints {
+        if !self.shows(node) {
+            return Endpoints::default();
+        }
         let entries = self.0.read();
-        let visible = entries.nodes.get(node).filter(|_| !entries.withdrawn.contains(node));
+        let visible = if entries.withdrawn.contains(node) { None } else { entries.nodes.get(node) };
         let visible = self.direct_entry(&entries, node).or(visible);
-        visible.filter(|_| self.shows(node)).map(|all| self.visible_ports(all)).unwrap_or_default()
+        visible.map(|all| self.visible_ports(all)).unwrap_or_default()
     }
 
     /// Returns the address of a node's port. `None`: the node has no such port, another node now has its address, or

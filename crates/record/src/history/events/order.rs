@@ -15,7 +15,10 @@ pub struct Order {
 impl Order {
     /// Adds the index of the next event, if it has one.
     pub fn push(&mut self, index: Option<i64>) -> Result<(), Malformed> {
-        let Some(current) = index.filter(|_| !self.has_duplicates) else { return Ok(()) };
+        if self.has_duplicates {
+            return Ok(());
+        }
+        let Some(current) = index else { return Ok(()) };
         match self.runs.last_mut() {
             Some((_, last)) if current == last.saturating_add(1) => *last = current,
             Some((_, last)) if current <= *last => {

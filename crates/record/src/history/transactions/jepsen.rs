@@ -100,8 +100,8 @@ pub fn read(text: &[u8]) -> Result<Transactions, LineError> {
         let same =
             |entry: &(usize, _)| has_same_steps(&history, history.txns.get(entry.0), from, to);
         let found = match waiting.as_slice() {
-            [only] => Some(0).filter(|_| to == from || same(only)),
-            many => many.iter().position(same),
+            [_] if to == from => Some(0),
+            all => all.iter().position(same),
         };
         let Some(i) = found else {
             return Err(at_line(Malformed::TransactionNotInvoked { process, line: event.line }));
