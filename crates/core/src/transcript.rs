@@ -90,7 +90,9 @@ pub fn mask(text: &str) -> String {
         masked += &rest[..start];
         masked += if word.starts_with("eyJ") && word.contains('.') { REDACTED } else { word };
         rest = &rest[end..];
-        if let Some(value) = value_after_name(rest).filter(|_| is_secret_name(word)) {
+        if let Some(value) = value_after_name(rest)
+            && is_secret_name(word)
+        {
             masked.extend([&rest[..value.start], REDACTED]);
             rest = &rest[value.end..];
         }

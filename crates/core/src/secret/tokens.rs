@@ -31,7 +31,10 @@ pub fn remember_token(token: &str) {
         &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
     let mut all = TOKENS.write();
     for form in [token, &utf8_percent_encode(token, IN_URL).to_string()].map(str::as_bytes) {
-        let Some(end) = form.last_chunk().filter(|_| all.len() < COUNT_MAX) else { continue };
+        if all.len() >= COUNT_MAX {
+            return;
+        }
+        let Some(end) = form.last_chunk() else { continue };
         let known = all.entry(*end).or_default();
         let entry = (form.len(), hash(form));
         if !known.contains(&entry) {
