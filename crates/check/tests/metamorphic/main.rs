@@ -51,7 +51,10 @@ fn corrupted<S: Subject>(
     let from = rng.index(history.len());
     let mut places = (0..history.len()).map(|i| (from + i) % history.len());
     places.find_map(|at| {
-        let call = subject.corrupted(&history[at].call).filter(|_| history[at].end == End::Ok)?;
+        if history[at].end != End::Ok {
+            return None;
+        }
+        let call = subject.corrupted(&history[at].call)?;
         let mut history = history.to_vec();
         history[at].call = call;
         Some(history)
@@ -122,7 +125,10 @@ fn check_relations<S: Subject>(
             Preserves::Valid => verdict == Verdict::Pass,
             Preserves::Invalid => verdict == Verdict::Fail,
         };
-        let Some(other) = change(subject, rng, history).filter(|_| relevant) else { continue };
+        let Some(other) = change(subject, rng, history) else { continue };
+        if !relevant {
+            continue;
+        }
         let after = subject.judge(&other);
         if after != verdict && [after, verdict].contains(&Verdict::Inconclusive) {
             *undecided += u64::from(preserves != Preserves::Valid);
