@@ -77,7 +77,10 @@ impl ConfigFile {
 
     /// The position and the message of its first error, if it is not valid YAML.
     pub fn syntax_error(&self) -> Option<(Place, String)> {
-        let error = self.tree().err().filter(|_| !self.is_blank())?;
+        if self.is_blank() {
+            return None;
+        }
+        let error = self.tree().err()?;
         Some((error.place, error.kind.to_string()))
     }
 

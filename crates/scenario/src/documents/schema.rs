@@ -94,7 +94,10 @@ const BOOLEAN: &str = "^\\s*([tT][rR][uU][eE]|[yY][eE][sS]|[oO][nN]|[fF][aA][lL]
 
 fn bare_name(variant: &Value, definitions: &Value) -> Option<Value> {
     let properties = variant.get("properties")?.as_object()?;
-    let (name, content) = properties.iter().next().filter(|_| properties.len() == 1)?;
+    if properties.len() != 1 {
+        return None;
+    }
+    let (name, content) = properties.iter().next()?;
     let reference = content.get("$ref").and_then(Value::as_str);
     let body = match reference.and_then(|r| r.strip_prefix("#/definitions/")) {
         Some(name) => definitions.get(name)?,

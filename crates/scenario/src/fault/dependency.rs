@@ -191,7 +191,9 @@ impl DependencyFault {
                 what,
             }));
         }
-        if let Some(nodes) = self.from.as_ref().filter(|_| !callers.is_empty()) {
+        if let Some(nodes) = &self.from
+            && !callers.is_empty()
+        {
             let chosen = selector.choose_among(nodes, &callers)?;
             callers.retain(|node| chosen.contains(node));
         }

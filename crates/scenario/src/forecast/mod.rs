@@ -93,8 +93,10 @@ pub fn warnings(scenario: &Scenario, plan: &Plan) -> Vec<Warning> {
             }) => {
                 add(Cause::TimeoutBeforeLimit, timeout_before_limit(&name, limits, workload));
             }
-            RunCheck::Record(ScopedCheck { spec: Spec::LostWrites(_), .. }) => {
-                add(Cause::HiddenLoss, hidden_loss(workload).filter(|_| !plan.faults.is_empty()));
+            RunCheck::Record(ScopedCheck { spec: Spec::LostWrites(_), .. })
+                if !plan.faults.is_empty() =>
+            {
+                add(Cause::HiddenLoss, hidden_loss(workload));
             }
             _ => {}
         }

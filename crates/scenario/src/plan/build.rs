@@ -486,8 +486,11 @@ impl<'a> Builder<'a> {
         let mut groups = self.scenario.members.clone();
         let has_dependency = matches!(spec.value, Spec::Dependency(_));
         groups.retain(|name, _| has_dependency || named.contains(name));
-        let dependencies =
-            Some(self.scenario.dependencies.clone()).filter(|_| has_dependency).unwrap_or_default();
+        let dependencies = if has_dependency {
+            self.scenario.dependencies.clone()
+        } else {
+            crate::Dependencies::default()
+        };
         Ok(StoredSpec {
             fault,
             clients_in: self.clients_in().map(String::from),

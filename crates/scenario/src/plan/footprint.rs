@@ -8,7 +8,7 @@ use super::blast::Footprint;
 use super::{Binding, PlannedFault};
 use crate::fault::{Effect, Spec};
 
-/// `effects` are all that the fault can have.
+/// `effects` are all the effects that the fault can have.
 pub(super) fn footprint(fault: &PlannedFault, effects: &[Effect]) -> Footprint {
     let written = match &fault.effect {
         Binding::Late { written, .. } => Some(written),
@@ -30,15 +30,15 @@ pub(super) fn footprint(fault: &PlannedFault, effects: &[Effect]) -> Footprint {
         end = end.saturating_add(pauses(count.saturating_sub(1) * u32::from(deploy.rollback)));
         victims = victims.into_iter().flatten().map(|node| [node].into()).collect();
     }
-    let sides = effects.iter().filter(|_| has_two_sides).map(|effect| {
+    let sides_of = |effect: &Effect| {
         (effect.victims.iter().cloned().collect(), effect.conditions.keys().cloned().collect())
-    });
+    };
     let what = match fault.planned_line() {
         None => format!("{} (unplanned)", fault.what()),
         Some(line) => format!("{} (line {line})", fault.what()),
     };
     let victims = victims.into_iter().collect();
-    let sides = sides.collect();
+    let sides = if has_two_sides { effects.iter().map(sides_of).collect() } else { vec![] };
     // A disaster has no planned length.
     let end = end.max(fault.at + std::time::Duration::from_nanos(1));
     Footprint { at: fault.at, end, victims, sides, what }

@@ -220,9 +220,12 @@ impl PlannedFault {
         }
     }
 
-    /// The zone that it takes down with this effect, if it is the loss of one.
+    /// The zone that this fault takes down with `effect`, if the fault is the loss of a datacenter.
     pub fn lost_zone<'a>(&self, effect: &Effect, inventory: &'a Inventory) -> Option<&'a str> {
-        let victim = effect.victims.first().filter(|_| self.kind() == FaultKind::DatacenterLoss)?;
+        if self.kind() != FaultKind::DatacenterLoss {
+            return None;
+        }
+        let victim = effect.victims.first()?;
         Some(&inventory.get(victim.as_str())?.zone)
     }
 

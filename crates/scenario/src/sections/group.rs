@@ -134,8 +134,11 @@ impl Scenario {
                 matches!(client, ClientSpec::Store | ClientSpec::Mqtt(_) | ClientSpec::Nats(_))
             }
         };
-        let is_open = takes_any_port && client == CLIENT && !ports.contains(&&client);
-        Some(ports.first().filter(|_| is_open).map_or(client, |first| first.to_string()))
+        let uses_first_port = takes_any_port && client == CLIENT && !ports.contains(&&client);
+        if uses_first_port && let Some(first) = ports.first() {
+            return Some(first.to_string());
+        }
+        Some(client)
     }
 
     /// The longest `ready.timeout` of the target.

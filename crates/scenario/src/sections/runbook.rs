@@ -65,7 +65,10 @@ impl Scenario {
             let is_move = phase == Phase::Switchover;
             let stops = step.stop.iter().filter(|nodes| is_move || !nodes.needs_leader());
             stopped.extend(stops.flat_map(|nodes| selector().choose(nodes).unwrap_or_else(all)));
-            let starts = step.start.iter().filter(is_certain).filter(|_| phase != Phase::Failback);
+            if phase == Phase::Failback {
+                continue;
+            }
+            let starts = step.start.iter().filter(is_certain);
             let started = starts.flat_map(|nodes| selector().choose(nodes).unwrap_or_default());
             standbys.extend(started.filter(|node| !stopped.contains(node)));
         }

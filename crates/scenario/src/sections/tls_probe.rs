@@ -146,11 +146,19 @@ impl TlsProbe {
 
     /// How TLS begins.
     pub fn protocol(&self, scenario: &Scenario) -> TlsProtocol {
-        self.protocol.unwrap_or(match self.client(scenario).filter(|_| self.port == "client") {
-            _ if self.user.is_some() || self.database.is_some() => TlsProtocol::Postgres,
+        if let Some(protocol) = self.protocol {
+            return protocol;
+        }
+        if self.user.is_some() || self.database.is_some() {
+            return TlsProtocol::Postgres;
+        }
+        if self.port != "client" {
+            return TlsProtocol::Direct;
+        }
+        match self.client(scenario) {
             Some(ClientSpec::Postgres(_)) => TlsProtocol::Postgres,
             Some(ClientSpec::Mysql(_)) => TlsProtocol::Mysql,
             _ => TlsProtocol::Direct,
-        })
+        }
     }
 }

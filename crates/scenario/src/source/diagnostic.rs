@@ -192,13 +192,19 @@ impl Sources {
     }
     /// The configuration file. `None`: the scenario has none.
     pub fn config(&self) -> Option<ConfigFile> {
-        let source = self.all.get(CONFIG as usize).filter(|_| self.has_config)?;
+        if !self.has_config {
+            return None;
+        }
+        let source = self.all.get(CONFIG as usize)?;
         Some(ConfigFile { name: source.name.clone(), text: source.text.clone() })
     }
     /// The folder of the configuration file, if this position is in it.
     pub fn config_folder(&self, place: Place) -> Option<&Path> {
         let is_config = self.has_config && place.is_known() && place.source == CONFIG;
-        let source = self.all.get(CONFIG as usize).filter(|_| is_config)?;
+        if !is_config {
+            return None;
+        }
+        let source = self.all.get(CONFIG as usize)?;
         Path::new(&source.name).parent()
     }
     /// Formats a position as FILE:LINE, or as `--set` for an override.

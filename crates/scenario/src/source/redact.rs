@@ -178,9 +178,12 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// A frame that is a text may have JSON with a token.
+    /// Collects the tokens of a WebSocket frame that is written as a text with JSON in it.
     fn frame(&mut self, parents: &str, text: &str) {
-        let tokens = secret::json_secrets(text).filter(|_| parents.contains("client.websocket"));
+        if !parents.contains("client.websocket") {
+            return;
+        }
+        let tokens = secret::json_secrets(text);
         self.values.extend(
             tokens.filter(|t| !crate::workload::http::is_only_placeholder(t)).map(String::from),
         );

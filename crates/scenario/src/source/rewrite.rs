@@ -131,12 +131,12 @@ fn block(node: &Node, indent: usize) -> String {
             Value::List(items) => items.is_empty() || indent > 0 && line.len() <= COLUMNS,
             Value::Map(entries) => entries.is_empty() || line.len() <= COLUMNS,
         };
-        match fits {
-            true => line,
-            false if head == "-" => {
-                format!("{:indent$}- {}", "", block(value, indent + 2).trim_start())
-            }
-            false => format!("{:indent$}{head}\n{}", "", block(value, indent + 2)),
+        if fits {
+            line
+        } else if head == "-" {
+            format!("{:indent$}- {}", "", block(value, indent + 2).trim_start())
+        } else {
+            format!("{:indent$}{head}\n{}", "", block(value, indent + 2))
         }
     };
     match &node.value {

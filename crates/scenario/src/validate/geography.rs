@@ -37,7 +37,9 @@ impl Rules<'_> {
         let has_names = workload.http().is_some_and(|http| {
             http.node_access().is_none() || workload.entry_urls().next().is_some()
         });
-        if let Some(cache) = workload.dns_cache.filter(|_| !has_names) {
+        if let Some(cache) = workload.dns_cache
+            && !has_names
+        {
             self.refuse_place(cache.place, Invalid::CacheWithoutName);
         }
     }

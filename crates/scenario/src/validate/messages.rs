@@ -110,7 +110,10 @@ impl Rules<'_> {
             self.refuse_message(workload.client.place, MessageError::NoSenders { users, keys });
         }
         let declared = workload.offline.filter(|offline| offline.value != Offline::None);
-        if let Some(offline) = declared.filter(|_| workload.is_direct() && keys == 1) {
+        if let Some(offline) = declared
+            && workload.is_direct()
+            && keys == 1
+        {
             self.refuse_message(offline.place, MessageError::OnlyUserOffline);
         }
         if let Some(reconnect) = workload.reconnect.as_ref().filter(|r| r.backoff > r.max_backoff())
@@ -146,7 +149,9 @@ impl Rules<'_> {
             }
             _ => return,
         };
-        if let Some(password) = password.as_ref().filter(|_| username.is_none()) {
+        if let Some(password) = password
+            && username.is_none()
+        {
             self.refuse_message(password.place, MessageError::PasswordWithoutUser);
         }
     }

@@ -325,7 +325,9 @@ impl Rules<'_> {
             }
         }
         let is_http = self.scenario.workload.as_ref().is_some_and(|load| load.http().is_some());
-        if let Some(traces) = self.scenario.traces.as_ref().filter(|_| !is_http) {
+        if let Some(traces) = &self.scenario.traces
+            && !is_http
+        {
             self.refuse(traces.place, RuleError::TracesWithoutHttp);
         }
         let Some(model) = model else { return };

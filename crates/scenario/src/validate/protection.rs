@@ -130,9 +130,10 @@ impl Rules<'_> {
             _ => {}
         }
         let is_set = scenario.workload.as_ref().is_none_or(|load| load.model == Model::Set);
-        for check in
-            scenario.workload_checks().filter(|_| !is_set && scenario.has_check("data-loss"))
-        {
+        if is_set || !scenario.has_check("data-loss") {
+            return;
+        }
+        for check in scenario.workload_checks() {
             if matches!(
                 check.value,
                 Check::Linearizable | Check::Log | Check::ListAppend | Check::LostWrites(_)
@@ -178,13 +179,10 @@ impl Rules<'_> {
         let is_in_pods =
             scenario.target.platforms().iter().any(|one| one.abilities().has_orchestrator);
         let has_texts = !matches!(workload.client.value, ClientSpec::Store | ClientSpec::Exec(_));
-        let http = workload.http().filter(|_| workload.model == Model::Set);
+        let lacks_remove = workload.model == Model::Set
+            && workload.http().is_some_and(|http| !http.operations.contains_key("remove"));
         let error = match check {
-            ProtectionCheck::Erasure(_)
-                if http.is_some_and(|http| !http.operations.contains_key("remove")) =>
-            {
-                Some(Invalid::NoRemove)
-            }
+            ProtectionCheck::Erasure(_) if lacks_remove => Some(Invalid::NoRemove),
             ProtectionCheck::Erasure(check) => check.places.iter().find_map(|place| match place {
                 _ if !has_texts => Some(Invalid::NoUniqueValues(workload.client.name())),
                 Searched::Data if is_in_pods => Some(Invalid::PlaceInPods(*place)),

@@ -42,7 +42,9 @@ impl Rules<'_> {
             }
             return;
         }
-        if let Some(load) = scenario.workload.as_ref().filter(|_| external.nodes.is_empty()) {
+        if let Some(load) = &scenario.workload
+            && external.nodes.is_empty()
+        {
             let has_urls =
                 load.entry_urls().next().is_some() && load.entry_zones().next().is_none();
             let has_url = load.http().is_some_and(|http| has_urls || http.node_access().is_none());

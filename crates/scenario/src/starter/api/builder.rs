@@ -113,13 +113,15 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// The request that creates an object. Without `roles`, it is a parent.
+    /// The request that creates an object. Without `roles`, the object is a parent.
     pub fn create(&mut self, endpoint: &Endpoint<'a>, roles: Option<&Roles>) -> Request {
         self.begun.push(endpoint.path);
-        // The longest first, because one request may create what several parameters name.
+        // The longest path first, because one request may create what several parameters name.
         for (_, item) in Vec::from_iter(variables(endpoint.path)).into_iter().rev() {
             let creator = self.creators.by_item.get(&shape(item));
-            if let Some(creator) = creator.filter(|_| !self.bound.contains_key(&shape(item))) {
+            if let Some(creator) = creator
+                && !self.bound.contains_key(&shape(item))
+            {
                 self.add_parent(creator, |this, request| {
                     this.capture_path(creator, request, item, (&Value::Null, None))
                 });
@@ -360,8 +362,8 @@ impl<'a> Builder<'a> {
         if !(is_id || is_link || schema.kind() == "integer" || schema.text("format") == "uuid") {
             return None;
         }
-        if let Some(creator) =
-            self.creators.by_noun.get(&noun).filter(|_| !self.bound.contains_key(&key))
+        if let Some(creator) = self.creators.by_noun.get(&noun)
+            && !self.bound.contains_key(&key)
         {
             let selector = id_selector(
                 creator,

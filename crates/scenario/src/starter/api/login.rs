@@ -181,9 +181,11 @@ impl Login {
             request.add("form", "grant_type", Sample::text("password"));
             request
         });
-        if let Some(request) =
-            of_oauth.or_else(|| token_request(endpoints, prefix).filter(|_| kind == Kind::Bearer))
-        {
+        let login = match of_oauth {
+            None if kind == Kind::Bearer => token_request(endpoints, prefix),
+            request => request,
+        };
+        if let Some(request) = login {
             self.fields.set("login", request.into());
             let header = format!("{} {{token}}", label(scheme));
             let header = if scheme["type"] == "apiKey" {

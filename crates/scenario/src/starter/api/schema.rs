@@ -33,7 +33,9 @@ impl<'a> Schema<'a> {
     pub fn new(document: &'a Document, schema: &'a Value) -> Schema<'a> {
         let mut parts = vec![schema];
         let mut done = 0;
-        while let Some(&part) = parts.get(done).filter(|_| parts.len() < PARTS_MAX) {
+        while parts.len() < PARTS_MAX
+            && let Some(&part) = parts.get(done)
+        {
             let target = part["$ref"].as_str().map(|reference| document.at(reference));
             let choice = items(&part["oneOf"])
                 .chain(items(&part["anyOf"]))

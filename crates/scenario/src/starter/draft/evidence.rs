@@ -94,14 +94,18 @@ impl Component {
         names.iter().any(|name| has_word(name, words))
     }
 
-    /// The port and the path that its health check requests.
+    /// The port and the path that the component's health check requests.
     fn health_request(&self) -> Option<(u16, &str)> {
         self.health_check.split([' ', '"', '\'', ';', ')']).find_map(|word| {
             let url = word.strip_prefix("http://").unwrap_or(word);
             let (address, path) = url.split_at(url.find('/').unwrap_or(url.len()));
             let (host, port) = address.rsplit_once(':').unwrap_or((address, "80"));
             let is_own = is_listed(host, "localhost 127.0.0.1 0.0.0.0 [::1]") || host == self.name;
-            Some((port.parse().ok().filter(|_| is_own && word != host)?, path))
+            let is_bare_host = word == host;
+            if !is_own || is_bare_host {
+                return None;
+            }
+            Some((port.parse().ok()?, path))
         })
     }
 
@@ -138,25 +142,29 @@ impl Component {
         Some(value.trim_matches(['"', '\'']))
     }
 
-    /// Its configuration files, if it is a web server or a proxy. Other services often mount the whole project.
+    /// The configuration files of a web server or a proxy. Other services often mount the whole project.
     pub(super) fn proxy_configuration(&self) -> impl Iterator<Item = &String> {
-        let all = self.configuration.iter().filter(|_| self.is(PROXIES));
-        all.filter(|text| PROXY_DIRECTIVES.iter().any(|directive| text.contains(directive)))
+        let files: &[String] = if self.is(PROXIES) { &self.configuration } else { &[] };
+        files
+            .iter()
+            .filter(|text| PROXY_DIRECTIVES.iter().any(|directive| text.contains(directive)))
     }
 
-    /// The addresses of another component in its command, its variables and its configuration.
+    /// The addresses of `other` in this component's command, variables and configuration.
     pub(super) fn addresses_of<'a>(&'a self, other: &'a Component) -> Vec<Address<'a>> {
+        if self.name == other.name {
+            return vec![];
+        }
         let variables = self.env.iter().filter_map(|(name, value)| {
             let is_host = HOST_VARIABLES.iter().any(|part| name.to_uppercase().contains(part));
             Some((value.as_ref()?, is_host))
         });
         let files = self.proxy_configuration().map(|text| (text, false));
         let texts = variables.chain(files).chain([(&self.command, true)]);
-        let found =
-            texts.filter(|_| self.name != other.name).flat_map(|(text, takes_plain_name)| {
-                let all = other.host_names().flat_map(|host| addresses(text, host));
-                all.filter(move |at| takes_plain_name || at.port.is_some() || !at.scheme.is_empty())
-            });
+        let found = texts.flat_map(|(text, takes_plain_name)| {
+            let all = other.host_names().flat_map(|host| addresses(text, host));
+            all.filter(move |at| takes_plain_name || at.port.is_some() || !at.scheme.is_empty())
+        });
         found.collect()
     }
 

@@ -205,28 +205,25 @@ impl Draft {
         draft.group_settings(&groups, &clients);
         draft.text += &dependencies::suggest(&groups);
         draft.text += "\n# The load. See `firedrill list clients`.\nworkload:\n  rate: 20/s\n";
-        match clients.first().filter(|_| http.is_none()) {
-            None => {
-                draft.reaches(&groups, entry);
-                let host = recognize::routed_host(components, entry);
-                let headers = host
-                    .map(|host| format!(", headers: {{Host: {}}}", quote(host)))
-                    .unwrap_or_default();
-                let path =
-                    http.and_then(|(group, port)| group.components.first()?.health_path(port));
-                draft.text += &match api {
-                    Some(api) => api.text(&[], host),
-                    None => {
-                        HTTP_WORKLOAD.replace("PATH", &(path.map_or("/".into(), quote) + &headers))
-                    }
-                };
-            }
-            Some((_, (_, client))) => {
-                draft.text += &doubts::of_group(entry, &groups);
-                let group = quote(&entry.name);
-                draft.text += &format!("  group: {group}\n  model: set\n  client: {client}\n");
-            }
+        if http.is_none()
+            && let Some((_, (_, client))) = clients.first()
+        {
+            draft.text += &doubts::of_group(entry, &groups);
+            let group = quote(&entry.name);
+            draft.text += &format!("  group: {group}\n  model: set\n  client: {client}\n");
+        } else {
+            draft.reaches(&groups, entry);
+            let host = recognize::routed_host(components, entry);
+            let headers = host
+                .map(|host| format!(", headers: {{Host: {}}}", quote(host)))
+                .unwrap_or_default();
+            let path = http.and_then(|(group, port)| group.components.first()?.health_path(port));
+            draft.text += &match api {
+                Some(api) => api.text(&[], host),
+                None => HTTP_WORKLOAD.replace("PATH", &(path.map_or("/".into(), quote) + &headers)),
+            };
         }
+
         draft.faults_and_checks(&groups, entry, http.is_none() || api.is_some());
         Ok(draft)
     }

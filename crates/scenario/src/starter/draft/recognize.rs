@@ -347,11 +347,14 @@ pub(super) fn used_databases<'a>(
 
 /// The host for which Traefik routes requests, by the first rule in the labels.
 pub(super) fn routed_host<'a>(all: &'a [Component], entry: &DraftGroup) -> Option<&'a str> {
+    if !entry.components.iter().any(|one| one.is("traefik")) {
+        return None;
+    }
     let services = all.iter().filter(|one| !one.is("traefik") && !one.is_for_operators());
     let host = services
         .flat_map(|one| one.labels.values())
         .find_map(|rule| rule.split_once("Host(`")?.1.split_once('`'));
-    host.map(|(host, _)| host).filter(|_| entry.components.iter().any(|one| one.is("traefik")))
+    host.map(|(host, _)| host)
 }
 
 /// The label that names the zones, such as `dc` or `com.example.zone`.

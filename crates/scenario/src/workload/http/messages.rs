@@ -232,7 +232,11 @@ impl From<WebsocketFields> for WebsocketClient {
 impl HttpClient {
     /// The path and the query of a WebSocket's URL, if its secret is known.
     pub fn websocket_path(&self) -> Option<&str> {
-        Some(split_url(self.url.as_ref().filter(|_| self.frames.is_some())?.reveal()?)?.2)
+        let is_websocket = self.frames.is_some();
+        if !is_websocket {
+            return None;
+        }
+        Some(split_url(self.url.as_ref()?.reveal()?)?.2)
     }
 
     /// The texts of a subscription that can have placeholders, except for those of requests. Each says whether all
@@ -302,10 +306,10 @@ impl HttpClient {
         if model != Model::Messages {
             return errors;
         }
-        let Some(publish) =
-            self.publish.as_ref().filter(|_| self.subscribe.is_some() || self.frames.is_some())
-        else {
-            return vec![(place, Invalid::MissingRequests.into())];
+        let can_subscribe = self.subscribe.is_some() || self.frames.is_some();
+        let publish = match &self.publish {
+            Some(publish) if can_subscribe => publish,
+            _ => return vec![(place, Invalid::MissingRequests.into())],
         };
         match (&publish.frame, &publish.ack) {
             (Some(frame), ..) if self.frames.is_none() => {
@@ -374,13 +378,14 @@ impl HttpClient {
                 && of_keys.iter().any(|n| common.contains(n))
             || publish.frame.is_some() && subscribes_by_key;
         // The recipient reads its own history.
-        let reads_by_key = self.history.iter().filter(|_| !self.is_direct).all(|history| {
-            of_keys.iter().any(|name| {
-                history.uses(name) != Some(false)
-                    || self.is_in_header(name)
-                    || self.frames.is_none() && common.contains(name)
-            })
-        });
+        let reads_by_key = self.is_direct
+            || self.history.iter().all(|history| {
+                of_keys.iter().any(|name| {
+                    history.uses(name) != Some(false)
+                        || self.is_in_header(name)
+                        || self.frames.is_none() && common.contains(name)
+                })
+            });
         for (name, is_by_key) in [
             ("publish", publishes_by_key),
             ("subscribe", subscribes_by_key || subscribes_by_user),

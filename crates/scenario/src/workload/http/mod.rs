@@ -321,7 +321,10 @@ impl HttpClient {
 
 /// The text of a value that is no reference.
 fn literal_text(secret: &Secret) -> Option<&str> {
-    secret.reveal().filter(|_| secret.reference().is_none())
+    if secret.reference().is_some() {
+        return None;
+    }
+    secret.reveal()
 }
 
 /// The scheme, the host with its port, and the rest of a URL.

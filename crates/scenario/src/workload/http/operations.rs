@@ -299,11 +299,12 @@ impl HttpClient {
             for field in request.special_fields().filter(|field| !is_used(field)) {
                 refuse(Invalid::UnusedField { field, purpose: purpose.into() });
             }
-            if let Some(field) = role.required_field.or(request
-                .next
-                .as_ref()
-                .filter(|_| list == "history")
-                .map(|_| "values"))
+            let is_paged_history = list == "history" && request.next.is_some();
+            let required_field = match role.required_field {
+                None if is_paged_history => Some("values"),
+                field => field,
+            };
+            if let Some(field) = required_field
                 && !request.special_fields().any(|other| other == field)
             {
                 refuse(Invalid::MissingResult { field, operation: purpose.into() });
@@ -345,13 +346,17 @@ impl HttpClient {
                 errors.extend(error.map(|error| (request.place, error.into())));
             }
             self.validate_placeholders(request, &known, errors);
-            let names = request.capture.keys().filter(|_| list == "prepare");
-            captured.extend(names.map(|name| (name.as_str(), each)));
+            if list == "prepare" {
+                captured.extend(request.capture.keys().map(|name| (name.as_str(), each)));
+            }
+        }
+        if !self.has_run() {
+            return;
         }
         let known =
             Vec::from_iter(self.captures().map(|(name, _)| name).chain(self.session_values()));
         let known = [&known[..], &["id", "uuid", "key", "run"]].concat();
-        for header in self.headers.values().filter(|_| self.has_run()) {
+        for header in self.headers.values() {
             let mut names = literal_text(header).into_iter().flat_map(placeholders);
             let unknown = names.find(|name| !known.contains(name));
             errors.extend(unknown.map(|name| (header.place, self.unknown(name, &known))));
@@ -365,7 +370,7 @@ impl HttpClient {
         role: &Role,
         request: &HttpRequest,
     ) -> Option<Invalid> {
-        let insert = self.operations.get("insert").filter(|_| self.reads_by_id());
+        let insert = if self.reads_by_id() { self.operations.get("insert") } else { None };
         let is_sent = |name: &&str| insert.is_some_and(|insert| insert.uses(name) != Some(false));
         let ids = ["id", "uuid", "int32"].into_iter().filter(is_sent);
         let mut own = self.write_captures().chain(role.placeholders.iter().copied()).chain(ids);
@@ -449,11 +454,14 @@ impl HttpClient {
         let names = operation_names(model);
         let mut errors: Vec<(Place, Invalid)> = vec![];
         if names.is_empty() {
+            if model != Model::Requests {
+                return vec![];
+            }
             let unused = [
                 ("operations", self.operations.values().next().map(|first| first.place)),
                 ("visible_within", self.visible_within.map(|span| span.place)),
             ];
-            for (field, place) in unused.into_iter().filter(|_| model == Model::Requests) {
+            for (field, place) in unused {
                 errors.extend(place.map(|place| (place, Invalid::NeedsDataModel(field))));
             }
             return errors.into_iter().map(|(place, error)| (place, error.into())).collect();
@@ -469,10 +477,14 @@ impl HttpClient {
             .take(if model == Model::Access { 3 } else { 2 })
             .filter(|name| **name != "elements" || !self.reads_by_id())
             .find(|name| !self.operations.contains_key(**name));
-        if let Some(list) = self.operations.get("elements").filter(|_| self.reads_by_id()) {
+        if let Some(list) = self.operations.get("elements")
+            && self.reads_by_id()
+        {
             errors.push((list.place, Invalid::ListAndLookup));
         }
-        if let Some(name) = missing.filter(|_| errors.is_empty()) {
+        if let Some(name) = missing
+            && errors.is_empty()
+        {
             errors.push((place, Invalid::MissingOperation { name, model, names }));
         }
         let requests = self.requests.first().map(|first| ("requests", first.place));
