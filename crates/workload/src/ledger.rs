@@ -112,7 +112,9 @@ impl Sink for Ledger {
 
     fn returned(&self, id: u64, intended: Time, at: Time, outcome: Outcome) {
         let mut writes = self.writes.lock();
-        if let Some(call) = writes.in_flight.remove(&id).filter(|_| outcome.is_ok()) {
+        if let Some(call) = writes.in_flight.remove(&id)
+            && outcome.is_ok()
+        {
             writes.reads.extend(reads_of(&call));
             if let Call::Insert { key, element } = call {
                 writes.elements.push((key, element));

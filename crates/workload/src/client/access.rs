@@ -196,7 +196,10 @@ impl Driver for WithAccess {
     }
 
     fn data(&self) -> Option<String> {
-        self.inner.data().filter(|_| self.shared.accounts.is_none())
+        if self.shared.accounts.is_some() {
+            return None;
+        }
+        self.inner.data()
     }
 
     fn remove_data(&self) -> BoxFuture<'_, Result<(), Error>> {
@@ -290,7 +293,8 @@ impl User {
         let user = self.shared.credential(call.credential());
         let change = match (call, &mut self.inner, &shared.accounts) {
             (_, Some(client), _) => {
-                let user = Some(&user).filter(|_| call.credential() != AccessCall::ANONYMOUS);
+                let is_anonymous = call.credential() == AccessCall::ANONYMOUS;
+                let user = if is_anonymous { None } else { Some(&user) };
                 return Some(client.access(call, user).await);
             }
             (AccessCall::Grant(_), _, accounts) => accounts.as_ref()?.grant(&user),

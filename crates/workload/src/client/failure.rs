@@ -64,8 +64,11 @@ pub(super) async fn retry<F: Future<Output = Result<(), Failure>>>(
     let mut rejected_since: Option<Instant> = None;
     loop {
         let Err(Failure { error, cause }) = attempt().await else { return Ok(()) };
-        rejected_since =
-            rejected_since.or(Some(Instant::now())).filter(|_| cause == Cause::Settings);
+        if cause == Cause::Settings {
+            rejected_since.get_or_insert_with(Instant::now);
+        } else {
+            rejected_since = None;
+        }
         if cause >= Cause::Tls || rejected_since.is_some_and(|since| since.elapsed() >= SETUP_GRACE)
         {
             return Err(error);

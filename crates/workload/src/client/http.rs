@@ -227,7 +227,8 @@ impl Http {
                 !EntryPoint::is_url(node.as_str()) && !book.endpoints(node).contains_key(port)
             };
             // A platform's backends need not be nodes.
-            if let Some(node) = nodes.iter().find(lacks_port).filter(|_| book.backends().is_none())
+            if let Some(node) = nodes.iter().find(lacks_port)
+                && book.backends().is_none()
             {
                 let node = node.clone();
                 let port = port.clone();
@@ -422,11 +423,13 @@ impl Service {
         !self.book.regions().is_empty() && EntryPoint::is_url(server)
     }
 
-    /// The address of the service among those of a server.
+    /// The address of the service among the endpoints of a server.
     fn address(&self, endpoints: &Endpoints) -> Option<String> {
         let Routing::Nodes { port, .. } = &self.routing else { return None };
-        let named = endpoints.get(port.as_deref().unwrap_or("client"));
-        named.or_else(|| endpoints.values().next().filter(|_| port.is_none())).cloned()
+        match port.as_deref() {
+            Some(port) => endpoints.get(port).cloned(),
+            None => endpoints.get("client").or_else(|| endpoints.values().next()).cloned(),
+        }
     }
 
     fn url(

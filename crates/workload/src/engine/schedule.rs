@@ -107,11 +107,12 @@ impl Schedule {
     /// Returns when a start expires if no worker takes it, according to the current state.
     fn expiry(&mut self, intended: Time, now: Time) -> Time {
         let grace_end = intended + GRACE;
-        match self.were_all_busy(intended) {
-            _ if self.is_closed => grace_end.min(self.end),
-            true => grace_end.min(self.end),
-            false if now < grace_end => grace_end,
-            false => intended + STALL,
+        if self.were_all_busy(intended) || self.is_closed {
+            grace_end.min(self.end)
+        } else if now < grace_end {
+            grace_end
+        } else {
+            intended + STALL
         }
     }
 

@@ -75,12 +75,12 @@ impl Replicas for System {
             if self.without_replica_read {
                 return None;
             }
-            Some(match try_decrement(&self.replica_refusals) {
-                true => Outcome::Fail("not yet".into()),
-                false if try_decrement(&self.stale_replica_reads) => {
-                    Outcome::Ok(Reply::Value(Some(6)))
-                }
-                false => Outcome::Ok(Reply::Value(Some(7))),
+            Some(if try_decrement(&self.replica_refusals) {
+                Outcome::Fail("not yet".into())
+            } else if try_decrement(&self.stale_replica_reads) {
+                Outcome::Ok(Reply::Value(Some(6)))
+            } else {
+                Outcome::Ok(Reply::Value(Some(7)))
             })
         })
     }

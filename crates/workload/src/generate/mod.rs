@@ -119,7 +119,7 @@ impl Random {
         };
         let free = first_free(reserved, busy).or_else(|| first_free(reserved, &[]));
         // With few objects for each share, all give way to the first share.
-        let of_later_share = || first_free(&[], &[]).filter(|_| self.share.index > 0);
+        let of_later_share = || if self.share.index > 0 { first_free(&[], &[]) } else { None };
         let not_first = || all().find(|key| *key > 0 && released.is_some());
         free.or_else(|| first_free(&reserved[..1], &[]))
             .or_else(of_later_share)

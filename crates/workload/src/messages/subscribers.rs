@@ -209,8 +209,14 @@ impl Subscribers {
                 && self.newcomers.have_late_joiners_received(within)
         };
         let returned_at = recovered_at.map(|at| at + offline.length.unwrap_or_default());
-        let for_additional = returned_at.and_then(left).filter(|_| !are_additional_done());
-        left(healed_at).filter(|_| !are_others_done).max(for_additional)
+        let mut for_additional = returned_at.and_then(left);
+        if for_additional.is_some() && are_additional_done() {
+            for_additional = None;
+        }
+        if are_others_done {
+            return for_additional;
+        }
+        left(healed_at).max(for_additional)
     }
 
     /// Sends new subscribers and publishers to the nodes of a fault that was healed; to all, if it names none. With

@@ -18,7 +18,7 @@ const PROMPT: Duration = Duration::from_millis(100);
 pub(super) struct Backlog(Vec<(Batch, Time)>);
 
 impl Backlog {
-    /// Adds a batch, and returns those that can be recorded now. Fails if all batches are late for a long time.
+    /// Adds a batch, and returns the batches that can be recorded now. Fails if all are late for a long time.
     pub fn add(
         &mut self,
         batch: Batch,
@@ -31,13 +31,13 @@ impl Backlog {
             .is_some_and(|(last, at)| arrival.since(*at) < batch.sent_at.since(last.sent_at) / 2);
         let is_prompt = arrival.since(batch.earliest) <= PROMPT && !is_in_burst;
         self.0.push((batch, arrival));
-        match is_prompt {
-            true => Ok(self.take()),
-            false if arrival.since(self.0[0].1) > SILENCE_LIMIT => {
-                Err(GeneratorError::SlowLink(PROMPT))
-            }
-            false => Ok(vec![]),
+        if is_prompt {
+            return Ok(self.take());
         }
+        if arrival.since(self.0[0].1) > SILENCE_LIMIT {
+            return Err(GeneratorError::SlowLink(PROMPT));
+        }
+        Ok(vec![])
     }
 
     /// Returns all batches, each with the latest time at which it can have been sent.

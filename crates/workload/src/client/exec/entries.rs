@@ -38,7 +38,9 @@ impl Readers {
         }
         let mut client = slot.take().or_else(|| start(exec, server))?;
         let outcome = client.invoke(call).await;
-        *slot = Some(client).filter(|_| !matches!(outcome, Outcome::Unknown(_)));
+        if !matches!(outcome, Outcome::Unknown(_)) {
+            *slot = Some(client);
+        }
         Some(outcome)
     }
 }

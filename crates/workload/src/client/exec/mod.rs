@@ -274,7 +274,9 @@ impl Exec {
 impl Driver for Exec {
     fn client(&self, process: Process) -> Result<Box<dyn Client>, ClientError> {
         let limit = self.options.timeout + GRACE;
-        if let Some(program) = self.program().filter(|_| self.options.model == Model::Messages) {
+        if self.options.model == Model::Messages
+            && let Some(program) = self.program()
+        {
             return Ok(Box::new(subscriber::Publisher { program, limit }));
         }
         Ok(match self.multiplexer.get().cloned() {

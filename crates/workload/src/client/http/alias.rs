@@ -24,10 +24,13 @@ impl Alias {
         Some((Alias { name: aliased.host_str()?.to_string(), host, port }, aliased))
     }
 
-    /// The server to connect to, if the URL has the name.
+    /// The server to connect to, if the URL's host is the name of this alias.
     pub(super) fn server_of(&self, url: &Url) -> Option<Uri> {
+        if url.host_str() != Some(self.name.as_str()) {
+            return None;
+        }
         let port = url.port().unwrap_or(self.port);
         let server = format!("{}://{}:{port}", url.scheme(), self.host);
-        server.parse().ok().filter(|_| url.host_str() == Some(&self.name))
+        server.parse().ok()
     }
 }

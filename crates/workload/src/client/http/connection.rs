@@ -155,7 +155,10 @@ impl Connection {
     /// connects to the server under this name.
     fn use_name(&mut self, url: Url, is_entry_url: bool) -> Url {
         let is_address = self.service.is_at_nodes() && !is_entry_url || url.domain().is_none();
-        let name = self.service.name.as_ref().filter(|_| is_address && url.scheme() == "https");
+        if !is_address || url.scheme() != "https" {
+            return url;
+        }
+        let name = self.service.name.as_ref();
         let Some((alias, named)) = name.and_then(|name| Alias::new(name, &url)) else {
             return url;
         };
@@ -435,8 +438,10 @@ impl Connection {
         if !request.accepts(status) {
             return Err(self.reject(answer, HttpError::Status(status)));
         }
-        let landing =
-            location.as_ref().filter(|_| REDIRECTS.contains(&status)).unwrap_or(&answer.url).path();
+        let landing = match &location {
+            Some(location) if REDIRECTS.contains(&status) => location.path(),
+            _ => answer.url.path(),
+        };
         if landing.trim_end_matches('/') != url.path().trim_end_matches('/')
             && request.contains.is_none()
             && !self.service.may_land(request, landing)

@@ -94,8 +94,9 @@ impl User {
     async fn undo(&mut self, data: &Data, key: Key, id: i64, arguments: Arguments<'_>) -> Outcome {
         let is_known =
             data.operations.captures.is_empty() || data.written.0.lock().contains_key(&id);
-        let Some(undo) = data.operations.undo.as_ref().filter(|_| is_known) else {
-            return Outcome::Fail(Error::Unsupported.into());
+        let undo = match &data.operations.undo {
+            Some(undo) if is_known => undo,
+            _ => return Outcome::Fail(Error::Unsupported.into()),
         };
         let result = self.request_about(data, undo, key, id, arguments).await;
         result.map_or_else(

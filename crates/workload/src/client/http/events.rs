@@ -89,11 +89,14 @@ impl Listener {
                 (Some(status), MessagingError::NoEvents(status).into())
             }
             Err(failure) => {
-                let status = failure.status().filter(|_| !self.member.connection.is_logging_in);
+                let status =
+                    if self.member.connection.is_logging_in { None } else { failure.status() };
                 (status, self.member.explain(failure))
             }
         };
-        if let Some(status) = status.filter(|_| self.form == Some(Form::Events)) {
+        if let Some(status) = status
+            && self.form == Some(Form::Events)
+        {
             inbox.record_rejection(status);
         }
         Err(error)

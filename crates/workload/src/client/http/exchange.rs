@@ -27,14 +27,17 @@ pub(super) struct Exchange {
 }
 
 impl Exchange {
-    /// `None`: the transcript is off, or the request is none of the scenario.
+    /// `None`: the transcript is off, or the request is not from the scenario.
     pub fn new(
         request: &Request,
         sent: &Outgoing,
         session: &Session,
         is_next_page: bool,
     ) -> Option<Exchange> {
-        let place = request.place.as_ref().filter(|_| transcript::is_on())?;
+        if !transcript::is_on() {
+            return None;
+        }
+        let place = request.place.as_ref()?;
         let is_next_page =
             is_next_page && !place.ends_with(".lookup") && !place.ends_with(".remove");
         let subject = if is_next_page { format!("{place}, next page") } else { place.clone() };
@@ -79,10 +82,12 @@ impl Exchange {
     pub fn answer(mut self, answer: &mut Answer, session: &Session) {
         let mut lines = self.head(answer.status, &answer.headers);
         let text = String::from_utf8_lossy(&answer.body);
-        let body = match self.is_login {
-            true if answer.status < 400 => without_values(&text, &self.body),
-            true => mask(&excerpt(&answer.body, true)),
-            false => mask(&session.redact(&text)),
+        let body = if !self.is_login {
+            mask(&session.redact(&text))
+        } else if answer.status < 400 {
+            without_values(&text, &self.body)
+        } else {
+            mask(&excerpt(&answer.body, true))
         };
         let body = Vec::from_iter(body.split_whitespace()).join(" ");
         lines.extend((!text.is_empty()).then(|| format!("  < {body}")));
@@ -95,10 +100,12 @@ impl Exchange {
         let shown = headers.iter().filter(|(name, _)| [SET_COOKIE, LOCATION, LINK].contains(name));
         let lines = shown.map(|(name, value)| {
             let value = String::from_utf8_lossy(value.as_bytes());
-            let value = match *name == SET_COOKIE {
-                true => hide_cookie(value.split(';').next().unwrap_or_default()),
-                false if self.is_login => REDACTED.into(),
-                false => mask(&value),
+            let value = if *name == SET_COOKIE {
+                hide_cookie(value.split(';').next().unwrap_or_default())
+            } else if self.is_login {
+                REDACTED.into()
+            } else {
+                mask(&value)
             };
             format!("  < {name}: {value}")
         });

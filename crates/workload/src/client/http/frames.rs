@@ -223,7 +223,8 @@ impl Reader {
             }),
         }
         // A frame before the first message may only be an echo, so that message clears the mistake.
-        if let Some(path) = self.value.as_ref().filter(|_| self.expects_json.is_none())
+        if let Some(path) = &self.value
+            && self.expects_json.is_none()
             && texts.find(frame.text).next().is_some()
         {
             inbox.set_mistake((!has_own).then(|| {

@@ -82,7 +82,10 @@ impl Answers {
 fn without_repeats(mut found: Vec<Found>, is_single: bool) -> Vec<Found> {
     let mut counts: HashMap<Found, usize> = HashMap::new();
     found.iter().for_each(|one| *counts.entry(*one).or_default() += 1);
-    let fields = counts.values().copied().min().filter(|_| !is_single).unwrap_or(usize::MAX);
+    let fields = match counts.values().min() {
+        Some(&fewest) if !is_single => fewest,
+        _ => usize::MAX,
+    };
     counts.clear();
     found.retain(|one| {
         let count = counts.entry(*one).or_default();
@@ -97,7 +100,9 @@ fn without_repeats(mut found: Vec<Found>, is_single: bool) -> Vec<Found> {
 fn oldest_first(pages: &[Vec<Found>]) -> Vec<Found> {
     let join = |(reverses_pages, reverses_each)| {
         let mut pages = pages.to_vec();
-        pages.iter_mut().filter(|_| reverses_each).for_each(|page| page.reverse());
+        if reverses_each {
+            pages.iter_mut().for_each(|page| page.reverse());
+        }
         if reverses_pages {
             pages.reverse();
         }
@@ -191,7 +196,7 @@ impl Reader {
         let messaging = Arc::clone(&self.messaging);
         let read = messaging.history.as_ref().ok_or(Error::Unsupported)?;
         let texts = &service.texts;
-        if let Some(users) = service.users.filter(|_| is_final) {
+        if is_final && let Some(users) = service.users {
             self.user.log_in_as(users.of_history(key));
         }
         let mut answers =

@@ -25,14 +25,20 @@ impl Data {
     /// What later requests need of a captured value: a whole URL if they request it, or else the id at the end of a
     /// `Location`.
     pub(super) fn reference(&self, capture: &Capture, value: Value, answer: &Answer) -> Value {
-        let url = value.as_str().filter(|_| self.operations.is_by_id);
-        let Some(url) = url.and_then(|url| answer.url.join(url).ok()) else { return value };
+        if !self.operations.is_by_id {
+            return value;
+        }
+        let Some(url) = value.as_str().and_then(|url| answer.url.join(url).ok()) else {
+            return value;
+        };
         let mut later = self.operations.undo.iter().chain([&self.operations.read]);
         if later.any(|operation| operation.captured_url.as_ref() == Some(&capture.name)) {
             return url.as_str().into();
         }
-        let last = url.path().rsplit('/').find(|segment| !segment.is_empty());
-        let id = last.filter(|_| capture.selector.is_location());
+        if !capture.selector.is_location() {
+            return value;
+        }
+        let id = url.path().rsplit('/').find(|segment| !segment.is_empty());
         id.map_or(value, |id| percent_decode_str(id).decode_utf8_lossy().into())
     }
 }
@@ -42,7 +48,10 @@ fn reports_unknown_id(failure: &RequestError) -> bool {
         failure.error.without_context(),
         Error::Http(HttpError::Answer(AnswerError::Reported))
     );
-    failure.answer.as_ref().filter(|_| is_reported).is_some_and(|answer| {
+    if !is_reported {
+        return false;
+    }
+    failure.answer.as_ref().is_some_and(|answer| {
         let text = String::from_utf8_lossy(&answer.body).to_lowercase();
         NOT_FOUND.iter().any(|words| text.contains(words))
     })

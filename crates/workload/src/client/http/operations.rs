@@ -239,8 +239,10 @@ impl Operation {
         answer: Answer,
         find: impl FnOnce(&Selector, &Answer) -> Result<T, AnswerError>,
     ) -> Result<(Option<T>, Answer), RequestError> {
-        let selector = self.result.as_ref().filter(|_| !self.request.is_negative(answer.status));
-        match selector.map(|selector| find(selector, &answer)).transpose() {
+        if self.request.is_negative(answer.status) {
+            return Ok((None, answer));
+        }
+        match self.result.as_ref().map(|selector| find(selector, &answer)).transpose() {
             Ok(result) => Ok((result, answer)),
             Err(error) => Err(self.malformed(answer, error)),
         }

@@ -29,7 +29,7 @@ struct Part {
 }
 
 impl User {
-    /// Reads one page. Also returns whether it exists.
+    /// Reads one page. Also returns whether the page exists.
     async fn read_page(
         &mut self,
         query: Query<'_>,
@@ -47,11 +47,12 @@ impl User {
                 selector.optional(answer).map(Vec::from_iter)
             }
         })?;
-        let exists = values.is_some();
-        let values = values.unwrap_or_default();
+        let Some(values) = values else {
+            return Ok((Part { page, values: vec![], length: 0 }, false, answer));
+        };
         let items = read.result.as_ref().and_then(|selector| selector.list_length(&answer));
-        let length = items.filter(|_| exists).unwrap_or(values.len());
-        Ok((Part { page, values, length }, exists, answer))
+        let length = items.unwrap_or(values.len());
+        Ok((Part { page, values, length }, true, answer))
     }
 
     /// Reads all pages.

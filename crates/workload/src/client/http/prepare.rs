@@ -91,7 +91,7 @@ impl Attempts {
             .into()
     }
 
-    /// Waits for the next attempt, or returns the error if there is none.
+    /// Waits for the next attempt, or returns the error if no attempt follows.
     pub(super) async fn pause(&mut self, user: &User, failure: RequestError) -> Result<(), Error> {
         let status = failure.status();
         let Failure { error, cause } = match status {
@@ -101,7 +101,11 @@ impl Attempts {
         let error = self.error(error, failure.answer.as_deref());
         // A proxy may reject requests until its backend has started.
         let is_rejected = matches!(status, Some(400..=499)) && status != Some(429);
-        self.rejected_since = self.rejected_since.or(Some(Instant::now())).filter(|_| is_rejected);
+        if is_rejected {
+            self.rejected_since.get_or_insert_with(Instant::now);
+        } else {
+            self.rejected_since = None;
+        }
         if cause == Cause::Tls
             || status.is_some_and(|status| status < 400)
             || self.rejected_since.is_some_and(|since| since.elapsed() >= SETUP_GRACE)

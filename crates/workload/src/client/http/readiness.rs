@@ -94,6 +94,9 @@ impl Service {
 
 /// Returns the environment variable that sets a proxy, which other programs use and this client does not.
 fn ignored_proxy(routing: &Routing) -> Option<&'static str> {
+    if !matches!(routing, Routing::Url(_)) {
+        return None;
+    }
     let is_set = |name: &&str| std::env::var_os(name).is_some_and(|value| !value.is_empty());
-    PROXIES.iter().copied().find(is_set).filter(|_| matches!(routing, Routing::Url(_)))
+    PROXIES.iter().copied().find(is_set)
 }

@@ -109,7 +109,7 @@ fn redirect(sent: &mut Outgoing, status: u16, next: Destination) {
         remove(&mut sent.headers, [AUTHORIZATION, COOKIE, PROXY_AUTHORIZATION, WWW_AUTHENTICATE]);
     }
     let is_downgrade = sent.to.url.scheme() == "https" && next.url.scheme() == "http";
-    if let Some(from) = sent.to.uri.to_string().parse().ok().filter(|_| !is_downgrade) {
+    if !is_downgrade && let Ok(from) = sent.to.uri.to_string().parse() {
         sent.headers.insert(header::REFERER, from);
     }
     sent.to = Arc::new(next);

@@ -205,10 +205,12 @@ impl Trial<'_> {
 
     /// Whether one of these earlier values is visible now.
     async fn shows_any(&mut self, items: &[Item], latest: &Listing) -> Result<bool, Error> {
-        match items.first().filter(|_| self.data.operations.is_by_id) {
-            Some(&first) => Ok(self.look_up(first).await?.found.contains(&Found::Own(first))),
-            None => Ok(items.iter().any(|item| latest.found.contains(&Found::Own(*item)))),
+        if self.data.operations.is_by_id
+            && let Some(&first) = items.first()
+        {
+            return Ok(self.look_up(first).await?.found.contains(&Found::Own(first)));
         }
+        Ok(items.iter().any(|item| latest.found.contains(&Found::Own(*item))))
     }
 
     async fn total(&mut self) -> Result<(i64, Answer), Error> {
@@ -367,7 +369,7 @@ impl Trial<'_> {
         Some((self.key, length, is_short))
     }
 
-    /// Adds to a list. Returns it, and the new values.
+    /// Adds values to a list. Returns the list and the new values.
     async fn extend(&mut self) -> Option<(Listing, Vec<Found>)> {
         let mut items = vec![];
         for _ in 0..TRIES {
@@ -377,7 +379,10 @@ impl Trial<'_> {
             items.extend(written.ok().map(|_| Found::Own(item)));
         }
         sleep(self.wait()).await;
-        let listing = self.read_again().await.filter(|_| !items.is_empty())?;
+        let listing = self.read_again().await?;
+        if items.is_empty() {
+            return None;
+        }
         Some((listing, items))
     }
 

@@ -38,7 +38,7 @@ pub(super) struct User {
 }
 
 impl Http {
-    /// A user that asks only this node, if it is one of several to which clients are sent.
+    /// A user that asks only this node, if the node is one of several to which clients are sent.
     pub(super) fn user_at(&self, node: &NodeId) -> Option<User> {
         let Service { book, nodes, .. } = &*self.service;
         let reads_elsewhere = self
@@ -49,8 +49,10 @@ impl Http {
         let serves = self.service.is_at_nodes()
             && !reads_elsewhere
             && (book.is_routed(node) || EntryPoint::is_url(node.as_str()));
-        let index =
-            nodes.iter().position(|other| other == node).filter(|_| serves && nodes.len() > 1)?;
+        if !serves || nodes.len() < 2 {
+            return None;
+        }
+        let index = nodes.iter().position(|other| other == node)?;
         Some(self.user_of(self.pinned[index].clone(), false))
     }
 }
@@ -159,9 +161,11 @@ impl User {
     }
 
     fn locate(&self, failure: RequestError, server: Server, request: &Request) -> RequestError {
-        let login = self.service.login.get(self.connection.login_step);
-        let login = login.filter(|_| self.connection.is_logging_in).map(|step| &step.request);
-        let mut failure = failure.in_request(login.unwrap_or(request));
+        let failed_request = match self.service.login.get(self.connection.login_step) {
+            Some(step) if self.connection.is_logging_in => &step.request,
+            _ => request,
+        };
+        let mut failure = failure.in_request(failed_request);
         if let Some(node) = server.node {
             failure.error = failure.error.at_server(node);
         }
@@ -251,14 +255,17 @@ impl Client for User {
 
     fn paging_allowance(&self, call: &Call) -> Duration {
         let is_read = call.is_read() || matches!(call, Call::Dequeue { .. });
-        let data = self.service.data.as_ref();
         let timeout = self.service.timeout;
-        let limit = data.filter(|_| is_read).map_or(timeout, |data| data.read_limit(timeout));
-        limit.saturating_sub(timeout)
+        match &self.service.data {
+            Some(data) if is_read => data.read_limit(timeout).saturating_sub(timeout),
+            _ => Duration::ZERO,
+        }
     }
     fn node(&self, _: &Call) -> Option<NodeId> {
-        self.server()
-            .node
-            .filter(|_| self.service.load_requests().all(|request| request.route.is_none()))
+        let node = self.server().node?;
+        if self.service.load_requests().any(|request| request.route.is_some()) {
+            return None;
+        }
+        Some(node)
     }
 }

@@ -95,11 +95,10 @@ impl Values {
         if learns && matches!(item, Item::Trial(_)) {
             self.frames.write().insert(frame.clone());
         }
-        Some(match self.frames.read().contains(&frame) {
-            false => Found::Damaged,
-            true if written_to == key => Found::Own(item),
-            true => Found::Misplaced(written_to, item),
-        })
+        if !self.frames.read().contains(&frame) {
+            return Some(Found::Damaged);
+        }
+        Some(if written_to == key { Found::Own(item) } else { Found::Misplaced(written_to, item) })
     }
 }
 

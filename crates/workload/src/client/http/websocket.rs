@@ -72,11 +72,13 @@ impl Socket {
             ("sec-websocket-version", "13"),
             ("sec-websocket-key", &key),
         ];
-        let response = member.subscribe(server, &headers).await.map_err(|failure| {
-            let status = failure.status().filter(|_| !member.connection.is_logging_in);
-            let error = status.map(|status| MessagingError::NoUpgrade(status).into());
-            RequestError { error: error.unwrap_or(failure.error), ..failure }
-        })?;
+        let response =
+            member.subscribe(server, &headers).await.map_err(|failure| match failure.status() {
+                Some(status) if !member.connection.is_logging_in => {
+                    RequestError { error: MessagingError::NoUpgrade(status).into(), ..failure }
+                }
+                _ => failure,
+            })?;
         let open = async {
             let upgraded = response.upgrade().await?;
             let config = WebSocketConfig::default().read_buffer_size(READ_BUFFER);

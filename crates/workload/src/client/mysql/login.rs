@@ -126,12 +126,14 @@ pub async fn log_in(
         return Err(refusal);
     }
     let mut session = access.attempt(host, port, true).await?;
-    Ok(match is_of_server {
-        true => PlaintextAccess::Closed,
-        // Queries would return the rules of the server behind it.
-        false if refusal.to_string().contains("ProxySQL") => PlaintextAccess::ClosedToUser,
-        false => read_accounts(&mut session).await.unwrap_or(PlaintextAccess::ClosedToUser),
-    })
+    if is_of_server {
+        return Ok(PlaintextAccess::Closed);
+    }
+    // Queries would return the rules of the server behind the proxy.
+    if refusal.to_string().contains("ProxySQL") {
+        return Ok(PlaintextAccess::ClosedToUser);
+    }
+    Ok(read_accounts(&mut session).await.unwrap_or(PlaintextAccess::ClosedToUser))
 }
 
 /// Looks for an account that needs no TLS. Those of the server's own host count only if this client is on it.

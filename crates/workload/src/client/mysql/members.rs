@@ -65,7 +65,10 @@ impl Topology {
         // If one server seems to be that of two nodes, one of them is a proxy that was not recognized.
         let is_ambiguous = |report: &Report| {
             let identity = |report: &Report| {
-                let status = report.status.as_ref().ok().filter(|_| report.is_direct())?;
+                if !report.is_direct() {
+                    return None;
+                }
+                let status = report.status.as_ref().ok()?;
                 Some(status.role.identity().map(String::from))
             };
             let own = identity(report);
@@ -276,7 +279,10 @@ impl Topology {
             return Err(MemberStatus::Unknown(reason.into()));
         }
         // The transactions of the other members of Galera may arrive here before the root reports them.
-        match own.errant_origin(goal, root.role.origin()).filter(|_| root.role.galera.is_none()) {
+        if root.role.galera.is_some() {
+            return Ok(root);
+        }
+        match own.errant_origin(goal, root.role.origin()) {
             Some(origin) => behind(format!(
                 "it has errant transactions of server {origin}, which the primary {leader} lacks"
             )),
@@ -296,7 +302,8 @@ fn is_in_group(status: &Status) -> bool {
 /// Whether both servers are in a primary component of the same Galera cluster.
 fn is_same_cluster(a: &Status, b: &Status) -> bool {
     fn cluster(status: &Status) -> Option<&str> {
-        let galera = status.role.galera.as_ref().filter(|_| status.role.check_galera().is_ok())?;
+        let galera = status.role.galera.as_ref()?;
+        status.role.check_galera().ok()?;
         Some(galera.get("wsrep_cluster_state_uuid"))
     }
     cluster(a).is_some() && cluster(a) == cluster(b)

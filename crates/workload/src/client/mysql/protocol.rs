@@ -52,8 +52,11 @@ impl<S: Transport> Packets<S> {
             packet.resize(start + length, 0);
             self.stream.read_exact(&mut packet[start..]).await.map_err(io_error)?;
             if let [ERROR, low, high, rest @ ..] = packet.as_slice() {
-                let without_state = rest.get(6..).filter(|_| rest.starts_with(b"#"));
-                let message = text(without_state.unwrap_or(rest));
+                // The message may follow a `#` and the five characters of the SQLSTATE.
+                let message = match rest.get(6..) {
+                    Some(without_state) if rest.starts_with(b"#") => text(without_state),
+                    _ => text(rest),
+                };
                 let code = u16::from_le_bytes([*low, *high]);
                 return Err(MysqlError::Server { code, message }.into());
             }

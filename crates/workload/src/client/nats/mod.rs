@@ -305,8 +305,12 @@ impl Leadership for Nats {
                 let (name, info) = answer.ok()?.ok()?;
                 (info["cluster"]["leader"] == name || servers.len() == 1).then_some(server)
             });
-            // During a partition, two servers may each think so.
-            leaders.next().filter(|_| leaders.next().is_none())?.node.clone()
+            let leader = leaders.next()?;
+            // During a partition, two servers may each report that they are the leader.
+            if leaders.next().is_some() {
+                return None;
+            }
+            leader.node.clone()
         })
     }
 }

@@ -85,7 +85,9 @@ impl Subscription {
         if let Value::Object(fields) = fields {
             fields.into_iter().for_each(|(name, value)| config[name] = value);
         }
-        if let Some(cursor) = self.cursor.filter(|_| ack_wait.is_none()) {
+        if let Some(cursor) = self.cursor
+            && ack_wait.is_none()
+        {
             config["deliver_policy"] = "by_start_sequence".into();
             config["opt_start_seq"] = (cursor + 1).into();
         }
@@ -182,7 +184,7 @@ impl Subscription {
             // An empty answer acknowledges a durable consumer's message, and continues an ordered consumer's flow.
             let needs_answer = answers.is_some() && is_message == ordered.is_none();
             let subject = message.reply.as_deref().or(message.header("Nats-Consumer-Stalled"));
-            if let Some(subject) = subject.filter(|_| needs_answer) {
+            if needs_answer && let Some(subject) = subject {
                 connection.publish(subject, "").await?;
             }
         }

@@ -112,7 +112,7 @@ impl Server {
                 server: server_behind(&self.book, &self.node, listener.map(SocketAddr::from)),
                 standbys: row.try_get::<_, i64>(7)?.try_into().unwrap_or(0),
                 lsn: lsn.and_then(|lsn| u64::try_from(lsn).ok()).unwrap_or(0),
-                timeline: timeline.filter(|_| !replica),
+                timeline: if replica { None } else { timeline },
                 log_refusal: self.connector.log_refusal.get().cloned(),
                 is_receiving: row.try_get(3)?,
                 is_paused: row.try_get(8)?,

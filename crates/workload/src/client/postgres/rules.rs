@@ -147,7 +147,11 @@ pub async fn read_rules(login: Login, address: String, refused: [String; 2]) -> 
         let (host, port) = host_and_port(&address)?;
         let session = Access::new(&login).ok()?.connect(host, port, false).await.ok()?;
         let row = session.client.query_typed_one(MAY_READ, &[]).await.ok()?;
-        let peer: IpAddr = row.try_get(1).ok().filter(|_| row.try_get(0).unwrap_or(false))?;
+        let may_read: bool = row.try_get(0).unwrap_or(false);
+        if !may_read {
+            return None;
+        }
+        let peer: IpAddr = row.try_get(1).ok()?;
         let is_loaded = session.client.query_typed_one(IS_LOADED, &[]).await.ok()?;
         let rows = session.client.query_typed(RULES, &[]).await.ok()?;
         let rules: Vec<Rule> = rows.iter().map(Rule::read).collect::<Result<_, _>>().ok()?;

@@ -193,8 +193,11 @@ impl Directory {
 
     /// Finds out whether a node did not answer because only one side uses TLS.
     pub(super) async fn explain(&self, node: &NodeId, failure: Failure) -> Failure {
+        if failure.cause != Cause::Server {
+            return failure;
+        }
         let addresses = [SERVER, SENTINEL].map(|port| self.book.endpoint(node, port));
-        for address in addresses.iter().flatten().filter(|_| failure.cause == Cause::Server) {
+        for address in addresses.iter().flatten() {
             let (result, reason) = match self.encryption {
                 None => {
                     let reason = tls::EXPECTED;

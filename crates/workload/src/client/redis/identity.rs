@@ -54,7 +54,10 @@ impl Directory {
                 .await
                 .ok()?
                 .ok()?;
-            server.filter(|_| matches!(role, Role::Primary(_))).map(|node| node.to_string())
+            match role {
+                Role::Primary(_) => server.map(|node| node.to_string()),
+                _ => None,
+            }
         });
         let primaries: BTreeSet<String> = join_all(primaries).await.into_iter().flatten().collect();
         if primaries.len() < 2 || self.cluster.is_known() {

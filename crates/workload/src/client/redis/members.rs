@@ -38,8 +38,10 @@ impl Redis {
         let holds_data =
             |node: &NodeId| self.servers.get().is_none_or(|servers| servers.contains(node));
         let responses = join_all(nodes.iter().map(|node| async {
-            let address = self.directory.book.endpoint(node, SERVER);
-            let address = address.filter(|_| holds_data(node))?;
+            if !holds_data(node) {
+                return None;
+            }
+            let address = self.directory.book.endpoint(node, SERVER)?;
             let response = self.directory.info(node, &address).await;
             Some((address, response))
         }));

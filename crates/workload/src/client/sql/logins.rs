@@ -68,7 +68,9 @@ impl Logins {
             };
             let mut resumed = std::pin::pin!(resumed.fuse());
             // Only at the start, so that the login of a turn has the whole timeout.
-            if let Some(began) = slow_since.filter(|_| !self.take_turn()) {
+            if let Some(began) = slow_since
+                && !self.take_turn()
+            {
                 tokio::select! {
                     biased;
                     session = &mut resumed => if let Some(session) = session { return Ok(session) },
@@ -99,12 +101,14 @@ impl Logins {
         })
     }
 
-    /// Whether a recent refusal still counts. Otherwise, it counts again while the caller asks.
+    /// Whether a recent refusal still counts. An expired refusal counts again while the caller asks the server.
     fn counts_as_read_only(&self) -> bool {
         let mut until = self.read_only_until.lock();
         let now = Instant::now();
         let counts = until.is_some_and(|until| now < until);
-        until.iter_mut().filter(|_| !counts).for_each(|until| *until = now + TURN);
+        if !counts && until.is_some() {
+            *until = Some(now + TURN);
+        }
         counts
     }
 

@@ -269,8 +269,12 @@ impl<C: Connector> SessionSlot<C> {
 
     /// The node of the session, or the one to try first.
     pub(super) fn node(&self) -> &NodeId {
-        let preferred = self.servers.last_writable().filter(|_| self.session.is_none());
-        &preferred.unwrap_or(&self.servers.all[self.current]).node
+        if self.session.is_none()
+            && let Some(preferred) = self.servers.last_writable()
+        {
+            return &preferred.node;
+        }
+        &self.servers.all[self.current].node
     }
 
     /// Takes the session, or finds a new one if it has become useless. After an error, no call has been sent.

@@ -151,7 +151,10 @@ impl Inbox {
 
     fn record(&self, event: SubscriberEvent, update: impl FnOnce(&mut Status, Time)) {
         let is_start = matches!(event, SubscriberEvent::Subscribed { .. });
-        let now = self.requested_at.filter(|_| is_start).unwrap_or_else(|| self.clock.now());
+        let now = match self.requested_at {
+            Some(requested_at) if is_start => requested_at,
+            _ => self.clock.now(),
+        };
         let mut all = self.observations.lock();
         all.events.push((self.number, now, event));
         update(&mut all.statuses[self.number as usize], now);

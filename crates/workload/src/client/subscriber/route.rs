@@ -34,9 +34,11 @@ impl Server {
     /// `port`: `None` for `client`, or else the first port.
     pub fn all(book: &AddressBook, port: Option<&str>) -> Vec<Server> {
         let server = |name: String, node, endpoints: &Endpoints| {
-            let first = || endpoints.values().next().filter(|_| port.is_none());
-            let address = endpoints.get(port.unwrap_or("client")).or_else(first)?.clone();
-            Some(Server { name, node, address })
+            let address = match port {
+                Some(port) => endpoints.get(port)?,
+                None => endpoints.get("client").or_else(|| endpoints.values().next())?,
+            };
+            Some(Server { name, node, address: address.clone() })
         };
         if !book.regions().is_empty() {
             let all =
