@@ -17,7 +17,7 @@ use crate::api::login;
 use crate::api::request_timeout;
 use crate::error::timeout::REQUEST_TIMEOUT;
 use crate::error::{ConnectError, SetupError};
-use crate::objects::site::Site;
+use crate::objects::namespace::NamespaceId;
 use crate::objects::{
     Controller, EndpointSlice, Event, Ingress, Node, Pod, SelfSubjectAccessReview, Service,
     ServiceAccount,
@@ -68,12 +68,12 @@ impl Cluster {
     pub fn namespace(&self) -> &str {
         &self.namespace
     }
-    pub fn site(&self) -> Site {
-        Site::new(&self.namespace)
+    pub fn namespace_id(&self) -> NamespaceId {
+        NamespaceId::new(&self.namespace)
     }
-    /// The same connection, for the objects of a site.
-    pub fn at(&self, site: &Site) -> Cluster {
-        Cluster { namespace: site.namespace.clone(), ..self.clone() }
+    /// The same connection, for the objects of a namespace.
+    pub fn at(&self, namespace: &NamespaceId) -> Cluster {
+        Cluster { namespace: namespace.name.clone(), ..self.clone() }
     }
     /// For the objects of all namespaces.
     pub fn everywhere<K: Resource<DynamicType = ()>>(&self) -> Api<K> {

@@ -30,8 +30,8 @@ use crate::discovery::discover::aliases;
 use crate::error::{Lookup, NodeError, RelayError, SetupError};
 use crate::nodes::context::Context;
 use crate::nodes::member::Member;
+use crate::objects::namespace::NamespaceId;
 use crate::objects::pod::PodState;
-use crate::objects::site::Site;
 use firedrill_core::condition::Power;
 use firedrill_record::inventory::{
     AddressBook, Backend, Endpoints, Inventory, Location, Node, NodeId,
@@ -123,7 +123,7 @@ impl Backends {
         }
         if candidate.forwards.is_none() {
             let forwards = Forwards::open(
-                &self.context.pods_at(&candidate.state.site),
+                &self.context.pods_at(&candidate.state.namespace),
                 &candidate.ports,
                 &candidate.current,
                 &self.context.silence,
@@ -244,7 +244,7 @@ impl Backends {
         else {
             return Ok(());
         };
-        let cluster = self.context.cluster.at(&Site::new(&namespace));
+        let cluster = self.context.cluster.at(&NamespaceId::new(&namespace));
         let slices = list_slices(&cluster, &name).await.map_err(|e| SetupError::Lookup {
             lookup: Lookup::EntryPoint("Service", name.clone()),
             cause: e.into(),
@@ -291,8 +291,8 @@ impl Backends {
         let options = &self.context.options;
         let port = options.ports.workload.clone().unwrap_or_default();
         let at = |address: String| Endpoints::from([(port.clone(), address)]);
-        let site = match entry_point {
-            EntryPoint::Service { namespace, .. } => Site::new(namespace),
+        let namespace = match entry_point {
+            EntryPoint::Service { namespace, .. } => NamespaceId::new(namespace),
             EntryPoint::Ingress { addresses, .. } => {
                 let backend =
                     |address: &String| Backend::new(address.clone(), None, at(address.clone()));
@@ -314,7 +314,8 @@ impl Backends {
             if options.forwarded && endpoint.pod != endpoint.uid {
                 if !forwards.contains_key(&endpoint.uid) {
                     forwards.extend(
-                        self.forward(endpoint, &site, &port).map(|f| (endpoint.uid.clone(), f)),
+                        self.forward(endpoint, &namespace, &port)
+                            .map(|f| (endpoint.uid.clone(), f)),
                     );
                 }
                 let local = forwards.get(&endpoint.uid).map(|(forwards, _)| forwards.endpoints());
@@ -340,7 +341,7 @@ impl Backends {
     fn forward(
         &self,
         ServiceEndpoint { pod, uid, address, .. }: &ServiceEndpoint,
-        site: &Site,
+        namespace: &NamespaceId,
         port: &str,
     ) -> Option<(Forwards, watch::Sender<PodState>)> {
         let mut state = PodState { pod: pod.clone(), uid: uid.clone(), ..PodState::default() };
@@ -348,7 +349,7 @@ impl Backends {
         let state = watch::Sender::new(state);
         let ports = [(port.into(), address.port())].into();
         let forwards =
-            Forwards::open(&self.context.pods_at(site), &ports, &state, &self.context.silence);
+            Forwards::open(&self.context.pods_at(namespace), &ports, &state, &self.context.silence);
         let warn = |e: &_| tracing::warn!("cannot open a local port for pod {pod}: {e}");
         Some((forwards.inspect_err(warn).ok()?, state))
     }

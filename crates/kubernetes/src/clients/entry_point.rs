@@ -10,7 +10,7 @@ use crate::clients::routing::SERVICE_LABEL;
 use crate::clients::service_endpoints::{ServiceEndpoint, endpoints};
 use crate::discovery::discover::DISCOVERY_ROLE;
 use crate::error::{EntryPointError, Lookup, SetupError};
-use crate::objects::site::Site;
+use crate::objects::namespace::NamespaceId;
 use crate::objects::{EndpointSlice, Ingress, Service, ServicePort};
 use crate::permissions::{Permission, roles};
 
@@ -45,7 +45,7 @@ pub enum EntryPoint {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct EntryRequest {
     pub is_ingress: bool,
-    pub site: Site,
+    pub namespace: NamespaceId,
     pub name: String,
     pub port: Option<String>,
     /// The client's own `Host` header. It is empty if it is a secret.
@@ -78,8 +78,8 @@ impl EntryRequest {
         &self,
         cluster: &Cluster,
     ) -> Result<(EntryPoint, Vec<SocketAddr>), SetupError> {
-        let cluster = &cluster.at(&self.site);
-        let namespace = self.site.namespace.clone();
+        let cluster = &cluster.at(&self.namespace);
+        let namespace = self.namespace.name.clone();
         let name = self.name.clone();
         let kind = if self.is_ingress { "Ingress" } else { "Service" };
         let unreadable = |e: kube::Error| {

@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 
 use crate::api::cluster::{self, Cluster, Which};
 use crate::error::{Lookup, SetupError};
+use crate::objects::namespace::NamespaceId;
 use crate::objects::selection::PodSelector;
-use crate::objects::site::Site;
 use firedrill_scenario::draft::Component;
 use firedrill_target::Refused;
 use firedrill_target::restore_kubernetes::Kind;
@@ -25,7 +25,8 @@ pub async fn components(
     let own = cluster::connect(which).await?;
     let mut found: Vec<Component> = vec![];
     for (namespace, kind, name) in objects {
-        let cluster = namespace.as_ref().map_or(own.clone(), |name| own.at(&Site::new(name)));
+        let cluster =
+            namespace.as_ref().map_or(own.clone(), |name| own.at(&NamespaceId::new(name)));
         // Without the permission, the scenario names no Service.
         let services = cluster.dynamic_api("v1", "Service", "services");
         let services = services.list(&ListParams::default()).await.map(|all| all.items);
@@ -48,7 +49,8 @@ pub async fn components(
         let name = if is_taken { format!("{name}-{}", cluster.namespace) } else { name.clone() };
         found.push(Component {
             selection: Some(selection),
-            namespace: (cluster.site() != own.site()).then(|| cluster.namespace.clone()),
+            namespace: (cluster.namespace_id() != own.namespace_id())
+                .then(|| cluster.namespace.clone()),
             leader_label: services
                 .iter()
                 .find_map(|(_, service)| leader_label(service, &spec["template"])),

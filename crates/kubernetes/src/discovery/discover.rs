@@ -11,12 +11,12 @@ use crate::api::cluster::{Cluster, is_forbidden};
 use crate::discovery::zones::{self, MachineZones, ZoneLabels};
 use crate::error::{Lookup, RolloutBlocker, SetupError};
 use crate::objects::managers;
+use crate::objects::namespace::{ControllerId, NamespaceId};
 use crate::objects::pod::{PodState, is_terminating, pending_reason};
 use crate::objects::pod_identity::{deployment, is_firedrill_pod, label, runner_pod_name};
 use crate::objects::selection::{
     Origin, PodSelection, PodSelector, PodSource, renames_pods, workload,
 };
-use crate::objects::site::{ControllerId, Site};
 use crate::objects::{Controller, ControllerSpec, Node, Pod};
 use crate::permissions;
 use firedrill_record::inventory::NodeId;
@@ -86,7 +86,7 @@ pub(crate) async fn find(
     selection: &PodSelection,
     zone_need: ZoneNeed,
 ) -> Result<Discovered, SetupError> {
-    if selection.sites().contains(&Site::new(SYSTEM_NAMESPACE)) {
+    if selection.namespaces().contains(&NamespaceId::new(SYSTEM_NAMESPACE)) {
         return Err(SetupError::SystemNamespace(SYSTEM_NAMESPACE));
     }
 
@@ -97,10 +97,10 @@ pub(crate) async fn find(
     let mut rollout_blockers = BTreeMap::new();
     let mut managers = BTreeMap::new();
     let mut deleted_claims = BTreeMap::new();
-    for source @ PodSource { site, selector, .. } in &selection.sources {
-        let cluster = cluster.at(site);
-        let runner_pod = runner_pod_name(&site.namespace);
-        let lookup_failed = |lookup, e| lookup_error(selection, site, lookup, e);
+    for source @ PodSource { namespace, selector, .. } in &selection.sources {
+        let cluster = cluster.at(namespace);
+        let runner_pod = runner_pod_name(&namespace.name);
+        let lookup_failed = |lookup, e| lookup_error(selection, namespace, lookup, e);
         let mut labels =
             if let PodSelector::Labels(text) = selector { text.clone() } else { String::new() };
         let mut is_standby = false;
@@ -133,19 +133,19 @@ pub(crate) async fn find(
         let (ended, live): (Vec<Pod>, Vec<Pod>) = listed.into_iter().partition(is_terminating);
         if !is_standby
             && let Some(error) =
-                missing_pods_error(selector, &live, &site.namespace, runner_pod.as_deref())
+                missing_pods_error(selector, &live, &namespace.name, runner_pod.as_deref())
         {
             return Err(error);
         }
         terminating_pods.extend(ended.into_iter().filter_map(|pod| pod.metadata.name));
-        pods.extend(live.into_iter().map(|pod| ((site, pod.metadata.name.clone()), pod)));
+        pods.extend(live.into_iter().map(|pod| ((namespace, pod.metadata.name.clone()), pod)));
         if !selection.is_union() {
             label_selector = labels;
         }
     }
 
     let pods = Vec::from_iter(pods.into_values());
-    let named = keep_apart(name_nodes(&pods, selection), &cluster.site());
+    let named = keep_apart(name_nodes(&pods, selection), &cluster.namespace_id());
     if let Some([(node, _), _]) = named.windows(2).find(|pair| pair[0].0 == pair[1].0) {
         return Err(SetupError::DuplicateNode(node.clone()));
     }
@@ -185,7 +185,7 @@ async fn list_machines(
     match cluster.machines().list(&ListParams::default()).await {
         Ok(all) => Ok(Some(all.items)),
         Err(e) if is_forbidden(&e) && zone_need == ZoneNeed::None => Ok(None),
-        Err(e) => Err(lookup_error(selection, &cluster.site(), Lookup::Zones, e)),
+        Err(e) => Err(lookup_error(selection, &cluster.namespace_id(), Lookup::Zones, e)),
     }
 }
 
@@ -199,8 +199,8 @@ pub(crate) fn aliases<'a>(
     nodes: impl Iterator<Item = (&'a NodeId, &'a PodState)>,
 ) -> BTreeMap<String, NodeId> {
     let mut all = BTreeMap::new();
-    for (node, PodState { pod, site, .. }) in nodes {
-        for name in [pod.clone(), format!("{pod}.{site}")] {
+    for (node, PodState { pod, namespace, .. }) in nodes {
+        for name in [pod.clone(), format!("{pod}.{namespace}")] {
             all.entry(name).and_modify(|known| *known = None).or_insert(Some(node.clone()));
         }
     }
@@ -315,14 +315,14 @@ fn zone_labels(machines: &[Node], keys: &[&str]) -> ZoneLabels {
 /// The error if an object cannot be found. For a missing permission it includes the necessary role.
 fn lookup_error(
     selection: &PodSelection,
-    site: &Site,
+    namespace: &NamespaceId,
     lookup: Lookup,
     e: kube::Error,
 ) -> SetupError {
     let permissions =
-        permissions::discovery(&selection.selectors_at(site), lookup == Lookup::Zones);
+        permissions::discovery(&selection.selectors_at(namespace), lookup == Lookup::Zones);
     let roles =
-        is_forbidden(&e).then(|| permissions::roles(&permissions, DISCOVERY_ROLE, &site.namespace));
+        is_forbidden(&e).then(|| permissions::roles(&permissions, DISCOVERY_ROLE, &namespace.name));
     SetupError::Lookup { lookup, cause: e.into(), roles }
 }
 
@@ -330,7 +330,7 @@ fn lookup_error(
 /// DaemonSet: those pods get new names, so the node has the controller's name and a number. Pods that the scenario
 /// lists by name keep their names.
 fn name_nodes<'a>(pods: &'a [Pod], selection: &PodSelection) -> Vec<(String, &'a Pod)> {
-    let mut counts: BTreeMap<(Site, String), u32> = BTreeMap::new();
+    let mut counts: BTreeMap<(NamespaceId, String), u32> = BTreeMap::new();
     let name = |pod: &Pod| pod.metadata.name.clone().unwrap_or_default();
     let daemon_set = |pod: &Pod| workload(pod).filter(|(kind, _)| kind == Kind::DaemonSet.name());
     let mut sorted: Vec<&Pod> = pods.iter().collect();
@@ -345,7 +345,8 @@ fn name_nodes<'a>(pods: &'a [Pod], selection: &PodSelection) -> Vec<(String, &'a
         if let Some(controller) = controller
             && !selection.origin(pod).is_by_name
         {
-            let count = counts.entry((Site::of(&pod.metadata), controller.clone())).or_default();
+            let count =
+                counts.entry((NamespaceId::of(&pod.metadata), controller.clone())).or_default();
             *count += 1;
             named.push((format!("{controller}-{count}"), pod));
         } else {
@@ -357,7 +358,7 @@ fn name_nodes<'a>(pods: &'a [Pod], selection: &PodSelection) -> Vec<(String, &'a
 }
 
 /// Adds the namespace to each name that several namespaces have, except in the drill's own.
-fn keep_apart<'a>(named: Vec<(String, &'a Pod)>, own: &Site) -> Vec<(String, &'a Pod)> {
+fn keep_apart<'a>(named: Vec<(String, &'a Pod)>, own: &NamespaceId) -> Vec<(String, &'a Pod)> {
     let mut all = vec![];
     for same in named.chunk_by(|a, b| a.0 == b.0) {
         if let [only] = same {
@@ -365,7 +366,7 @@ fn keep_apart<'a>(named: Vec<(String, &'a Pod)>, own: &Site) -> Vec<(String, &'a
             continue;
         }
         for (name, pod) in same {
-            all.push((Site::of(&pod.metadata).qualify(name, own), *pod));
+            all.push((NamespaceId::of(&pod.metadata).qualify(name, own), *pod));
         }
     }
     all.sort_by(|(a, _), (b, _)| a.cmp(b));
@@ -436,7 +437,7 @@ mod tests {
             },
         );
         let selection = only(PodSelector::Labels(String::new()));
-        let named = keep_apart(name_nodes(&pods, &selection), &Site::new("chat"));
+        let named = keep_apart(name_nodes(&pods, &selection), &NamespaceId::new("chat"));
         let nodes = Vec::from_iter(
             named.iter().map(|(name, pod)| (NodeId::new(name), selection.state(pod))),
         );

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use crate::objects::site::Site;
+use crate::objects::namespace::NamespaceId;
 use crate::objects::{Container, Pod};
 
 /// Parts of the names of variables whose values may be hosts without a port.
@@ -18,7 +18,7 @@ const DOMAINS: &str = "com net org edu gov biz info app dev cloud tech xyz local
 /// A Service that a text may name.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ServiceName {
-    pub site: Site,
+    pub namespace: NamespaceId,
     pub name: String,
     /// Whether the text can hardly mean anything else. Otherwise it counts only if the Service is known to exist.
     pub is_likely: bool,
@@ -45,13 +45,13 @@ pub(crate) fn config_maps(pod: &Pod) -> BTreeSet<&str> {
 
 /// The Services in the variables and the commands of a pod.
 pub(crate) fn of_pod(pod: &Pod) -> BTreeSet<ServiceName> {
-    let site = Site::of(&pod.metadata);
+    let namespace = NamespaceId::of(&pod.metadata);
     let mut found = BTreeSet::new();
     for Container { env, command, args, .. } in containers(pod) {
         let variables = Vec::from_iter(items(env).filter_map(|variable| {
             let is_namespace =
                 variable["valueFrom"]["fieldRef"]["fieldPath"] == "metadata.namespace";
-            let value = if is_namespace { &site.namespace } else { variable["value"].as_str()? };
+            let value = if is_namespace { &namespace.name } else { variable["value"].as_str()? };
             Some((variable["name"].as_str()?, value))
         }));
         // The kubelet replaces `$(NAME)`.
@@ -62,14 +62,15 @@ pub(crate) fn of_pod(pod: &Pod) -> BTreeSet<ServiceName> {
         };
         let words = items(command).chain(items(args)).filter_map(|word| Some(("", word.as_str()?)));
         for (key, text) in variables.iter().copied().chain(words) {
-            found.extend(of_text(key, &expand(text), &site));
+            found.extend(of_text(key, &expand(text), &namespace));
         }
     }
     found
 }
 
-/// The Services in a text of a pod at this site. `key` is the name of its variable or file, and empty for an argument.
-pub(crate) fn of_text(key: &str, text: &str, site: &Site) -> Vec<ServiceName> {
+/// The Services in a text of a pod in this namespace. `key` is the name of its variable or file, and empty for an
+/// argument.
+pub(crate) fn of_text(key: &str, text: &str, namespace: &NamespaceId) -> Vec<ServiceName> {
     let is_name = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
     let is_variable =
         !text.contains('\n') && HOST_VARIABLES.iter().any(|part| key.to_uppercase().contains(part));
@@ -88,36 +89,41 @@ pub(crate) fn of_text(key: &str, text: &str, site: &Site) -> Vec<ServiceName> {
             after.chars().find(|c| c.is_whitespace() || "/,@\"".contains(*c)) == Some('@');
         let is_host = has_port || is_in_url || is_variable || word.contains(".svc");
         if (is_host || key.is_empty()) && !is_path && !is_login && !after.starts_with("://") {
-            found.extend(of_host(word, is_host, site));
+            found.extend(of_host(word, is_host, namespace));
         }
     }
     found
 }
 
 /// The Services that a name in DNS may stand for: SERVICE or POD.SERVICE, each also with `.NAMESPACE` and `.svc`.
-fn of_host(host: &str, is_host: bool, own: &Site) -> Vec<ServiceName> {
+fn of_host(host: &str, is_host: bool, own: &NamespaceId) -> Vec<ServiceName> {
     let labels = Vec::from_iter(host.trim_end_matches('.').split('.'));
     let end = labels.iter().position(|label| *label == "svc");
-    let service =
-        |name: &str, site: Site, is_likely| ServiceName { site, name: name.into(), is_likely };
+    let service = |name: &str, namespace: NamespaceId, is_likely| ServiceName {
+        namespace,
+        name: name.into(),
+        is_likely,
+    };
     let is_domain = |ending: &str| ending.len() <= 2 || DOMAINS.split(' ').any(|one| one == ending);
     // The pods of a StatefulSet end with their numbers, as in `etcd-0.etcd`.
     let is_pod = |name: &str| name.rsplit_once('-').is_some_and(|(_, n)| n.parse::<u32>().is_ok());
     let all = match labels[..end.unwrap_or(labels.len())] {
-        [.., name, namespace] if end.is_some() => vec![service(name, Site::new(namespace), true)],
+        [.., name, namespace] if end.is_some() => {
+            vec![service(name, NamespaceId::new(namespace), true)]
+        }
         [name] => vec![service(name, own.clone(), false)],
         [first, last] => vec![
             service(last, own.clone(), false),
-            service(first, Site::new(last), is_host && !is_domain(last) && !is_pod(first)),
+            service(first, NamespaceId::new(last), is_host && !is_domain(last) && !is_pod(first)),
         ],
-        [_, name, namespace] => vec![service(name, Site::new(namespace), false)],
+        [_, name, namespace] => vec![service(name, NamespaceId::new(namespace), false)],
         _ => vec![],
     };
     let is_valid = |label: &str| {
         label.contains(|c: char| c.is_ascii_lowercase())
             && label.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-')
     };
-    all.into_iter().filter(|one| is_valid(&one.name) && is_valid(&one.site.namespace)).collect()
+    all.into_iter().filter(|one| is_valid(&one.name) && is_valid(&one.namespace.name)).collect()
 }
 
 #[cfg(test)]
@@ -128,7 +134,7 @@ mod tests {
 
     fn describe(all: impl IntoIterator<Item = ServiceName>) -> String {
         let describe = |one: ServiceName| {
-            format!("{}/{}{}", one.site, one.name, if one.is_likely { "!" } else { "" })
+            format!("{}/{}{}", one.namespace, one.name, if one.is_likely { "!" } else { "" })
         };
         Vec::from_iter(all.into_iter().map(describe)).join(" ")
     }
@@ -150,7 +156,7 @@ mod tests {
                 "chat/api",
             ),
         ] {
-            assert_eq!(describe(of_text(key, text, &Site::new("chat"))), expected, "{text}");
+            assert_eq!(describe(of_text(key, text, &NamespaceId::new("chat"))), expected, "{text}");
         }
     }
 

@@ -18,8 +18,8 @@ use crate::drill::running_target::RunningTarget;
 use crate::error::describe_watch_error;
 use crate::nodes::member::Member;
 use crate::objects::Node;
+use crate::objects::namespace::NamespaceId;
 use crate::objects::pod::PodState;
-use crate::objects::site::Site;
 use firedrill_record::history::{NodeEventKind, Noticed};
 
 /// The changes between two states of a node's pod.
@@ -62,29 +62,31 @@ fn is_watch_forbidden(what: &str, error: &watcher::Error) -> bool {
 /// Records when Services remove nodes from their ready endpoints, and when they add them again.
 pub(crate) async fn watch_endpoints(target: Arc<RunningTarget>) {
     let cluster = &target.context.cluster;
-    let sites = target.context.options.pods.sites();
-    let mut events = select_all(sites.iter().map(|&site| {
+    let namespaces = target.context.options.pods.namespaces();
+    let mut events = select_all(namespaces.iter().map(|&namespace| {
         let events =
-            watcher::watcher(cluster.at(site).endpoint_slices(), watcher::Config::default());
-        events.backoff(WatchBackoff::default()).map(move |event| (site, event)).boxed()
+            watcher::watcher(cluster.at(namespace).endpoint_slices(), watcher::Config::default());
+        events.backoff(WatchBackoff::default()).map(move |event| (namespace, event)).boxed()
     }));
-    let mut listed: BTreeMap<(&Site, Option<String>), Slice> = BTreeMap::new();
+    let mut listed: BTreeMap<(&NamespaceId, Option<String>), Slice> = BTreeMap::new();
     let mut services_by_node: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    let mut incomplete = sites.clone();
-    while let Some((site, event)) = events.next().await {
+    let mut incomplete = namespaces.clone();
+    while let Some((namespace, event)) = events.next().await {
         match event {
             Ok(watcher::Event::Init) => {
                 // Clients keep the last endpoints until the new list is complete.
-                incomplete.insert(site);
-                listed.retain(|(other, _), _| *other != site);
+                incomplete.insert(namespace);
+                listed.retain(|(other, _), _| *other != namespace);
             }
             Ok(watcher::Event::InitApply(slice) | watcher::Event::Apply(slice)) => {
                 let mut read = Slice::new(&slice);
-                read.service = site.qualify(&read.service, &cluster.site());
-                listed.insert((site, slice.metadata.name), read);
+                read.service = namespace.qualify(&read.service, &cluster.namespace_id());
+                listed.insert((namespace, slice.metadata.name), read);
             }
-            Ok(watcher::Event::Delete(slice)) => drop(listed.remove(&(site, slice.metadata.name))),
-            Ok(watcher::Event::InitDone) => drop(incomplete.remove(site)),
+            Ok(watcher::Event::Delete(slice)) => {
+                drop(listed.remove(&(namespace, slice.metadata.name)))
+            }
+            Ok(watcher::Event::InitDone) => drop(incomplete.remove(namespace)),
             Err(error) if is_watch_forbidden("endpoints", &error) => break,
             Err(_) => {}
         }

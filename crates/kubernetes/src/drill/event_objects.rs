@@ -26,7 +26,7 @@ pub(crate) fn announce(target: &RunningTarget, event: &Event) {
         } else {
             pod_at_injection
         };
-        Object::Pod(pod.site, pod.pod, pod.uid)
+        Object::Pod(pod.namespace, pod.pod, pod.uid)
     });
     event_queue.push(fault, pods.collect(), || affected_objects(target, conditions));
 }

@@ -19,7 +19,7 @@ use crate::api::cluster::Cluster;
 use crate::changes::controller;
 use crate::error::ApiError;
 use crate::objects::Event;
-use crate::objects::site::{ControllerId, Site};
+use crate::objects::namespace::{ControllerId, NamespaceId};
 use firedrill_core::runtime;
 use firedrill_record::history::FaultSpan;
 
@@ -36,7 +36,7 @@ const MESSAGE_MAX: usize = 1024;
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Object {
     /// A pod, with its name and its uid.
-    Pod(Site, String, String),
+    Pod(NamespaceId, String, String),
     /// A Kubernetes node.
     Machine(String),
     /// The controller of the nodes' pods.
@@ -131,14 +131,14 @@ async fn write(cluster: &Cluster, queued: &QueuedEvent, run: &str) -> Result<(),
     let (version, kind, namespace, name, uid) = match &queued.object {
         // The node had no pod.
         Object::Pod(_, _, uid) if uid.is_empty() => return Ok(()),
-        Object::Pod(site, name, uid) => {
-            ("v1", "Pod", Some(site.namespace.as_str()), name, uid.clone())
+        Object::Pod(namespace, name, uid) => {
+            ("v1", "Pod", Some(namespace.name.as_str()), name, uid.clone())
         }
         // Kubelets use the node's name as its uid in Events. This needs no permission to read the node.
         Object::Machine(name) => ("v1", "Node", None, name, name.clone()),
-        Object::Controller(ControllerId { site, kind, name }) => {
-            let status = controller::read_status(&cluster.at(site), *kind, name).await?;
-            ("apps/v1", kind.name(), Some(site.namespace.as_str()), name, status.uid().to_string())
+        Object::Controller(ControllerId { namespace, kind, name }) => {
+            let status = controller::read_status(&cluster.at(namespace), *kind, name).await?;
+            ("apps/v1", kind.name(), Some(namespace.name.as_str()), name, status.uid().to_string())
         }
     };
     let reference = json!({

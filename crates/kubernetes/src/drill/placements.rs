@@ -29,7 +29,7 @@ pub(crate) async fn read(context: &Context, called: Option<&BTreeSet<SocketAddr>
             let remedy = format!(
                 "this account may not evict pods in namespace {}; \
                  apply `firedrill manifests rbac` again",
-                pod.site
+                pod.namespace
             );
             found.eviction_blocker.get_or_insert(remedy);
         }

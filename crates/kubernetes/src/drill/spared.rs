@@ -18,10 +18,10 @@ use crate::clients::routing::SERVICE_LABEL;
 use crate::discovery::discover::list_pods;
 use crate::discovery::host_names::{self, ServiceName};
 use crate::discovery::zones::MachineZones;
+use crate::objects::namespace::NamespaceId;
 use crate::objects::pod::{is_terminating, read_state};
 use crate::objects::pod_identity::{is_firedrill_pod, label};
 use crate::objects::selection::{PodSelection, workload};
-use crate::objects::site::Site;
 use crate::objects::{EndpointSlice, Pod, Service};
 use crate::permissions::Permission;
 use firedrill_core::condition::Power;
@@ -66,8 +66,8 @@ struct Search<'a> {
     cluster: &'a Cluster,
     selection: &'a PodSelection,
     zones: MachineZones,
-    /// The pods of the sites that were asked for. `None`: they cannot be read.
-    pods: BTreeMap<Site, Option<Vec<Pod>>>,
+    /// The pods of the namespaces that were asked for. `None`: they cannot be read.
+    pods: BTreeMap<NamespaceId, Option<Vec<Pod>>>,
     found: BTreeSet<Used>,
 }
 
@@ -131,8 +131,8 @@ impl UsedPods {
 impl Search<'_> {
     async fn run(&mut self, called: &BTreeSet<SocketAddr>) {
         let mut nodes = vec![];
-        for site in self.selection.sites() {
-            let pods = self.pods_at(site).await.unwrap_or_default();
+        for namespace in self.selection.namespaces() {
+            let pods = self.pods_at(namespace).await.unwrap_or_default();
             nodes.extend(pods.into_iter().filter(|pod| self.is_selected(pod)));
         }
         for pod in &nodes {
@@ -142,18 +142,20 @@ impl Search<'_> {
         }
         let mut names = self.named_services(&nodes).await;
         names.extend(self.called_services(called, &nodes).await);
-        let is_certain =
-            |one: &&ServiceName| one.is_likely || self.selection.sites().contains(&one.site);
-        let guessed =
-            BTreeSet::from_iter(names.iter().map(|one| &one.site)).into_iter().take(LOOKUPS_MAX);
-        let sites = BTreeSet::from_iter(
-            names.iter().filter(is_certain).map(|one| &one.site).chain(guessed),
+        let is_certain = |one: &&ServiceName| {
+            one.is_likely || self.selection.namespaces().contains(&one.namespace)
+        };
+        let guessed = BTreeSet::from_iter(names.iter().map(|one| &one.namespace))
+            .into_iter()
+            .take(LOOKUPS_MAX);
+        let namespaces = BTreeSet::from_iter(
+            names.iter().filter(is_certain).map(|one| &one.namespace).chain(guessed),
         );
-        let lists = sites.iter().map(async |site| {
-            self.cluster.at(site).endpoint_slices().list(&ListParams::default()).await
+        let lists = namespaces.iter().map(async |namespace| {
+            self.cluster.at(namespace).endpoint_slices().list(&ListParams::default()).await
         });
-        for (site, slices) in sites.iter().zip(join_all(lists).await) {
-            for service in names.iter().filter(|one| one.site == **site) {
+        for (namespace, slices) in namespaces.iter().zip(join_all(lists).await) {
+            for service in names.iter().filter(|one| one.namespace == **namespace) {
                 match &slices {
                     Ok(slices) => self.add_endpoints(service, &slices.items).await,
                     Err(_) if service.is_likely => self.add_unseen_service(service),
@@ -167,28 +169,32 @@ impl Search<'_> {
         self.selection.sources.iter().any(|source| source.selects(pod))
     }
 
-    async fn pods_at(&mut self, site: &Site) -> Option<Vec<Pod>> {
-        if !self.pods.contains_key(site) {
+    async fn pods_at(&mut self, namespace: &NamespaceId) -> Option<Vec<Pod>> {
+        if !self.pods.contains_key(namespace) {
             let is_other = |pod: &Pod| !is_terminating(pod) && !is_firedrill_pod(pod, None);
-            self.pods
-                .insert(site.clone(), list_pods(&self.cluster.at(site), "", is_other).await.ok());
+            self.pods.insert(
+                namespace.clone(),
+                list_pods(&self.cluster.at(namespace), "", is_other).await.ok(),
+            );
         }
-        self.pods.get(site)?.clone()
+        self.pods.get(namespace)?.clone()
     }
 
     /// The Services in the settings of the nodes, and in the ConfigMaps that it may read.
     async fn named_services(&self, nodes: &[Pod]) -> BTreeSet<ServiceName> {
         let maps = nodes.iter().flat_map(|pod| {
-            host_names::config_maps(pod).into_iter().map(|name| (Site::of(&pod.metadata), name))
+            host_names::config_maps(pod)
+                .into_iter()
+                .map(|name| (NamespaceId::of(&pod.metadata), name))
         });
-        let read = BTreeSet::from_iter(maps).into_iter().map(async |(site, name)| {
-            let map = self.cluster.at(&site).config_maps().get(name).await.ok()?;
+        let read = BTreeSet::from_iter(maps).into_iter().map(async |(namespace, name)| {
+            let map = self.cluster.at(&namespace).config_maps().get(name).await.ok()?;
             let texts = map.data["data"]
                 .as_object()?
                 .iter()
                 .filter_map(|(key, text)| Some((key, text.as_str()?)));
             Some(Vec::from_iter(
-                texts.flat_map(|(key, text)| host_names::of_text(key, text, &site)),
+                texts.flat_map(|(key, text)| host_names::of_text(key, text, &namespace)),
             ))
         });
         nodes
@@ -214,8 +220,9 @@ impl Search<'_> {
         let is_complete = everywhere.is_ok();
         let mut services = everywhere.map(|all| all.items).unwrap_or_default();
         if !is_complete {
-            for site in self.selection.sites() {
-                let listed = self.cluster.at(site).services().list(&ListParams::default()).await;
+            for namespace in self.selection.namespaces() {
+                let listed =
+                    self.cluster.at(namespace).services().list(&ListParams::default()).await;
                 services.extend(listed.into_iter().flatten());
             }
         }
@@ -251,7 +258,7 @@ impl Search<'_> {
             .iter()
             .filter(|service| addresses(service).iter().any(|at| called.contains(at)));
         used.map(|one| ServiceName {
-            site: Site::of(&one.metadata),
+            namespace: NamespaceId::of(&one.metadata),
             name: one.name_any(),
             is_likely: true,
         })
@@ -268,7 +275,7 @@ impl Search<'_> {
         if zones.is_empty() {
             return;
         }
-        let Some(pods) = self.pods_at(&service.site).await else {
+        let Some(pods) = self.pods_at(&service.namespace).await else {
             return self.add_unseen_service(service);
         };
         for pod in &pods {
@@ -280,7 +287,7 @@ impl Search<'_> {
 
     /// Adds a pod, unless it is a node. `listed_zone` is that of its endpoint.
     fn add_pod(&mut self, pod: &Pod, listed_zone: Option<&String>) {
-        let site = Site::of(&pod.metadata);
+        let namespace = NamespaceId::of(&pod.metadata);
         let machine = read_state(pod, None).machine;
         if self.is_selected(pod) || is_firedrill_pod(pod, None) {
             return;
@@ -292,9 +299,9 @@ impl Search<'_> {
             Some(kind) => format!("{}: {name}", kind.field()),
             None => self.selection_of_siblings(pod),
         };
-        let remedy = self.group_line(&name, &site, &field);
+        let remedy = self.group_line(&name, &namespace, &field);
         self.found.insert(Used {
-            name: format!("{kind} {name} of namespace {site}"),
+            name: format!("{kind} {name} of namespace {namespace}"),
             remedy,
             zone,
             machine: Some(machine),
@@ -304,7 +311,7 @@ impl Search<'_> {
 
     /// The field that selects the pods of the same owner: by a label that only they have, else by their names.
     fn selection_of_siblings(&self, pod: &Pod) -> String {
-        let all = self.pods.get(&Site::of(&pod.metadata)).into_iter().flatten().flatten();
+        let all = self.pods.get(&NamespaceId::of(&pod.metadata)).into_iter().flatten().flatten();
         let is_sibling = |other: &&Pod| {
             other.uid() == pod.uid() || workload(pod).is_some() && workload(other) == workload(pod)
         };
@@ -321,18 +328,18 @@ impl Search<'_> {
         }
     }
 
-    fn add_unseen_service(&mut self, ServiceName { site, name, .. }: &ServiceName) {
-        let remedy = self.group_line(name, site, "selector: LABELS");
+    fn add_unseen_service(&mut self, ServiceName { namespace, name, .. }: &ServiceName) {
+        let remedy = self.group_line(name, namespace, "selector: LABELS");
         self.add_unseen(
-            format!("Service {name} of namespace {site}, whose pods firedrill may not see,"),
+            format!("Service {name} of namespace {namespace}, whose pods firedrill may not see,"),
             remedy,
         );
     }
 
-    fn group_line(&self, name: &str, site: &Site, field: &str) -> String {
+    fn group_line(&self, name: &str, namespace: &NamespaceId, field: &str) -> String {
         let is_taken = self.selection.sources.iter().any(|one| one.group.as_deref() == Some(name));
-        let name = if is_taken { format!("{name}-{site}") } else { name.into() };
-        format!("add `{name}: {{namespace: {site}, {field}}}` to `target.kubernetes.groups`")
+        let name = if is_taken { format!("{name}-{namespace}") } else { name.into() };
+        format!("add `{name}: {{namespace: {namespace}, {field}}}` to `target.kubernetes.groups`")
     }
 
     fn add_unseen(&mut self, name: String, remedy: String) {

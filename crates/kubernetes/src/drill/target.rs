@@ -625,8 +625,8 @@ impl Orchestrator for Kubernetes {
     ) -> BoxFuture<'a, Result<String, TargetError>> {
         Box::pin(async move {
             let target = self.handle.up()?;
-            let (site, name) = target.member(node)?.origin.site.resolve(lease);
-            let found = target.context.cluster.at(&site).leases().get(name).await;
+            let (namespace, name) = target.member(node)?.origin.namespace.resolve(lease);
+            let found = target.context.cluster.at(&namespace).leases().get(name).await;
             let found = found
                 .map_err(|e| TargetError::platform(NodeError::Lease(lease.into(), e.into())))?;
             Ok(found.data["spec"]["holderIdentity"].as_str().unwrap_or_default().into())

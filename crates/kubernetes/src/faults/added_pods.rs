@@ -57,7 +57,7 @@ impl AddedPodFaults {
         };
         tracing::info!("pod {} appears in {zone}, with the faults of that zone", current.pod);
         let uid = current.uid.clone();
-        let name = current.site.qualify(&current.pod, &self.context.cluster.site());
+        let name = current.namespace.qualify(&current.pod, &self.context.cluster.namespace_id());
         let added_pod = Arc::new(
             Member::new(NodeId::new(name), zone, current).with_clients(&self.context.options),
         );

@@ -26,8 +26,8 @@ use crate::error::{ChangeError, NodeError, describe_error};
 use crate::faults::versions::{Controllers, Deploys, Rollouts};
 use crate::nodes::context::Context;
 use crate::nodes::member::{Member, NodeState};
+use crate::objects::namespace::ControllerId;
 use crate::objects::pod::{PodState, Tolerance};
-use crate::objects::site::ControllerId;
 use firedrill_agent::control::judge::{Measurement, confirmed, refuted};
 use firedrill_core::condition::{
     Closed, Condition, Controller, Life, Machine, Power, Taint, TaintEffect,
@@ -90,7 +90,7 @@ impl ClusterFaults {
         let restore = |what| {
             let cluster = match what {
                 What::Machine(_) => self.pinned.clone(),
-                _ => self.pinned.with_namespace(&member.origin.site.namespace),
+                _ => self.pinned.with_namespace(&member.origin.namespace.name),
             };
             let run = self.context.options.run.clone();
             let runner = std::process::id();
@@ -209,7 +209,7 @@ impl ClusterFaults {
         loop {
             sleep(CHECK_PERIOD).await;
             self.machine_faults.check(&self.context.cluster.machines()).await;
-            for (id @ ControllerId { site, kind, name }, shared) in &self.controller_changes {
+            for (id @ ControllerId { namespace, kind, name }, shared) in &self.controller_changes {
                 let mut members = self.context.members.values();
                 if let Some(member) = members.find(|one| one.origin.controller.as_ref() == Some(id))
                 {
@@ -219,7 +219,7 @@ impl ClusterFaults {
                     continue;
                 }
                 let read_at = Instant::now();
-                let cluster = self.context.cluster.at(site);
+                let cluster = self.context.cluster.at(namespace);
                 if let Ok(current) = controller::read_status(&cluster, *kind, name).await {
                     shared.changes().await.observe(read_at, name, &current);
                 }

@@ -10,7 +10,7 @@ use tokio::sync::Mutex;
 use crate::changes::controller::set_replicas;
 use crate::nodes::context::Context;
 use crate::nodes::member::{Member, NodeState};
-use crate::objects::site::ControllerId;
+use crate::objects::namespace::ControllerId;
 use firedrill_core::condition::{Condition, Life};
 use firedrill_target::TargetError;
 

@@ -144,7 +144,8 @@ impl Member {
     pub fn lost_pod(&self, context: &Context, pod: &PodState) -> LostPod {
         let (kind, name) = self.origin.workload.clone().unwrap_or(("pod".into(), pod.pod.clone()));
         let replicas = context.members.values().filter(|other| {
-            other.origin.workload == self.origin.workload && other.origin.site == self.origin.site
+            other.origin.workload == self.origin.workload
+                && other.origin.namespace == self.origin.namespace
         });
         let is_replaced = replaces_evicted_pod(&kind, pod.grace);
         let toleration = if is_replaced { pod.loss.toleration } else { None };

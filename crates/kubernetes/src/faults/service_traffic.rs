@@ -101,8 +101,9 @@ impl Services<'_> {
 
     /// Whether a Service in the drill's namespaces has this address, and selects pods.
     pub async fn leads_to_pods(&self, address: IpAddr) -> bool {
-        for site in self.context.options.pods.sites() {
-            let listed = self.context.cluster.at(site).services().list(&Default::default()).await;
+        for namespace in self.context.options.pods.namespaces() {
+            let listed =
+                self.context.cluster.at(namespace).services().list(&Default::default()).await;
             for Service { spec, .. } in listed.into_iter().flatten() {
                 if spec.cluster_ip.parse() == Ok(address)
                     || spec.cluster_ips.contains(&address.to_string())
@@ -116,18 +117,19 @@ impl Services<'_> {
 
     async fn read_service_traffic(&self) -> ServiceTraffic {
         let mut all = ServiceTraffic::default();
-        let own = self.context.cluster.site();
-        for site in self.context.options.pods.sites() {
+        let own = self.context.cluster.namespace_id();
+        for namespace in self.context.options.pods.namespaces() {
             let ServiceTraffic { by_name, target_ports } =
-                self.read_site(&self.context.cluster.at(site)).await;
-            all.by_name
-                .extend(by_name.into_iter().map(|(name, one)| (site.qualify(&name, &own), one)));
+                self.read_namespace(&self.context.cluster.at(namespace)).await;
+            all.by_name.extend(
+                by_name.into_iter().map(|(name, one)| (namespace.qualify(&name, &own), one)),
+            );
             all.target_ports.extend(target_ports);
         }
         all
     }
 
-    async fn read_site(&self, cluster: &Cluster) -> ServiceTraffic {
+    async fn read_namespace(&self, cluster: &Cluster) -> ServiceTraffic {
         let note = |text| self.routing.notices.send(ClientNotice::Note(text));
         let slices = match cluster.endpoint_slices().list(&ListParams::default()).await {
             Ok(slices) => slices.items,

@@ -26,8 +26,8 @@ use crate::error::ChangeError;
 use crate::faults::image_probe;
 use crate::nodes::context::Context;
 use crate::nodes::member::Member;
+use crate::objects::namespace::ControllerId;
 use crate::objects::pod::{Container, IMAGE_PULL_FAILURES, PodState};
-use crate::objects::site::ControllerId;
 use firedrill_core::condition::measurement::{Measurement, confirmed, refuted};
 use firedrill_core::condition::{Condition, Controller, Release, Version};
 use firedrill_record::inventory::NodeId;
@@ -210,9 +210,8 @@ impl Rollouts<'_> {
             .values()
             .filter(has_version)
             .filter_map(|member| member.origin.controller.as_ref());
-        let describe = |ControllerId { site, kind, name }: &ControllerId| {
+        let describe = |ControllerId { namespace, kind, name }: &ControllerId| {
             let resource = kind.plural();
-            let namespace = &site.namespace;
             format!(
                 "pods of {name} still run the drill's version; see kubectl --namespace \
                  {namespace} rollout history {resource}/{name}"
@@ -332,7 +331,8 @@ impl Rollouts<'_> {
     async fn last_warning(&self, pod: &PodState) -> Option<String> {
         let params =
             ListParams::default().fields(&format!("involvedObject.uid={},type=Warning", pod.uid));
-        self.context.cluster.at(&pod.site).events().list(&params).await.ok()?.items.pop()?.message
+        let events = self.context.cluster.at(&pod.namespace).events();
+        events.list(&params).await.ok()?.items.pop()?.message
     }
 
     /// The state of a pod's container, and the end of its log.
@@ -349,7 +349,7 @@ impl Rollouts<'_> {
             previous,
             ..LogParams::default()
         };
-        let cluster = self.context.cluster.at(&pod.site);
+        let cluster = self.context.cluster.at(&pod.namespace);
         let log = cluster.pods().logs(&pod.pod, &params).await.unwrap_or_default();
         let same = list_pods(&cluster, &self.context.label_selector, |other| {
             other.metadata.uid.as_ref() == Some(&pod.uid)

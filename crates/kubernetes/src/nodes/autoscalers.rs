@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::api::cluster::{Cluster, is_forbidden};
 use crate::objects::Workload;
-use crate::objects::site::ControllerId;
+use crate::objects::namespace::ControllerId;
 use crate::permissions::Permission;
 use firedrill_record::history::scaling::Obstacle;
 
@@ -79,7 +79,9 @@ pub(crate) async fn notes(
 ) -> BTreeMap<ControllerId, String> {
     let mut notes = BTreeMap::new();
     for id in controllers {
-        let Ok(Some(listed)) = Autoscalers::list(&cluster.at(&id.site)).await else { continue };
+        let Ok(Some(listed)) = Autoscalers::list(&cluster.at(&id.namespace)).await else {
+            continue;
+        };
         let Some((autoscaler, _)) = listed.of(id.kind.name(), &id.name) else { continue };
         let note = format!(
             "HorizontalPodAutoscaler {autoscaler} owns the replicas of {id}, and may undo \

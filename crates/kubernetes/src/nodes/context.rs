@@ -14,9 +14,9 @@ use crate::discovery::zones::MachineZones;
 use crate::nodes::added_pods::AddedPods;
 use crate::nodes::member::{Member, SETTLE_TIMEOUT};
 use crate::objects::Pod;
+use crate::objects::namespace::NamespaceId;
 use crate::objects::pod::DEFAULT_GRACE_PERIOD;
 use crate::objects::pod_identity::label;
-use crate::objects::site::Site;
 use firedrill_agent::control::{NetworkNode, Topology};
 use firedrill_agent::network::probe::Prober;
 use firedrill_core::runtime;
@@ -27,7 +27,7 @@ use firedrill_target::{Notice, TargetError};
 /// Invariant: no task holds the lock of one member's state while it waits for the lock of another.
 #[derive(Debug)]
 pub(crate) struct Context {
-    /// The cluster, at the drill's own site.
+    /// The cluster, in the drill's own namespace.
     pub cluster: Cluster,
     pub options: Options,
     pub members: BTreeMap<NodeId, Member>,
@@ -61,13 +61,13 @@ impl Context {
         firedrill_target::node(&self.members, id)
     }
 
-    /// The cluster, at the site of a node.
+    /// The cluster, in the namespace of a node.
     pub fn cluster_of(&self, member: &Member) -> Cluster {
-        self.cluster.at(&member.origin.site)
+        self.cluster.at(&member.origin.namespace)
     }
 
-    pub fn pods_at(&self, site: &Site) -> Api<Pod> {
-        self.cluster.at(site).pods()
+    pub fn pods_at(&self, namespace: &NamespaceId) -> Api<Pod> {
+        self.cluster.at(namespace).pods()
     }
 
     /// The nodes that have the same controller as this one.

@@ -8,7 +8,7 @@ use crate::nodes::autoscalers::{self, Autoscalers};
 use crate::nodes::context::Context;
 use crate::nodes::pod_counts::{CountedPod, PodCounts};
 use crate::objects::Workload;
-use crate::objects::site::Site;
+use crate::objects::namespace::NamespaceId;
 use firedrill_core::runtime;
 use firedrill_record::history::NodeEventKind;
 use firedrill_record::history::scaling::{ALL_NODES, GroupSize, Obstacle};
@@ -18,7 +18,7 @@ use firedrill_target::{Notice, TargetError};
 /// than it had left then.
 pub(crate) fn notify(
     context: &Arc<Context>,
-    site: &Site,
+    namespace: &NamespaceId,
     mut notices: Vec<Notice>,
     removal: Option<(Workload, usize)>,
 ) {
@@ -29,7 +29,7 @@ pub(crate) fn notify(
     };
     let death = notices.iter().position(|notice| matches!(notice.kind, NodeEventKind::Died(_)));
     let Some((death, (workload, remaining))) = death.zip(removal) else { return send(notices) };
-    let cluster = context.cluster.at(site);
+    let cluster = context.cluster.at(namespace);
     runtime::spawn(async move {
         let replicas = autoscalers::replicas(&cluster, &workload).await.ok().flatten();
         if replicas.is_some_and(|replicas| replicas as usize <= remaining) {
@@ -93,15 +93,15 @@ async fn group_size(
         let obstacle = if pod.is_scheduled { Obstacle::NotStarting } else { Obstacle::NoRoom };
         Some((obstacle, pod.pending_reason.clone()?))
     }));
-    let workloads = pods.iter().map(|pod| ((&pod.site, &pod.workload), &pod.owner));
+    let workloads = pods.iter().map(|pod| ((&pod.namespace, &pod.workload), &pod.owner));
     let mut desired = vec![];
-    for ((site, workload), owner) in BTreeMap::from_iter(workloads) {
-        let created = count(&|pod| pod.site == *site && pod.workload == *workload);
+    for ((namespace, workload), owner) in BTreeMap::from_iter(workloads) {
+        let created = count(&|pod| pod.namespace == *namespace && pod.workload == *workload);
         let Some((workload, owner)) = workload.as_ref().zip(owner.as_ref()) else {
             desired.push(Some(created));
             continue;
         };
-        let cluster = context.cluster.at(site);
+        let cluster = context.cluster.at(namespace);
         let autoscalers = Autoscalers::list(&cluster).await?;
         let replicas = autoscalers::replicas(&cluster, workload).await?;
         size.obstacles.extend(autoscalers.iter().flat_map(|all| all.obstacles(workload, replicas)));

@@ -213,7 +213,7 @@ impl Member {
         let state = tokio::sync::Mutex::new(initial);
         Member {
             id,
-            origin: Origin { site: current.site.clone(), ..Origin::default() },
+            origin: Origin { namespace: current.namespace.clone(), ..Origin::default() },
             last_pod: Mutex::new((current.pod.clone(), current.machine.clone())),
             zones: Mutex::new((zone.clone(), zone)),
             state,

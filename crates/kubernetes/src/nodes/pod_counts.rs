@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
+use crate::objects::namespace::NamespaceId;
 use crate::objects::pod::{PodState, has_ended, pending_reason};
 use crate::objects::selection::{PodSelection, workload};
-use crate::objects::site::Site;
 use crate::objects::{Pod, Workload};
 
 /// The selected pods, by uid, as the watch reports them.
@@ -20,7 +20,7 @@ pub(crate) struct PodCounts {
 
 #[derive(Debug, Clone)]
 pub(crate) struct CountedPod {
-    pub site: Site,
+    pub namespace: NamespaceId,
     pub groups: BTreeSet<String>,
     pub workload: Option<Workload>,
     /// The name of its ReplicaSet or StatefulSet.
@@ -47,8 +47,9 @@ impl PodCounts {
         let owner =
             owners.find(|owner| owner.controller == Some(true)).map(|owner| owner.name.clone());
         let siblings = || {
-            let same =
-                all.values().filter(|other| other.site == state.site && other.owner == owner);
+            let same = all
+                .values()
+                .filter(|other| other.namespace == state.namespace && other.owner == owner);
             same.filter(|other| other.remaining.is_none()).count()
         };
         let remaining =
@@ -62,7 +63,7 @@ impl PodCounts {
             all.insert(
                 state.uid.clone(),
                 CountedPod {
-                    site: state.site.clone(),
+                    namespace: state.namespace.clone(),
                     groups,
                     workload,
                     owner,

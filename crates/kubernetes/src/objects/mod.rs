@@ -11,13 +11,13 @@ pub(crate) mod crashes;
 pub(crate) mod exit_cause;
 pub(crate) mod labels;
 pub(crate) mod managers;
+pub(crate) mod namespace;
 pub(crate) mod pod;
 pub(crate) mod pod_identity;
 pub(crate) mod pod_limits;
 pub(crate) mod pod_loss;
 pub(crate) mod pod_version;
 pub(crate) mod selection;
-pub(crate) mod site;
 
 use std::borrow::Cow;
 

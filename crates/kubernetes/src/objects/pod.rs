@@ -5,10 +5,10 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use crate::objects::container_status::StatusReason;
+use crate::objects::namespace::NamespaceId;
 use crate::objects::pod_limits::ContainerLimits;
 use crate::objects::pod_loss::LossSettings;
 use crate::objects::pod_version::PodVersion;
-use crate::objects::site::Site;
 use crate::objects::{ContainerState, ContainerStatus, EphemeralContainer, Pod};
 use firedrill_target::Exit;
 
@@ -26,7 +26,7 @@ pub(crate) struct PodState {
     /// The pod's name and uid. A replacement may have the same name, but has another uid.
     pub pod: String,
     pub uid: String,
-    pub site: Site,
+    pub namespace: NamespaceId,
     pub labels: BTreeMap<String, String>,
     /// Whether the pod is being deleted or has ended for good. No agent can join it, and another pod may replace it.
     pub terminating: bool,
@@ -281,7 +281,7 @@ pub(crate) fn read_state(pod: &Pod, container: Option<&str>) -> PodState {
         is_draining: pod.metadata.deletion_grace_period_seconds > Some(0),
         pod: pod.metadata.name.clone().unwrap_or_default(),
         uid: pod.metadata.uid.clone().unwrap_or_default(),
-        site: Site::of(&pod.metadata),
+        namespace: NamespaceId::of(&pod.metadata),
         labels: pod.metadata.labels.clone().unwrap_or_default(),
         terminating: is_terminating(pod),
         removal: None,

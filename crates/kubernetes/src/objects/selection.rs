@@ -6,9 +6,9 @@ use kube::ResourceExt;
 
 use crate::objects::Pod;
 use crate::objects::labels;
+use crate::objects::namespace::{ControllerId, NamespaceId};
 use crate::objects::pod::{self, PodState, Tolerance};
 use crate::objects::pod_identity::{deployment, is_firedrill_pod, runner_pod_name};
-use crate::objects::site::{ControllerId, Site};
 use firedrill_target::restore_kubernetes::Kind;
 
 /// Selects the pods that are the nodes.
@@ -62,7 +62,7 @@ impl PodSelector {
 /// One selection of pods.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PodSource {
-    pub(crate) site: Site,
+    pub(crate) namespace: NamespaceId,
     /// Selects the pods.
     pub selector: PodSelector,
     /// The group of these pods.
@@ -76,18 +76,18 @@ pub struct PodSource {
 impl PodSource {
     /// Selects pods of a namespace, outside any group.
     pub fn new(namespace: &str, selector: PodSelector) -> PodSource {
-        let site = Site::new(namespace);
-        PodSource { site, selector, group: None, container: None, ports: vec![] }
+        let namespace = NamespaceId::new(namespace);
+        PodSource { namespace, selector, group: None, container: None, ports: vec![] }
     }
 
     pub(crate) fn controller(&self) -> Option<ControllerId> {
         let (kind, name) = self.selector.controller()?;
-        Some(ControllerId { site: self.site.clone(), kind, name })
+        Some(ControllerId { namespace: self.namespace.clone(), kind, name })
     }
 
     /// Whether it selects a pod, which the API server need not have filtered.
     pub(crate) fn selects(&self, pod: &Pod) -> bool {
-        self.site == Site::of(&pod.metadata)
+        self.namespace == NamespaceId::of(&pod.metadata)
             && match &self.selector {
                 PodSelector::Labels(text) => labels::matches(text, pod.labels()),
                 selector => selector.selects_listed(pod),
@@ -118,7 +118,7 @@ pub struct PodSelection {
 /// How the scenario selects a node. It stays the same if the node's pod is replaced.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Origin {
-    pub site: Site,
+    pub namespace: NamespaceId,
     pub groups: BTreeSet<String>,
     /// The controller by which the scenario selects the node.
     pub controller: Option<ControllerId>,
@@ -152,16 +152,16 @@ pub(crate) fn may_be_renamed(pod: &Pod) -> bool {
 }
 
 impl PodSelection {
-    /// The sites of the nodes.
-    pub(crate) fn sites(&self) -> BTreeSet<&Site> {
-        self.sources.iter().map(|source| &source.site).collect()
+    /// The namespaces of the nodes.
+    pub(crate) fn namespaces(&self) -> BTreeSet<&NamespaceId> {
+        self.sources.iter().map(|source| &source.namespace).collect()
     }
 
-    /// The selectors for the pods of a site.
-    pub(crate) fn selectors_at(&self, site: &Site) -> Vec<&PodSelector> {
+    /// The selectors for the pods of a namespace.
+    pub(crate) fn selectors_at(&self, namespace: &NamespaceId) -> Vec<&PodSelector> {
         self.sources
             .iter()
-            .filter(|source| source.site == *site)
+            .filter(|source| source.namespace == *namespace)
             .map(|source| &source.selector)
             .collect()
     }
@@ -193,7 +193,7 @@ impl PodSelection {
 
     pub(crate) fn origin(&self, pod: &Pod) -> Origin {
         Origin {
-            site: Site::of(&pod.metadata),
+            namespace: NamespaceId::of(&pod.metadata),
             has_fixed_zone: false,
             tolerance: Tolerance::of(pod),
             groups: self.groups_of(pod),

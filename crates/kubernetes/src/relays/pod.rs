@@ -114,9 +114,12 @@ fn relay_job(
     let mut command = vec!["/firedrill".into(), "agent-relay".into(), lease];
     command.extend([service].iter().chain(endpoints).map(SocketAddr::to_string));
     // A pod can use only the Secrets of its own namespace.
-    let own = context.members.values().find(|member| member.origin.site == context.cluster.site());
+    let own = context
+        .members
+        .values()
+        .find(|member| member.origin.namespace == context.cluster.namespace_id());
     let secrets = own.map(|member| member.current.borrow().sandbox.pull_secrets.clone());
-    let is_own = neighbour.site == context.cluster.site();
+    let is_own = neighbour.namespace == context.cluster.namespace_id();
     let secrets =
         if is_own { neighbour.sandbox.pull_secrets.clone() } else { secrets.unwrap_or_default() };
     let secrets = secrets.iter().map(|name| json!({"name": name}));

@@ -1,8 +1,8 @@
 //! Watches the nodes' pods: reports the end of processes, and starts agents in replacement pods, which inject the
 //! requested faults again.
 //!
-//! One watch for each site observes its pods, without polling. A pod with the name of a node's last pod becomes that
-//! node, and so does a pod of the same owner while a node has none. It gets its agent as soon as it is scheduled,
+//! One watch for each namespace observes its pods, without polling. A pod with the name of a node's last pod becomes
+//! that node, and so does a pod of the same owner while a node has none. It gets its agent as soon as it is scheduled,
 //! possibly before its own containers run.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,9 +25,9 @@ use crate::nodes::context::Context;
 use crate::nodes::member::Member;
 use crate::nodes::surge_pods::{StartupTimes, SurgePod};
 use crate::objects::Pod;
+use crate::objects::namespace::NamespaceId;
 use crate::objects::pod::{PodState, read_state};
 use crate::objects::selection::{may_be_renamed, workload};
-use crate::objects::site::Site;
 use firedrill_core::runtime;
 use firedrill_record::history::NodeEventKind;
 use firedrill_record::inventory::NodeId;
@@ -55,14 +55,15 @@ pub(crate) fn watch(target: Arc<RunningTarget>, agents: Losses) {
 async fn watch_pods(target: Arc<RunningTarget>) {
     let context = &target.context;
     let config = watcher::Config::default().labels(&context.label_selector);
-    let sites = context.options.pods.sites();
-    let mut watches = Vec::from_iter(sites.iter().map(|site| PodWatch::new(target.clone(), site)));
-    let mut events = select_all(sites.iter().enumerate().map(|(at, site)| {
-        let events = watcher::watcher(context.pods_at(site), config.clone());
+    let namespaces = context.options.pods.namespaces();
+    let mut watches =
+        Vec::from_iter(namespaces.iter().map(|namespace| PodWatch::new(target.clone(), namespace)));
+    let mut events = select_all(namespaces.iter().enumerate().map(|(at, namespace)| {
+        let events = watcher::watcher(context.pods_at(namespace), config.clone());
         events.backoff(WatchBackoff::default()).map(move |event| (at, event)).boxed()
     }));
     let mut interrupted = BTreeSet::new();
-    let mut unlisted = BTreeSet::from_iter(0..sites.len());
+    let mut unlisted = BTreeSet::from_iter(0..namespaces.len());
     while let Some((at, event)) = events.next().await {
         match event {
             Ok(event) => {
@@ -91,7 +92,7 @@ async fn watch_pods(target: Arc<RunningTarget>) {
     }
 }
 
-/// The state of the watch of one site.
+/// The state of the watch of one namespace.
 struct PodWatch {
     target: Arc<RunningTarget>,
     /// The uids of the pods that exist, as far as it knows.
@@ -107,8 +108,9 @@ struct PodWatch {
 }
 
 impl PodWatch {
-    fn new(target: Arc<RunningTarget>, site: &Site) -> PodWatch {
-        let members = target.context.members.values().filter(|member| member.origin.site == *site);
+    fn new(target: Arc<RunningTarget>, namespace: &NamespaceId) -> PodWatch {
+        let members =
+            target.context.members.values().filter(|member| member.origin.namespace == *namespace);
         let known = members.map(|member| member.current.borrow().uid.clone()).collect();
         PodWatch {
             target,
@@ -247,8 +249,11 @@ fn replaced_member<'a>(
         return None;
     }
     let Options { pods, ports, .. } = &target.context.options;
-    let members =
-        target.context.members.values().filter(|member| member.origin.site == current.site);
+    let members = target
+        .context
+        .members
+        .values()
+        .filter(|member| member.origin.namespace == current.namespace);
     let owner = workload(pod);
     // With several selections, the watch also reports pods of other workloads, whose names may be those of nodes.
     let has_name = |member: &&Member| {
@@ -348,7 +353,7 @@ fn update_member(
     });
     crate::nodes::group_sizes::notify(
         &target.context,
-        &member.origin.site,
+        &member.origin.namespace,
         notices.collect(),
         if same_pod { current.removal.clone() } else { before.removal.clone() },
     );

@@ -27,7 +27,7 @@ fn pod(number: usize) -> Pod {
 async fn evicted_node_gets_a_running_replacement() {
     let target =
         fake::running_target(&fake::Server::new(), &[("web-1", read_state(&pod(0), None))]);
-    let mut pod_watch = PodWatch::new(target.clone(), &Site::default());
+    let mut pod_watch = PodWatch::new(target.clone(), &NamespaceId::default());
     let with_phase = |number, phase: &str| -> Pod {
         let mut pod = serde_json::to_value(pod(number)).unwrap();
         pod["status"] = json!({"phase": phase, "podIPs": [{"ip": "10.0.0.9"}]});
@@ -48,7 +48,7 @@ async fn evicted_node_gets_a_running_replacement() {
 async fn new_address_is_known_while_a_heal_waits_for_the_node() {
     let target =
         fake::running_target(&fake::Server::new(), &[("web-1", read_state(&pod(0), None))]);
-    let mut pod_watch = PodWatch::new(target.clone(), &Site::default());
+    let mut pod_watch = PodWatch::new(target.clone(), &NamespaceId::default());
     let _heal = target.member(&"web-1".into()).unwrap().state.lock().await;
     let mut next = serde_json::to_value(pod(1)).unwrap();
     next["status"] = json!({"podIPs": [{"ip": "10.0.0.9"}]});
@@ -71,7 +71,7 @@ async fn only_a_selected_pod_of_its_workload_replaces_a_node() {
         context.options.pods.sources = selectors.map(Into::into).into();
         context.members.get_mut("web-1").unwrap().origin = context.options.pods.origin(&stable(0));
     });
-    let mut pod_watch = PodWatch::new(target.clone(), &Site::default());
+    let mut pod_watch = PodWatch::new(target.clone(), &NamespaceId::default());
     let node = || target.member(&"web-1".into()).unwrap().current.borrow().uid.clone();
     pod_watch.handle(watcher::Event::Delete(stable(0)));
     let owner = json!({
@@ -102,7 +102,7 @@ async fn other_owners_may_replace_a_pod_under_a_new_name_in_its_namespace() {
                 context.members.get_mut("a").unwrap().origin =
                     context.options.pods.origin(&owned("data", "a"));
             });
-        let mut pod_watch = PodWatch::new(target.clone(), &Site::new("data"));
+        let mut pod_watch = PodWatch::new(target.clone(), &NamespaceId::new("data"));
         pod_watch.handle(watcher::Event::Delete(owned("data", "a")));
         for pod in [owned("other", "a"), owned("data", "c")] {
             pod_watch.handle(watcher::Event::Apply(pod));
@@ -115,7 +115,7 @@ async fn other_owners_may_replace_a_pod_under_a_new_name_in_its_namespace() {
 async fn spare_pods_are_checked_only_for_vacant_nodes() {
     let first = read_state(&pod(0), None);
     let target = fake::running_target(&fake::Server::new(), &[("web-1", first)]);
-    let mut pod_watch = PodWatch::new(target.clone(), &Site::default());
+    let mut pod_watch = PodWatch::new(target.clone(), &NamespaceId::default());
     let started_at = Instant::now();
     for number in 1..20_000 {
         pod_watch.handle(watcher::Event::Apply(pod(number)));
@@ -148,7 +148,7 @@ async fn events_of_a_rollout_have_their_own_times() {
         context.options.pods.sources = vec![PodSelector::Deployment("web".into()).into()];
     });
     target.member(&"web-1".into()).unwrap().expects_termination.store(true, Ordering::Release);
-    let mut pod_watch = PodWatch::new(target, &Site::default());
+    let mut pod_watch = PodWatch::new(target, &NamespaceId::default());
     let started_at = Instant::now();
     for pod in [at_step(1, 0), at_step(1, 1), at_step(1, 2), at_step(0, 3)] {
         sleep(Duration::from_secs(1)).await;

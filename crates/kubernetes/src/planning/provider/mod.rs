@@ -16,7 +16,7 @@ use std::time::Duration;
 use crate::agents::capabilities;
 use crate::cleanup::state_store::NamespaceStore;
 use crate::error::{SetupError, UnsupportedFault};
-use crate::objects::site::Site;
+use crate::objects::namespace::NamespaceId;
 use crate::{
     self as kubernetes, AgentImage, CommandPair, Commands, EntryPoint, Kubernetes, Ports, Survey,
     Which, cordons_zone, needs_process_agent,
@@ -413,12 +413,12 @@ impl Platform for KubernetesPlatform {
     }
 
     fn lock_name(&self, scope: &Scope, node: &NodeId) -> Option<String> {
-        self.survey.lock_name(&Site::new(scope.namespace()?), node)
+        self.survey.lock_name(&NamespaceId::new(scope.namespace()?), node)
     }
 
     fn fenced_object(&self, node: &NodeId) -> Option<(Scope, Fenced)> {
         let id = self.survey.controller_of(node)?;
-        let cluster = which(&self.spec, &self.file).with_namespace(&id.site.namespace);
+        let cluster = which(&self.spec, &self.file).with_namespace(&id.namespace.name);
         let replicas = fences::siblings(&self.survey, node).len();
         let fenced = Fenced::Controller { kind: id.kind, name: id.name.clone(), replicas };
         Some((Scope::Namespace(cluster), fenced))

@@ -17,8 +17,8 @@ pub(super) async fn resources(
 ) -> Result<BTreeSet<String>, Refused> {
     let cluster = cluster::connect(which).await?;
     let mut all = BTreeSet::new();
-    for PodSource { site, selector, .. } in &selection.sources {
-        let cluster = cluster.at(site);
+    for PodSource { namespace, selector, .. } in &selection.sources {
+        let cluster = cluster.at(namespace);
         let labels = if let PodSelector::Labels(labels) = selector { labels.as_str() } else { "" };
         let pods = discover::list_pods(&cluster, labels, |pod| selector.selects_listed(pod)).await;
         for pod in pods.map_err(|e| Refused::because(crate::error::describe_error(&e)))? {

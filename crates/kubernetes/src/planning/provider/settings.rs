@@ -1,7 +1,7 @@
 //! Converts a scenario into the selection of its pods, and into what it needs from the cluster.
 
 use crate::clients::entry_point::EntryRequest;
-use crate::objects::site::Site;
+use crate::objects::namespace::NamespaceId;
 use crate::planning::survey::Needs;
 use crate::{ClientAccess, PodSelection, PodSelector, PodSource, Ports};
 use firedrill_scenario::fault::Spec;
@@ -9,7 +9,7 @@ use firedrill_scenario::{Kubernetes, LeaderQuery, PodClients, PodSet, Scenario};
 
 pub(super) fn pods(scenario: &Scenario, spec: &Kubernetes, ports: &Ports) -> PodSelection {
     let source = |(group, set): (Option<&str>, PodSet)| {
-        let site = Site::new(spec.namespace_of(&set));
+        let namespace = NamespaceId::new(spec.namespace_of(&set));
         let selector = match (set.statefulset, set.deployment, set.daemonset, set.pods) {
             (Some(name), ..) => PodSelector::StatefulSet(name.value),
             (_, Some(name), ..) => PodSelector::Deployment(name.value),
@@ -25,7 +25,7 @@ pub(super) fn pods(scenario: &Scenario, spec: &Kubernetes, ports: &Ports) -> Pod
         let preferred = preferred.filter_map(|name| ports.get(name));
         let ports = preferred.chain(ports.values()).copied().collect();
         PodSource {
-            site,
+            namespace,
             selector,
             group,
             container: set.container.or(spec.container.clone()),
@@ -82,11 +82,11 @@ fn entry_point(scenario: &Scenario, spec: &Kubernetes) -> Option<EntryRequest> {
     let text = spec.service.as_ref().or(spec.ingress.as_ref())?;
     let client = scenario.client()?.http()?;
     let (name, port) = text.split_once(':').map_or((text.as_str(), None), |(n, p)| (n, Some(p)));
-    let (site, name) = Site::new(&spec.namespace).resolve(name);
+    let (namespace, name) = NamespaceId::new(&spec.namespace).resolve(name);
     let host = client.headers.iter().find(|(name, _)| name.eq_ignore_ascii_case("host"));
     Some(EntryRequest {
         is_ingress: spec.ingress.is_some(),
-        site,
+        namespace,
         name: name.into(),
         port: port.map(String::from),
         host: host.map(|(_, value)| value.reveal().unwrap_or_default().into()),

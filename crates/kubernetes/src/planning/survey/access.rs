@@ -16,7 +16,7 @@ use crate::error::{NodeError, SetupError};
 use crate::faults::service_traffic;
 use crate::faults::termination::SIGTERM_FIRST;
 use crate::nodes::autoscalers;
-use crate::objects::site::Site;
+use crate::objects::namespace::NamespaceId;
 use crate::permissions::{self, DrillFacts, Permission, merged, roles};
 use crate::relays;
 use crate::{needs_network_agent, needs_process_agent, needs_services, prefers_agent};
@@ -28,11 +28,15 @@ const HIDDEN_ZONES_NOTE: &str = "the zones of the nodes are unknown, because thi
     not list the Kubernetes nodes; the scenario does not use zones";
 
 impl Survey {
-    /// The faults that concern a site, each with its description. A link is measured from both ends, so a fault of the
-    /// network concerns all.
-    fn faults_at(&self, site: &Site, faults: &[FaultNeeds]) -> Vec<(String, Condition)> {
+    /// The faults that concern a namespace, each with its description. A link is measured from both ends, so a fault of
+    /// the network concerns all.
+    fn faults_at(
+        &self,
+        namespace: &NamespaceId,
+        faults: &[FaultNeeds],
+    ) -> Vec<(String, Condition)> {
         let concerns = |FaultNeeds { condition, nodes, .. }: &&FaultNeeds| {
-            self.found_at(site).any(|found| {
+            self.found_at(namespace).any(|found| {
                 needs_network_agent(condition)
                     || nodes.as_ref().is_none_or(|all| all.contains(&found.node))
             })
@@ -55,26 +59,28 @@ impl Survey {
         faults: &[FaultNeeds],
         keeps_name: &dyn Fn(&str) -> bool,
     ) -> Vec<Permission> {
-        let own = Site::new(&self.which.namespace);
+        let own = NamespaceId::new(&self.which.namespace);
         let mut all = vec![];
-        let mut add = |site: &Site, mut more: Vec<Permission>| {
-            for permission in more.iter_mut().filter(|one| !one.cluster_wide && *site != own) {
-                permission.namespace = Some(site.namespace.clone());
+        let mut add = |namespace: &NamespaceId, mut more: Vec<Permission>| {
+            for permission in more.iter_mut().filter(|one| !one.cluster_wide && *namespace != own) {
+                permission.namespace = Some(namespace.name.clone());
             }
             all = merged(std::mem::take(&mut all), more);
         };
-        let sites =
-            [&own].into_iter().chain(self.pods.sites().into_iter().filter(|site| **site != own));
-        let sites = Vec::from_iter(sites);
-        for site in &sites {
-            add(site, self.site_permissions(site, &self.faults_at(site, faults), keeps_name));
+        let namespaces = [&own]
+            .into_iter()
+            .chain(self.pods.namespaces().into_iter().filter(|namespace| **namespace != own));
+        let namespaces = Vec::from_iter(namespaces);
+        for namespace in &namespaces {
+            let faults = self.faults_at(namespace, faults);
+            add(namespace, self.namespace_permissions(namespace, &faults, keeps_name));
         }
         if let Some(entry) =
-            self.needs.entry_point.as_ref().filter(|entry| !sites.contains(&&entry.site))
+            self.needs.entry_point.as_ref().filter(|entry| !namespaces.contains(&&entry.namespace))
         {
-            add(&entry.site, entry.permissions());
+            add(&entry.namespace, entry.permissions());
             if self.forwarded && !entry.is_ingress {
-                add(&entry.site, permissions::port_forward(self.release, &[]));
+                add(&entry.namespace, permissions::port_forward(self.release, &[]));
             }
         }
         for fence in faults.iter().filter(|fault| fault.condition.is_fenced) {
@@ -82,7 +88,7 @@ impl Survey {
                 let purpose = format!("for {}", fence.description);
                 let patch = Permission::new("patch", "apps", id.kind.plural(), &purpose);
                 let names = vec![id.name.clone()];
-                add(&id.site, vec![Permission { subresource: "scale", names, ..patch }]);
+                add(&id.namespace, vec![Permission { subresource: "scale", names, ..patch }]);
             }
         }
         for (group, lease) in &self.needs.leases {
@@ -90,10 +96,10 @@ impl Survey {
             else {
                 continue;
             };
-            let (site, name) = found.origin.site.resolve(lease);
+            let (namespace, name) = found.origin.namespace.resolve(lease);
             let purpose = format!("to find the leader of {group}");
             let get = Permission::new("get", "coordination.k8s.io", "leases", &purpose);
-            add(&site, vec![Permission { names: vec![name.into()], ..get }]);
+            add(&namespace, vec![Permission { names: vec![name.into()], ..get }]);
         }
         let is_cordoned = faults.iter().any(|fault| crate::cordons_zone(&fault.condition));
         for permission in all.iter_mut().filter(|one| one.action() == "list nodes" && !one.optional)
@@ -108,26 +114,27 @@ impl Survey {
         all
     }
 
-    fn site_permissions(
+    fn namespace_permissions(
         &self,
-        site: &Site,
+        namespace: &NamespaceId,
         faults: &[(String, Condition)],
         keeps_name: &dyn Fn(&str) -> bool,
     ) -> Vec<Permission> {
-        let workloads = self.found_at(site).filter_map(|found| found.origin.workload.as_ref());
-        let has_relays = self.needs.uses_relays && site.namespace == self.which.namespace;
-        let entry_point = self.needs.entry_point.iter().filter(|entry| entry.site == *site);
+        let workloads = self.found_at(namespace).filter_map(|found| found.origin.workload.as_ref());
+        let has_relays = self.needs.uses_relays && namespace.name == self.which.namespace;
+        let entry_point =
+            self.needs.entry_point.iter().filter(|entry| entry.namespace == *namespace);
         let has_names =
             workloads.clone().all(|(kind, _)| keeps_name(kind)) && !self.needs.judges_scaling;
-        let changed = self.changed_controllers.iter().filter(|id| id.site == *site);
+        let changed = self.changed_controllers.iter().filter(|id| id.namespace == *namespace);
         let mut required = permissions::required_permissions(&DrillFacts {
-            selectors: self.pods.selectors_at(site),
+            selectors: self.pods.selectors_at(namespace),
             changed_controllers: changed.map(|id| (id.kind, id.name.clone())).collect(),
-            executes: self.needs.executes && self.found_at(site).next().is_some(),
+            executes: self.needs.executes && self.found_at(namespace).next().is_some(),
             has_agent_image: self.needs.has_agent_image,
             entry_point: entry_point.flat_map(|entry| entry.permissions()).collect(),
             names: has_names
-                .then(|| self.found_at(site).map(|found| found.state.pod.clone()).collect()),
+                .then(|| self.found_at(namespace).map(|found| found.state.pod.clone()).collect()),
             machines: self.machines,
             forwarded: self.forwarded,
             release: self.release,
@@ -148,7 +155,7 @@ impl Survey {
             advised.extend(spared::permissions());
         }
         let may_evict = required.iter().any(|one| one.subresource == "eviction");
-        if self.needs.drains && !may_evict && self.found_at(site).next().is_some() {
+        if self.needs.drains && !may_evict && self.found_at(namespace).next().is_some() {
             let purpose = "to drain the other nodes of a Kubernetes node";
             advised.push(Permission::new("create", "", "pods/eviction", purpose).advised());
         }
@@ -176,9 +183,10 @@ impl Survey {
         }
         let mut notes = permission_notes(&permissions, &missing_optional, namespace);
         let is_noted = missing_optional.iter().any(|one| one.subresource == "ephemeralcontainers");
-        for site in self.pods.sites() {
-            let note =
-                self.check_agents(&cluster.at(site), &self.faults_at(site, faults), image).await?;
+        for namespace in self.pods.namespaces() {
+            let note = self
+                .check_agents(&cluster.at(namespace), &self.faults_at(namespace, faults), image)
+                .await?;
             notes.extend(note.filter(|note| !is_noted && !notes.contains(note)));
         }
         if faults.iter().any(|fault| needs_process_agent(&fault.condition)) {
@@ -200,13 +208,13 @@ impl Survey {
         faults: &[(String, Condition)],
         image: Option<&AgentImage>,
     ) -> Result<Option<String>, SetupError> {
-        let site = cluster.site();
+        let namespace = cluster.namespace_id();
         let conditions = faults.iter().map(|(_, condition)| condition);
         let refusal = async |needs_network, capabilities| {
-            let pod = &self.found_at(&site).next()?.state;
+            let pod = &self.found_at(&namespace).next()?.state;
             admission::check_admission(
                 &cluster.pods(),
-                &site.namespace,
+                &namespace.name,
                 pod,
                 image?,
                 needs_network,
@@ -224,7 +232,8 @@ impl Survey {
         {
             return Ok(None);
         }
-        let blocker = self.found_at(&site).find_map(|found| process_agent_blocker(&found.state));
+        let blocker =
+            self.found_at(&namespace).find_map(|found| process_agent_blocker(&found.state));
         let reason = match (image, blocker) {
             (None, _) => Some(NodeError::NoAgentImage.to_string()),
             (_, Some(blocker)) => Some(blocker.to_string()),

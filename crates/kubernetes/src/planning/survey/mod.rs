@@ -25,10 +25,10 @@ use crate::error::{
 };
 use crate::faults::cluster::SWITCH_OFF_HELP;
 use crate::objects::Node;
+use crate::objects::namespace::{ControllerId, NamespaceId};
 use crate::objects::pod::{PodState, Tolerance};
 use crate::objects::pod_loss::{default_grace_period, replaces_evicted_pod};
 use crate::objects::selection::{PodSelection, renames_pods};
-use crate::objects::site::{ControllerId, Site};
 use crate::{needs_network_agent, needs_process_agent, terminates_pod};
 use firedrill_agent::control::is_old_kernel;
 use firedrill_agent::network::protocol::Shaping;
@@ -346,8 +346,8 @@ impl Survey {
 
     /// The name of the node's pod, or that of its owner if a replacement would get another name. It does not depend on
     /// how the scenario selects the pod.
-    pub(crate) fn lock_name(&self, site: &Site, node: &NodeId) -> Option<String> {
-        let found = self.found_at(site).find(|found| found.node == *node)?;
+    pub(crate) fn lock_name(&self, namespace: &NamespaceId, node: &NodeId) -> Option<String> {
+        let found = self.found_at(namespace).find(|found| found.node == *node)?;
         let owner = found.origin.workload.as_ref().filter(|(kind, _)| renames_pods(kind));
         let owner = owner.map(|(kind, name)| format!("{}s/{name}", kind.to_lowercase()));
         owner.or_else(|| Some(found.state.pod.clone()))
@@ -412,8 +412,11 @@ impl Survey {
         self.forwarded
     }
 
-    fn found_at<'a>(&'a self, site: &'a Site) -> impl Iterator<Item = &'a FoundNode> + Clone {
-        self.found.iter().filter(move |found| found.origin.site == *site)
+    fn found_at<'a>(
+        &'a self,
+        namespace: &'a NamespaceId,
+    ) -> impl Iterator<Item = &'a FoundNode> + Clone {
+        self.found.iter().filter(move |found| found.origin.namespace == *namespace)
     }
 
     /// The nodes on Kubernetes nodes whose kernels may not support all network faults, and those on another
@@ -437,13 +440,15 @@ impl Survey {
         let cluster = &cluster::connect(&self.which).await?;
         let found = self.found.iter().filter(|found| nodes.contains(&found.node));
         let found: Vec<_> = found
-            .map(|f| (&f.node, (&f.state.site, f.state.machine.as_str(), &f.state.sandbox)))
+            .map(|f| (&f.node, (&f.state.namespace, f.state.machine.as_str(), &f.state.sandbox)))
             .collect();
         let places: BTreeSet<_> = found.iter().map(|(_, place)| *place).collect();
-        let requests = stream::iter(places).map(|(site, machine, sandbox)| async move {
+        let requests = stream::iter(places).map(|(namespace, machine, sandbox)| async move {
             let result = match machine {
                 "" => Err(ShapingError::NotScheduled),
-                machine => shaping_probe::shaping(&cluster.at(site), machine, sandbox, image).await,
+                machine => {
+                    shaping_probe::shaping(&cluster.at(namespace), machine, sandbox, image).await
+                }
             };
             let result = match result {
                 Err(ShapingError::NoImage(reason)) => {
@@ -459,7 +464,7 @@ impl Survey {
                 Err(e) => Err(e.to_string()),
                 Ok(shaping) => Ok(shaping),
             };
-            Ok(((site, machine, sandbox), result))
+            Ok(((namespace, machine, sandbox), result))
         });
         let result: BTreeMap<_, _> =
             requests.buffer_unordered(MAX_CONCURRENT_REQUESTS).try_collect().await?;
