@@ -51,9 +51,10 @@ impl LoginPolicy for Programs {
         kubeconfig: Option<&Path>,
         login: &dyn Fn() -> Option<Vec<String>>,
     ) -> Result<(), Refused> {
-        let Some(path) = kubeconfig.filter(|_| !matches!(self.rule, Rule::Run)) else {
+        if matches!(self.rule, Rule::Run) {
             return Ok(());
-        };
+        }
+        let Some(path) = kubeconfig else { return Ok(()) };
         let Some(program) = login() else { return Ok(()) };
         let named_from_scenario =
             spec.kubeconfig.as_deref().is_some_and(|path| !path.starts_with('/'));

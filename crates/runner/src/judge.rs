@@ -164,10 +164,13 @@ pub(crate) fn judge(
     let checks = checked.map(assemble::checks).unwrap_or_default();
     let recorded = || {
         let checks = assemble::checks(&scenario(folder, None, folder).ok()?);
+        if options.refuse_commands {
+            return None;
+        }
         let checks = checks.iter().filter_map(RunCheck::as_record);
         Some(checks.map(|check| (check.spec.clone(), check.line)).collect())
     };
-    let refusal = consent::refusal(folder, || recorded().filter(|_| !options.refuse_commands));
+    let refusal = consent::refusal(folder, recorded);
     let refuse = |spec: &Spec| if options.allow_commands { None } else { refusal(spec) };
     let judge = |analysis: &Analysis| {
         check::judge_analyzed(run, analysis, &checks, options.budget, &refuse, &[])

@@ -116,7 +116,7 @@ pub(crate) fn search(folder: &Path, Run { record, tests, .. }: &Run, search: &Se
                 mark = own.next();
             }
             // The nodes stop after the load, and a dead runner writes no marks.
-            let end = record.load.and_then(|load| load.ended).filter(|_| is_coarse);
+            let end = if is_coarse { record.load.and_then(|load| load.ended) } else { None };
             at = mark.map(|(_, time)| time).or(end).unwrap_or(at);
             Line { at, text }
         };

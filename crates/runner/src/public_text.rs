@@ -33,11 +33,16 @@ pub(crate) fn line(text: &str) -> String {
             ("-a", _) if takes_a => word,
             ("-u" | "--user", Some((_, password))) => password,
             (_, Some((name, value))) if is_secret(name) || name.starts_with("--user=") => value,
-            _ => word.strip_prefix("-p").filter(|_| takes_p).unwrap_or_default(),
+            _ if takes_p => word.strip_prefix("-p").unwrap_or_default(),
+            _ => "",
         };
-        match part.rsplit_once(secret).filter(|_| !secret.is_empty() && !is_scheme(secret)) {
-            Some((before, after)) => redacted.extend([before, REDACTED, after]),
-            None => redacted.push_str(part),
+        if !secret.is_empty()
+            && !is_scheme(secret)
+            && let Some((before, after)) = part.rsplit_once(secret)
+        {
+            redacted.extend([before, REDACTED, after]);
+        } else {
+            redacted.push_str(part);
         }
         if !word.is_empty() {
             previous = word.rsplit(':').next().filter(|last| is_scheme(last)).unwrap_or(word);

@@ -222,7 +222,9 @@ impl Runner {
         // A strong reference would keep the target alive, because its own tasks emit events.
         let observer = Arc::downgrade(&target);
         subscribers.push(Box::new(move |event: &Event| {
-            if let Some(target) = observer.upgrade().filter(|_| !event.kind.is_measurement()) {
+            if !event.kind.is_measurement()
+                && let Some(target) = observer.upgrade()
+            {
                 target.orchestrator().into_iter().for_each(|platform| platform.observe(event));
             }
         }));

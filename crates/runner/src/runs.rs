@@ -62,7 +62,7 @@ pub fn list(out: &Path) -> Result<Vec<RunSummary>, Error> {
         let is_cached = cached.is_some();
         let (summary, is_lasting) =
             cached.map_or_else(|| summarize(&folder), |(_, run)| (run, true));
-        if let Some(stamp) = stamp.filter(|_| is_lasting) {
+        if is_lasting && let Some(stamp) = stamp {
             has_new |= !is_cached;
             index.runs.insert(name, (stamp, summary.clone()));
         }

@@ -36,7 +36,8 @@ pub fn watch(providers: &Providers, folder: &Path, lease: Duration, log: fn(&str
     let left = match cause {
         State::Dismissed => vec![],
         _ if !folder.join(journal::FILE).exists() => heal_without_folder(providers, entries),
-        _ => heal(providers, folder, run.as_ref().filter(|_| cause.is_lost()), cause),
+        _ if cause.is_lost() => heal(providers, folder, run.as_ref(), cause),
+        _ => heal(providers, folder, None, cause),
     };
     let healed_ms = Timestamp::now().as_millisecond();
     for what in &left {

@@ -201,12 +201,12 @@ fn shorten(options: &mut drill::Options, prepared: &Prepared) {
     // Each request is sent once before any is repeated.
     let seconds = (options.record.requests.len() + 1) as f64
         / options.record.header.workload.rate.per_second();
-    let for_requests =
-        Duration::try_from_secs_f64(seconds).ok().filter(|_| options.load.workload.is_some());
-    options.plan.load = for_requests
-        .unwrap_or_default()
-        .clamp(LOAD_MIN, LOAD_MAX)
-        .max(options.readiness.steady.window);
+    let for_requests = if options.load.workload.is_some() {
+        Duration::try_from_secs_f64(seconds).unwrap_or_default()
+    } else {
+        Duration::ZERO
+    };
+    options.plan.load = for_requests.clamp(LOAD_MIN, LOAD_MAX).max(options.readiness.steady.window);
     options.plan.open_end = None;
     (options.plan.faults, options.plan.watched, options.hooks.initialize) = Default::default();
     options.load.live_checker = None;

@@ -31,13 +31,16 @@ pub(super) fn entries(scenario: &Scenario) -> Option<entries::Options> {
     let is_http = workload.http().is_some_and(|http| http.node_access().is_some());
     let can_read = (is_http || matches!(workload.client.value, ClientSpec::Exec(_)))
         && matches!(workload.model, Model::Register | Model::Counter | Model::Set | Model::Log);
+    if !can_read {
+        return None;
+    }
     let checks = || scenario.checks.iter().filter_map(|check| check.as_record());
     let losses = checks().filter(|check| matches!(check.spec, Spec::LostWrites(_)));
     let wait = losses.map(|check| check.wait.unwrap_or(LATE_WRITES)).max();
     let is_each_server = is_http
         && checks().any(|check| check.spec == Spec::Convergence && check.scope == Scope::All);
     let has_others = is_each_server || scenario.has_check("data-loss");
-    let wait = wait.or(has_others.then_some(LATE_WRITES)).filter(|_| can_read)?;
+    let wait = wait.or(has_others.then_some(LATE_WRITES))?;
     Some(entries::Options { wait, is_each_server, is_only_for_losses: !has_others })
 }
 

@@ -38,12 +38,19 @@ pub(super) fn options(
 ) -> Result<(Options, Api), ClientError> {
     let prefix = client.node_access().map_or("", |to| to.prefix).trim_end_matches('/');
     let mut variables: Vec<&str> = client.captures().map(|(name, _)| name).collect();
-    variables.extend(["run", "value", "from", "after"].iter().filter(|_| client.has_run()));
+    if client.has_run() {
+        variables.extend(["run", "value", "from", "after"]);
+    }
     variables.extend(client.write_captures().chain(client.session_values()));
-    variables.extend(["attempt", "int32"].iter().filter(|_| client.has_run()));
-    variables.extend(["name", "password"].iter().filter(|_| workload.model == Model::Access));
-    variables
-        .extend(["cursor", "cursor+1", "subscriber"].iter().filter(|_| client.publish.is_some()));
+    if client.has_run() {
+        variables.extend(["attempt", "int32"]);
+    }
+    if workload.model == Model::Access {
+        variables.extend(["name", "password"]);
+    }
+    if client.publish.is_some() {
+        variables.extend(["cursor", "cursor+1", "subscriber"]);
+    }
     let converter = Converter { client, prefix, groups, templates: Templates { variables } };
     let both = converter.options(workload).and_then(|o| Ok((o, converter.api(workload)?)));
     both.map_err(|error| ClientError { client: workload.client.name(), error })
@@ -164,13 +171,15 @@ impl Converter<'_> {
         };
         let captures = client.operations.get(names[0]).map(|write| self.step(write)).transpose()?;
         let captures = captures.map(|step| step.captures).unwrap_or_default();
+        let third = convert(2)?;
+        let (cas, undo) = if model == Model::Register { (third, None) } else { (None, third) };
         Ok(Some(Operations {
             model,
             write,
             read,
             is_by_id: client.reads_by_id(),
-            cas: convert(2)?.filter(|_| model == Model::Register),
-            undo: convert(2)?.filter(|_| model != Model::Register),
+            cas,
+            undo,
             captures: captures
                 .into_iter()
                 .map(|capture| Capture { is_secret: false, ..capture })

@@ -33,7 +33,7 @@ pub(super) fn options(scenario: &Scenario, seed: u64) -> Option<Messaging> {
     Some(Messaging {
         within: within.unwrap_or(DeliveryCheck::default().within.0),
         // An explicit `duration` is not extended.
-        extension: longest(|_| true).filter(|_| scenario.duration.is_none()),
+        extension: if scenario.duration.is_none() { longest(|_| true) } else { None },
         is_proxied: !scenario.target.abilities().has_containers && !is_direct,
         subscribers,
     })

@@ -469,8 +469,10 @@ fn checks_of_load(scenario: &Scenario) -> Vec<RunCheck> {
 
 /// The `recovery` checks that may extend the load. An explicit `duration` is not extended.
 fn recovery(scenario: &Scenario) -> Vec<spec::Recovery> {
-    let checks = scenario.record_checks().filter(|_| scenario.duration.is_none());
-    let recovery = checks.filter_map(|check| match &check.value {
+    if scenario.duration.is_some() {
+        return vec![];
+    }
+    let recovery = scenario.record_checks().filter_map(|check| match &check.value {
         Spec::Recovery(spec) => Some(spec.clone()),
         _ => None,
     });

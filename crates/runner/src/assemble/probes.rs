@@ -175,8 +175,10 @@ pub(super) fn steady(scenario: &Scenario) -> Vec<spec::Probe> {
 
 /// The checks of probes and alerts that may extend the load. An explicit `duration` is not extended.
 pub(super) fn awaited(scenario: &Scenario) -> Vec<Awaited> {
-    let checks = scenario.record_checks().filter(|_| scenario.duration.is_none());
-    let awaited = checks.flat_map(|check| match &check.value {
+    if scenario.duration.is_some() {
+        return vec![];
+    }
+    let awaited = scenario.record_checks().flat_map(|check| match &check.value {
         Spec::Probe(spec) => vec![Awaited::Probe(spec.clone())],
         Spec::Alert(spec) => super::alerts::awaited(scenario, spec),
         _ => vec![],

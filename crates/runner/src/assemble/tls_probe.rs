@@ -34,8 +34,10 @@ pub(super) fn create(
         draw,
     }
     .choose(&spec.nodes)?;
-    let group = spec.nodes.groups().into_iter().next().filter(|_| spec.port == "client");
-    let port = group.map_or_else(|| spec.port.clone(), |group| scenario.group_port(&group));
+    let port = match spec.nodes.groups().into_iter().next() {
+        Some(group) if spec.port == "client" => scenario.group_port(&group),
+        _ => spec.port.clone(),
+    };
     let protocol = match (spec.protocol(scenario), spec.client(scenario)) {
         (TlsProtocol::Direct, _) => Protocol::Direct,
         (TlsProtocol::Postgres, client) => {
@@ -66,8 +68,8 @@ pub(super) fn create(
     );
     let mut options = spec.options();
     // A server that demands a certificate answers no request without one.
-    if let Some(client) =
-        spec.client(scenario).and_then(ClientSpec::tls).filter(|_| options.cert.is_none())
+    if options.cert.is_none()
+        && let Some(client) = spec.client(scenario).and_then(ClientSpec::tls)
     {
         options.cert = client.cert.clone();
         options.key = client.key.clone();

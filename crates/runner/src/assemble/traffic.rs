@@ -35,16 +35,21 @@ pub(super) fn options(prepared: &Prepared) -> Options {
     let has_node_fault = prepared.plan.upcoming().into_values().any(is_of_node);
     let is_exec = matches!(client, Some(ClientSpec::Exec(_)));
     let is_tested = prepared.scenario.target.is_created() && has_node_fault;
+    let has_tested_program = is_tested && is_exec;
+    let tested_urls = match http {
+        Some(http) if is_tested => urls.iter().filter_map(|base| url(http, base)).collect(),
+        _ => vec![],
+    };
     Options {
         is_indirect: common.is_some() || !urls.is_empty() || is_exec,
-        urls: urls.iter().filter_map(|base| url(http.filter(|_| is_tested)?, base)).collect(),
+        urls: tested_urls,
         url_ports: urls
             .iter()
             .filter_map(|url| reqwest::Url::parse(url).ok()?.port_or_known_default())
             .collect(),
         has_clients: client.is_some(),
-        program_read: read(prepared).filter(|_| is_tested && is_exec),
-        has_tested_program: is_tested && is_exec,
+        program_read: if has_tested_program { read(prepared) } else { None },
+        has_tested_program,
         has_node_fault,
         is_trial: prepared.is_trial,
         required: required_groups(prepared),

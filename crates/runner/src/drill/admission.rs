@@ -111,7 +111,9 @@ impl Admission<'_> {
                     Some(by),
                     ActionKind::Inject { fault: fault.id, name: name.clone() },
                 );
-                if let Some(text) = expect.clone().filter(|_| fault.id == id) {
+                if fault.id == id
+                    && let Some(text) = expect.clone()
+                {
                     self.context.emit(EventKind::Hypothesis { id, text });
                 }
             }

@@ -130,15 +130,13 @@ impl<'a> Calls<'a> {
     }
 
     fn note_call(&self, call: &DependencyCall) {
+        if call.acceptance != Acceptance::Yes {
+            return;
+        }
         let mut accepted = self.accepted.lock();
-        let checks = self
-            .guarantees
-            .iter()
-            .copied()
-            .enumerate()
-            .filter(|_| call.acceptance == Acceptance::Yes);
+        let checks = self.guarantees.iter().copied().enumerate();
         for (position, check) in checks.filter(|(_, check)| check.selects(call)) {
-            let key = call.key.filter(|_| check.idempotency_key.is_some());
+            let key = if check.idempotency_key.is_some() { call.key } else { None };
             let is_new = key.is_none_or(|key| self.keys.lock().insert((position, key)));
             let known = accepted.entry(position).or_default();
             for value in &call.values {
@@ -160,8 +158,11 @@ impl<'a> Calls<'a> {
             let accepted = accepted.entry(position).or_default();
             let has_all = values.iter().all(|value| accepted.contains_key(value));
             let after_heal = check.observation(accepted.values().any(|is_lost| *is_lost));
-            now <= healed.filter(|_| has_all && !check.forbids_duplicates()).unwrap_or(ended)
-                + check.within()
+            let wait_start = match healed {
+                Some(healed) if has_all && !check.forbids_duplicates() => healed,
+                _ => ended,
+            };
+            now <= wait_start + check.within()
                 || healed.is_some_and(|healed| now <= healed + after_heal)
         };
         while waits

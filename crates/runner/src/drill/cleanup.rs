@@ -6,7 +6,6 @@
 use std::time::Duration;
 
 use backon::{ConstantBuilder, Retryable};
-use futures::future::OptionFuture;
 use tokio::time::timeout;
 
 use super::context::Context;
@@ -34,10 +33,13 @@ pub(super) struct Cleanup<'a> {
 impl Cleanup<'_> {
     /// Names the data that the drill would leave if it died.
     pub async fn announce_data(&self, systems: &Systems) {
-        let journal = self.context.journal.as_ref().filter(|_| self.checks.is_some());
+        if self.checks.is_none() {
+            return;
+        }
+        let Some(journal) = self.context.journal.as_ref() else { return };
         let written = systems.with_clients().filter(|system| system.is_written());
         for data in Vec::from_iter(written.filter_map(|system| system.driver.data())) {
-            OptionFuture::from(journal.map(|journal| journal.set_client_data(&data, true))).await;
+            journal.set_client_data(&data, true).await;
         }
     }
 
@@ -65,7 +67,9 @@ impl Cleanup<'_> {
             () = self.context.stop.hard.cancelled() => Err(CleanupError::Interrupted),
             removed = removal => removed,
         };
-        if let Some(journal) = self.context.journal.as_ref().filter(|_| removed.is_ok()) {
+        if removed.is_ok()
+            && let Some(journal) = self.context.journal.as_ref()
+        {
             journal.set_client_data(&data, false).await;
         }
         self.context

@@ -301,14 +301,14 @@ impl CommandRunner<'_> {
                 }
                 _ => None,
             };
-            let own = match node
-                .zip(purpose.target.storage())
-                .filter(|_| is_inside || common.is_none())
-            {
-                Some((node, storage)) => storage.placeholder(node, &variable, is_inside).await?,
-                None => None,
+            let of_storage = match node.zip(purpose.target.storage()) {
+                Some((node, storage)) if is_inside || common.is_none() => {
+                    storage.placeholder(node, &variable, is_inside).await?
+                }
+                _ => None,
             };
-            let value = own.or(common).ok_or_else(|| GroupError::NoValue(variable.to_string()))?;
+            let value =
+                of_storage.or(common).ok_or_else(|| GroupError::NoValue(variable.to_string()))?;
             values.push((variable.to_string(), value));
         }
         Ok(replace_placeholders(argv, &values))

@@ -198,29 +198,35 @@ impl<'a> Deploys<'a> {
         let mut change = self.reconciler.update(rollout.id, effect.clone(), nodes, is_new).await;
         // A rollback is not proven after a change by another manager, but its controller still replaces the pods.
         let is_proven = change.unproven.is_none();
-        if let Some(controller) = self.target.orchestrator().filter(|_| is_proven || !is_new) {
+        if (is_proven || !is_new)
+            && let Some(controller) = self.target.orchestrator()
+        {
             self.follow_controller(controller, rollout, from, &mut before).await;
             if is_proven && !(rollout.has_stopped && is_new) {
                 change = self.reconciler.update(rollout.id, effect, nodes, is_new).await;
             }
         }
-        for (node, before) in before.into_iter().filter(|_| !self.has_controller()) {
-            let is_running = self.reconciler.is_running(node);
-            let failure = self.target.failure(node).await.filter(|_| change.unproven.is_some());
-            let fact = match (failure, self.version(node).await) {
-                (Some(cause), _) => DeployFact::NotReady { node: node.clone(), cause },
-                _ if !is_running => DeployFact::Deferred { node: node.clone() },
-                (None, Some(after)) if change.unproven.is_none() => {
-                    self.note_replaced(rollout, node, before, after)
+        if !self.has_controller() {
+            for (node, before) in before {
+                let is_running = self.reconciler.is_running(node);
+                let failure = self.target.failure(node).await;
+                let fact = match (failure, self.version(node).await) {
+                    (Some(cause), _) if change.unproven.is_some() => {
+                        DeployFact::NotReady { node: node.clone(), cause }
+                    }
+                    _ if !is_running => DeployFact::Deferred { node: node.clone() },
+                    (_, Some(after)) if change.unproven.is_none() => {
+                        self.note_replaced(rollout, node, before, after)
+                    }
+                    _ => continue,
+                };
+                if matches!(fact, DeployFact::NotReady { .. }) {
+                    // The step has the cause and the log.
+                    change.unproven = Some(format!("{node} did not become ready"));
                 }
-                _ => continue,
-            };
-            if matches!(fact, DeployFact::NotReady { .. }) {
-                // The step has the cause and the log.
-                change.unproven = Some(format!("{node} did not become ready"));
+                let step = DeployStep::new(rollout.id, !is_new, [from, change.effective], fact);
+                self.context.emit(EventKind::Deploy(step));
             }
-            let step = DeployStep::new(rollout.id, !is_new, [from, change.effective], fact);
-            self.context.emit(EventKind::Deploy(step));
         }
         rollout.evidence.extend(change.evidence);
         rollout.has_stopped |= change.unproven.is_some();

@@ -208,18 +208,20 @@ impl<'a> DiskFaults<'a> {
         let Cut { issued, effective, follows_write, has_other_syncs } = cut;
         let mut change = Change { issued, effective, ..change };
         // Only the disk of a node that has ended can be replaced.
-        for node in nodes.iter().filter(|_| change.unproven.is_none()).collect::<Vec<_>>() {
-            match self.order_at(node, Order::Replace(node.clone())).await {
-                Ok(Done::Replaced { mut files, proofs }) => {
-                    files.truncate(FILES_MAX);
-                    self.record(id, node, DiskFact::Lost { files, follows_write });
-                    if has_other_syncs {
-                        self.record(id, node, DiskFact::OtherSyncs);
+        if change.unproven.is_none() {
+            for node in &nodes {
+                match self.order_at(node, Order::Replace(node.clone())).await {
+                    Ok(Done::Replaced { mut files, proofs }) => {
+                        files.truncate(FILES_MAX);
+                        self.record(id, node, DiskFact::Lost { files, follows_write });
+                        if has_other_syncs {
+                            self.record(id, node, DiskFact::OtherSyncs);
+                        }
+                        let evidence = |measured| Evidence { node: node.clone(), measured };
+                        change.evidence.extend(proofs.into_iter().map(evidence));
                     }
-                    let evidence = |measured| Evidence { node: node.clone(), measured };
-                    change.evidence.extend(proofs.into_iter().map(evidence));
+                    other => change.unproven = Some(DiskError::of(other).to_string()),
                 }
-                other => change.unproven = Some(DiskError::of(other).to_string()),
             }
         }
         let unproven = change.unproven.or(survey.err().map(|error| error.to_string()));
@@ -239,12 +241,12 @@ impl<'a> DiskFaults<'a> {
         };
         let limit = self.writes.workload.timeout.0;
         let answer_timeout = latency.map(|latency| HOLD.1.max(HOLD.0 * latency).min(limit));
-        let follows_write = match answer_timeout.filter(|_| !is_unsynced) {
-            Some(answer_timeout) => {
+        let follows_write = match answer_timeout {
+            Some(answer_timeout) if !is_unsynced => {
                 self.hold_syncs_after_answer(nodes, answer_timeout.min(limit / STEPS_PER_TIMEOUT))
                     .await?
             }
-            None => {
+            _ => {
                 self.order(Order::HoldSyncs(nodes.to_vec(), Hold::AtStart)).await?;
                 latency.is_some()
             }
@@ -387,17 +389,19 @@ impl<'a> DiskFaults<'a> {
     async fn damage(&self, (id, seed): (u32, u64), damage: &Damage, effect: Effect) -> Change {
         let nodes = effect.victims.clone();
         let mut change = self.reconciler.inject(id, effect).await;
-        for node in nodes.iter().filter(|_| change.unproven.is_none()).collect::<Vec<_>>() {
-            let seed = SeededRng::new(seed, &format!("damage/{node}")).seed();
-            let files = damage.files.clone();
-            let how = damage.how;
-            let order = DamageOrder { files, marks: self.writes.marks.clone(), how, seed };
-            match self.order_at(node, Order::Damage(node.clone(), order)).await {
-                Ok(Done::Fact(fact)) => {
-                    self.nodes.excused.lock().insert((node.clone(), id));
-                    self.record(id, node, fact);
+        if change.unproven.is_none() {
+            for node in &nodes {
+                let seed = SeededRng::new(seed, &format!("damage/{node}")).seed();
+                let files = damage.files.clone();
+                let how = damage.how;
+                let order = DamageOrder { files, marks: self.writes.marks.clone(), how, seed };
+                match self.order_at(node, Order::Damage(node.clone(), order)).await {
+                    Ok(Done::Fact(fact)) => {
+                        self.nodes.excused.lock().insert((node.clone(), id));
+                        self.record(id, node, fact);
+                    }
+                    other => change.unproven = Some(DiskError::of(other).to_string()),
                 }
-                other => change.unproven = Some(DiskError::of(other).to_string()),
             }
         }
         Change { measured: self.context.now(), ..change }
@@ -421,14 +425,16 @@ impl<'a> DiskFaults<'a> {
             let effective = if restarted.is_empty() { first.effective } else { healed.effective };
             healed = Change { issued: first.issued, effective, ..healed };
         }
-        for (node, released) in nodes.iter().filter(|_| !drive.stall.is_healthy()) {
-            match self.count_syncs(node, is_traced).await {
-                Ok((all, _)) => self.record(
-                    id,
-                    node,
-                    DiskFact::Syncs { count: all - released, failed: drive.stall.fails },
-                ),
-                Err(error) => healed.unproven = Some(error.to_string()),
+        if !drive.stall.is_healthy() {
+            for (node, released) in &nodes {
+                match self.count_syncs(node, is_traced).await {
+                    Ok((all, _)) => self.record(
+                        id,
+                        node,
+                        DiskFact::Syncs { count: all - released, failed: drive.stall.fails },
+                    ),
+                    Err(error) => healed.unproven = Some(error.to_string()),
+                }
             }
         }
         for node in restarted {

@@ -147,7 +147,10 @@ fn foreign_reads(entry: &EntryPoint, writes: &[Write]) -> Vec<Call> {
     let [_, foreign] = split(entry, writes);
     let mut reads = BTreeMap::new();
     for (_, write) in foreign.into_iter().take(KEYS * 2) {
-        reads.extend(read_of(write).filter(|_| reads.len() < KEYS));
+        if reads.len() >= KEYS {
+            break;
+        }
+        reads.extend(read_of(write));
     }
     reads.into_values().collect()
 }

@@ -122,14 +122,16 @@ impl Extension<'_> {
         let left = self.readiness.time_to_recover(&faults, Some(timeline.end()), now);
         let left =
             left.max(timeline.last_heal().and_then(|at| self.audience.time_to_reconnect(at)));
-        let left = left.filter(|_| timeline.end_of_plan().is_none());
-        if let Some(left) = left.filter(|_| !std::mem::replace(&mut self.state.is_announced, true))
+        if timeline.end_of_plan().is_some() {
+            return false;
+        }
+        if !self.state.is_announced
+            && let Some(left) = left
         {
+            self.state.is_announced = true;
             self.context.emit(EventKind::NotRecoveredYet { remaining: left });
         }
-        left.is_some()
-            || timeline.end_of_plan().is_none()
-                && self.readiness.has_hanging_operations(&faults, timeline.end(), now)
+        left.is_some() || self.readiness.has_hanging_operations(&faults, timeline.end(), now)
     }
 
     /// Whether the checks of probes, alerts, scaling or shares lack samples.

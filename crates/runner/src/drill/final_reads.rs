@@ -116,10 +116,16 @@ impl FinalReads<'_> {
             });
             let mut entries = self.entries.record(self.context);
             entries.iter_mut().for_each(|entry| entry.servers.retain(|id| !dead.contains(id)));
-            let matters = || match self.options.entries.is_some_and(|all| all.is_only_for_losses) {
-                true if is_short.load(Ordering::Relaxed) => std::future::ready(false).boxed(),
-                true => missing().map(|count| count.is_some()).boxed(),
-                false => std::future::ready(true).boxed(),
+            let matters = || {
+                let is_only_for_losses =
+                    self.options.entries.is_some_and(|all| all.is_only_for_losses);
+                if !is_only_for_losses {
+                    std::future::ready(true).boxed()
+                } else if is_short.load(Ordering::Relaxed) {
+                    std::future::ready(false).boxed()
+                } else {
+                    missing().map(|count| count.is_some()).boxed()
+                }
             };
             let entries = self.options.entries.map(|all| final_reads::AtEntries {
                 entries,

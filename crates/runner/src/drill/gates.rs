@@ -95,9 +95,10 @@ impl Gates<'_> {
 
     /// Without clients and without probes of the steady state, only the checked probes show whether the system is back.
     fn bad_checked_probe(&self, changed: Time, now: Time) -> Option<String> {
-        let is_blind =
-            !self.readiness.has_clients && self.readiness.options.steady_probes.is_empty();
-        let scenario = &self.admission.prepared.filter(|_| is_blind)?.scenario;
+        if self.readiness.has_clients || !self.readiness.options.steady_probes.is_empty() {
+            return None;
+        }
+        let scenario = &self.admission.prepared?.scenario;
         scenario.record_checks().find_map(|check| match check.value {
             Spec::Probe(limits) if limits.when != Some(When::Faulted) => {
                 self.readiness.missed_since(limits, Some(changed), now)

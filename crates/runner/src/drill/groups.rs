@@ -117,7 +117,8 @@ impl System {
 
     /// The name of its group, if that has a client of its own.
     pub fn client_group(&self) -> Option<&str> {
-        self.name().filter(|_| self.group.as_ref().is_some_and(|group| group.client.is_some()))
+        let group = self.group.as_ref().filter(|group| group.client.is_some())?;
+        Some(group.name.as_str())
     }
 
     /// Whether it has a client of its own. Other groups share that of the workload.
@@ -152,7 +153,9 @@ impl System {
             let mut known = None;
             loop {
                 let leader = system.leader().await.ok();
-                if let Some(node) = leader.clone().filter(|_| leader != known) {
+                if leader != known
+                    && let Some(node) = leader.clone()
+                {
                     let event = NodeEvent { at: context.now(), node, kind: NodeEventKind::Leads };
                     context.bus.emit_at(event.at, EventKind::Node(event));
                     known = leader;
@@ -180,17 +183,14 @@ impl System {
 
     /// Returns the members that act as a primary. `None`: nothing can tell, or another system's client does.
     pub async fn primaries(&self) -> Option<BTreeSet<NodeId>> {
-        let client = self.driver.leadership().filter(|_| self.has_client());
-        let of_client =
-            futures::future::OptionFuture::from(client.map(|client| client.primaries())).await;
-        Some(
-            match of_client.flatten() {
-                Some(all) => all,
-                None => self.finder.as_ref()?.primaries().await?,
-            }
-            .into_iter()
-            .collect(),
-        )
+        if self.has_client()
+            && let Some(client) = self.driver.leadership()
+            && let Some(primaries) = client.primaries().await
+        {
+            return Some(primaries.into_iter().collect());
+        }
+        let primaries = self.finder.as_ref()?.primaries().await?;
+        Some(primaries.into_iter().collect())
     }
 
     /// The members that have left the latest question for their role unanswered.
@@ -238,7 +238,8 @@ impl System {
         self.roster.freeze();
         // A group's leader query may know a system of which the workload's client knows nothing.
         let is_known = self.has_client() || self.finder.is_none();
-        Leader { node, members: self.roster.replicas().filter(|_| is_known) }
+        let members = if is_known { self.roster.replicas() } else { None };
+        Leader { node, members }
     }
 
     /// Waits until a group can answer what the drill will ask, so that a wrong setting shows before the first fault.
@@ -276,8 +277,10 @@ impl System {
     /// Returns what the client reports about the members, if none of them is healthy.
     async fn unreachable_members(&self) -> Option<GroupError> {
         let statuses = self.driver.member_statuses().await?;
-        let is_healthy = statuses.iter().any(|(_, status)| *status == MemberStatus::Full);
-        let (node, status) = statuses.into_iter().next().filter(|_| !is_healthy)?;
+        if statuses.iter().any(|(_, status)| *status == MemberStatus::Full) {
+            return None;
+        }
+        let (node, status) = statuses.into_iter().next()?;
         Some(GroupError::NoMember { node, status })
     }
 }

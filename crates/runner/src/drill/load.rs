@@ -98,13 +98,13 @@ impl<'a> Load<'a> {
         }
         let mut source = Source::Local(Arc::default());
         let mut workers = vec![];
-        // Publishers stay in the runner.
-        match (generators.clone().filter(|_| options.messaging.is_none()), &options.workload) {
-            (Some(remote), Some(workload)) => {
+        match (generators.clone(), &options.workload) {
+            // Publishers stay in the runner.
+            (Some(remote), Some(workload)) if options.messaging.is_none() => {
                 context.unless_stopped(remote.prepare(workload)).await?.map_err(Abort::failed)?;
                 source = Source::Remote(remote);
             }
-            (None, Some(workload)) => {
+            (_, Some(workload)) => {
                 let start =
                     engine::Workers::start_regions(workload, driver, book.regions().len() as u32);
                 workers = context.unless_stopped(start).await?;

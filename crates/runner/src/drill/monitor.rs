@@ -331,10 +331,13 @@ impl Sink for Monitor {
 
     fn invoked(&self, start: Invocation) -> u64 {
         let load = start.stage == Stage::Load;
-        let copy = self.checker.as_ref().filter(|_| load).map(|sender| {
-            let Invocation { process, invoked, call, .. } = &start;
-            (sender, *process, *invoked, call.clone())
-        });
+        let copy = match self.checker.as_ref() {
+            Some(sender) if load => {
+                let Invocation { process, invoked, call, .. } = &start;
+                Some((sender, *process, *invoked, call.clone()))
+            }
+            _ => None,
+        };
         let call = load.then(|| start.call.clone());
         if call.as_ref().is_some_and(|call| !call.is_read()) {
             self.sent_write.send_replace(start.intended);

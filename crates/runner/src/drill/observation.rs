@@ -61,12 +61,15 @@ pub(super) fn remaining(
             Some(needed.since(now))
         }),
         Awaited::Firing { samples: name, within } => samples.with(name, |series| {
+            let left = before(injected + *within + MARGIN)?;
             let mut later = series.readings.iter().filter(|(at, _)| *at >= injected);
-            before(injected + *within + MARGIN).filter(|_| !later.any(|(_, v)| is_firing(v)))
+            let has_fired = later.any(|(_, values)| is_firing(values));
+            if has_fired { None } else { Some(left) }
         }),
         Awaited::Resolved { samples: name, within } => samples.with(name, |series| {
             let (_, latest) = series.readings.last()?;
-            before(healed + *within + MARGIN).filter(|_| *latest != [SampleValue::Number(0.0)])
+            let is_resolved = *latest == [SampleValue::Number(0.0)];
+            if is_resolved { None } else { before(healed + *within + MARGIN) }
         }),
     });
     remaining.max()

@@ -166,8 +166,12 @@ impl Readiness<'_> {
     /// Returns how long a fault waits for the system to get ready.
     pub fn longest_wait(&self) -> Duration {
         let options = &self.options;
-        let lags = options.steady_probes.iter().filter(|_| options.steady.before_each);
-        let lag = lags.map(|limits| self.samples.with(&limits.name, |series| series.lag())).max();
+        let lag = if options.steady.before_each {
+            let probes = options.steady_probes.iter();
+            probes.map(|limits| self.samples.with(&limits.name, |series| series.lag())).max()
+        } else {
+            None
+        };
         let guards = options.guards.iter().map(|guard| guard.window);
         let guards = guards.chain(options.probe_guards.iter().map(|guard| guard.length));
         guards
@@ -231,8 +235,10 @@ impl Readiness<'_> {
             let bounds = if bounds.is_empty() { "failing".into() } else { bounds.join(" or ") };
             self.samples.with(&limits.name, |series| {
                 let missed = series.missed(limits, now);
-                let latest = series.worst(limits).next_back().filter(|_| bounds != "failing");
-                let good = latest.map_or("ok".into(), |(_, value)| describe(limits, value));
+                let good = match series.worst(limits).next_back() {
+                    Some((_, value)) if bounds != "failing" => describe(limits, value),
+                    _ => "ok".into(),
+                };
                 GuardStatus {
                     is_beyond: missed.is_some(),
                     value: missed.unwrap_or(format!("probe {}: {good}", limits.name)),

@@ -318,8 +318,10 @@ impl Reconciler {
         }
         // After an error, the measurement cannot match the requested condition, so its result is ignored. Lapses are
         // kept over all measurements, because a repeated measurement does not invalidate them.
-        let measured = unproven.filter(|_| failed.is_empty());
-        let all: Vec<String> = failed.into_iter().chain(lapses).chain(measured).collect();
+        if !failed.is_empty() {
+            unproven = None;
+        }
+        let all: Vec<String> = failed.into_iter().chain(lapses).chain(unproven).collect();
         unproven = (!all.is_empty()).then(|| all.join("; "));
         Change { issued, effective, measured: self.clock.now(), evidence, unproven }
     }

@@ -53,10 +53,11 @@ impl<'a> Sizes<'a> {
     /// Counts the nodes once, and records the changes. `is_last`: also records sizes that have not changed.
     pub async fn count(&self, is_last: bool) -> Result<(), String> {
         let groups = &self.options.groups;
-        let started_at = self.context.now();
-        let Some(containers) = self.containers.filter(|_| !groups.is_empty()) else {
+        if groups.is_empty() {
             return Ok(());
-        };
+        }
+        let Some(containers) = self.containers else { return Ok(()) };
+        let started_at = self.context.now();
         let sizes = tokio::time::timeout(COUNT_LIMIT, containers.group_sizes(groups)).await;
         let sizes = sizes.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
         let previous_at = self.counted_at.lock().replace(started_at).unwrap_or(started_at);

@@ -48,13 +48,18 @@ impl<'a> Stalls<'a> {
 
     /// Lets a planned fault that is due wait, if there was a stall. That moves all later injections and heals equally.
     pub fn delay_fault(&mut self, timeline: &mut Timeline, id: u32, due: Time) {
+        if timeline.is_requested(id) {
+            return;
+        }
+        let Some(monitor) = self.monitor else { return };
         let now = self.context.now();
-        let monitor = self.monitor.filter(|_| !timeline.is_requested(id));
-        let stall_end = monitor.and_then(|monitor| self.stall_end.max(monitor.last_missed_start()));
+        let Some(stall_end) = self.stall_end.max(monitor.last_missed_start()) else { return };
         let since =
             self.waiting.filter(|(waiting, _)| *waiting == id).map_or(now, |(_, since)| since);
-        let until = stall_end.map(|end| (end + UNDISTURBED).min(since + INJECTION_WAIT_MAX));
-        let Some(until) = until.filter(|until| *until > now) else { return };
+        let until = (stall_end + UNDISTURBED).min(since + INJECTION_WAIT_MAX);
+        if until <= now {
+            return;
+        }
         if self.waiting.replace((id, since)) != Some((id, since)) {
             self.context.emit(EventKind::Postponed {
                 id,

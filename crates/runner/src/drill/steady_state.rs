@@ -92,7 +92,10 @@ impl SteadyGate<'_> {
             timeline.restart(now, self.readiness.options.steady.window);
             return Ok(false);
         }
-        if let Some(unusable) = unusable.filter(|_| load_held && dead.is_empty()) {
+        if load_held
+            && dead.is_empty()
+            && let Some(unusable) = unusable
+        {
             return Err(Abort::failed(unusable));
         }
         if !load_held && dead.is_empty() && firedrill_agent::open_files::has_run_out() {
@@ -101,11 +104,15 @@ impl SteadyGate<'_> {
         if self.readiness.has_clients || !self.readiness.options.steady_probes.is_empty() {
             self.context.emit(EventKind::Steady(steady));
         }
-        let why = match steady.held {
-            true if dead.is_empty() => return Ok(true),
-            true => format!("{} died", Vec::from_iter(dead.iter().map(NodeId::as_str)).join(", ")),
-            false if load_held => missed.unwrap_or_default(),
-            false => self.readiness.describe_unsteady(&steady),
+        if steady.held && dead.is_empty() {
+            return Ok(true);
+        }
+        let why = if steady.held {
+            format!("{} died", Vec::from_iter(dead.iter().map(NodeId::as_str)).join(", "))
+        } else if load_held {
+            missed.unwrap_or_default()
+        } else {
+            self.readiness.describe_unsteady(&steady)
         };
         Err(Abort::NotSteady { why, is_overdue: dead.is_empty() })
     }

@@ -141,8 +141,10 @@ impl<'a> TrafficRecorder<'a> {
 
     /// Whether the load connects to a port that a Docker host publishes for a node, without a relay.
     fn uses_published_port(&self, node: &NodeId) -> bool {
-        let has_containers = self.target.orchestrator().is_none();
-        let location = self.book.locations().remove(node).filter(|_| has_containers);
+        if self.target.orchestrator().is_some() {
+            return false;
+        }
+        let location = self.book.locations().remove(node);
         let endpoints = self.book.endpoints(node);
         let Options { url_ports, has_clients, .. } = self.options;
         location.unwrap_or_default().published.values().any(|address| {
@@ -207,7 +209,9 @@ impl<'a> TrafficRecorder<'a> {
     pub async fn follow(&self, is_measured: bool, end: &CancellationToken) {
         let start = async || *self.sample_start.lock().await;
         *self.sample_start.lock().await = is_measured.then(|| self.context.now());
-        while let Some(from) = start().await.filter(|_| !end.is_cancelled()) {
+        while let Some(from) = start().await
+            && !end.is_cancelled()
+        {
             end.run_until_cancelled(sleep((from + PERIOD).since(self.context.now()))).await;
             if end.is_cancelled() || start().await == Some(from) {
                 self.end_sample().await;

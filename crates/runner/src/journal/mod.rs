@@ -226,7 +226,8 @@ impl Journal {
     pub(crate) async fn record(&self, changes: Vec<Undo>) -> Result<Vec<u32>, JournalError> {
         let ids =
             changes.iter().map(|how| self.before(how.clone())).collect::<Result<Vec<_>, _>>()?;
-        if let Some(mirror) = self.mirror.as_ref().filter(|_| !ids.is_empty())
+        if !ids.is_empty()
+            && let Some(mirror) = self.mirror.as_ref()
             && let Err(why) = mirror.flush(&changes).await
         {
             ids.iter().try_for_each(|id| self.done(*id))?;

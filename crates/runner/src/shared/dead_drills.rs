@@ -128,7 +128,10 @@ impl Healer {
                 healed.replayed = one.replayed;
             }
         }
-        for (store, _) in all.iter().filter(|_| healed.left.is_empty()) {
+        if !healed.left.is_empty() {
+            return healed;
+        }
+        for (store, _) in &all {
             if let Ok(Some(mut entry)) = store.entry(&listed.id).await {
                 entry.changes.retain(|change| !change.is_link());
                 let _ = store.end(entry).await; // the next heal tries again
@@ -215,8 +218,12 @@ impl Healer {
             self.update_copy(&entry.id, &store.pinned(), &remaining).await;
             // The folder may be shared with the container in which the drill ran.
             let is_done = remaining.iter().all(Change::is_link);
-            let folder = entry.folder.iter().filter(|_| is_done && !has_own_journal);
-            folder.for_each(|folder| journal::forget(folder));
+            if is_done
+                && !has_own_journal
+                && let Some(folder) = &entry.folder
+            {
+                journal::forget(folder);
+            }
         }
         if let Err(why) = store.end(DrillEntry { changes: remaining, ..entry }).await {
             healed.left.push(format!("its entry in {} ({why})", store.scope));

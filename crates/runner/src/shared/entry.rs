@@ -133,9 +133,12 @@ impl DrillEntry {
         self.host == operator::host() && self.origin.shares_processes() == Some(true)
     }
 
-    /// Its journal, if that is on this machine, and its runner is known to be dead.
+    /// The drill's folder and journal, if they are on this machine, and its runner is known to be dead.
     pub(super) fn journal(&self) -> Option<(PathBuf, Contents)> {
-        let folder = self.folder.clone().filter(|_| self.host == operator::host())?;
+        let folder = self.folder.clone()?;
+        if self.host != operator::host() {
+            return None;
+        }
         let found = journal::find(&folder).ok().filter(|found| found.run == self.run())?;
         (found.runner() == Runner::Dead).then_some((folder, found))
     }
@@ -182,11 +185,13 @@ impl DrillEntry {
 
     /// Whether it shares a node with a drill of these nodes. Drills that create their nodes share only their scenario.
     pub(super) fn overlaps(&self, scenario: &str, members: &BTreeSet<String>) -> bool {
-        match self.members.is_empty() && members.is_empty() {
-            _ if self.is_damaged => true,
-            true => self.scenario == scenario,
-            false => !self.members.is_disjoint(members),
+        if self.is_damaged {
+            return true;
         }
+        if self.members.is_empty() && members.is_empty() {
+            return self.scenario == scenario;
+        }
+        !self.members.is_disjoint(members)
     }
 
     /// The scopes of its entries at the target, if this is the entry on its machine.
@@ -234,8 +239,8 @@ impl DrillEntry {
 }
 
 impl Change {
-    /// The changes for the entry on a drill's machine, and for that in each of its `targets`. `open`: those in its
-    /// journal, the latest first. `data`: that of its clients. Each site gets those of no particular one.
+    /// The changes for the entry on a drill's machine, and for the entry in each of its `targets`. `open`: the changes
+    /// in its journal, the latest first. `data`: the data of its clients. Each site gets the changes that name no site.
     pub(super) fn split(
         open: &[Undo],
         data: &BTreeSet<String>,
@@ -259,7 +264,10 @@ impl Change {
         let mut shared = vec![vec![]; targets.len()];
         for (at, change) in all {
             let is_local = matches!(change, Change::Folder(_) | Change::Processes(_));
-            let list = shared.get_mut(at).filter(|_| !is_local).unwrap_or(&mut local);
+            let list = match shared.get_mut(at) {
+                Some(list) if !is_local => list,
+                _ => &mut local,
+            };
             // Several nodes may have the same controller or command.
             if !list.contains(&change) {
                 list.push(change);

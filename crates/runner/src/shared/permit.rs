@@ -94,9 +94,11 @@ impl Permit {
             let scopes = scopes.iter().filter(|other| *scope == Scope::Machine || *other == scope);
             let name =
                 |node: &NodeId| scopes.clone().find_map(|at| prepared.platform.lock_name(at, node));
-            let own =
-                prepared.platform.machine_locks().into_iter().filter(|_| *scope == Scope::Machine);
-            let own = BTreeSet::from_iter(own);
+            let own = if *scope == Scope::Machine {
+                prepared.platform.machine_locks()
+            } else {
+                BTreeSet::new()
+            };
             let members = BTreeSet::from_iter(
                 prepared.plan.inventory.ids().filter_map(name).chain(own.clone()),
             );

@@ -224,8 +224,9 @@ impl Registration {
             is_released &= release(slot, is_any_left || has_sites && !is_released).await;
         }
         let draft = self.draft.borrow();
-        if let Some(folder) =
-            draft.entry.folder.as_ref().filter(|_| is_released && draft.open.is_empty())
+        if is_released
+            && draft.open.is_empty()
+            && let Some(folder) = &draft.entry.folder
         {
             let _ = fs::remove_file(folder.join(FILE));
         }

@@ -31,7 +31,8 @@ pub(super) fn show(scenario: &Scenario) -> Subscriber {
 }
 
 fn show_operation(Invocation { call, node, .. }: &Invocation, outcome: &Outcome, model: Model) {
-    let access = AccessCall::of(call).filter(|_| model == Model::Access).map(AccessCall::name);
+    let access =
+        if model == Model::Access { AccessCall::of(call).map(AccessCall::name) } else { None };
     let subject = format!("{:?} {access:?}", std::mem::discriminant(call));
     if transcript::claim(&subject, if outcome.is_ok() { "ok" } else { "error" }) {
         let result = match outcome {

@@ -221,8 +221,10 @@ fn named_node(
         found.next().map(|(node, _)| node)
     };
     let found = by_pod.or(by_name).cloned().or_else(|| book.owner("client", text)).or_else(by_host);
-    let found = found.filter(|_| !text.contains(char::is_whitespace));
-    found.ok_or_else(|| GroupError::Printed { output: shorten::text(output, 100), nodes })
+    match found {
+        Some(node) if !text.contains(char::is_whitespace) => Ok(node),
+        _ => Err(GroupError::Printed { output: shorten::text(output, 100), nodes }),
+    }
 }
 
 #[cfg(test)]

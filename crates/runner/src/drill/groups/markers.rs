@@ -62,7 +62,7 @@ struct Reads {
 impl Sink for Reads {
     fn invoked(&self, start: Invocation) -> u64 {
         let mut nodes = self.nodes.lock();
-        nodes.push(start.node.filter(|_| start.stage == Stage::Replica));
+        nodes.push(if start.stage == Stage::Replica { start.node } else { None });
         nodes.len() as u64 - 1
     }
     fn returned(&self, id: u64, _: Time, at: Time, outcome: Outcome) {

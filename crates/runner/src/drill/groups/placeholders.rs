@@ -94,10 +94,14 @@ fn value(
         }
     };
     let Some((port, part)) = reference.address else { return Ok(node.to_string()) };
+    let mut names: Vec<&String> = vec![];
     // `client` is also the name of a group's port.
-    let groups = groups.iter().filter(|group| group.nodes.contains(&node));
-    let mut names = groups.map(|group| &group.port).filter(|_| port == "client").chain([&port]);
-    let Some(address) = names.find_map(|name| find(&node, name)) else {
+    if port == "client" {
+        let groups = groups.iter().filter(|group| group.nodes.contains(&node));
+        names.extend(groups.map(|group| &group.port));
+    }
+    names.push(&port);
+    let Some(address) = names.into_iter().find_map(|name| find(&node, name)) else {
         let known = book.view(None, "client").endpoints(&node).into_keys().collect();
         return Err(GroupError::NoPort { node, port: port.clone(), known });
     };

@@ -140,23 +140,22 @@ impl Comparison {
         let Reads { calls, is_quiet } = reads;
         if let Some((call, before)) = self.different.take() {
             let (found, is_complete) = compare(driver, nodes, &call, *is_quiet).await;
-            // A member that does not answer has not got the data by that.
+            // A missing answer does not show that the member has received the data.
             let found = if found.is_empty() && !is_complete && !is_quiet { before } else { found };
             if !found.is_empty() {
                 return self.different.insert((call, found)).1.clone();
             }
         }
-        let chosen: Vec<Call> = match is_quiet {
-            _ if nodes.len() < 2 || calls.is_empty() || self.is_done => vec![],
-            true => calls.clone(),
-            false => {
-                let is_collection =
-                    matches!(calls[0], Call::Elements { .. } | Call::ReadLog { .. });
-                let few = if is_collection { 1 } else { CONCURRENCY.min(calls.len()) };
-                let count = if were_full { few } else { calls.len() };
-                self.turn = (self.turn + count) % calls.len();
-                calls.iter().cycle().skip(self.turn).take(count).cloned().collect()
-            }
+        let chosen: Vec<Call> = if nodes.len() < 2 || calls.is_empty() || self.is_done {
+            vec![]
+        } else if *is_quiet {
+            calls.clone()
+        } else {
+            let is_collection = matches!(calls[0], Call::Elements { .. } | Call::ReadLog { .. });
+            let few = if is_collection { 1 } else { CONCURRENCY.min(calls.len()) };
+            let count = if were_full { few } else { calls.len() };
+            self.turn = (self.turn + count) % calls.len();
+            calls.iter().cycle().skip(self.turn).take(count).cloned().collect()
         };
         let results = stream::iter(chosen)
             .map(|call| async move { (compare(driver, nodes, &call, *is_quiet).await.0, call) })

@@ -55,9 +55,10 @@ impl Roster {
     /// Adds the result of a poll. A node that has once identified itself as a replica stays one. Returns whether later
     /// polls are useful.
     pub fn update(&self, found: Option<Members>) -> bool {
-        let Some(found) = found.filter(|_| !self.is_final.load(Ordering::Relaxed)) else {
+        let Some(found) = found else { return false };
+        if self.is_final.load(Ordering::Relaxed) {
             return false;
-        };
+        }
         let mut members = self.members();
         let members = members.get_or_insert_default();
         members.retain(|_, membership| *membership == Membership::Replica);

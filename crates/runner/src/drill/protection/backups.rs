@@ -119,7 +119,9 @@ impl<'a> Backups<'a> {
                 },
                 None => Observation::BackupInterrupted { from, to },
             }));
-            self.search.search_backup_for_remains(from, files_before.filter(|_| is_complete)).await;
+            if is_complete {
+                self.search.search_backup_for_remains(from, files_before).await;
+            }
             self.search.search_backups().await;
         }
     }

@@ -251,7 +251,11 @@ impl<'a> Restored<'a> {
         }
         let own = self.target.clone();
         let target = own.as_deref().unwrap_or(backups.commands.target);
-        let nodes = Vec::from_iter(target.inventory().ids().filter(|_| self.is_local()).cloned());
+        let nodes = if self.is_local() {
+            Vec::from_iter(target.inventory().ids().cloned())
+        } else {
+            vec![]
+        };
         let purpose = Purpose {
             variables: &[],
             stage: Stage::Recovery,
@@ -295,11 +299,12 @@ impl<'a> Restored<'a> {
         if let Some(archived_at) = backups.archived_at().await {
             keep(Observation::Copied { fault: id, archived_at });
         }
+        if !is_read {
+            return Ok(None);
+        }
         // The last removals before the restore are due only later.
         let limits = self.options.prepared.scenario.protection_checks();
-        if let Some(within) =
-            limits.filter_map(|check| check.value.within()).max().filter(|_| is_read)
-        {
+        if let Some(within) = limits.filter_map(|check| check.value.within()).max() {
             let keep = |read| {
                 if let Observation::Read { source, from, call, reply, .. } = read
                     && let (Call::Elements { key }, Reply::Values(found)) = (call, reply)
@@ -314,7 +319,7 @@ impl<'a> Restored<'a> {
                 .unless_stopped(reader.read_nodes(&calls, Some(Source::Copy(id)), &keep))
                 .await?;
         }
-        Ok(is_read.then(|| reads.into_inner()))
+        Ok(Some(reads.into_inner()))
     }
 
     /// The entry of the journal for `cleanup`.
@@ -336,7 +341,7 @@ impl<'a> Restored<'a> {
         Ok(self.context.journal([entry.map_err(Abort::failed)?]).await?.pop())
     }
 
-    /// Restores it, records its reads, and removes it.
+    /// Restores the copy, records its reads, and removes it.
     pub async fn run(&mut self) -> Result<&'static str, CopyError> {
         let context = self.context;
         let entry = self.journal_cleanup().await?;
@@ -357,7 +362,9 @@ impl<'a> Restored<'a> {
                 None => Err(Abort::Interrupted.into()),
             };
         }
-        context.close_entry(entry.filter(|_| cleaned.is_ok()));
+        if cleaned.is_ok() {
+            context.close_entry(entry);
+        }
         restored?.into_iter().flatten().for_each(|read| context.emit(EventKind::Protection(read)));
         cleaned.map(|()| "the copy is still separate from the source")
     }

@@ -26,8 +26,9 @@ impl Steps<'_> {
             else {
                 return false;
             };
-            if let Some(storage) =
-                purpose.target.storage().filter(|_| purpose.are_down && result.is_ok())
+            if purpose.are_down
+                && result.is_ok()
+                && let Some(storage) = purpose.target.storage()
             {
                 let loaded =
                     join_all(purpose.nodes.iter().map(|node| storage.load_data(node))).await;

@@ -99,7 +99,10 @@ impl<'a> Runbooks<'a> {
     /// Keeps the nodes of a fault, and records whether requests can reach them.
     pub fn note_injection(&self, fault: &PlannedFault, effect: &Effect, change: &Change) {
         self.victims.lock().insert(fault.id, effect.victims.clone());
-        let Some(scenario) = self.scenario().filter(|_| change.unproven.is_none()) else { return };
+        if change.unproven.is_some() {
+            return;
+        }
+        let Some(scenario) = self.scenario() else { return };
         let all = self.commands.nodes();
         let group = scenario.workload.as_ref().and_then(|load| load.group.as_ref());
         let entries = group.and_then(|name| scenario.members.get(name.as_str())).unwrap_or(&all);
