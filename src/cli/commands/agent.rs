@@ -52,8 +52,10 @@ fn agent_idle() -> Result<Exit, CliError> {
 fn agent_kill(args: Vec<OsString>) -> Result<Exit, CliError> {
     let pid = args.first().and_then(|pid| pid.to_str()).and_then(|pid| pid.parse().ok());
     let pid: i32 = pid.ok_or(UsageError::Expected("one process id"))?;
-    let process = Pid::from_raw(pid).filter(|_| pid > 1);
-    let process = process.ok_or(CliError::NotKillable(pid))?;
+    let process = match Pid::from_raw(pid) {
+        Some(process) if pid > 1 => process,
+        _ => return Err(CliError::NotKillable(pid)),
+    };
     kill_process(process, Signal::KILL).map_err(|e| CliError::of(format!("process {pid}"), e))?;
     Ok(Exit::Pass)
 }

@@ -78,7 +78,9 @@ fn new_client(file: &Path, language: Language) -> Result<Exit, CliError> {
 fn write_package(scenario: &Path, package: &[(&str, &str)]) -> Result<(), CliError> {
     for (name, text) in package {
         let path = scenario.with_file_name(name);
-        if let Some(folder) = path.parent().filter(|_| !path.exists()) {
+        if !path.exists()
+            && let Some(folder) = path.parent()
+        {
             fs::create_dir_all(folder).map_err(|source| CliError::write(folder, source))?;
             write_new(&path, text)?;
         }

@@ -37,7 +37,10 @@ type Object = (Option<String>, Option<Kind>, String);
 
 /// Parses `deployment/web` as kubectl does, also after a namespace and a slash. An existing file has priority.
 fn object(source: &Path) -> Option<Object> {
-    let parts = Vec::from_iter(source.to_str().filter(|_| !source.is_file())?.split('/'));
+    if source.is_file() {
+        return None;
+    }
+    let parts = Vec::from_iter(source.to_str()?.split('/'));
     let (namespace, kind, name) = match parts[..] {
         [kind, name] => (None, kind, name),
         [namespace, kind, name] if !["", ".", ".."].contains(&namespace) => {

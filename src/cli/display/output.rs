@@ -86,7 +86,9 @@ fn resolve(path: &Path, links: &mut u32) -> PathBuf {
             Component::ParentDir => _ = resolved.pop(),
             part => resolved.push(part),
         }
-        if let Some(target) = fs::read_link(&resolved).ok().filter(|_| *links < LINKS_MAX) {
+        if *links < LINKS_MAX
+            && let Ok(target) = fs::read_link(&resolved)
+        {
             *links += 1;
             resolved = resolve(&resolved.with_file_name(target), links);
         }

@@ -115,7 +115,9 @@ fn active(state: &State, width: usize) -> Vec<(bool, String)> {
         .iter()
         .filter(|f| f.state == FaultState::Planned)
         .min_by_key(|f| f.planned.planned_at);
-    if let Some(next) = next.filter(|_| all.len() < ACTIVE) {
+    if all.len() < ACTIVE
+        && let Some(next) = next
+    {
         let left = (next.planned.planned_at + state.delay).saturating_sub(state.elapsed());
         let status = state.status.as_ref().and_then(|status| status.next.as_ref());
         let when = match status.map(|next| (&next.waits, next.due_in)) {
@@ -211,11 +213,13 @@ fn nodes(state: &State, width: usize, colour: bool) -> Line<'static> {
 
 /// Truncates the text to `width` characters, ending with `…` if it was too long.
 fn fit(text: &str, width: usize) -> String {
-    match text.chars().count() <= width {
-        true => text.to_string(),
-        false if width == 0 => String::new(),
-        false => text.chars().take(width - 1).chain(['…']).collect(),
+    if text.chars().count() <= width {
+        return text.to_string();
     }
+    if width == 0 {
+        return String::new();
+    }
+    text.chars().take(width - 1).chain(['…']).collect()
 }
 
 /// Wraps the text to lines of at most `width` characters, at spaces if possible.

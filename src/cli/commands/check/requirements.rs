@@ -27,19 +27,18 @@ pub fn from_args(
             return Ok(Some(vec![IsolationRequirement::NoLongFork]));
         }
         HistoryModel::Txn => {
-            let (level, none) = match named {
-                [] => (Some(Level::Causal), anomalies.is_empty()),
-                [name] => (Level::from_name(name), anomalies.is_empty()),
-                _ => (None, false),
+            let level = match named {
+                [] => Some(Level::Causal),
+                [name] => Level::from_name(name),
+                _ => None,
             };
-            return match level.filter(|_| none) {
-                Some(level) => Ok(Some(vec![IsolationRequirement::Level(level, args.budget())])),
-                None => {
-                    let levels =
-                        "read-committed, read-atomic, causal, snapshot-isolation, serializable";
-                    refused(format!("--consistency-model: txn supports one of {levels}"))
-                }
-            };
+            if anomalies.is_empty()
+                && let Some(level) = level
+            {
+                return Ok(Some(vec![IsolationRequirement::Level(level, args.budget())]));
+            }
+            let levels = "read-committed, read-atomic, causal, snapshot-isolation, serializable";
+            return refused(format!("--consistency-model: txn supports one of {levels}"));
         }
         _ if anomalies.is_empty() && args.assume.is_empty() && names_fit(model, named) => {
             return Ok(None);

@@ -152,24 +152,30 @@ fn accept(base: &Prepared, plan: &Plan) -> Result<(), Exclusion> {
     let discarded = conditions
         .iter()
         .find_map(|(node, condition)| base.platform.discarded_storage(node, condition));
-    match discarded.filter(|_| base.scenario.explore.faults.is_none()) {
-        Some(storage) => Err(Exclusion::DiscardsData(storage)),
-        None => base
-            .platform
-            .accept_unplanned(base, &conditions)
-            .map_err(|refused| Exclusion::Unsupported(refused.why)),
+    if base.scenario.explore.faults.is_none()
+        && let Some(storage) = discarded
+    {
+        return Err(Exclusion::DiscardsData(storage));
     }
+    base.platform
+        .accept_unplanned(base, &conditions)
+        .map_err(|refused| Exclusion::Unsupported(refused.why))
 }
 
 /// `load`: the duration of the first trial's load.
 fn check_options(args: &ExploreArgs, base: &Prepared, load: Span) -> Result<(), ExploreError> {
     let has_hooks = !base.scenario.setup.is_empty() || !base.scenario.teardown.is_empty();
-    match args.jobs > 1 {
-        true if base.keeps_data => Err(ExploreError::SharedSystem),
-        true if has_hooks => Err(ExploreError::SharedSetup),
-        _ if load >= args.budget => Err(ExploreError::BudgetTooShort(load)),
-        _ => Ok(()),
+    let is_parallel = args.jobs > 1;
+    if is_parallel && base.keeps_data {
+        return Err(ExploreError::SharedSystem);
     }
+    if is_parallel && has_hooks {
+        return Err(ExploreError::SharedSetup);
+    }
+    if load >= args.budget {
+        return Err(ExploreError::BudgetTooShort(load));
+    }
+    Ok(())
 }
 
 /// Shows what the search will do. No file lists its faults, so a running system always needs the user's consent.
@@ -199,10 +205,13 @@ fn ask(
     if asks || !verbosity.quiet {
         terminal::say(&format!("{preview}\n{}", plain(&lines.join("\n"))));
     }
-    match asks {
-        false if base.keeps_data && !args.yes => Err(ExploreError::NotConfirmed),
-        _ => Ok(!asks || terminal::confirm("Start this search?")),
+    if asks {
+        return Ok(terminal::confirm("Start this search?"));
     }
+    if base.keeps_data && !args.yes {
+        return Err(ExploreError::NotConfirmed);
+    }
+    Ok(true)
 }
 
 fn print_result(search: &Exploration, folder: &Folder) -> Result<RunReport, CliError> {

@@ -143,7 +143,7 @@ impl Trials<'_> {
         self.space.spares(&next.schedule, &topology).map_err(Stop::NodesChanged)
     }
 
-    /// Adds a trial, and returns its doubt. One that was refused or stopped does not count, so `--resume` runs it.
+    /// Adds a trial, and returns its doubt. A refused or stopped trial does not count, so `--resume` runs it.
     fn record(
         &mut self,
         proposal: Proposal,
@@ -151,10 +151,15 @@ impl Trials<'_> {
         bar: &ProgressBar,
     ) -> Result<Option<Doubt>, Stop> {
         self.state.left_behind.extend(report.left_behind.iter().cloned());
-        let Some(run) = report.run.as_ref().filter(|_| !is_stopped) else {
-            let reason =
-                report.aborted.clone().or_else(|| Some(report.deciding_case()?.summary.clone()));
-            return Err(reason.map_or(Stop::Interrupted, Stop::Refused));
+        let run = match report.run.as_ref() {
+            Some(run) if !is_stopped => run,
+            _ => {
+                let reason = report
+                    .aborted
+                    .clone()
+                    .or_else(|| Some(report.deciding_case()?.summary.clone()));
+                return Err(reason.map_or(Stop::Interrupted, Stop::Refused));
+            }
         };
         let new = report.notes.iter().filter(|note| !self.state.notes.contains(note));
         self.state.notes.extend(Vec::from_iter(new.cloned()));

@@ -73,7 +73,7 @@ pub fn heal(args: HealArgs) -> Result<Exit, CliError> {
         exit = Exit::Invalid;
     }
     let folders = folders.unwrap_or_default();
-    let name = folders.first().filter(|_| run.is_some()).or(run).map(|run| run_of(run));
+    let name = run.map(|run| run_of(folders.first().unwrap_or(run)));
     let mut entries = Entries::read(scopes, name.map(|name| (name, args.force)))?;
     // The roles of earlier releases do not allow reading the entries.
     let is_optional = |scope: &Scope, error: &StoreError| {
@@ -89,7 +89,10 @@ pub fn heal(args: HealArgs) -> Result<Exit, CliError> {
     // A cluster may still have the marks of a run.
     let may_have_marks =
         args.forget.is_none() && (args.cluster_of.is_some() || !args.scopes.namespace.is_empty());
-    if let Some(run) = run.filter(|_| is_unknown && !may_have_marks) {
+    if is_unknown
+        && !may_have_marks
+        && let Some(run) = run
+    {
         return match entries.report_errors(is_optional) {
             Exit::Pass => Err(UsageError::NoRun { run: run.into(), out }.into()),
             exit => Ok(exit),
@@ -132,7 +135,7 @@ pub fn heal(args: HealArgs) -> Result<Exit, CliError> {
         _ if has_fences => terminal::say("nothing to heal: firedrill never lifts a fence"),
         Some(run) => terminal::say(&format!("{}: nothing to heal", printable(&run_of(run)))),
         None => {
-            let empty = folders.is_empty().then_some(&out).filter(|_| !has_target);
+            let empty = if folders.is_empty() && !has_target { Some(&out) } else { None };
             say_nothing_to_heal(&entries, empty);
         }
     }
@@ -292,7 +295,9 @@ pub fn heal_one(folder: &Path, consent: Consent) -> Result<Option<Exit>, CliErro
         }
         Runner::Unknown | Runner::Dead => {}
     }
-    if let Some(why) = found.why_untrusted().filter(|_| !consent.commands) {
+    if !consent.commands
+        && let Some(why) = found.why_untrusted()
+    {
         refuse(&name, &found, &why);
         return Ok(Some(Exit::NotRestored));
     }

@@ -111,8 +111,11 @@ async fn find_claims(which: &Which, place: &ClusterArgs) -> Result<Vec<Claim>, C
     let (mut all, without) = claims(which).await.map_err(refusal)?;
     if let Some(name) = &place.claim {
         all.retain(|claim| claim.name == *name);
-        let own = image.clone().map(|image| Claim { name: name.clone(), image, pod: ().into() });
-        all.extend(own.filter(|_| all.is_empty()));
+        if all.is_empty()
+            && let Some(image) = image.clone()
+        {
+            all.push(Claim { name: name.clone(), image, pod: ().into() });
+        }
     } else {
         for job in without {
             terminal::say(&format!(

@@ -19,15 +19,15 @@ use firedrill_scenario::Outline;
 
 pub fn history(args: HistoryArgs) -> Result<Exit, CliError> {
     let is_export = |name: &&String| name.ends_with(".json") || name.ends_with(".csv");
-    if let Some(file) = args.scenario.as_ref().filter(is_export).filter(|_| args.json || args.csv) {
+    if (args.json || args.csv)
+        && let Some(file) = args.scenario.as_ref().filter(is_export)
+    {
         return Err(UsageError::ExportToFile(file.clone()).into());
     }
-    let mut all = match args.cluster {
-        false => [list(&args.runs.out)?, refused::list(&args.runs.out)].concat(),
-        #[cfg(feature = "kubernetes")]
-        true => cluster::list(&args.place)?,
-        #[cfg(not(feature = "kubernetes"))]
-        true => return Err(crate::cli::not_built(firedrill_scenario::TargetKind::Kubernetes)),
+    let mut all = if args.cluster {
+        list_in_cluster(&args)?
+    } else {
+        [list(&args.runs.out)?, refused::list(&args.runs.out)].concat()
     };
     all.sort_by_cached_key(RunSummary::started_at);
     let mut runs = of_scenario(all, args.scenario.as_deref())?;
@@ -51,6 +51,16 @@ pub fn history(args: HistoryArgs) -> Result<Exit, CliError> {
         None => terminal::data(&history::text(&runs, &options))?,
     }
     Ok(Exit::Pass)
+}
+
+#[cfg(feature = "kubernetes")]
+fn list_in_cluster(args: &HistoryArgs) -> Result<Vec<RunSummary>, CliError> {
+    cluster::list(&args.place)
+}
+
+#[cfg(not(feature = "kubernetes"))]
+fn list_in_cluster(_: &HistoryArgs) -> Result<Vec<RunSummary>, CliError> {
+    Err(crate::cli::not_built(firedrill_scenario::TargetKind::Kubernetes))
 }
 
 /// The runs in the folder of `--out`.

@@ -22,7 +22,10 @@ pub async fn run<'a>(
         let scenario = &attempt.drill.scenario;
         let (report, ()) = attempt.run(commands, vec![], async |_, _| ()).await?;
         let may_repeat = notes.len() < retries as usize && !controller.is_stopped();
-        let Some(trouble) = report.own_trouble().filter(|_| may_repeat) else { return Ok(report) };
+        if !may_repeat {
+            return Ok(report);
+        }
+        let Some(trouble) = report.own_trouble() else { return Ok(report) };
         let has_begun = report.faults.iter().any(|fault| fault.injected.is_some());
         if has_begun && scenario.has_runbook() && !scenario.target.is_created() {
             terminal::say("not repeating the drill: its runbook has changed a running system");

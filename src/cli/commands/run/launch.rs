@@ -72,10 +72,12 @@ impl Launch<'_> {
             terminal::say(&server.links(self.prints_token));
         }
         let keys = (self.show == Show::Live).then(|| Keys::new(session.clone()));
-        commands.steering = match self.is_open_ended {
-            true => Steering::OpenEnded,
-            false if keys.is_some() || server.is_some() => Steering::Plan,
-            false => Steering::None,
+        commands.steering = if self.is_open_ended {
+            Steering::OpenEnded
+        } else if keys.is_some() || server.is_some() {
+            Steering::Plan
+        } else {
+            Steering::None
         };
         let (for_display, events) = firedrill_runner::subscribe(|kind| !kind.is_measurement());
         let display =

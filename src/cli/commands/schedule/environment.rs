@@ -85,16 +85,18 @@ impl Environment {
 
 fn variables(args: &ScheduleArgs, scenarios: &[Scenario]) -> Result<Variables, CliError> {
     let is_on_this_machine = args.scheduler != Scheduler::Github;
-    let names = SELECTION.into_iter().chain(NETWORK.into_iter().filter(|_| is_on_this_machine));
     let read = |name| Some((name, std::env::var_os(name).filter(|value| !value.is_empty())?));
-    let mut variables: Variables = names.filter_map(read).collect();
-    variables.extend(search_path().filter(|_| is_on_this_machine).map(|path| ("PATH", path)));
+    let mut variables: Variables = SELECTION.into_iter().filter_map(read).collect();
+    if is_on_this_machine {
+        variables.extend(NETWORK.into_iter().filter_map(read));
+        variables.extend(search_path().map(|path| ("PATH", path)));
+    }
     // A folder may get scenarios of other targets later.
     let has_folder = args.scenarios.iter().any(|path| path.is_dir());
     let targets = Vec::from_iter(scenarios.iter().flat_map(|scenario| scenario.target.platforms()));
     let may_use = |kind| has_folder || targets.iter().any(|target| target.kind() == kind);
     // A service of systemd runs as root, and without HOME.
-    let home = std::env::home_dir().filter(|_| is_on_this_machine);
+    let home = if is_on_this_machine { std::env::home_dir() } else { None };
     let add_default = |variables: &mut Variables, name, path: &str| {
         if let Some(path) = home.as_ref().map(|home| home.join(path)).filter(|path| path.exists()) {
             variables.entry(name).or_insert(path.into());

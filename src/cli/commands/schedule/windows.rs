@@ -29,7 +29,8 @@ pub fn warnings(args: &ScheduleArgs, scenarios: &[Scenario], now: Timestamp) -> 
                 *start = if is_sequence { end } else { *start };
             }
         }
-        if let Some(first) = starts.first().filter(|_| !runs)
+        if !runs
+            && let Some(first) = starts.first()
             && let Err(closed) = scenario.calendar.admit(*first, length)
         {
             let name = &scenario.name;

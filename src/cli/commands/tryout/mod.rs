@@ -107,7 +107,9 @@ impl Session<'_> {
         let work = async |tryout: Tryout<'_>| next = self.try_versions(&tryout, &prepared).await;
         let end = runner().try_out(&prepared, options, commands, work).await;
         end.error.iter().for_each(|error| self.fail(error));
-        if let Some(logs) = end.logs.filter(|_| self.exit == Exit::Inconclusive) {
+        if self.exit == Exit::Inconclusive
+            && let Some(logs) = end.logs
+        {
             terminal::say(&format!("the nodes' logs are in {}", display_path(&logs)));
         }
         if !end.left_behind.is_empty() {

@@ -90,9 +90,14 @@ fn print_proof(Event { kind, .. }: &Event, verbosity: Verbosity) {
         _ => return,
     };
     let Some((_, title)) = event_text::describe(kind, true) else { return };
-    let proofs = change.iter().flat_map(|change| &change.evidence).filter(|_| !verbosity.quiet);
-    let proofs = proofs.map(|proof| format!("  {}: {}\n", proof.node, one_line(&proof.measured)));
-    let _ = terminal::data(&format!("{title}\n{}", proofs.collect::<String>()));
+    let mut text = format!("{title}\n");
+    if !verbosity.quiet {
+        let proofs = change.iter().flat_map(|change| &change.evidence);
+        text.extend(
+            proofs.map(|proof| format!("  {}: {}\n", proof.node, one_line(&proof.measured))),
+        );
+    }
+    let _ = terminal::data(&text);
 }
 
 /// Finishes the drill after a line of input, or after the heal. The end of the input is no line.

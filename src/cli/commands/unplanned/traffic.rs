@@ -82,7 +82,9 @@ pub fn measure(
         terminal::say(output::text(&report, verbosity).trim_end());
         return Ok(Exit::of(std::slice::from_ref(&report)));
     }
-    if let Some(page) = report.page.filter(|_| !verbosity.quiet) {
+    if !verbosity.quiet
+        && let Some(page) = report.page
+    {
         terminal::say(&format!("map: {}", plain(&page)));
     }
     Ok(Exit::Pass)
