@@ -17,7 +17,7 @@ use firedrill_core::wait;
 use firedrill_record::history::run::Stage;
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::fault::{
-    At, CommandStep, Effect, Leaders, Nodes, SeededRng, Selector, StepCommand,
+    At, CommandStep, Effect, Leaders, Nodes, RunnableCommand, SeededRng, Selector,
 };
 use firedrill_scenario::{Scenario, Variable, placeholders_in, replace_placeholders};
 use firedrill_target::Target;
@@ -111,7 +111,7 @@ impl CommandRunner<'_> {
     /// Finds the leaders that a command names.
     pub async fn find_leaders(
         &self,
-        command: &StepCommand,
+        command: &RunnableCommand,
         limit: Duration,
     ) -> Result<Leaders, GroupError> {
         let selected = command.nodes.iter().flat_map(|nodes| nodes.leaders());
@@ -126,7 +126,7 @@ impl CommandRunner<'_> {
     /// Runs a command, and records it as a step. `None`: `end` came first.
     pub async fn run(
         &self,
-        command: &StepCommand,
+        command: &RunnableCommand,
         purpose: Purpose<'_>,
         end: impl Future,
     ) -> Option<Result<(), GroupError>> {
@@ -150,7 +150,7 @@ impl CommandRunner<'_> {
     /// Runs a command that only asks something, without recording it.
     pub async fn query(
         &self,
-        command: &StepCommand,
+        command: &RunnableCommand,
         purpose: Purpose<'_>,
     ) -> Result<String, GroupError> {
         self.run_for_nodes(command, purpose, self.context.command_env(&self.context.run)).await
@@ -201,7 +201,7 @@ impl CommandRunner<'_> {
     /// Returns the output that the record keeps.
     async fn run_for_nodes(
         &self,
-        command: &StepCommand,
+        command: &RunnableCommand,
         purpose: Purpose<'_>,
         env: CommandEnv,
     ) -> Result<String, GroupError> {
@@ -245,7 +245,7 @@ impl CommandRunner<'_> {
     /// The nodes for which a command runs. `None`: it runs once, on this machine.
     fn command_nodes(
         &self,
-        command: &StepCommand,
+        command: &RunnableCommand,
         purpose: Purpose,
         leaders: &Leaders,
     ) -> Result<Vec<Option<NodeId>>, GroupError> {

@@ -11,7 +11,7 @@ use firedrill_agent::command::{self, CommandEnv, CommandError, Output};
 use firedrill_core::wait;
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::Scenario;
-use firedrill_scenario::fault::StepCommand;
+use firedrill_scenario::fault::RunnableCommand;
 use firedrill_target::{NodeCommand, Target, TargetError};
 
 /// The usual pause before another attempt.
@@ -40,9 +40,9 @@ pub(crate) struct Execution<'a> {
 }
 
 impl Execution<'_> {
-    /// Prepares a command for this machine. `texts`: [`StepCommand::texts`], filled in. `scenario` has its secrets.
+    /// Prepares a command for this machine. `texts`: [`RunnableCommand::texts`], filled in. `scenario` has its secrets.
     pub fn new(
-        command: &StepCommand,
+        command: &RunnableCommand,
         mut texts: Vec<String>,
         mut env: CommandEnv,
         scenario: Option<&Scenario>,
@@ -103,7 +103,7 @@ impl Execution<'_> {
 }
 
 /// Limits a command to the rest of its step's time.
-pub(super) fn before(deadline: Instant, mut command: StepCommand) -> StepCommand {
+pub(super) fn before(deadline: Instant, mut command: RunnableCommand) -> RunnableCommand {
     let rest = deadline.saturating_duration_since(Instant::now()) + LAST_ATTEMPT;
     command.timeout.0 = command.timeout.0.min(rest);
     command

@@ -113,23 +113,23 @@ impl CommandStep {
     }
 
     /// The command of `run`.
-    pub fn command(&self) -> Option<StepCommand> {
+    pub fn command(&self) -> Option<RunnableCommand> {
         Some(self.command_with(self.run.clone()?, self.retry))
     }
 
     /// The command of `until`.
-    pub fn condition(&self) -> Option<StepCommand> {
+    pub fn condition(&self) -> Option<RunnableCommand> {
         Some(self.command_with(self.until.clone()?, true))
     }
 
     /// Both, in their order.
-    pub fn commands(&self) -> impl Iterator<Item = StepCommand> + Clone + use<> {
+    pub fn commands(&self) -> impl Iterator<Item = RunnableCommand> + Clone + use<> {
         self.command().into_iter().chain(self.condition())
     }
 
-    fn command_with(&self, run: At<Argv>, retry: bool) -> StepCommand {
+    fn command_with(&self, run: At<Argv>, retry: bool) -> RunnableCommand {
         let timeout = self.timeout();
-        StepCommand { run, nodes: self.nodes.clone(), env: self.env.clone(), retry, timeout }
+        RunnableCommand { run, nodes: self.nodes.clone(), env: self.env.clone(), retry, timeout }
     }
 
     /// Describes what it does before `until`. A valid step has at most one action.
@@ -165,7 +165,7 @@ impl CommandStep {
 
 /// One command to run: `run` or `until` of a step, a backup, or an invariant.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-pub struct StepCommand {
+pub struct RunnableCommand {
     /// The program with its arguments.
     pub run: At<Argv>,
     /// The nodes in which it runs. `None`: it runs on this machine.
@@ -182,10 +182,10 @@ pub struct StepCommand {
     pub timeout: Span,
 }
 
-impl StepCommand {
+impl RunnableCommand {
     /// A command that runs once, on this machine.
-    pub fn new(run: At<Argv>, timeout: Span) -> StepCommand {
-        StepCommand { run, nodes: None, env: BTreeMap::new(), retry: false, timeout }
+    pub fn new(run: At<Argv>, timeout: Span) -> RunnableCommand {
+        RunnableCommand { run, nodes: None, env: BTreeMap::new(), retry: false, timeout }
     }
 
     /// The texts that may have placeholders: its arguments, and then the values of `env` that are written out.

@@ -52,7 +52,7 @@ pub use crate::error::place::{At, Place};
 pub use crate::values::argv::Argv;
 pub use clock_dns::{ClockFault, DnsFault};
 pub use command::Command;
-pub use command_step::{CommandStep, FaultTiming, RestorePhase, StepCommand};
+pub use command_step::{CommandStep, FaultTiming, RestorePhase, RunnableCommand};
 pub use datacenter::{Clients, DatacenterLoss, DatacenterPartition, Loss};
 pub use dependency::{DependencyFault, GrpcStatus, Lost};
 pub use deploy::Deploy;

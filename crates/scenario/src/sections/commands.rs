@@ -1,7 +1,7 @@
 //! Lists the steps and the commands of a whole scenario.
 
 use crate::Scenario;
-use crate::fault::{Argv, At, CommandStep, RunbookSteps, Spec, StepCommand, StepKind};
+use crate::fault::{Argv, At, CommandStep, RunbookSteps, RunnableCommand, Spec, StepKind};
 use firedrill_core::secret::Secret;
 use firedrill_record::quantity::Span;
 
@@ -34,13 +34,13 @@ impl Scenario {
     }
 
     /// The commands of `initialize` and of the invariants, which have the same placeholders.
-    pub fn initialize_and_invariants(&self) -> Vec<StepCommand> {
+    pub fn initialize_and_invariants(&self) -> Vec<RunnableCommand> {
         let invariants = self.invariants.iter().map(|invariant| invariant.command.clone());
         self.initialize.iter().flat_map(|step| step.commands()).chain(invariants).collect()
     }
 
     /// The commands that run while the nodes exist, except those of faults and probes.
-    pub fn all_commands(&self) -> Vec<StepCommand> {
+    pub fn all_commands(&self) -> Vec<RunnableCommand> {
         let mut steps = self.steps();
         steps.retain(|(kind, _)| !matches!(kind, StepKind::Setup | StepKind::Teardown));
         let mut all = Vec::from_iter(steps.into_iter().flat_map(|(_, step)| step.commands()));

@@ -1,7 +1,7 @@
 //! The commands of the checks `invariant`.
 
 use crate::Scenario;
-use crate::fault::StepCommand;
+use crate::fault::RunnableCommand;
 use crate::source::diagnostic::Diagnostic;
 use crate::source::recover;
 use crate::yaml::tree::{Node, Value};
@@ -14,7 +14,7 @@ pub struct Invariant {
     /// The name of its result.
     pub name: String,
     /// One attempt.
-    pub command: StepCommand,
+    pub command: RunnableCommand,
     /// How long attempts are repeated.
     pub within: Span,
 }
@@ -56,7 +56,7 @@ impl Scenario {
                 return Err(vec![self.sources.diagnose(place, message, Some(help.into()))]);
             }
             let command =
-                StepCommand { timeout: check.timeout, ..recover::decode(node, &self.sources)? };
+                RunnableCommand { timeout: check.timeout, ..recover::decode(node, &self.sources)? };
             self.invariants.push(Invariant { name, command, within: check.within });
         }
         Ok(())

@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 use crate::fault::command_step::LONG_TIMEOUT;
-use crate::fault::{Argv, At, Nodes, Spec, StepCommand};
+use crate::fault::{Argv, At, Nodes, RunnableCommand, Spec};
 use crate::values::bounds;
 use crate::values::placeholders::Variable;
 use crate::{Scenario, Target};
@@ -40,10 +40,10 @@ impl Backup {
     }
 
     /// Its command.
-    pub fn command(&self) -> StepCommand {
-        StepCommand {
+    pub fn command(&self) -> RunnableCommand {
+        RunnableCommand {
             nodes: self.nodes.clone(),
-            ..StepCommand::new(self.run.clone(), self.timeout)
+            ..RunnableCommand::new(self.run.clone(), self.timeout)
         }
     }
 }
@@ -101,7 +101,7 @@ impl Scenario {
     /// Whether the drill needs a backup folder.
     pub fn has_backups(&self) -> bool {
         let commands = self.all_commands();
-        let mut used = commands.iter().flat_map(StepCommand::variables);
+        let mut used = commands.iter().flat_map(RunnableCommand::variables);
         self.backup.is_some()
             || self.all_faults().any(|(_, fault)| fault.is_restore())
             || self.searches(Place::Backups)
@@ -112,7 +112,7 @@ impl Scenario {
     pub fn has_backups_in_nodes(&self) -> bool {
         let commands = self.all_commands();
         let inside = commands.iter().filter(|command| command.nodes.is_some());
-        inside.flat_map(StepCommand::variables).any(|v| v == Variable::Backups)
+        inside.flat_map(RunnableCommand::variables).any(|v| v == Variable::Backups)
     }
 
     /// A scenario that only connects the workload's client to a target.

@@ -2,7 +2,7 @@
 
 use super::Rules;
 use crate::error::{ProtectionError as Invalid, RuleError};
-use crate::fault::{At, CopyTarget, Place, RestoreCopy, Spec, StepCommand};
+use crate::fault::{At, CopyTarget, Place, RestoreCopy, RunnableCommand, Spec};
 use crate::values::placeholders::Variable;
 use crate::{ClientSpec, EnvValue, Target, TlsProtocol};
 use firedrill_core::model::Model;
@@ -83,7 +83,7 @@ impl Rules<'_> {
     /// `target`: that of the nodes for which the command runs.
     pub(super) fn placeholders(
         &mut self,
-        command: &StepCommand,
+        command: &RunnableCommand,
         target: Option<&Target>,
         is_disaster: bool,
     ) {
@@ -160,7 +160,7 @@ impl Rules<'_> {
             self.placeholders(&command, nodes.or(local), false);
         }
         if let Some(run) = copy.cleanup.clone() {
-            self.placeholders(&StepCommand::new(run, scenario.lease), None, false);
+            self.placeholders(&RunnableCommand::new(run, scenario.lease), None, false);
         }
         if matches!(&copy.into.value, CopyTarget::Docker(docker) if docker.compose.is_some()) {
             self.refuse_protection(copy.into.place, Invalid::ComposeCopy);

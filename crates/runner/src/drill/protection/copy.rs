@@ -35,7 +35,7 @@ use firedrill_record::history::run::Stage;
 use firedrill_record::history::{Call, Reply};
 use firedrill_record::inventory::{AddressBook, NodeId};
 use firedrill_record::quantity::Span;
-use firedrill_scenario::fault::{CopyTarget, RestoreCopy, RestorePhase, Spec, StepCommand};
+use firedrill_scenario::fault::{CopyTarget, RestoreCopy, RestorePhase, RunnableCommand, Spec};
 use firedrill_scenario::replace_placeholders;
 use firedrill_target::Target;
 use firedrill_target::provider::{RunPaths, backups_in};
@@ -353,7 +353,7 @@ impl<'a> Restored<'a> {
         }
         let mut cleaned = Ok(());
         if let Some(run) = self.spec.cleanup.clone() {
-            let command = StepCommand::new(run, Span(leftovers::LIMIT));
+            let command = RunnableCommand::new(run, Span(leftovers::LIMIT));
             let commands = self.backups.commands;
             let purpose = commands.purpose(Stage::Cleanup, &[]);
             let end = context.stop.hard.cancelled();

@@ -15,7 +15,7 @@ use firedrill_record::history::Time;
 use firedrill_record::history::run::Stage;
 use firedrill_record::history::runbook::{Phase, StepRecord, StepState};
 use firedrill_record::inventory::NodeId;
-use firedrill_scenario::fault::{At, CommandStep, Nodes, StepCommand};
+use firedrill_scenario::fault::{At, CommandStep, Nodes, RunnableCommand};
 
 impl From<GroupError> for Failure {
     fn from(error: GroupError) -> Failure {
@@ -117,7 +117,7 @@ impl Runbooks<'_> {
     async fn execute(
         &self,
         own: &mut StepRecord,
-        mut command: StepCommand,
+        mut command: RunnableCommand,
         inside: Option<&[NodeId]>,
         end: impl Future,
     ) -> Result<(), Failure> {

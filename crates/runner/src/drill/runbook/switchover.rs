@@ -14,7 +14,7 @@ use firedrill_record::history::{Change, Evidence};
 use firedrill_record::inventory::NodeId;
 use firedrill_record::quantity::Span;
 use firedrill_record::shorten;
-use firedrill_scenario::fault::{StepCommand, Switchover};
+use firedrill_scenario::fault::{RunnableCommand, Switchover};
 use firedrill_scenario::plan::PlannedFault;
 
 /// How long an `until` may take before the first step.
@@ -62,7 +62,7 @@ impl Runbooks<'_> {
     async fn failing_condition(&self, spec: &Switchover) -> Option<Evidence> {
         for step in &spec.steps.0 {
             let Some(until) = step.condition() else { continue };
-            let once = StepCommand { retry: false, timeout: FIRST_TRY_LIMIT, ..until };
+            let once = RunnableCommand { retry: false, timeout: FIRST_TRY_LIMIT, ..until };
             if self.commands.query(&once, self.commands.purpose(Stage::Runbook, &[])).await.is_err()
             {
                 let measured = format!("`{}` failed before, and succeeds now", quote(&once.run));

@@ -30,7 +30,7 @@ use firedrill_record::history::Time;
 use firedrill_record::history::test_programs::{LOG_FOLDER, TestOutcome, TestProgram};
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::Scenario;
-use firedrill_scenario::fault::{At, CommandStep, Leaders, StepCommand};
+use firedrill_scenario::fault::{At, CommandStep, Leaders, RunnableCommand};
 use firedrill_target::provider::Prepared;
 use output::OutputLog;
 use processes::{CLEANUP_LIMIT, Processes};
@@ -63,7 +63,7 @@ pub(super) struct TestPrograms<'a> {
 struct Test<'a> {
     scenario: &'a Scenario,
     step: &'a At<CommandStep>,
-    command: StepCommand,
+    command: RunnableCommand,
     /// Its position, from 1.
     number: usize,
 }
@@ -157,7 +157,7 @@ impl<'a> TestPrograms<'a> {
     /// The leaders that a program names, and the nodes in which it runs. `None` is this machine.
     async fn locate(
         &self,
-        command: &StepCommand,
+        command: &RunnableCommand,
     ) -> Result<(Leaders, Vec<Option<NodeId>>), GroupError> {
         let leaders = self.commands.find_leaders(command, LEADER_LIMIT).await?;
         let nodes = match &command.nodes {
