@@ -41,8 +41,8 @@ fn empty(folder: &Path) -> io::Result<String> {
                 path.display()
             )));
         } else {
-            files = files + 1;
-            bytes = bytes + found.len();
+            files += 1;
+            bytes += found.len();
         }
     }
     tree::remove_contents(folder).map_err(io::Error::other)?;

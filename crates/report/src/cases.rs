@@ -110,7 +110,7 @@ fn fit(parts: [Part; 4], room: usize) -> Vec<String> {
         {
             let Some(rest) = left.checked_sub(text.len()) else { break };
             left = rest;
-            counts[part] = counts[part] + 1;
+            counts[part] += 1;
         }
     }
     let taken =

@@ -46,7 +46,7 @@ pub(crate) async fn serve(
             let _ = timeout(HEARTBEAT, changes.changed()).await;
             continue;
         }
-        next = next + messages.len() as u64;
+        next += messages.len() as u64;
         heartbeat_at = Instant::now() + HEARTBEAT;
         lines.send(json(&Feed::Messages { messages, next })?).await?;
     }

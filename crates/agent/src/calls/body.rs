@@ -64,7 +64,7 @@ impl Body {
                 (Body::ChunkEnd, ..) | (Body::Trailers(_), b'\r', _) => (1, *self),
                 (Body::Trailers(_), byte, _) => (1, Body::Trailers(*byte == b'\n')),
             };
-            at = at + length;
+            at += length;
             *self = next;
         }
         Ok(at)

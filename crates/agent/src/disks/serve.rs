@@ -164,7 +164,7 @@ impl Disks {
         let mut is_busy = false;
         for device in nodes.flat_map(|node| self.of(node)).filter_map(|disk| disk.device.as_ref()) {
             let (writes, has_requests) = device.writes()?;
-            sum = sum + writes;
+            sum += writes;
             is_busy = is_busy || has_requests;
         }
         Ok((sum, is_busy))

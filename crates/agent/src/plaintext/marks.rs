@@ -118,7 +118,7 @@ impl Form {
             let unwrapped = bytes.iter().filter(|byte| !matches!(byte, b'\r' | b'\n'));
             for digit in unwrapped.map_while(|byte| value(*byte)) {
                 bits = (bits & 0xff) << width | digit;
-                count = count + width;
+                count += width;
                 if count >= 8 {
                     count -= 8;
                     decoded.push((bits >> count) as u8);

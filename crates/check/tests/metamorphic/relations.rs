@@ -170,9 +170,9 @@ fn with_copy<S: Subject>(
     }
     let other = renamed(subject, history, &|key| key + 64, &|value| value + 1_000_000)?;
     let other = changed(&other, |e| {
-        e.client = e.client + 5000;
-        e.from = e.from + later;
-        e.to = e.to + later;
+        e.client += 5000;
+        e.from += later;
+        e.to += later;
     });
     Some([history.to_vec(), other].concat())
 }

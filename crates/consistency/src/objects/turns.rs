@@ -55,8 +55,8 @@ mod tests {
             |_| 0,
             |(needed, answer, used), left| {
                 let steps = left.steps.min(*needed);
-                left.steps = left.steps - steps;
-                *used = *used + steps;
+                left.steps -= steps;
+                *used += steps;
                 if steps == *needed { *answer } else { Answer::GaveUp(0) }
             },
         );

@@ -66,8 +66,8 @@ pub fn median(values: &[f64]) -> Option<Estimate> {
         if tail + chance.exp() > 0.025 {
             break;
         }
-        outside = outside + 1;
-        tail = tail + chance.exp();
+        outside += 1;
+        tail += chance.exp();
     }
     estimate(&sorted(values.iter().copied()), outside, 1.0 - 2.0 * tail)
 }

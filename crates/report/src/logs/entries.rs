@@ -40,7 +40,7 @@ pub(super) fn split<'a>(mut lines: &'a [Line<'a>]) -> impl Iterator<Item = Entry
             && let Some(last) = lines.get(length)
         {
             title = last.text;
-            length = length + 1;
+            length += 1;
         }
         let (own, rest) = lines.split_at(length);
         lines = rest;

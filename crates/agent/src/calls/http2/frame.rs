@@ -107,7 +107,7 @@ impl FrameReader {
             if matches!(frame.kind, DATA | HEADERS | PUSH_PROMISE) && frame.flags & PADDED != 0 {
                 let length = usize::from(frame.payload.try_get_u8().map_err(|_| invalid)?);
                 frame.payload.truncate(frame.payload.len().checked_sub(length).ok_or(invalid)?);
-                frame.flags = frame.flags & !PADDED;
+                frame.flags &= !PADDED;
                 frame.padding = length + 1;
             }
             let start = match (frame.kind, self.partial.is_some()) {

@@ -55,8 +55,8 @@ impl Outbox {
     /// Notes that this end accepts more data. Returns how much more the other end may send.
     pub fn widen(&mut self, bytes: usize) -> usize {
         let kept = bytes.min(self.debt);
-        self.window = self.window + bytes;
-        self.debt = self.debt - kept;
+        self.window += bytes;
+        self.debt -= kept;
         bytes - kept
     }
 

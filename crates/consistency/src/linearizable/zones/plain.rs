@@ -157,8 +157,8 @@ fn count_started_before(forward: &[(u64, u64, Value)], time: u64, near: usize) -
     let mut step = 1;
     while is_before(high) {
         low = high + 1;
-        high = high + step;
-        step = 2 * step;
+        high += step;
+        step *= 2;
     }
     while low > 0 && !is_before(low - 1) {
         (low, high, step) = (low.saturating_sub(step), low - 1, 2 * step);

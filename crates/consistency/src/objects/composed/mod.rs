@@ -172,7 +172,7 @@ pub fn judge<O: Object>(
             }
         }
         steps = steps.saturating_mul(GROWTH);
-        width = width * WIDENING;
+        width *= WIDENING;
     }
     Answer::GaveUp(furthest)
 }

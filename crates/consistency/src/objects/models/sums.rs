@@ -125,8 +125,8 @@ pub(in crate::objects) fn judge_sums(
             high = low + step - 1;
             break;
         }
-        low = low + step;
-        step = 2 * step;
+        low += step;
+        step *= 2;
     }
     while low < high {
         let middle = low + (high - low) / 2;

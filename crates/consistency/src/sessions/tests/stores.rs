@@ -107,8 +107,8 @@ proptest! {
         let mut all = causal(&plans);
         for (i, mut o) in small.iter().cloned().enumerate() {
             let at = firedrill_record::history::Time(1_000_000 + i as u64 * 10);
-            o.id = o.id + 1000;
-            o.process = o.process + 10;
+            o.id += 1000;
+            o.process += 10;
             o.invoked = at;
             o.returned = o.returned.map(|_| at);
             match &mut o.call {

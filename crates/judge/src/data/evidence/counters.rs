@@ -58,7 +58,7 @@ impl Counter<'_> {
         self.reads.retain_mut(|(read, total)| {
             while let Some((add, delta)) = additions.next_if(|a| a.0.invoked <= latest_effect(read))
             {
-                sum = sum + delta;
+                sum += delta;
                 busy_until = busy_until.max(add.returned);
             }
             *total -= sum;

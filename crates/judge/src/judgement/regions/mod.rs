@@ -140,8 +140,8 @@ pub fn sides(run: &Run) -> Vec<Side> {
         {
             if write.returned.is_some_and(|at| at < time.end) {
                 let (writes, accepted) = counts.entry(name(write).unwrap_or_default()).or_default();
-                *writes = *writes + 1;
-                *accepted = *accepted + u64::from(write.outcome.is_ok());
+                *writes += 1;
+                *accepted += u64::from(write.outcome.is_ok());
             }
         }
         let fault = cut.fault.number();

@@ -187,7 +187,7 @@ impl Latency {
         let mut summary = text::summary(&reported, self.0.when) + phases::explain(code);
         if code == Code::TooUncertain && all.unanswered == 0 {
             evaluation = Code::RunnerBusy.into();
-            summary = summary + text::STALLED;
+            summary += text::STALLED;
         } else if code == Code::NoSuccess {
             summary += text::ALL_FAILED;
         } else if code == Code::TooUncertain {

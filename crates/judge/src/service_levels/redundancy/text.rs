@@ -61,7 +61,7 @@ pub fn line(result: &FaultResult, within: Duration) -> String {
             format!("all members caught up at most {} after the heal", ms(*most))
         }
         RedundancyOutcome::TooShort { left, before_fault } => {
-            let until = if before_fault {
+            let until = if *before_fault {
                 "the next fault: leave more time between them"
             } else {
                 "the last poll of the members"

@@ -69,7 +69,7 @@ impl Reader {
                 messages.extend(
                     cluster.texts.find(&text).filter(|found| found.0 == key).map(|found| found.1),
                 );
-                left = left - 1;
+                left -= 1;
                 deadline = Instant::now() + ANSWER_TIMEOUT;
             } else if let Some(subject) =
                 message.reply.as_deref().or(message.header("Nats-Consumer-Stalled"))

@@ -113,7 +113,7 @@ impl Subscription {
         if number(6) != Some(ordered.delivered + 1) {
             return skipped;
         }
-        ordered.delivered = ordered.delivered + 1;
+        ordered.delivered += 1;
         self.cursor = number(5);
         Ok(true)
     }

@@ -154,7 +154,7 @@ impl Choices {
                 }
                 return Ok(Some((first, number)));
             }
-            self.propagated = self.propagated + 1;
+            self.propagated += 1;
             self.examined = 0;
         }
         Ok(None)
