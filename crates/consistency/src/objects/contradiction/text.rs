@@ -84,7 +84,7 @@ fn set(violation: &SetViolation, name: Name) -> String {
 fn text(cause: &Cause) -> String {
     let quote = |text: &str| format!("{:?}", shorten::text(text, QUOTED));
     match cause {
-        Cause::Invented(rest) => format!("no value that a client wrote explains {}", quote(rest)),
+        Cause::Invented(rest) => format!("no write can have added {} to this text", quote(rest)),
         Cause::Twice(value) => format!("it shows the same append of {} twice", quote(value)),
         Cause::DifferentBefore(value) => {
             format!("they have different texts before the same append of {}", quote(value))
@@ -92,14 +92,21 @@ fn text(cause: &Cause) -> String {
         Cause::DifferentAfter(one, other) => {
             format!("after the same text, one has {} and the other {}", quote(one), quote(other))
         }
+        Cause::Untimely(value) => {
+            format!("no write of {} can have been in this text at that time", quote(value))
+        }
+        Cause::Stale => {
+            "the first had returned before the second was called, which found an older text".into()
+        }
         Cause::Reversed => {
-            "the first had returned before the second was called, but the text that \
-                            was read has them in the opposite order"
+            "the first had returned before the second was called, but the third has them swapped"
                 .into()
         }
-        Cause::Lost(value) => format!("{} was appended, but a later read lacks it", quote(value)),
+        Cause::Lost(value) => {
+            format!("{} was appended, but is not among the values of a later read", quote(value))
+        }
         Cause::Overlap(value) => {
-            format!("{} was put, but an older text was still there afterwards", quote(value))
+            format!("{} was put, but an older text was read or extended afterwards", quote(value))
         }
     }
 }

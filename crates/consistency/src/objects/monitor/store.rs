@@ -44,7 +44,11 @@ pub enum Cause {
     DifferentBefore(Arc<str>),
     /// Two reads show these different values after the same text.
     DifferentAfter(Arc<str>, Arc<str>),
-    /// The first operation returned before the call of the second, but follows it in their chain.
+    /// A read shows this value, but each of its writes came too early or too late.
+    Untimely(Arc<str>),
+    /// A read finds an older text than an operation that had returned before.
+    Stale,
+    /// A write returned before the call of another one, but follows it in their chain.
     Reversed,
     /// This value was appended while a chain lasted, but is not in it.
     Lost(Arc<str>),
@@ -132,6 +136,10 @@ impl<'a> History<'a> {
         Arc::clone(text)
     }
 
+    fn is_read(&self, op: usize) -> bool {
+        matches!(self.ops[op].call, TextCall::Get(_))
+    }
+
     fn is_put(&self, op: usize) -> bool {
         matches!(self.ops[op].call, TextCall::Put(_))
     }
@@ -155,7 +163,7 @@ impl<'a> History<'a> {
         let links = self.link(events, guesses)?;
         let mut chains = vec![];
         for (op, link) in links[..self.initial()].iter().enumerate() {
-            let is_read = matches!(self.ops[op].call, TextCall::Get(_));
+            let is_read = self.is_read(op);
             let has_happened = self.spans[op].1 < events || link.shown_by.is_some();
             if !is_read && has_happened && link.previous.is_none() && !self.is_empty_append(op) {
                 chains.push(self.chain(op, &links, events)?);
@@ -186,6 +194,11 @@ impl<'a> History<'a> {
                 Source::Writes { writes, .. } if guesses == Guesses::Used => (writes, writes.len()),
                 Source::Writes { writes, known } => (writes, *known),
                 Source::Unknown => continue,
+                Source::Untimely { write, put } => {
+                    let culprits = put.iter().copied().chain([*read]).collect();
+                    let cause = Cause::Untimely(self.text(*write));
+                    return Err(TextViolation { culprits, cause });
+                }
                 Source::Impossible(explained) => {
                     let rest = self.text(*read).get(*explained..).unwrap_or_default().into();
                     let cause = Cause::Invented(rest);
@@ -252,19 +265,31 @@ impl<'a> History<'a> {
                 continue;
             }
             if end < last_call.0 {
-                let culprits = [op, last_call.1].into_iter().chain(links[op].shown_by).collect();
-                return Err(TextViolation { culprits, cause: Cause::Reversed });
+                return Err(self.misorder(op, last_call.1, links));
             }
             first_return = first_return.min((end, op));
         }
         Ok(Chain { root, ops, first_return, last_call })
     }
 
+    /// The violation if `first` returned before the call of `second`, but follows it in their chain.
+    fn misorder(&self, first: usize, second: usize, links: &[Link]) -> TextViolation {
+        let cause = if self.is_read(second) {
+            Cause::Stale
+        } else if self.is_read(first) {
+            Cause::Untimely(self.text(second))
+        } else {
+            Cause::Reversed
+        };
+        let culprits = [first, second].into_iter().chain(links[first].shown_by).collect();
+        TextViolation { culprits, cause }
+    }
+
     /// The violation for two chains of which neither can precede the other.
     fn overlap(&self, one: &Chain, other: &Chain, links: &[Link]) -> TextViolation {
         let is_one_older = one.root == self.initial() || one.first_return < other.first_return;
         let (old, new) = if is_one_older { (one, other) } else { (other, one) };
-        let mut culprits = vec![new.first_return.1, old.last_call.1];
+        let mut culprits = vec![new.root, new.first_return.1, old.last_call.1];
         // The initial text precedes all others, whatever the times.
         if old.root != self.initial() {
             culprits.extend([old.first_return.1, new.last_call.1]);

@@ -60,6 +60,11 @@ pub(super) fn read(text: &str) -> Result<Vec<Recorded>, LineError> {
 fn as_text(value: &Edn) -> Option<Arc<str>> {
     match value {
         Edn::Int(number) => Some(number.to_string().into()),
+        // A text has one form, however a line escapes it. EDN's escapes are those of JSON.
+        Edn::Text(text) if text.contains('\\') => {
+            let decoded = serde_json::from_str::<String>(&format!("\"{text}\""));
+            Some(decoded.map_or_else(|_| (*text).into(), Arc::from))
+        }
         other => other.word().map(Into::into),
     }
 }

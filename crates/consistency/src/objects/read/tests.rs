@@ -21,6 +21,17 @@ fn error_of(text: &str) -> String {
 }
 
 #[test]
+fn escapes_in_texts_and_keys_are_decoded() {
+    let text = r#"{:process 0, :type :invoke, :f :put, :key "\u00e9", :value "\u00e9\/"}
+        {:process 0, :type :ok, :f :put, :key "\u00e9", :value "\u00e9\/"}
+        {:process 0, :type :invoke, :f :get, :key "é", :value nil}
+        {:process 0, :type :ok, :f :get, :key "é", :value "é/"}"#;
+    let History::Store(ops) = parse_one(text).history else { panic!("{text}") };
+    let calls = Vec::from_iter(ops.into_iter().map(|op| op.call));
+    assert_eq!(calls, [TextCall::Put("é/".into()), TextCall::Get("é/".into())]);
+}
+
+#[test]
 fn reads_calls_and_returns() {
     let text = "# @object atomic-stack\n[1] call push(c)\n[2] call pop\n  [1] return\n[2] return c\n\
                 [3] call pop()\n[3] return empty\n[4] call push 7\n[5] call pop(7)\n[5] return\n\

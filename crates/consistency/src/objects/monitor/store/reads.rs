@@ -15,6 +15,8 @@ pub(super) enum Source {
     Unknown,
     /// No writes. They explain only this number of bytes.
     Impossible(usize),
+    /// No writes, because the times rule out each write of the same value as `write`. `put` precedes the read.
+    Untimely { write: usize, put: Option<usize> },
 }
 
 /// Each read that has returned with its source, in the order of their calls. `spans` has the positions of each
@@ -26,19 +28,19 @@ pub(super) fn sources(ops: &[Op<TextCall>], spans: &[(u32, u32)]) -> Vec<(usize,
     for (at, op) in ops.iter().enumerate().filter(|(_, op)| op.returned.is_some()) {
         match &op.call {
             TextCall::Get(text) => reads.push((at, text)),
-            TextCall::Put(_) => puts.push(spans[at]),
+            TextCall::Put(_) => puts.push(at),
             TextCall::Append(_) => {}
         }
     }
     reads.sort_unstable_by_key(|(at, _)| spans[*at].0);
-    puts.sort_unstable_by_key(|(_, end)| *end);
+    puts.sort_unstable_by_key(|put| spans[*put].1);
 
     let mut puts = puts.into_iter().peekable();
     let mut window = Window { ops, spans, last_put: None, end: 0 };
     let mut sources = vec![];
     for (read, text) in reads {
-        while let Some((call, _)) = puts.next_if(|(_, end)| *end < spans[read].0) {
-            window.last_put = window.last_put.max(Some(call));
+        while let Some(put) = puts.next_if(|put| spans[*put].1 < spans[read].0) {
+            window.last_put = window.last_put.max(Some((spans[put].0, put)));
         }
         window.end = spans[read].1;
         let source = match values.split(text.as_bytes()) {
@@ -55,8 +57,8 @@ pub(super) fn sources(ops: &[Op<TextCall>], spans: &[(u32, u32)]) -> Vec<(usize,
 struct Window<'a> {
     ops: &'a [Op<TextCall>],
     spans: &'a [(u32, u32)],
-    /// The latest call of a put that returned before the read was called.
-    last_put: Option<u32>,
+    /// The latest call of a put that returned before the read was called, and that put.
+    last_put: Option<(u32, usize)>,
     /// The return of the read.
     end: u32,
 }
@@ -70,16 +72,12 @@ impl Window<'_> {
         if values.iter().any(|writes| writes.len() > WRITES_MAX) {
             return Source::Unknown;
         }
-        let possible = self.possible_writes(values);
-        if possible.iter().any(Vec::is_empty) {
-            // Each choice is a violation, so the latest writes serve as its evidence.
-            let latest = |(place, writes): (usize, &&[usize])| {
-                let fitting = writes.iter().copied().filter(|op| place == 0 || !self.is_put(*op));
-                fitting.max_by_key(|op| (self.spans[*op].0 < self.end, self.spans[*op].0))
-            };
-            let writes = values.iter().enumerate().filter_map(latest).collect();
-            return Source::Writes { writes, known: values.len() };
-        }
+        let possible = match self.possible_writes(values) {
+            Ok(possible) => possible,
+            Err(write) => {
+                return Source::Untimely { write, put: self.last_put.map(|(_, put)| put) };
+            }
+        };
         let known = possible.iter().take_while(|writes| writes.len() == 1).count();
         let mut chosen = vec![];
         for writes in &possible {
@@ -90,23 +88,26 @@ impl Window<'_> {
     }
 
     /// For each value, the writes that can take effect after those of earlier values, and before those of later ones.
-    fn possible_writes(&self, values: &[&[usize]]) -> Vec<Vec<usize>> {
+    /// The error is a write of a value that has none.
+    fn possible_writes(&self, values: &[&[usize]]) -> Result<Vec<Vec<usize>>, usize> {
         let mut possible = vec![];
-        let mut earliest = self.last_put.unwrap_or(0);
+        let mut earliest = self.last_put.map_or(0, |(call, _)| call);
         for (place, writes) in values.iter().enumerate() {
             let may_append = place > 0 || self.last_put.is_none();
             let mut writes = writes.to_vec();
             writes.retain(|op| if self.is_put(*op) { place == 0 } else { may_append });
             writes.retain(|op| self.spans[*op].1 > earliest);
-            earliest = earliest.max(writes.iter().map(|op| self.spans[*op].0).min().unwrap_or(0));
+            let first_call = writes.iter().map(|op| self.spans[*op].0).min();
+            earliest = earliest.max(first_call.ok_or(values[place][0])?);
             possible.push(writes);
         }
         let mut latest = self.end;
-        for writes in possible.iter_mut().rev() {
+        for (place, writes) in possible.iter_mut().enumerate().rev() {
             writes.retain(|op| self.spans[*op].0 < latest);
-            latest = latest.min(writes.iter().map(|op| self.spans[*op].1).max().unwrap_or(0));
+            let last_return = writes.iter().map(|op| self.spans[*op].1).max();
+            latest = latest.min(last_return.ok_or(values[place][0])?);
         }
-        possible
+        Ok(possible)
     }
 
     fn is_put(&self, op: usize) -> bool {

@@ -134,6 +134,8 @@ fn each_violation_has_its_cause() {
         ("+a +b ?ab ?b", vec![2, 3], Cause::DifferentBefore("b".into())),
         ("+a ?a +b ?b", vec![1, 3], Cause::DifferentAfter("a".into(), "b".into())),
         ("+a +b ?ba", vec![0, 1, 2], Cause::Reversed),
+        ("+a ?a ?", vec![0, 2, 1], Cause::Stale),
+        ("=a =a =b ?a", vec![2, 3], Cause::Untimely("a".into())),
         ("+a +b ?a", vec![1, 2], Cause::Lost("b".into())),
         ("=a =b ?a", vec![0, 1, 2], Cause::Overlap("b".into())),
     ];
