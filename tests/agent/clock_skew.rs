@@ -420,7 +420,7 @@ mod long {
             let held = skewer.hold(skew("+1h"), LONG).unwrap();
             assert_eq!(held.refused, [], "the shell, or a child of its");
             most = most.max(held.skewed);
-            rounds = rounds + 1;
+            rounds += 1;
             skewer.measure().unwrap();
         }
         assert!(most > 1, "no child was ever met");

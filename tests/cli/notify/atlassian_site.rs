@@ -275,7 +275,7 @@ impl Site {
         let is_taken = self.pages.iter().any(|other| other.title == title);
         match id.map(|id| (id, &mut self.pages[id.parse::<usize>().unwrap() - 1])) {
             Some((id, old)) if page["id"] == id && page["version"]["number"] == old.version + 1 => {
-                old.version = old.version + 1;
+                old.version += 1;
                 old.body = body;
             }
             Some(_) => return Response::status(409),

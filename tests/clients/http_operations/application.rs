@@ -41,7 +41,10 @@ fn chat(stride: usize) -> (MockServer, Rooms) {
             }
             ("PUT", ["rooms", room, _]) => {
                 let mut sent = sent.lock().unwrap();
-                rooms.get_mut(*room).unwrap().extend((*sent % stride == 0).then(|| request.json()));
+                rooms
+                    .get_mut(*room)
+                    .unwrap()
+                    .extend((*sent).is_multiple_of(stride).then(|| request.json()));
                 *sent += 1;
                 Response::status(200)
             }

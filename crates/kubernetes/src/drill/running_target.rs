@@ -111,7 +111,11 @@ impl RunningTarget {
                 (member, member.accepts(&self.context, &current).await)
             });
             for (member, accepts) in join_all(attempts.collect::<Vec<_>>()).await {
-                if accepts { drop(serving.insert(container(member))) } else { closed.push(member) }
+                if accepts {
+                    serving.insert(container(member));
+                } else {
+                    closed.push(member);
+                }
             }
             let is_awaited = |m: &&Member| {
                 let is_in_group = !ports.groups_of(&m.id).is_empty();

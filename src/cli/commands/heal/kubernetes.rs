@@ -96,7 +96,7 @@ impl Cluster {
                 .iter()
                 .all(|other| other.with_namespace(&which.namespace) != *which);
             let (restored, left) = sweep(which, is_first, &option, &is_running, folders, args)?;
-            count = count + restored;
+            count += restored;
             exit = exit.max(left);
         }
         let is_idle = drills.running.is_empty() && drills.errors.is_empty();
@@ -120,7 +120,7 @@ pub fn heal_namespaces(
             .any(|(scope, error)| *scope == store.scope && matches!(error, StoreError::Failed(_)));
         if let (Scope::Namespace(which), false) = (&store.scope, is_unreachable) {
             let (restored, left) = sweep(which, false, &store.option(), &has_entry, folders, args)?;
-            count = count + restored;
+            count += restored;
             exit = exit.max(left);
         }
     }

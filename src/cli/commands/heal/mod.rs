@@ -125,7 +125,7 @@ pub fn heal(args: HealArgs) -> Result<Exit, CliError> {
             Ok(Some(None)) => Ok((0, Exit::Invalid)),
             Err(error) => Err(error),
         }?;
-        healed = healed + count;
+        healed += count;
         exit = exit.max(left);
     }
     write_reports(&replayed, "`firedrill heal`");

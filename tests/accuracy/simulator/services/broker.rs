@@ -288,7 +288,7 @@ impl Subscriber for Connection {
                 for entry in entries {
                     inbox.deliver(entry.key, entry.message);
                     self.last = Some(entry);
-                    count = count + 1;
+                    count += 1;
                     let cursor = |kind| if kind == Cursors::OfChannel { entry.id } else { count };
                     inbox.end_batch(
                         self.broker.setup.cursors.map(|kind| cursor(kind).to_string()).as_deref(),

@@ -51,7 +51,7 @@ static NOTATIONS: LazyLock<Vec<(Regex, &str)>> = LazyLock::new(|| {
         // Spreadsheets leave out the hours if they show parts of a second.
         (r"^(\d\d:\d\d[.,]\d+)$", "0:$1"),
     ];
-    all.into_iter().filter_map(|(pattern, usual)| Some((pattern(pattern)?, usual))).collect()
+    all.into_iter().map(|(notation, usual)| (pattern(notation), usual)).collect()
 });
 
 /// Whether numbers are dates such as `20260331`, or times of day such as `0930` and `9.30`.
