@@ -23,7 +23,7 @@ type Rooms = Arc<Mutex<BTreeMap<String, Vec<Value>>>>;
 fn chat(stride: usize) -> (MockServer, Rooms) {
     let rooms = Rooms::default();
     let shared = rooms.clone();
-    let sent = Mutex::new(0);
+    let sent = Mutex::new(0_usize);
     let server = MockServer::start(move |request| {
         let mut rooms = shared.lock().unwrap();
         let parts: Vec<&str> = request.path.split(['/', '?', '=']).skip(1).collect();

@@ -6,8 +6,8 @@
 //! | pass | even the worst value meets the limit, and the faults have witnesses |
 //! | inconclusive | otherwise |
 //!
-//! A doubt widens the range or removes the witnesses. So it can prevent a pass. A violation becomes inconclusive only if
-//! it may say nothing about the system: firedrill's own trouble explains it, or no fault was injected
+//! A doubt widens the range or removes the witnesses. So it can prevent a pass. A violation becomes inconclusive only
+//! if it may say nothing about the system: firedrill's own trouble explains it, or no fault was injected
 //! (`Doubts::of_failure`).
 //!
 //! Invariant: no check names a pass itself, because only this module can create an [`Evaluation`] that is met.

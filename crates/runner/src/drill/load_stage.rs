@@ -5,28 +5,35 @@ use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
 use super::admission::Admission;
+use super::clients::Clients;
+use super::context::Context;
 use super::deploys::Deploys;
 use super::disks::{DiskFaults, Writes};
 use super::extension::{self, Extension};
 use super::faults::{Faults, Observers};
+use super::health::Health;
+use super::live_checker::Alarm;
 use super::load::Load;
 use super::members::LatestPoll;
+use super::monitor::Monitor;
 use super::names;
+use super::nodes::NodeStates;
 use super::pace::LoadRate;
 use super::pods::Pods;
 use super::preflight::Preflight;
 use super::probing::Probes;
-use super::protection::{self, Backups, Restores};
+use super::protection::{self, Backups, Restores, Search};
+use super::reach::ReachTest;
 use super::readiness::Readiness;
 use super::runbook::{self, PrimaryCount, Runbooks};
 use super::scaling::Sizes;
 use super::schedule::Schedule;
-use super::stages::{Clients, Drill};
 use super::stalls::Stalls;
 use super::steady_state::SteadyGate;
 use super::test_programs::TestPrograms;
 use super::timeline::Timeline;
 use super::traffic::TrafficRecorder;
+use super::{Options, Safety};
 use crate::control::Commands;
 use crate::error::Abort;
 use firedrill_core::event::EventKind;
@@ -34,20 +41,36 @@ use firedrill_record::history::geography::GeographyFact;
 use firedrill_record::history::run::Stage;
 use firedrill_record::history::{LoadSpan, Time};
 use firedrill_record::inventory::Inventory;
+use firedrill_target::Target;
 use firedrill_workload::Sink;
 use firedrill_workload::engine::Summary;
+
+/// The parts that exist for the whole drill.
+pub(super) struct DrillParts<'a> {
+    pub options: &'a Options,
+    pub context: &'a Context,
+    pub target: &'a dyn Target,
+    pub safety: &'a Safety,
+    pub nodes: &'a Arc<NodeStates>,
+    pub monitor: &'a Arc<Monitor>,
+    pub alarm: &'a Alarm,
+    pub search: &'a Search,
+    pub reach: ReachTest<'a>,
+    pub health: Health<'a>,
+    pub is_tryout: bool,
+}
 
 /// Runs the workload, if there is one, and the planned faults. All faults are healed when it returns, even after an
 /// error, and `healed` has the time of the last heal.
 pub(super) async fn run(
-    drill: &Drill,
+    drill: &DrillParts<'_>,
     clients: &Clients<'_>,
     inventory: &Inventory,
     members: &[LatestPoll],
     commands: &mut Commands,
     healed: &mut Option<Time>,
 ) -> Result<Option<Summary>, Abort> {
-    let Drill { context, options, monitor, .. } = drill;
+    let DrillParts { context, options, monitor, .. } = *drill;
     let Clients { systems, reconciler, audience, .. } = clients;
 
     let runbooks = Runbooks::new(&clients.commands, reconciler, options.admission.as_deref());
@@ -55,7 +78,7 @@ pub(super) async fn run(
     for fault in options.plan.certain_faults() {
         runbook::announce(context, fault);
     }
-    let subscribers = (audience, monitor, &drill.reach());
+    let subscribers = (audience, monitor, &drill.reach);
     let mut load = Load::prepare(context, &options.load, &systems.workload, subscribers).await?;
     let (stage, disks) = LoadStage::prepare(drill, clients, commands.has_program).await?;
 
@@ -91,7 +114,7 @@ pub(super) async fn run(
 
 /// The parts that run next to the load.
 struct LoadStage<'a> {
-    drill: &'a Drill,
+    drill: &'a DrillParts<'a>,
     clients: &'a Clients<'a>,
     probes: Probes<'a>,
     sizes: Sizes<'a>,
@@ -107,12 +130,12 @@ struct LoadStage<'a> {
 impl<'a> LoadStage<'a> {
     /// Takes the first measurements, and syncs the disks. `is_served`: the user runs a program of their own.
     async fn prepare(
-        drill: &'a Drill,
+        drill: &'a DrillParts<'a>,
         clients: &'a Clients<'a>,
         is_served: bool,
     ) -> Result<(LoadStage<'a>, DiskFaults<'a>), Abort> {
-        let Drill { context, options, monitor, nodes, search, .. } = drill;
-        let target = drill.target.as_ref();
+        let DrillParts { context, options, monitor, nodes, search, .. } = *drill;
+        let target = drill.target;
         let has_clients = options.load.workload.is_some();
         let end = CancellationToken::new();
 
@@ -145,7 +168,7 @@ impl<'a> LoadStage<'a> {
 
     /// Starts the probes and the load. Returns the time of the start, and the rate.
     fn start(&self, load: &mut Load) -> (Time, LoadRate<'a>) {
-        let Drill { context, options, monitor, .. } = self.drill;
+        let DrillParts { context, options, monitor, .. } = *self.drill;
         let start = context.now();
         context.bus.emit_at(start, EventKind::Stage(Stage::Load));
         context.emit(EventKind::LoadStarted(LoadSpan { began: start, ended: None }));
@@ -173,7 +196,7 @@ impl<'a> LoadStage<'a> {
         rate: &'a LoadRate<'a>,
     ) -> Faults<'a> {
         let LoadStage { probes, traffic, backups, primaries, .. } = self;
-        let Drill { context, options, target, safety, search, .. } = self.drill;
+        let DrillParts { context, options, target, safety, search, .. } = *self.drill;
         let Clients { systems, reconciler, commands, audience, calls, reads, .. } = self.clients;
         let prepared = options.admission.as_deref();
         let source = load.source.clone();
@@ -202,17 +225,16 @@ impl<'a> LoadStage<'a> {
         commands: &mut Commands,
     ) -> Result<(), Abort> {
         let LoadStage { drill, probes, sizes, traffic, tests, .. } = self;
-        let Drill { context, options, nodes, .. } = drill;
+        let DrillParts { context, options, nodes, health, .. } = **drill;
         let audience = &self.clients.audience;
         let driver = self.clients.systems.workload.driver.as_ref();
         let steady = &SteadyGate { context, readiness, audience, driver, nodes };
-        let health = drill.health();
         if drill.is_tryout {
             tests.requests.close();
             return context.unless_stopped(steady.try_out(&options.plan, health, tests)).await?;
         }
         let prepared = options.admission.as_ref();
-        let admission = &Admission { context, prepared, target: drill.target.as_ref(), readiness };
+        let admission = &Admission { context, prepared, target: drill.target, readiness };
         let monitor = readiness.has_clients.then_some(readiness.monitor);
         let stalls = Stalls::new(context, monitor, timeline.origin());
         let state = extension::State::new(readiness);
@@ -231,12 +253,12 @@ impl<'a> LoadStage<'a> {
             tests,
             pause: Default::default(),
         };
-        schedule.run(commands, &drill.alarm).await
+        schedule.run(commands, drill.alarm).await
     }
 
     /// Ends the load, the user's programs and the observers.
     fn end_load(&self, timeline: &Timeline, readiness: &Readiness) {
-        let context = &self.drill.context;
+        let context = self.drill.context;
         self.tests.requests.close();
         self.clients.commands.ending.cancel();
         self.end.cancel();
@@ -252,7 +274,7 @@ impl<'a> LoadStage<'a> {
         faults: &Faults<'_>,
         result: Result<(), Abort>,
     ) -> Result<(), Abort> {
-        let context = &self.drill.context;
+        let context = self.drill.context;
         faults.review().await;
         context.stop.hard.run_until_cancelled(Box::pin(faults.runbooks.note_end())).await;
         if !matches!(result, Err(Abort::Interrupted)) {
@@ -267,7 +289,7 @@ impl<'a> LoadStage<'a> {
 
     /// Runs the observers until the load has ended. A second Ctrl-C cancels them.
     async fn observe(&self, runbooks: &Runbooks<'_>) {
-        let Drill { context, options, monitor, search, .. } = self.drill;
+        let DrillParts { context, options, monitor, search, .. } = *self.drill;
         let Clients { reconciler, calls, reads, entries, .. } = self.clients;
         let end = &self.end;
         let hard = &context.stop.hard;

@@ -22,6 +22,7 @@ mod admission;
 mod calls;
 mod catch_up;
 mod cleanup;
+mod clients;
 mod commands;
 mod context;
 mod decryption;

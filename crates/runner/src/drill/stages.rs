@@ -19,6 +19,7 @@ use tokio::task::JoinHandle;
 use super::calls::Calls;
 use super::catch_up::CatchUp;
 use super::cleanup::Cleanup;
+use super::clients::Clients;
 use super::commands::CommandRunner;
 use super::context::Context;
 use super::decryption;
@@ -29,7 +30,7 @@ use super::health::Health;
 use super::hooks::Hooks;
 use super::invariants;
 use super::live_checker::{self, Alarm};
-use super::load_stage;
+use super::load_stage::{self, DrillParts};
 use super::members::LatestPoll;
 use super::monitor::Monitor;
 use super::nodes::{self, NodeStates};
@@ -67,23 +68,12 @@ pub(super) struct Drill {
     pub target: Arc<dyn Target>,
     pub safety: Safety,
     pub nodes: Arc<NodeStates>,
-    pub monitor: Arc<Monitor>,
+    monitor: Arc<Monitor>,
     /// Signals a violation that the live checker has found.
-    pub alarm: Alarm,
-    pub search: Search,
+    alarm: Alarm,
+    search: Search,
     /// Whether it ends as soon as its first fault could start.
     pub is_tryout: bool,
-}
-
-/// The parts that exist while the clients do.
-pub(super) struct Clients<'a> {
-    pub systems: &'a Systems,
-    pub reconciler: Reconciler,
-    pub commands: CommandRunner<'a>,
-    pub audience: Audience<'a>,
-    pub calls: Calls<'a>,
-    pub reads: Reads<'a>,
-    pub entries: Entries<'a>,
 }
 
 impl Drill {
@@ -209,7 +199,8 @@ impl Drill {
         let markers = Vec::from_iter(systems.with_clients().filter_map(markers::write));
 
         let mut healed = None;
-        let loaded = load_stage::run(self, clients, inventory, &members, commands, &mut healed);
+        let parts = self.parts();
+        let loaded = load_stage::run(&parts, clients, inventory, &members, commands, &mut healed);
         let loaded = Box::pin(loaded).await;
 
         // Each observer completes its record, even if the load has ended with an error.
@@ -462,7 +453,24 @@ impl Drill {
         self.options.admission.as_ref().map(|prepared| &prepared.scenario)
     }
 
-    pub fn reach(&self) -> ReachTest<'_> {
+    fn parts(&self) -> DrillParts<'_> {
+        let Drill { options, context, safety, nodes, monitor, alarm, search, .. } = self;
+        DrillParts {
+            options,
+            context,
+            target: self.target.as_ref(),
+            safety,
+            nodes,
+            monitor,
+            alarm,
+            search,
+            reach: self.reach(),
+            health: self.health(),
+            is_tryout: self.is_tryout,
+        }
+    }
+
+    fn reach(&self) -> ReachTest<'_> {
         ReachTest { network: self.target.network(), options: &self.options.traffic }
     }
 

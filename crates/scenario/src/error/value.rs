@@ -130,11 +130,10 @@ pub enum ValueError {
     #[error("expected 1 to 4194304 processes, found {0}")]
     ProcessesOutOfRange(u32),
     #[error(
-        "unknown field `{name}` in {}: {}",
-        .list.label(),
-        crate::error::suggest::name_hint(name, &list.fields()).unwrap_or_default()
+        "unknown field `{name}` in {list}: {}",
+        crate::error::suggest::name_hint(name, known).unwrap_or_default()
     )]
-    UnknownStepField { name: String, list: crate::fault::StepKind },
+    UnknownStepField { name: String, list: &'static str, known: Vec<&'static str> },
     #[error("expected `read`, `write` or both")]
     MissingThroughput,
     #[error("expected `size`, or `oom: true` to fill the node's whole limit")]

@@ -156,7 +156,11 @@ impl<'de, K: DeserializeSeed<'de>> DeserializeSeed<'de> for InList<K> {
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<K::Value, D::Error> {
         let name = String::deserialize(deserializer)?;
         let field = self.inner.deserialize(StrDeserializer::<D::Error>::new(&name));
-        field.map_err(|_| Error::custom(ValueError::UnknownStepField { name, list: self.kind }))
+        field.map_err(|_| {
+            let list = self.kind.label();
+            let known = self.kind.fields();
+            Error::custom(ValueError::UnknownStepField { name, list, known })
+        })
     }
 }
 
