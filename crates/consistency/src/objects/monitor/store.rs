@@ -285,7 +285,7 @@ impl<'a> History<'a> {
         TextViolation { culprits, cause }
     }
 
-    /// The violation for two chains of which neither can precede the other.
+    /// The violation for two chains that each must precede the other.
     fn overlap(&self, one: &Chain, other: &Chain, links: &[Link]) -> TextViolation {
         let is_one_older = one.root == self.initial() || one.first_return < other.first_return;
         let (old, new) = if is_one_older { (one, other) } else { (other, one) };

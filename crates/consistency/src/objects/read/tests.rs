@@ -139,12 +139,8 @@ fn stores_are_judged_by_key() {
     let read = parse_all(&broken);
     assert_eq!(verdict_of(&read), [Answer::No(2), Answer::Yes]);
     let evidence = lines(read[0].evidence(2, all()));
-    assert_eq!(
-        evidence[0],
-        "3 operations that no order explains, out of 3; 1 had returned before, which some order \
-         explains:"
-    );
-    assert_eq!(evidence[2], "line 2, process 1, 2 to ?: append \"y\"");
+    assert_eq!(evidence[0], "line 4, process 0, 4 to 5: get: \"yx\"");
+    assert_eq!(evidence[1..], ["no write can have added \"x\" to this text"]);
     assert_eq!(read[1].key.as_deref(), Some("\"b\""));
     let twice = event(0, "invoke", "get", "a", "nil").repeat(2);
     assert_eq!(error_of(&twice), "2: process 0 invokes before its operation of line 1 has ended");
