@@ -250,9 +250,15 @@ mod tests {
 
     #[tokio::test]
     async fn only_agents_of_known_versions_are_accepted() {
-        for (version, is_accepted) in
-            [("0.1.0", true), ("0.1.1", true), ("0.1.2", true), ("0.2.0", false)]
-        {
+        let changelog = include_str!("../../../../CHANGELOG.md");
+        let releases: Vec<&str> = changelog
+            .lines()
+            .filter_map(|line| line.strip_prefix("## "))
+            .filter(|heading| *heading != "Unreleased")
+            .collect();
+        assert!(releases.contains(&"0.1.0"));
+        for version in releases.into_iter().chain(["0.2.0"]) {
+            let is_accepted = version != "0.2.0";
             let lines = Box::pin(futures::stream::iter([Ok(format!("{version:?}"))]));
             let input = Box::pin(tokio::io::sink());
             let lease = Duration::from_secs(9);
