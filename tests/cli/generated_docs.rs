@@ -108,7 +108,8 @@ fn arguments(command: &clap::Command, are_global: bool) -> String {
         if takes_value && !values.is_empty() {
             help += &format!(" [values: {}]", values.join(", "));
         }
-        if takes_value && let Some(default) = argument.get_default_values().first() {
+        let shows_default = takes_value && !argument.is_hide_default_value_set();
+        if shows_default && let Some(default) = argument.get_default_values().first() {
             help += &format!(" [default: {}]", default.display());
         }
         format!("| `{usage}` | {} |\n", cell(&help))
