@@ -83,6 +83,13 @@ fn new_seeds(count: u64) -> Range<u64> {
     start..start + count
 }
 
+/// The seeds behind the figures in the manual. Do not correct the judge or the simulator by their drills: the figures
+/// would then say nothing about other drills.
+fn published_seeds(count: u64) -> Range<u64> {
+    let start = 20_270_102 * count;
+    start..start + count
+}
+
 /// The tests of a system. Within `seeds`, each check finds a defect; the sample is a fifth of them. Each `rare` seed
 /// shows a rule that those do not need.
 macro_rules! laws {
@@ -112,6 +119,13 @@ macro_rules! laws {
                 fn laws_hold_for_new_seeds() {
                     $(if !$can_run { return; })?
                     simulate::<$setup>(new_seeds($count)).assert_laws_hold();
+                }
+
+                #[test]
+                fn manual_has_the_published_figures() {
+                    $(if !$can_run { return; })?
+                    let tally = simulate::<$setup>(published_seeds($count));
+                    tally.assert_manual_has_row(stringify!($name));
                 }
             }
         }

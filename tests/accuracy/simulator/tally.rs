@@ -1,8 +1,10 @@
 //! Counts the results of many drills, and reports their violations in groups.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
 
 use firedrill::check::Verdict;
+use firedrill_testkit::repository;
 
 use super::Simulation;
 use super::defects::Defect;
@@ -16,6 +18,8 @@ pub struct Tally {
     drills: usize,
     wrong_passes: usize,
     wrong_failures: usize,
+    /// The number of drills that violate any law.
+    with_violation: usize,
     /// The verdicts of well-designed drills of healthy systems.
     healthy_verdicts: Vec<Verdict>,
     checks: BTreeSet<&'static str>,
@@ -36,6 +40,7 @@ impl Tally {
         self.drills += 1;
         self.wrong_passes += violates(Law::NoWrongPass);
         self.wrong_failures += violates(Law::NoWrongFailure);
+        self.with_violation += usize::from(!review.violations.is_empty());
         self.healthy_verdicts.extend(review.healthy_verdict);
         self.checks.extend(review.checks);
         self.detections.extend(review.detections);
@@ -49,15 +54,30 @@ impl Tally {
         }
     }
 
+    /// The number of well-designed drills of healthy systems without a verdict.
+    fn inconclusive(&self) -> usize {
+        self.healthy_verdicts.iter().filter(|verdict| **verdict == Verdict::Inconclusive).count()
+    }
+
     pub fn counts(&self) -> String {
-        let Tally { drills, wrong_passes, wrong_failures, healthy_verdicts, .. } = self;
-        let healthy = healthy_verdicts.len();
-        let undecided = healthy_verdicts.iter().filter(|v| **v == Verdict::Inconclusive).count();
-        let percent = 100.0 * undecided as f64 / healthy.max(1) as f64;
+        let Tally { drills, wrong_passes, wrong_failures, with_violation, .. } = self;
         format!(
-            "{drills} drills, {wrong_passes} with a wrong pass, {wrong_failures} with a wrong failure; \
-             {undecided} of {healthy} well-designed drills of healthy systems inconclusive ({percent:.1} %)"
+            "{drills} drills, {wrong_passes} with a wrong pass, {wrong_failures} with a wrong failure, \
+             {with_violation} with any violation; {} of {} well-designed drills of healthy systems inconclusive",
+            self.inconclusive(),
+            self.healthy_verdicts.len()
         )
+    }
+
+    /// Compares the counts with the row of this system in docs/figures.md.
+    pub fn assert_manual_has_row(&self, system: &str) {
+        let Tally { drills, wrong_passes, wrong_failures, with_violation, .. } = self;
+        let inconclusive = format!("{} of {}", self.inconclusive(), self.healthy_verdicts.len());
+        let row = format!(
+            "| `{system}` | {drills} | {wrong_passes} | {wrong_failures} | {inconclusive} | {with_violation} |"
+        );
+        let page = fs::read_to_string(repository().join("docs/figures.md")).unwrap();
+        assert!(page.lines().any(|line| line == row), "docs/figures.md lacks this row:\n{row}");
     }
 
     pub fn assert_laws_hold(&self) {
