@@ -52,6 +52,10 @@ pub struct Outcome {
 
 /// Grades the exit code and the JSON report of a drill that must fail with one of `expected`, or else must pass.
 pub fn compare(expected: &[String], exit_code: Option<i32>, report: &Value) -> Outcome {
+    // firedrill writes a report whenever a drill fails, so this exit code is that of the drill's wrapper.
+    if exit_code == Some(1) && report.is_null() {
+        return Outcome { grade: Grade::NotRun, reason: "its lab did not start".into() };
+    }
     let run = &report["runs"][0];
     let cases = run["cases"].as_array().into_iter().flatten();
     let deciding = cases.filter(|case| case["status"] == run["verdict"] && exit_code != Some(0));
@@ -118,6 +122,11 @@ mod tests {
             let grades = [grade(&[]), grade(&["lost-write".into()])];
             assert_eq!(grades, [if_healthy, if_broken], "{exit_code:?} {report}");
         }
+    }
+
+    #[test]
+    fn lab_that_does_not_start_is_no_wrong_failure() {
+        assert_eq!(compare(&[], Some(1), &Value::Null).grade, NotRun);
     }
 
     #[test]
