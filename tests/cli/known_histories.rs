@@ -108,6 +108,7 @@ fn known_histories_get_their_known_verdicts() {
             () if transactions.iter().any(|m| arguments.starts_with(m)) => "T",
             () if arguments.starts_with("--model bank") => "the first wrong reading",
             () if output.out.contains("register k") || output.out.contains("queue k") => "k0",
+            () if arguments.starts_with("--model kv") => ": get: ",
             () => "that no order explains",
         };
         // For transactions, the output must name the known anomalies.
