@@ -53,6 +53,7 @@ pub use sections::calendar;
 pub use sections::explore::Explore;
 pub use sections::group::{Group, GroupPort, LeaderQuery, LeaderRequest, clients_mut};
 pub use sections::invariant::Invariant;
+pub use sections::known_failure::KnownFailure;
 pub use sections::limits::{Before, BlastRadius, Guard, GuardSpec, OnNoData, SteadyState};
 pub use sections::links::ZoneLink;
 pub use sections::notify::{ConfluenceSpec, JiraSpec, NotifySpec};
@@ -204,6 +205,8 @@ pub struct Scenario {
     /// What the drill may leave untested with `run --strict`: codes of the report's `not_tested`.
     #[serde(default)]
     pub accept: Vec<NotTestedCode>,
+    /// Checks that are known to fail. If only they do, the drill exits with 0. Not inherited.
+    pub known_failure: Option<At<KnownFailure>>,
     /// Conditions that abort the drill.
     #[serde(default)]
     pub guards: Vec<GuardSpec>,
@@ -231,6 +234,10 @@ pub struct Scenario {
     /// Seed of the random choices. The same scenario, nodes and seed give the same plan. Default: a new random seed for
     /// each run, which is printed.
     pub seed: Option<u64>,
+    /// The environment that was applied. `None`: the user has chosen none.
+    #[serde(skip)]
+    #[schemars(skip)]
+    pub environment: Option<String>,
     /// The source texts, for errors found later.
     #[serde(skip)]
     #[schemars(skip)]

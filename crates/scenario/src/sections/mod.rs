@@ -9,6 +9,7 @@ pub(crate) mod commands;
 pub(crate) mod explore;
 pub(crate) mod group;
 pub(crate) mod invariant;
+pub mod known_failure;
 pub(crate) mod letter_case;
 pub(crate) mod limits;
 pub(crate) mod links;
