@@ -1,30 +1,53 @@
 //! GitHub workflow commands, which show a failure at the scenario's line in a pull request:
 //! <https://docs.github.com/actions/reference/workflow-commands-for-github-actions>
 
-use super::run::{RunReport, Status};
+use super::run::{CaseReport, RunReport, Status};
 use super::{plain, suite_names};
 
-/// One line for each failed (`::error`) or inconclusive (`::warning`) case.
+/// For each run: an `::error` for each failed case, one `::warning` with the cause if a verdict is missing, and a
+/// `::notice` about its `known_failure`.
 pub fn render(runs: &[RunReport]) -> String {
     let mut out = String::new();
     for (run, name) in runs.iter().zip(suite_names(runs)) {
-        for case in &run.cases {
-            let level = match case.status {
-                Status::Fail => "error",
-                Status::Inconclusive => "warning",
-                Status::Pass | Status::Skipped => continue,
-            };
-            let line = case.line.map(|line| format!(",line={line}")).unwrap_or_default();
-            let file = escape_property(&run.file);
-            let title = escape_property(&format!("{name}: {}", case.name));
-            let mut message = vec![case.summary.clone()];
-            message.extend(case.blame.iter().flat_map(|blame| blame.sentences()));
-            message.extend(case.evidence.iter().cloned());
-            let message = escape_data(&message.join("\n"));
-            out += &format!("::{level} file={file}{line},title={title}::{message}\n");
+        let failed: Vec<&CaseReport> =
+            run.cases.iter().filter(|case| case.status == Status::Fail).collect();
+        if !run.is_known_failure() {
+            for case in &failed {
+                let title = format!("{name}: {}", case.name);
+                out += &command("error", run, case.line, &title, &details(case));
+            }
+        }
+        if let Some(case) = undecided_case(run) {
+            let title = format!("{name}: {}", run.describe_cause(case));
+            out += &command("warning", run, case.line, &title, &details(case));
+        }
+        if let Some(note) = run.known_failure_note() {
+            let line = failed.first().and_then(|case| case.line);
+            out += &command("notice", run, line, &name, &note);
         }
     }
     out
+}
+
+/// The inconclusive case from which the others follow.
+fn undecided_case(run: &RunReport) -> Option<&CaseReport> {
+    let cause = run.cause().filter(|case| case.status == Status::Inconclusive);
+    let mut undecided = run.cases.iter().filter(|case| case.status == Status::Inconclusive);
+    cause.or_else(|| undecided.find(|case| !run.follows_from_early_end(case)))
+}
+
+fn details(case: &CaseReport) -> String {
+    let mut lines = vec![case.summary.clone()];
+    lines.extend(case.blame.iter().flat_map(|blame| blame.sentences()));
+    lines.extend(case.evidence.iter().cloned());
+    lines.join("\n")
+}
+
+fn command(level: &str, run: &RunReport, line: Option<u32>, title: &str, message: &str) -> String {
+    let file = escape_property(&run.file);
+    let line = line.map(|line| format!(",line={line}")).unwrap_or_default();
+    let title = escape_property(title);
+    format!("::{level} file={file}{line},title={title}::{}\n", escape_data(message))
 }
 
 fn escape_data(text: &str) -> String {

@@ -73,15 +73,25 @@ impl RunReport {
 
     /// Why the run did not pass, in a few words.
     pub(crate) fn reason(&self) -> Option<String> {
-        let case = self.cause()?;
+        Some(self.describe_cause(self.cause()?))
+    }
+
+    /// Why a case did not pass, in a few words.
+    pub(crate) fn describe_cause(&self, case: &CaseReport) -> String {
         let (clause, _) = first_clause(&case.summary);
+        if case.kind == CaseKind::Drill {
+            // A failed command ends its first line with a colon, and its output with the error.
+            return match case.evidence.iter().rfind(|line| !line.trim().is_empty()) {
+                Some(last) if case.code == Code::NoRecord && case.summary.ends_with(':') => {
+                    format!("{clause}: {}", first_clause(last.trim()).0)
+                }
+                _ => clause,
+            };
+        }
         // The figure of a check does not say why it is inconclusive.
         let needs_meaning = clause.len() > REASON_MAX || case.status == Status::Inconclusive;
         let meaning = if needs_meaning { self.explanation(case) } else { None };
-        Some(match case.kind {
-            CaseKind::Drill => clause,
-            _ => format!("{}: {}", case.name, meaning.map_or(&*clause, |entry| entry.meaning)),
-        })
+        format!("{}: {}", case.name, meaning.map_or(&*clause, |entry| entry.meaning))
     }
 
     /// The explanation of a case that failed or is inconclusive.

@@ -38,7 +38,11 @@ pub(super) fn repeat(run: &RunReport) -> Vec<String> {
     let config = run.config.iter().map(|config| shell_quote(&one_line(config)));
     let config = config.map(|config| format!(" --config {config}")).collect::<String>();
     let (set, missing) = repeat_options(&run.set);
-    [format!("firedrill run {file}{config} --seed {seed}{set}")]
+    let environment = match &run.environment {
+        Some(name) => format!(" --environment {}", shell_quote(&one_line(name))),
+        None => String::new(),
+    };
+    [format!("firedrill run {file}{config}{environment} --seed {seed}{set}")]
         .into_iter()
         .chain(missing)
         .collect()

@@ -148,6 +148,13 @@ pub(super) fn failed() -> RunReport {
         .with_case(skipped)
 }
 
+/// A run in which only the check of its `known_failure` failed.
+pub(super) fn known_failure() -> RunReport {
+    let mut run = failed();
+    run.cases.retain(|case| case.status != Status::Inconclusive);
+    run.with_known_failure(vec!["recovery".into()], "SHOP-142 <b>", None)
+}
+
 /// A run in which all checks passed.
 pub(super) fn passed() -> RunReport {
     let mut cases = proven();

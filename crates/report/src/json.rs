@@ -17,7 +17,7 @@ pub struct Document {
     pub format: u32,
     /// The version of firedrill that wrote the document. The record may be from an older one.
     pub firedrill: String,
-    /// The worst verdict of all runs.
+    /// The worst verdict of all runs. A known failure counts as a pass.
     pub verdict: Status,
     /// The program's exit code.
     pub exit_code: u8,
@@ -30,13 +30,15 @@ pub struct Document {
 
 /// Renders the runs as formatted JSON with a final line break. `exit_code` is the program's exit code.
 pub fn render(runs: &[RunReport], exit_code: u8) -> Result<String, ReportError> {
+    let mut runs = runs.to_vec();
+    runs.iter_mut().for_each(RunReport::update_known_failure);
     let document = Document {
         format: FORMAT,
         firedrill: env!("CARGO_PKG_VERSION").into(),
-        verdict: Status::worst(runs.iter().map(|run| run.verdict)),
+        verdict: Status::worst(runs.iter().map(RunReport::effective_verdict)),
         exit_code,
-        runs: runs.to_vec(),
-        repetitions: repetitions::summarize(runs),
+        repetitions: repetitions::summarize(&runs),
+        runs,
     };
     Ok(serde_json::to_string_pretty(&document)? + "\n")
 }

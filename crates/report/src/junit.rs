@@ -78,15 +78,22 @@ fn classname(suite: &str) -> String {
 }
 
 fn test_case(run: &RunReport, case: &CaseReport, classname: &str, name: &str) -> TestCase {
+    let known = run.known_failure.as_ref().filter(|_| run.is_known_case(case));
     let mut status = match case.status {
+        _ if known.is_some() => TestCaseStatus::skipped(),
         Status::Pass => TestCaseStatus::success(),
         Status::Fail => TestCaseStatus::non_success(NonSuccessKind::Failure),
         Status::Inconclusive => TestCaseStatus::non_success(NonSuccessKind::Error),
         Status::Skipped => TestCaseStatus::skipped(),
     };
     let details = plain(&details(run, case));
-    status.set_message(label(&case.summary));
-    status.set_type(case.status.name());
+    if let Some(mark) = known {
+        status.set_message(label(&format!("known failure: {}", mark.describe())));
+        status.set_type(Status::Skipped.name());
+    } else {
+        status.set_message(label(&case.summary));
+        status.set_type(case.status.name());
+    }
     status.set_description(details.as_str());
     let mut output = vec![];
     if case.status == Status::Pass {
@@ -131,6 +138,8 @@ fn properties(run: &RunReport) -> Vec<(String, String)> {
     };
     add("seed", run.seed.map(|seed| seed.to_string()));
     add("target", run.target.clone());
+    add("environment", run.environment.clone());
+    add("known_failure", run.known_failure_note());
     add("version", Some(run.version.clone()));
     add("commit", run.origin.as_ref().map(|o| o.commit.clone()).filter(|text| !text.is_empty()));
     add("plan_digest", run.plan_digest.clone());

@@ -36,8 +36,13 @@ impl Colour {
 /// Wraps `text` after the prefix `first` to 80 columns, with further lines indented by the width of `first`. A word
 /// that exceeds the line is not split, so that a path can still be copied.
 pub fn wrap(first: &str, text: &str) -> Vec<String> {
+    wrap_to(COLUMNS, first, text)
+}
+
+/// Like [`wrap`], for another width.
+pub(crate) fn wrap_to(columns: usize, first: &str, text: &str) -> Vec<String> {
     let indent = first.chars().count();
-    let text_width = COLUMNS.saturating_sub(indent).max(20);
+    let text_width = columns.saturating_sub(indent).max(20);
     let mut lines: Vec<String> = vec![];
     let mut line = String::new();
     for word in text.split_whitespace() {

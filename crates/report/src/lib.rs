@@ -7,11 +7,13 @@
 //! | modules | purpose |
 //! |---|---|
 //! | `run`, `status`, `context` | the [`RunReport`] |
+//! | `known_failure`, `outcome` | whether a failure was expected, and how a run is shown |
 //! | `from_record`, `headlines`, `detection_times`, `not_tested` | how a judged record becomes one |
 //! | [`junit`], [`json`], [`text`], [`html`], [`markdown`], [`annotations`], [`metrics`] | the formats of a report |
 //! | [`explain`], `causes`, `blame` | what a code means; which case is the cause of the others; which fault is |
 //! | [`diagnosis`], [`logs`] | what the system answered and logged when it failed |
 //! | [`coverage`] | which parts of the system met which kinds of failure |
+//! | [`suite`] | the summary of many drills: table, totals, causes |
 //! | [`runs`] | several runs: their history, comparisons, repetitions |
 //! | [`plan_text`], [`ask_text`] | the output of `firedrill plan`, and the summary before a confirmation |
 //! | [`traffic`] | the measured traffic as tables |
@@ -38,6 +40,7 @@ mod headlines;
 pub mod html;
 pub mod json;
 pub mod junit;
+mod known_failure;
 mod layout;
 pub mod logs;
 pub mod markdown;
@@ -45,6 +48,7 @@ pub mod metrics;
 mod not_tested;
 pub mod notify;
 mod operations;
+mod outcome;
 mod plain;
 pub mod plan_text;
 mod redaction;
@@ -53,6 +57,7 @@ mod run;
 pub mod runs;
 mod sentences;
 mod status;
+pub mod suite;
 pub mod text;
 pub mod traffic;
 
@@ -63,6 +68,7 @@ pub use blame::BlameReport;
 pub use commands::COMMAND_LINE;
 pub use context::{Headline, Limit, Link, Origin};
 pub use error::ReportError;
+pub use known_failure::{KnownFailureReport, KnownFailureState};
 pub use layout::{plural, table, wrap};
 pub use plain::plain;
 pub use run::{

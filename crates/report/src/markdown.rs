@@ -1,65 +1,73 @@
 //! A Markdown summary for GitHub's job summary (`GITHUB_STEP_SUMMARY`) or a comment.
 
+use super::outcome::Outcome;
 use super::plain::one_line;
-use super::run::{RunReport, Status};
-use super::{plain, suite_names, text};
+use super::run::{CaseReport, RunReport, Status};
+use super::suite::{COLUMNS, Summary};
+use super::{plain, text};
 
-/// Renders a table of all runs, then the failed and inconclusive cases of each.
+/// Renders the summary of all runs, then the failed and inconclusive cases of each.
 pub fn render(runs: &[RunReport]) -> String {
-    let mut out =
-        String::from("### firedrill\n\n| run | verdict | outage | seed |\n|---|---|---|---|\n");
-    let names = suite_names(runs);
-    for (run, name) in runs.iter().zip(&names) {
-        let counts_from_heal = run.key_figures.as_ref().is_some_and(|all| all.counts_from_heal());
-        let prefix = if counts_from_heal { "recovery after heal: " } else { "" };
-        let recovery: Vec<String> = run
-            .figures
-            .iter()
-            .filter(|(figure, _)| figure.ends_with(".recovery_ms"))
-            .map(|(_, ms)| format!("{prefix}{}", super::layout::millis(*ms)))
-            .collect();
-        let seed = run.seed.map(|s| s.to_string()).unwrap_or_default();
-        let mark = mark(run.verdict);
-        let word = run.verdict.name();
-        out += &format!(
-            "| {} | {mark} {word} | {} | {seed} |\n",
-            escape_cell(name),
-            recovery.join(", ")
-        );
+    let summary = Summary::of(runs);
+    let mut out = format!("### firedrill\n\n| {} | seed |\n", COLUMNS.join(" | "));
+    out += &format!("|{}\n", "---|".repeat(COLUMNS.len() + 1));
+    for (row, run) in summary.rows.iter().zip(runs) {
+        let verdict = format!("{} {}", mark(row.outcome), row.outcome.name());
+        let mut cells = vec![escape_cell(&row.name), verdict];
+        cells.extend(row.figures.iter().map(|figure| escape_cell(figure)));
+        cells.push(run.seed.map(|seed| seed.to_string()).unwrap_or_default());
+        out += &format!("| {} |\n", cells.join(" | "));
     }
-    for (run, name) in runs.iter().zip(&names) {
-        out += &details(run, name);
+    out += &format!("\n{}\n", escape_cell(&summary.totals));
+    if !summary.causes.is_empty() {
+        out.push('\n');
+    }
+    for cause in summary.causes.iter().rev() {
+        out += &format!("- **{}** {}\n", cause.label, escape_cell(&cause.describe()));
+    }
+    for (row, run) in summary.rows.iter().zip(runs) {
+        out += &details(run, &row.name);
     }
     out
 }
 
-fn mark(status: Status) -> &'static str {
-    match status {
-        Status::Pass => ":white_check_mark:",
-        Status::Fail => ":x:",
-        Status::Inconclusive => ":grey_question:",
-        Status::Skipped => ":fast_forward:",
+fn mark(outcome: Outcome) -> &'static str {
+    match outcome {
+        Outcome::Pass => ":white_check_mark:",
+        Outcome::KnownFailure => ":warning:",
+        Outcome::Fail => ":x:",
+        Outcome::Inconclusive => ":grey_question:",
+        Outcome::Skipped | Outcome::NotRun => ":fast_forward:",
+    }
+}
+
+/// How to mark a case in the details. `None`: it is no problem, or the summary has said all about it.
+fn problem(run: &RunReport, case: &CaseReport) -> Option<Outcome> {
+    match case.status {
+        Status::Fail => Some(Outcome::of(run)),
+        Status::Inconclusive if !run.not_run && !run.follows_from_early_end(case) => {
+            Some(Outcome::Inconclusive)
+        }
+        _ => None,
     }
 }
 
 fn details(run: &RunReport, name: &str) -> String {
-    let problems =
-        run.cases.iter().filter(|c| matches!(c.status, Status::Fail | Status::Inconclusive));
     let mut out = String::new();
-    for case in problems {
+    for case in &run.cases {
+        let Some(outcome) = problem(run, case) else { continue };
         let point = format!("{}: {}", escape_cell(&case.name), escape_cell(&case.summary));
-        out += &format!("\n{} **{}**, {point}\n", mark(case.status), escape_cell(name));
+        out += &format!("\n{} **{}**, {point}\n", mark(outcome), escape_cell(name));
         let blame = case.blame.iter().flat_map(|blame| blame.sentences());
         let lines = Vec::from_iter(blame.chain(case.evidence.iter().cloned()));
         if !lines.is_empty() {
             out += &code_block(&lines.join("\n"));
         }
     }
-    if !out.is_empty() {
-        out += &format!(
-            "\n<details><summary>Timeline</summary>\n{}\n</details>\n",
-            code_block(&text::timeline(run))
-        );
+    let timeline = text::timeline(run);
+    if !out.is_empty() && !timeline.is_empty() {
+        let timeline = code_block(&timeline);
+        out += &format!("\n<details><summary>Timeline</summary>\n{timeline}\n</details>\n");
     }
     for entry in &run.not_tested {
         let name = escape_cell(name);
@@ -69,9 +77,6 @@ fn details(run: &RunReport, name: &str) -> String {
     for note in &run.notes {
         out +=
             &format!("\n:information_source: **{}**, {}\n", escape_cell(name), escape_cell(note));
-    }
-    for left in &run.left_behind {
-        out += &format!("\n:warning: **not restored**: {}\n", escape_cell(left));
     }
     for reason in &run.undelivered {
         out += &format!("\n:warning: not notified: {}\n", escape_cell(reason));
@@ -111,10 +116,14 @@ mod tests {
         insta::assert_snapshot!(render(&[fixtures::failed(), fixtures::passed()]), @r#"
         ### firedrill
 
-        | run | verdict | outage | seed |
-        |---|---|---|---|
-        | leader-datacenter-loss | :x: fail | 41.2 s | 42 |
-        | leader-datacenter-loss #2 | :white_check_mark: pass | 2.1 s | 42 |
+        | drill | verdict | outage | data loss | availability | duration | seed |
+        |---|---|---|---|---|---|---|
+        | leader-datacenter-loss | :x: fail | - | - | - | 1 min 5 s | 42 |
+        | leader-datacenter-loss #2 | :white_check_mark: pass | - | - | - | 1 min 5 s | 42 |
+
+        2 drills: 1 passed, 1 failed
+
+        - **fail** leader-datacenter-loss: recovery: outage 41.2 s, allowed 30 s
 
         :x: **leader-datacenter-loss**, recovery: outage 41.2 s, allowed 30 s
 

@@ -25,6 +25,9 @@ const ALL: [Metric; 6] = [LAST_RUN, LAST_PASS, VERDICT, DURATION, RECOVERY, AVAI
 
 const VERDICTS: [Status; 3] = [Status::Pass, Status::Inconclusive, Status::Fail];
 
+/// The value of the label `verdict` that a known failure has in place of `fail`, so that it fires no alert.
+const KNOWN_FAILURE: &str = "known-failure";
+
 /// The target of a scenario that cannot be read.
 const UNKNOWN: &str = "unknown";
 
@@ -40,8 +43,8 @@ pub fn render(runs: &[RunReport], before: &str) -> String {
         let labels = labels(run);
         // A result without a target replaces those of all targets, and any result replaces it.
         let replaced = match run.target {
-            Some(_) => format_labels(&run.scenario, UNKNOWN),
-            None => format!("scenario=\"{}\",", escaped(&run.scenario)),
+            Some(_) => format_labels(run, UNKNOWN),
+            None => labels_before_target(run),
         };
         for (_, series) in samples.iter_mut().filter(|(name, _)| **name != LAST_PASS.0) {
             series.retain(|labels, _| !labels.starts_with(&replaced));
@@ -58,9 +61,11 @@ pub fn render(runs: &[RunReport], before: &str) -> String {
             set(LAST_PASS, labels.clone(), Some(ended_at));
         }
         for verdict in VERDICTS {
-            let value = f64::from(u8::from(run.verdict == verdict));
+            let value = f64::from(u8::from(run.verdict == verdict && !run.is_known_failure()));
             set(VERDICT, format!("{labels},verdict=\"{}\"", verdict.name()), Some(value));
         }
+        let known = if run.is_known_failure() { Some(1.0) } else { None };
+        set(VERDICT, format!("{labels},verdict=\"{KNOWN_FAILURE}\""), known);
         set(DURATION, labels.clone(), Some(run.seconds));
         let recovery = run.figures.iter().filter(|(name, _)| name.ends_with(".recovery_ms"));
         let recovery = recovery.map(|(_, ms)| ms / 1e3).reduce(f64::max);
@@ -97,11 +102,20 @@ fn ended_at(run: &RunReport) -> Option<f64> {
 }
 
 fn labels(run: &RunReport) -> String {
-    format_labels(&run.scenario, run.target.as_deref().unwrap_or(UNKNOWN))
+    format_labels(run, run.target.as_deref().unwrap_or(UNKNOWN))
 }
 
-fn format_labels(scenario: &str, target: &str) -> String {
-    format!("scenario=\"{}\",target=\"{target}\"", escaped(scenario))
+fn format_labels(run: &RunReport, target: &str) -> String {
+    format!("{}target=\"{target}\"", labels_before_target(run))
+}
+
+/// The environment is first, so that these labels of one environment are no prefix of those of another.
+fn labels_before_target(run: &RunReport) -> String {
+    let scenario = format!("scenario=\"{}\",", escaped(&run.scenario));
+    match &run.environment {
+        Some(name) => format!("environment=\"{}\",{scenario}", escaped(name)),
+        None => scenario,
+    }
 }
 
 /// An invalid scenario may be named after its file, with any characters.
@@ -161,6 +175,15 @@ mod tests {
         assert!(!text.contains("verdict=\"pass\"} 1") && !text.contains("availability"), "{text}");
         assert!(text.contains("firedrill_last_pass_timestamp_seconds{"), "{text}");
         assert_eq!(render(&[passed], &text), before);
+    }
+
+    #[test]
+    fn each_environment_has_its_own_metrics() {
+        let staging = fixtures::failed().with_environment(Some("staging".into()));
+        let before = render(&[fixtures::passed()], "");
+        let text = render(&[staging], &before);
+        assert!(before.lines().all(|line| text.contains(line)), "{text}");
+        assert!(text.contains("firedrill_verdict{environment=\"staging\",scenario="), "{text}");
     }
 
     #[test]

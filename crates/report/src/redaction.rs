@@ -20,6 +20,7 @@ impl RunReport {
         self.published.iter_mut().for_each(|link| clean(&mut link.url));
         self.origin.iter_mut().for_each(|origin| clean(&mut origin.system));
         self.coverage.iter_mut().for_each(|coverage| clean(&mut coverage.system));
+        self.known_failure.iter_mut().for_each(|mark| clean(&mut mark.reason));
         self.log_lines.iter_mut().for_each(clean);
         self.events.iter_mut().for_each(|event| clean(&mut event.what));
         self.not_tested.iter_mut().for_each(|entry| clean(&mut entry.summary));

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::blame::BlameReport;
 use super::context::{Headline, Link, Origin};
 use super::coverage::Coverage;
+use super::known_failure::KnownFailureReport;
 pub use super::regions::RegionReport;
 pub use super::status::Status;
 use firedrill_consistency::explanation::Explanation;
@@ -31,6 +32,12 @@ pub struct RunReport {
     pub config: Option<String>,
     /// The result of the run.
     pub verdict: Status,
+    /// The scenario's `known_failure`, and what it means for this run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub known_failure: Option<KnownFailureReport>,
+    /// Whether the suite ended or gave up before it tried this drill.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub not_run: bool,
     /// The name of the run. `None`: it did not start.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run: Option<String>,
@@ -49,6 +56,9 @@ pub struct RunReport {
     /// `local`, `docker` or `kubernetes`. `None`: unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<String>,
+    /// The environment that `--environment` chose.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub environment: Option<String>,
     /// The version of firedrill that wrote the record.
     pub version: String,
     /// The digest of the plan. Equal plans have equal digests.
@@ -139,6 +149,14 @@ pub struct RunReport {
     /// The parts of the system, and the kinds of failure that the load felt there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub coverage: Option<Coverage>,
+}
+
+/// What makes runs results of the same drill.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct DrillKey<'a> {
+    pub scenario: &'a str,
+    pub target: Option<&'a str>,
+    pub environment: Option<&'a str>,
 }
 
 /// Something that a run has not tested.
@@ -429,12 +447,15 @@ impl RunReport {
             file: file.into(),
             config: None,
             verdict: status,
+            known_failure: None,
+            not_run: false,
             run: None,
             folder: None,
             attachment: None,
             seed: None,
             set: vec![],
             target: None,
+            environment: None,
             version: env!("CARGO_PKG_VERSION").into(),
             plan_digest: None,
             began: None,
@@ -510,6 +531,21 @@ impl RunReport {
         self
     }
 
+    /// Sets the run's environment.
+    #[must_use]
+    pub fn with_environment(mut self, environment: Option<String>) -> RunReport {
+        self.environment = environment;
+        self
+    }
+
+    pub(crate) fn drill(&self) -> DrillKey<'_> {
+        DrillKey {
+            scenario: &self.scenario,
+            target: self.target.as_deref(),
+            environment: self.environment.as_deref(),
+        }
+    }
+
     /// Whether `inject` or `serve` has replaced the scenario's faults, so that the verdict is not the scenario's.
     pub fn is_unplanned(&self) -> bool {
         let has = |start: &str| self.set.iter().any(|value| value.starts_with(start));
@@ -529,6 +565,7 @@ impl RunReport {
     pub fn with_case(mut self, case: CaseReport) -> RunReport {
         self.verdict = self.verdict.max(case.status);
         self.cases.push(case);
+        self.update_known_failure();
         self
     }
 }

@@ -2,8 +2,8 @@
 
 use super::layout::{self, plural};
 use super::plain::one_line;
-use super::run::{RunReport, Status, WorkloadReport};
-use firedrill_judge::CaseKind;
+use super::run::{CaseReport, RunReport, Status, WorkloadReport};
+use firedrill_judge::{CaseKind, Code};
 
 /// How many cases of the programs' own reports a verdict names.
 const SUITE_NAMES_MAX: usize = 3;
@@ -23,25 +23,11 @@ pub(super) fn describe_workload(w: &WorkloadReport) -> String {
     )
 }
 
-/// For example: `2 of 9 failed (recovery, linearizable)`.
+/// For example: `2 of 9 failed (recovery, linearizable)`, or `1 of 9 inconclusive: node n1 died`.
 pub(super) fn describe_verdict(run: &RunReport) -> String {
-    let all = run.cases.len();
-    let mut parts = vec![];
-    for status in [Status::Fail, Status::Inconclusive, Status::Skipped] {
-        let cases =
-            run.cases.iter().filter(|c| c.status == status && !run.follows_from_early_end(c));
-        let (of_suites, own): (Vec<_>, Vec<_>) = cases.partition(|case| case.is_of_suite());
-        let named = own.iter().chain(of_suites.iter().take(SUITE_NAMES_MAX));
-        let mut names = Vec::from_iter(named.map(|case| one_line(&case.name)));
-        if of_suites.len() > SUITE_NAMES_MAX {
-            names.push("...".into());
-        }
-        let word = if status == Status::Fail { "failed" } else { status.name() };
-        let count = own.len() + of_suites.len();
-        if count > 0 {
-            parts.push(format!("{count} of {all} {word} ({})", names.join(", ")));
-        }
-    }
+    let statuses = [Status::Fail, Status::Inconclusive, Status::Skipped];
+    let mut parts: Vec<String> =
+        statuses.into_iter().filter_map(|status| describe_cases(run, status)).collect();
     let following = run.cases.iter().filter(|case| run.follows_from_early_end(case)).count();
     if following > 0 {
         parts.push(format!("{following} more without a result"));
@@ -50,8 +36,50 @@ pub(super) fn describe_verdict(run: &RunReport) -> String {
         let checked = run.cases.iter().any(|c| c.kind == CaseKind::Check);
         parts.push(match (run.verdict, checked) {
             (Status::Inconclusive, false) => "nothing was checked".to_string(),
-            _ => format!("all of {} passed", plural(all, "case")),
+            _ => format!("all of {} passed", plural(run.cases.len(), "case")),
         });
     }
     parts.join("; ")
+}
+
+/// Counts and names the cases with this status, and adds the cause of a missing verdict. `None`: there are none.
+fn describe_cases(run: &RunReport, status: Status) -> Option<String> {
+    let cases: Vec<&CaseReport> = run
+        .cases
+        .iter()
+        .filter(|case| case.status == status && !run.follows_from_early_end(case))
+        .collect();
+    if cases.is_empty() {
+        return None;
+    }
+    let word = if status == Status::Fail { "failed" } else { status.name() };
+    let mut text = format!("{} of {} {word}", cases.len(), run.cases.len());
+
+    let (unnamed, named): (Vec<&CaseReport>, Vec<_>) =
+        cases.into_iter().partition(|case| is_named_by_cause(run, case));
+    let (of_suites, own): (Vec<&CaseReport>, Vec<_>) =
+        named.into_iter().partition(|case| case.is_of_suite());
+    let listed = own.iter().chain(of_suites.iter().take(SUITE_NAMES_MAX));
+    let mut names: Vec<String> = listed.map(|case| one_line(&case.name)).collect();
+    if of_suites.len() > SUITE_NAMES_MAX {
+        names.push("...".into());
+    }
+    if !names.is_empty() {
+        text += &format!(" ({})", names.join(", "));
+    }
+
+    let deciding = run.cause().filter(|case| case.status == status && status != Status::Fail);
+    if let Some(case) = unnamed.first().copied().or(deciding) {
+        let cause = one_line(&run.describe_cause(case));
+        let own_name = format!("{}: ", names.join(", "));
+        text += &format!(": {}", cause.strip_prefix(&own_name).unwrap_or(&cause));
+    }
+    Some(text)
+}
+
+/// Whether the name of a case, such as `drill ran to its end`, would say nothing or the opposite of what happened.
+fn is_named_by_cause(run: &RunReport, case: &CaseReport) -> bool {
+    let has_no_record = run.cases.len() == 1 && case.kind == CaseKind::Drill;
+    let codes = [Code::Aborted, Code::NoEnd, Code::NodeDied, Code::NoRecord, Code::NotRestored];
+    case.status != Status::Fail && (has_no_record || codes.contains(&case.code))
 }

@@ -5,15 +5,15 @@ use firedrill_judge::deploys::VERSIONS_CASE_SUFFIX;
 use firedrill_judge::{CaseKind, DISKS_CASE_SUFFIX};
 use firedrill_record::history::runbook::UNFINISHED;
 
-use super::cases::{self, mark};
+use super::cases;
 use super::causes::first_clause;
 use super::commands::next_steps;
 use super::layout::{self, BAD, BOLD, GOOD, WARNING, plural, seconds, wrap};
+use super::outcome::Outcome;
 use super::plain::one_line;
 use super::run::{CaseReport, FaultReport, RunReport, Status};
-use super::runs::repetitions;
 use super::sentences::{describe_verdict, describe_workload};
-use super::{explain, operations, suite_names};
+use super::{explain, operations, suite, suite_names};
 use crate::regions::describe_sides;
 use firedrill_record::history::{FaultKind, LoadClock};
 use firedrill_record::shell::shell_quote;
@@ -38,7 +38,7 @@ pub enum Detail {
     Figures,
 }
 
-/// Renders all runs one after another. Several runs are followed by one line for each.
+/// Renders all runs one after another. Several runs are followed by their summary.
 pub fn render(runs: &[RunReport], detail: Detail, colour: Colour) -> String {
     let names = suite_names(runs);
     let mut out = String::new();
@@ -51,21 +51,9 @@ pub fn render(runs: &[RunReport], detail: Detail, colour: Colour) -> String {
         out.push('\n');
     }
     if runs.len() > 1 && detail != Detail::Problems {
-        out.push_str(&tally(runs, colour));
+        out.push_str(&suite::text(runs, colour));
     }
     out
-}
-
-/// Renders one line per run.
-pub fn tally(runs: &[RunReport], colour: Colour) -> String {
-    let mut out = String::new();
-    for (run, name) in runs.iter().zip(suite_names(runs)) {
-        let seed = run.seed.map(|s| format!("  seed {s}")).unwrap_or_default();
-        let (mark, style) = mark(run.verdict);
-        let mark = colour.paint(style, &format!("{mark:<4}"));
-        out.push_str(&format!("{mark}  {}{seed}  {}\n", one_line(&name), describe_verdict(run)));
-    }
-    out + &repetitions::text(runs)
 }
 
 /// Of the cases of test suites, keeps only the first failures. The case of their program counts the others.
@@ -164,6 +152,7 @@ fn problems(run: &RunReport, name: &str, colour: Colour) -> String {
 fn head(run: &RunReport, name: &str, colour: Colour) -> Vec<String> {
     let mut facts = vec![];
     facts.extend(run.target.as_ref().map(|t| format!("target {}", one_line(t))));
+    facts.extend(run.environment.as_ref().map(|name| format!("environment {}", one_line(name))));
     if !run.nodes.is_empty() {
         let zones: std::collections::BTreeSet<&str> =
             run.nodes.iter().map(|n| n.zone.as_str()).collect();
@@ -299,13 +288,18 @@ fn verdict(run: &RunReport, name: &str, is_full: bool, colour: Colour) -> Vec<St
     let undelivered = run.undelivered.iter();
     let undelivered = undelivered.map(|reason| format!("not notified: {}", one_line(reason)));
     lines.extend(undelivered);
-    let (_, style) = mark(run.verdict);
-    let word = run.verdict.name().to_uppercase();
-    let text = format!("{}: {}", one_line(name), describe_verdict(run));
-    lines.extend(wrap(&format!("{word}  "), &text));
-    if let Some(first) = lines.iter_mut().find(|line| line.starts_with(&word)) {
-        *first = format!("{}{}", colour.paint(style, &word), &first[word.len()..]);
+    let mut text = format!("{}: {}", one_line(name), describe_verdict(run));
+    match &run.known_failure {
+        Some(mark) if run.is_known_failure() => text += &format!(": {}", mark.describe()),
+        _ => lines.extend(run.known_failure_note().iter().flat_map(|note| wrap("note: ", note))),
     }
+    let outcome = Outcome::of(run);
+    let word = outcome.name().to_uppercase();
+    let mut last = wrap(&format!("{word}  "), &text);
+    if let Some(first) = last.first_mut() {
+        *first = first.replacen(&word, &colour.paint(outcome.style(), &word), 1);
+    }
+    lines.append(&mut last);
     lines
 }
 
@@ -430,14 +424,10 @@ mod tests {
     }
 
     #[test]
-    fn several_runs_end_with_a_tally() {
-        let late = RunReport::aborted("other", "o.yaml", "etcd: no such program").with_seed(9);
-        let text =
-            render(&[fixtures::passed(), fixtures::failed(), late], Detail::Summary, Colour::No);
-        let tail: Vec<&str> = text.lines().rev().take(3).collect();
-        assert!(tail[2].starts_with("ok    leader-datacenter-loss  seed 42"), "{}", tail[2]);
-        assert!(tail[1].starts_with("FAIL  leader-datacenter-loss #2  seed 42"), "{}", tail[1]);
-        assert!(tail[0].starts_with("??    other  seed 9  1 of 1 inconclusive"), "{}", tail[0]);
+    fn several_runs_end_with_their_summary() {
+        let runs = [fixtures::passed(), fixtures::failed()];
+        let text = render(&runs, Detail::Summary, Colour::No);
+        assert!(text.ends_with(&suite::text(&runs, Colour::No)), "{text}");
     }
 
     #[test]

@@ -52,6 +52,7 @@ fn facts(report: &RunReport) -> Vec<(&'static str, String)> {
         ("Machine", known(origin.host)),
         ("CI job", origin.job),
         ("Target", report.target.clone()),
+        ("Environment", report.environment.clone()),
         ("System", Some(origin.system)),
         ("Scenario file", Some(report.file.clone())),
         ("Configuration", report.config.clone()),

@@ -42,11 +42,13 @@ mod timeline;
 use minijinja::syntax::SyntaxConfig;
 use minijinja::value::{Serde, Value};
 use minijinja::{Environment, escape_formatter};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Serialize;
 use serde_json::json;
 
 use crate::diagnosis::Diagnosis;
 use crate::layout::date;
+use crate::outcome::Outcome;
 use crate::{ReportError, RunReport, plain};
 use firedrill_core::secret::scrub;
 use firedrill_record::history::run::Run;
@@ -61,14 +63,17 @@ const LIST_LIMITS: [usize; 5] = [500, 120, 30, 8, 2];
 const TEXT_MAX: usize = 4_000;
 /// The same for the text below the verdict.
 const DETAIL_MAX: usize = 400;
+/// The characters that a link escapes.
+const PATH: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'.').remove(b'-').remove(b'_');
 
-const TEMPLATES: [(&str, &str); 14] = [
+const TEMPLATES: [(&str, &str); 15] = [
     ("base.html", include_str!("templates/base.html")),
     ("run.html", include_str!("templates/run.html")),
     ("timeline.html", include_str!("templates/timeline.html")),
     ("diagnosis.html", include_str!("templates/diagnosis.html")),
     ("map.html", include_str!("templates/map.html")),
     ("history.html", include_str!("templates/history.html")),
+    ("suite.html", include_str!("templates/suite.html")),
     ("exploration.html", include_str!("templates/exploration.html")),
     ("live.html", include_str!("templates/live.html")),
     ("live_state.html", include_str!("templates/live_state.html")),
@@ -151,6 +156,11 @@ pub fn live_timeline(page: Page) -> Result<String, ReportError> {
     timeline.into_iter().chain(map).collect()
 }
 
+/// The link to a relative path. No path can make it a link with another scheme.
+pub(crate) fn relative_url(path: &str) -> String {
+    format!("./{}", utf8_percent_encode(path, PATH))
+}
+
 /// The name of a run's page as an attachment.
 pub(crate) fn file_name(report: &RunReport) -> String {
     let name = report.run.as_ref().or(report.began.as_ref()).map_or("report", String::as_str);
@@ -166,6 +176,8 @@ pub(crate) fn wiki_page(
 ) -> Result<String, ReportError> {
     let context = json!({
         "report": report,
+        "verdict": Outcome::of(report).name(),
+        "known_failure": report.known_failure_note(),
         "sentence": sentence(report),
         "attachment": has_attachment.then(|| file_name(report)),
         "repeat": crate::commands::repeat(report),

@@ -8,6 +8,7 @@ use super::Page;
 use super::diagnosis::stories;
 use crate::causes::first_clause;
 use crate::layout::{instant, plural};
+use crate::outcome::Outcome;
 use crate::{CaseReport, RunReport, Status, explain};
 use firedrill_core::secret::scrub;
 use firedrill_judge::blame::is_loss;
@@ -142,6 +143,12 @@ pub(super) fn summary(page: Page, limit: usize) -> Value {
     };
     let failed = if report.verdict == Status::Fail { diagnosed } else { None };
     json!({
+        "verdict": Outcome::of(report).name(),
+        "class": Outcome::of(report).class(),
+        "known_failure": match &report.known_failure {
+            Some(mark) if report.is_known_failure() => Some(("Known defect", mark.describe())),
+            _ => report.known_failure_note().map(|note| ("Note", note)),
+        },
         "sentence": sentence(report),
         "log_lines": failed.map(|(run, found)| found.log_lines(run)),
         "cases": listed.iter().map(describe).collect::<Vec<_>>(),

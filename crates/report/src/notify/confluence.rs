@@ -47,7 +47,8 @@ impl Confluence {
         result: &Publication,
     ) -> Result<(), DeliveryError> {
         let space = Space::open(session, &self.space).await?;
-        let environment = self.environment.as_ref().map(|name| format!(" ({name})"));
+        let environment = self.environment.as_ref().or(result.report.environment.as_ref());
+        let environment = environment.map(|name| format!(" ({name})"));
         let title = format!("Drill {}{}", result.report.scenario, environment.unwrap_or_default());
         let title: String = one_line(&title).chars().take(250).collect();
         let mut written = self.write(&space, &title, result).await;

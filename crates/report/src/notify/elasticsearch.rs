@@ -21,7 +21,7 @@ impl Elasticsearch {
         let outcome = match notice.verdict {
             _ if !notice.left_behind.is_empty() => "failure",
             Some("pass") => "success",
-            Some("fail") => "failure",
+            Some("fail") if notice.known_failure.is_none() => "failure",
             _ => "unknown",
         };
         let is_end = notice.event == Kind::Finished;
@@ -55,6 +55,12 @@ impl Elasticsearch {
             // ECS counts durations in nanoseconds.
             body["event"]["duration"] = json!((seconds * 1e9) as u64);
         }
+        if let Some(reason) = &notice.known_failure {
+            body["firedrill"]["known_failure"] = json!(reason);
+        }
+        if let Some(environment) = &notice.environment {
+            body["firedrill"]["environment"] = json!(environment);
+        }
         if !notice.left_behind.is_empty() {
             body["firedrill"]["left_behind"] = json!(notice.left_behind);
         }
@@ -84,6 +90,8 @@ mod tests {
         assert_eq!(body["event"]["outcome"], json!("failure"));
         assert_eq!(body["event"]["duration"], json!(12_500_000_000_u64));
         assert_eq!(body["labels"]["tier"], json!("nightly"));
+        let known = Notice { known_failure: Some("SHOP-142".into()), ..finished("fail") };
+        assert!(elasticsearch.request(&known).body.contains("\"outcome\":\"unknown\""));
         let request = elasticsearch.request(&healed());
         assert!(request.body.contains("\"action\":\"drill-healed\""), "{}", request.body);
     }

@@ -49,7 +49,7 @@ impl Jira {
     ) -> Result<(), DeliveryError> {
         let report = &result.report;
         let has_failed =
-            is_test || report.verdict == Status::Fail || !report.left_behind.is_empty();
+            is_test || report.effective_verdict() == Status::Fail || !report.left_behind.is_empty();
         if !has_failed && (report.verdict != Status::Pass || report.is_unplanned()) {
             return Ok(());
         }
@@ -88,8 +88,8 @@ impl Jira {
 
     /// One word, so that the text search finds it.
     fn marker(&self, Publication { report, location, .. }: &Publication) -> String {
-        let parts =
-            json!([self.project, report.scenario, report.target, location, self.environment]);
+        let environment = self.environment.as_ref().or(report.environment.as_ref());
+        let parts = json!([self.project, report.scenario, report.target, location, environment]);
         let digest = Sha256::digest(parts.to_string());
         digest.iter().take(8).fold("firedrill".into(), |word, byte| format!("{word}{byte:02x}"))
     }
@@ -136,7 +136,8 @@ impl Jira {
         Publication { report, location, .. }: &Publication,
         marker: &str,
     ) -> Result<String, DeliveryError> {
-        let place = [self.environment.as_deref(), report.target.as_deref(), Some(location)];
+        let environment = self.environment.as_ref().or(report.environment.as_ref());
+        let place = [environment.map(String::as_str), report.target.as_deref(), Some(location)];
         let place: Vec<&str> = place.into_iter().flatten().filter(|p| !p.is_empty()).collect();
         let place =
             if place.is_empty() { String::new() } else { format!(" ({})", place.join(", ")) };

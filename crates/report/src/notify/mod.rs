@@ -77,6 +77,12 @@ pub struct Notice {
     /// The verdict: `pass`, `fail`, `inconclusive` or `skipped`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub verdict: Option<&'static str>,
+    /// The reason of the scenario's `known_failure`, if the drill failed only as expected.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub known_failure: Option<String>,
+    /// The environment of a result.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub environment: Option<String>,
     /// The duration of the drill in seconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub seconds: Option<f64>,
@@ -128,6 +134,8 @@ impl Notice {
             about: about.clone(),
             fault: None,
             verdict: None,
+            known_failure: None,
+            environment: None,
             seconds: None,
             figures: BTreeMap::new(),
             left_behind: vec![],
@@ -162,7 +170,7 @@ impl Notice {
     pub fn scrubbed(mut self) -> Notice {
         let texts = [&mut self.text].into_iter().chain(self.about.labels.values_mut());
         let fault = self.fault.iter_mut().map(|fault| &mut fault.what);
-        for text in texts.chain(fault).chain(&mut self.left_behind) {
+        for text in texts.chain(fault).chain(&mut self.known_failure).chain(&mut self.left_behind) {
             *text = scrub(text).into_owned();
         }
         self
@@ -170,8 +178,9 @@ impl Notice {
 
     /// Whether a receiver that selected these events wants the notification.
     fn is_selected(&self, on: &[Kind]) -> bool {
-        let has_failed =
-            matches!(self.verdict, Some("fail" | "inconclusive")) || !self.left_behind.is_empty();
+        let is_unexpected =
+            matches!(self.verdict, Some("fail" | "inconclusive")) && self.known_failure.is_none();
+        let has_failed = is_unexpected || !self.left_behind.is_empty();
         self.test || on.contains(&self.event) || has_failed && on.contains(&Kind::Failed)
     }
 }
@@ -263,6 +272,8 @@ pub(crate) mod tests {
                 healed_ms: Some(1_766_505_605_000),
             }),
             verdict: None,
+            known_failure: None,
+            environment: None,
             seconds: None,
             figures: BTreeMap::new(),
             left_behind: vec![],

@@ -7,7 +7,10 @@ use super::{Method, Notice, Request};
 /// The requests for a Pushgateway. PUT replaces all metrics of a group, so the time of the last pass has its own.
 pub(super) fn requests(notice: &Notice) -> Vec<Request> {
     let scenario = utf8_percent_encode(&notice.about.scenario, NON_ALPHANUMERIC);
-    let group = format!("/metrics/job/firedrill/scenario/{scenario}");
+    let mut group = format!("/metrics/job/firedrill/scenario/{scenario}");
+    if let Some(environment) = &notice.environment {
+        group += &format!("/environment/{}", utf8_percent_encode(environment, NON_ALPHANUMERIC));
+    }
     let last_pass_group = format!("{group}/target/{}", notice.about.target);
     let groups = [(group, &notice.metrics), (last_pass_group, &notice.last_pass)];
     let put = |(path, body): (String, &String)| {

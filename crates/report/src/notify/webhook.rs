@@ -58,6 +58,8 @@ mod tests {
         assert_eq!(on_failure.request(&finished("pass")), None);
         assert!(on_failure.request(&finished("inconclusive")).is_some());
         assert_eq!(on_failure.request(&finished("skipped")), None);
+        let known = Notice { known_failure: Some("SHOP-142".into()), ..finished("fail") };
+        assert_eq!(on_failure.request(&known), None);
         let unrestored = Notice { left_behind: vec!["docker start db".into()], ..finished("pass") };
         assert!(on_failure.request(&unrestored).unwrap().body.contains("docker start db"));
     }

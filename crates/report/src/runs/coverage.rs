@@ -101,7 +101,8 @@ fn cell<'a>(
         let age = options.now.duration_since(run.started_at());
         Duration::try_from(age).is_ok_and(|age| age > options.stale)
     };
-    let latest = BTreeMap::from_iter(results.map(|(run, status)| (&run.scenario, (run, status))));
+    let latest: BTreeMap<_, _> =
+        results.map(|(run, status)| ((&run.scenario, &run.environment), (run, status))).collect();
     let rank = |(run, status): &(&RunSummary, Status)| {
         (!is_stale(run) && *status == Status::Fail, run.started_at())
     };

@@ -3,23 +3,19 @@
 use std::path::Path;
 use std::time::Duration;
 
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
 
 use super::comparison::compare_figure;
 pub use super::options::Options;
-use super::{RunSummary, by_scenario, cell, coverage};
+use super::{HEADLINES, RunSummary, by_scenario, coverage};
 use crate::layout::{date, plural, table, wrap};
 use crate::plain::one_line;
 use crate::{ReportError, Status, html};
 use firedrill_judge::key_figures::{KeyFigures, Metric};
 
-/// The figures with a trend.
-const TRENDS: [Metric; 3] = [Metric::Recovery, Metric::Loss, Metric::Availability];
 /// A trend compares this many runs with up to [`EARLIER`] before them.
 const LATEST: usize = 5;
 const EARLIER: usize = 20;
-const PATH: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'.').remove(b'-').remove(b'_');
 
 /// The JSON document.
 #[derive(Debug, Serialize, Deserialize)]
@@ -42,6 +38,8 @@ pub struct Document {
 struct Overview {
     scenario: String,
     target: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    environment: Option<String>,
     runs: usize,
     last_verdict: &'static str,
     last_run: String,
@@ -77,6 +75,7 @@ fn verdict(run: &RunSummary) -> &'static str {
         RunSummary { unfinished: true, .. } => "unfinished",
         RunSummary { refused: true, .. } => "refused",
         RunSummary { unplanned: true, .. } => "unplanned",
+        RunSummary { is_known_failure: true, .. } => "known-failure",
         _ => run.verdict.name(),
     }
 }
@@ -86,6 +85,7 @@ fn sign(run: &RunSummary) -> char {
     match verdict(run) {
         "pass" => '✓',
         "fail" => '✗',
+        "known-failure" => 'k',
         "inconclusive" => '?',
         _ => '-',
     }
@@ -112,6 +112,7 @@ fn overview(runs: &[&RunSummary], options: &Options) -> Option<Overview> {
     Some(Overview {
         scenario: last.scenario.clone(),
         target: last.target.clone(),
+        environment: last.environment.clone(),
         runs: runs.iter().filter(|run| !run.refused).count(),
         last_verdict: verdict(last),
         last_run: if last.refused { String::new() } else { last.began.clone() },
@@ -121,7 +122,7 @@ fn overview(runs: &[&RunSummary], options: &Options) -> Option<Overview> {
         stale: last.refused
             || last.unplanned
             || Duration::try_from(age).is_ok_and(|age| age > options.stale),
-        trends: TRENDS.iter().filter_map(|metric| trend(*metric, runs)).collect(),
+        trends: HEADLINES.iter().filter_map(|metric| trend(*metric, runs)).collect(),
     })
 }
 
@@ -153,14 +154,6 @@ fn trend(metric: Metric, runs: &[&RunSummary]) -> Option<Trend> {
     Some(Trend { figure: metric.name(), trend, label, bars })
 }
 
-/// The figures of [`TRENDS`] as the page of the run has them.
-fn figures(run: &RunSummary) -> [String; 3] {
-    std::array::from_fn(|at| match run.headline_values.get(at) {
-        Some(value) => one_line(value),
-        None => cell(TRENDS[at], run.comparable().and_then(|figures| figures.get(TRENDS[at]))),
-    })
-}
-
 /// Start, verdict, the figures, and the name. A refused run has its reason in place of a name.
 fn row(run: &RunSummary) -> Vec<String> {
     let remark = if run.left_behind.is_empty() { "" } else { ", not restored" };
@@ -170,7 +163,7 @@ fn row(run: &RunSummary) -> Vec<String> {
         Some(reason) if run.refused => reason,
         _ => &run.run,
     };
-    first.into_iter().chain(figures(run)).chain([one_line(name)]).collect()
+    first.into_iter().chain(run.figures()).chain([one_line(name)]).collect()
 }
 
 /// Renders a table and the trends for each scenario.
@@ -178,8 +171,10 @@ pub fn text(runs: &[RunSummary], options: &Options) -> String {
     let render = |runs: Vec<&RunSummary>| {
         let overview = overview(&runs, options)?;
         let pass = overview.last_pass.as_deref().map(|time| format!("last pass {}", date(time)));
+        let environment = overview.environment.as_deref().map(one_line);
+        let environment = environment.map(|name| format!(" in {name}")).unwrap_or_default();
         let mut out = format!(
-            "{} on {}: {}, {}{}\n",
+            "{} on {}{environment}: {}, {}{}\n",
             one_line(&overview.scenario),
             if overview.target.is_empty() {
                 "an unknown target".into()
@@ -233,7 +228,8 @@ pub fn json(runs: &[RunSummary], options: &Options) -> Result<String, ReportErro
 /// Renders one line for each run that started (RFC 4180).
 pub fn csv(runs: &[RunSummary]) -> String {
     let names = Metric::ALL.iter().map(|metric| metric.name()).collect::<Vec<_>>().join(",");
-    let mut out = format!("scenario,target,run,began,verdict,restored,recovered,{names}\r\n");
+    let mut out =
+        format!("scenario,target,run,began,verdict,restored,recovered,{names},environment\r\n");
     for run in runs.iter().filter(|run| !run.refused) {
         let figure = |metric| run.comparable().and_then(|figures| figures.get(metric));
         let texts = [&run.scenario, &run.target, &run.run, &run.began].map(|text| csv_text(text));
@@ -241,7 +237,8 @@ pub fn csv(runs: &[RunSummary]) -> String {
         let states = [verdict(run).into(), run.left_behind.is_empty().to_string()];
         let values = Metric::ALL.iter().map(|metric| figure(*metric).map(|f| f.value.to_string()));
         let optional = [recovered].into_iter().chain(values).map(Option::unwrap_or_default);
-        let cells: Vec<String> = texts.into_iter().chain(states).chain(optional).collect();
+        let mut cells: Vec<String> = texts.into_iter().chain(states).chain(optional).collect();
+        cells.push(csv_text(run.environment.as_deref().unwrap_or_default()));
         out += &(cells.join(",") + "\r\n");
     }
     out
@@ -267,14 +264,14 @@ pub fn page(
     let describe = |(overview, runs): &(Overview, Vec<&RunSummary>)| {
         let entry = |run: &&RunSummary| {
             let path = run.page.as_ref().and_then(|page| link(Path::new(page)));
-            let url = path.map(|path| format!("./{}", utf8_percent_encode(&path, PATH)));
+            let url = path.as_deref().map(html::relative_url);
             serde_json::json!({
                 "cells": row(run), "status": verdict(run), "sign": sign(run), "reason": run.reason,
                 "url": url,
             })
         };
-        let values = current(runs).map(figures).unwrap_or_default();
-        let figures = TRENDS.iter().zip(values).map(|(metric, latest)| {
+        let values = current(runs).map(RunSummary::figures).unwrap_or_default();
+        let figures = HEADLINES.iter().zip(values).map(|(metric, latest)| {
             let trend = overview.trends.iter().find(|trend| trend.figure == metric.name());
             let text = trend.map(|Trend { label, trend, .. }| format!("{label}: {trend}"));
             let is_worse = trend.is_some_and(|t| t.trend == "worse");
@@ -356,7 +353,7 @@ mod tests {
         let page_path = Some("javascript:a#b/report.html".into());
         let runs = [RunSummary { run: name, page: page_path, ..summary(1, 5.5) }];
         let line = csv(&runs).lines().nth(1).unwrap().to_string();
-        let expected = "leader-datacenter-loss,local,\"'=cmd|'<script>',\"\"x\"\"\",2026-12-01T03:00:00Z,pass,true,true,5.5,,,,";
+        let expected = "leader-datacenter-loss,local,\"'=cmd|'<script>',\"\"x\"\"\",2026-12-01T03:00:00Z,pass,true,true,5.5,,,,,";
         assert_eq!(line, expected);
         let page = page(&runs, &options(), &|path| Some(path.display().to_string())).unwrap();
         assert!(!page.contains("<script>") && page.contains("javascript%3Aa%23b"), "{page}");

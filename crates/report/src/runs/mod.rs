@@ -12,7 +12,11 @@ use serde::{Deserialize, Serialize};
 
 use super::run::{RunReport, Status};
 use crate::coverage::Coverage;
+use crate::plain::one_line;
 use firedrill_judge::key_figures::{Figure, KeyFigures, Metric};
+
+/// The figures on the first screen of a run.
+const HEADLINES: [Metric; 3] = [Metric::Recovery, Metric::Loss, Metric::Availability];
 
 /// The part of a [`RunReport`] that reports about several runs need. It can be read from the same JSON.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -22,6 +26,9 @@ pub struct RunSummary {
     /// `local`, `docker` or `kubernetes`. Empty: unknown.
     #[serde(default)]
     pub target: String,
+    /// The environment that `--environment` chose.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub environment: Option<String>,
     /// The name of the run.
     #[serde(default)]
     pub run: String,
@@ -33,6 +40,9 @@ pub struct RunSummary {
     pub began: String,
     /// Its verdict.
     pub verdict: Status,
+    /// Whether it failed only as its scenario expects.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_known_failure: bool,
     /// Whether the drill has no result yet, and may still be running.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unfinished: bool,
@@ -68,6 +78,14 @@ impl RunSummary {
         self.key_figures.as_ref().filter(|figures| figures.comparable)
     }
 
+    /// The figures of [`HEADLINES`] as its page has them.
+    pub(crate) fn figures(&self) -> [String; 3] {
+        std::array::from_fn(|at| match self.headline_values.get(at) {
+            Some(value) => one_line(value),
+            None => cell(HEADLINES[at], self.comparable().and_then(|all| all.get(HEADLINES[at]))),
+        })
+    }
+
     /// Its start. If that is unknown, the run counts as the latest.
     pub fn started_at(&self) -> jiff::Timestamp {
         self.began.parse().unwrap_or(jiff::Timestamp::MAX)
@@ -83,11 +101,16 @@ impl From<&RunReport> for RunSummary {
             folder: report.folder.clone().unwrap_or_default(),
             began: report.began.clone().unwrap_or_default(),
             verdict: report.verdict,
+            is_known_failure: report.is_known_failure(),
+            environment: report.environment.clone(),
             unfinished: false,
             refused: false,
             unplanned: report.is_unplanned(),
             coverage: report.coverage.clone(),
-            reason: report.reason(),
+            reason: match report.known_failure_note() {
+                Some(note) if report.is_known_failure() => Some(note),
+                _ => report.reason(),
+            },
             headline_values: report.headlines.iter().map(|figure| figure.value.clone()).collect(),
             left_behind: report.left_behind.clone(),
             page: report.page.clone(),
@@ -96,10 +119,12 @@ impl From<&RunReport> for RunSummary {
     }
 }
 
-/// Splits runs by scenario and target, in the order of their names. The runs keep their order.
+/// Splits runs by scenario, target and environment, in the order of their names. The runs keep their order.
 pub fn by_scenario(runs: &[RunSummary]) -> Vec<Vec<&RunSummary>> {
     let mut groups = std::collections::BTreeMap::<_, Vec<_>>::new();
-    runs.iter().for_each(|run| groups.entry((&run.scenario, &run.target)).or_default().push(run));
+    for run in runs {
+        groups.entry((&run.scenario, &run.target, &run.environment)).or_default().push(run);
+    }
     groups.into_values().collect()
 }
 

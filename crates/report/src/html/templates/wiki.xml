@@ -1,8 +1,9 @@
 {% macro link() %}
 {% if attachment %}<ac:link><ri:attachment ri:filename="{{ attachment }}"/></ac:link>{% endif %}
 {% endmacro %}
-<h2>Latest result: {{ report.verdict }}</h2>
+<h2>Latest result: {{ verdict }}</h2>
 <p><strong>{{ sentence }}</strong></p>
+{% if known_failure %}<p>Note: {{ known_failure }}</p>{% endif %}
 {% if report.description %}<p>{{ report.description }}</p>{% endif %}
 {% for change in report.left_behind %}<p><strong>Not restored:</strong> {{ change }}</p>{% endfor %}
 {% if report.headlines %}
@@ -23,6 +24,6 @@
 <p>{{ signature }}.</p>
 <table><tbody>
 <tr><th>Began (UTC)</th><th>Target</th><th>Verdict</th><th>Outage</th><th>Data loss</th><th>Availability</th><th>Report</th></tr>
-<tr><td>{{ report.began|date if report.began }}</td><td>{{ report.target }}</td><td>{{ report.verdict }}</td>{% for at in range(3) %}<td>{{ report.headlines[at].value if report.headlines }}</td>{% endfor %}<td>{{ link() }}</td></tr>
+<tr><td>{{ report.began|date if report.began }}</td><td>{{ report.target }}</td><td>{{ verdict }}</td>{% for at in range(3) %}<td>{{ report.headlines[at].value if report.headlines }}</td>{% endfor %}<td>{{ link() }}</td></tr>
 {{ rows|safe }}
 </tbody></table>

@@ -1,0 +1,112 @@
+//! The lines below a suite's totals. Drills with the same cause share a line.
+
+use crate::causes::first_clause;
+use crate::outcome::Outcome;
+use crate::plain::one_line;
+use crate::{KnownFailureState, RunReport, Status};
+use firedrill_record::shorten;
+
+/// How many drills a line of text names.
+const NAMES_MAX: usize = 6;
+
+/// The labels that are not the name of an outcome.
+const NOTE: &str = "note";
+const NOT_RESTORED: &str = "not restored";
+/// All labels, the most urgent one last.
+const LABELS: [&str; 7] =
+    [NOTE, "skipped", "known failure", "not run", "inconclusive", "fail", NOT_RESTORED];
+
+/// Why some drills did not pass, or what else their owner must know.
+pub(crate) struct Cause {
+    /// One of [`LABELS`].
+    pub label: &'static str,
+    /// Decides its colour.
+    pub outcome: Outcome,
+    pub text: String,
+    /// The names of the drills.
+    pub drills: Vec<String>,
+}
+
+impl Cause {
+    /// The drills, and then the cause.
+    pub fn describe(&self) -> String {
+        format!("{}: {}", shorten::list(&self.drills, NAMES_MAX), self.text)
+    }
+}
+
+/// The causes of all runs, the most urgent one last. `names`: those of the runs.
+pub(super) fn of(runs: &[RunReport], names: &[String]) -> Vec<Cause> {
+    let mut all: Vec<Cause> = vec![];
+    for (run, name) in runs.iter().zip(names) {
+        for mut cause in of_run(run) {
+            match all.iter_mut().find(|one| one.label == cause.label && one.text == cause.text) {
+                Some(same) => same.drills.push(name.clone()),
+                None => {
+                    cause.drills.push(name.clone());
+                    all.push(cause);
+                }
+            }
+        }
+    }
+    all.sort_by_key(|cause| LABELS.iter().position(|label| *label == cause.label));
+    all
+}
+
+/// The causes of one run, without its name.
+fn of_run(run: &RunReport) -> Vec<Cause> {
+    let outcome = Outcome::of(run);
+    let mut texts = vec![];
+    match outcome {
+        Outcome::Pass => {}
+        Outcome::KnownFailure => texts.extend(run.known_failure.iter().map(|mark| mark.describe())),
+        Outcome::Fail => {
+            // The case of a program counts the cases of its own report.
+            let failed = run.cases.iter().filter(|case| case.status == Status::Fail);
+            for case in failed.filter(|case| !case.is_of_suite()) {
+                texts.push(format!("{}: {}", case.name, first_clause(&case.summary).0));
+            }
+            if texts.is_empty() {
+                texts.extend(run.reason());
+            }
+        }
+        Outcome::Inconclusive | Outcome::Skipped | Outcome::NotRun => {
+            texts.extend(shared_reason(run));
+        }
+    }
+    let mut causes: Vec<Cause> =
+        texts.iter().map(|text| cause(outcome.name(), outcome, text)).collect();
+    if run.known_failure_state() != Some(KnownFailureState::Applies)
+        && let Some(note) = run.known_failure_note()
+    {
+        causes.push(cause(NOTE, Outcome::Skipped, &note));
+    }
+    for change in &run.left_behind {
+        causes.push(cause(NOT_RESTORED, Outcome::Fail, change));
+    }
+    causes
+}
+
+fn cause(label: &'static str, outcome: Outcome, text: &str) -> Cause {
+    Cause { label, outcome, text: one_line(text), drills: vec![] }
+}
+
+/// Why a run has no verdict, without the time of an abort and the run's name, in which all runs differ.
+fn shared_reason(run: &RunReport) -> Option<String> {
+    let Some(case) = run.cause() else {
+        return run.left_behind.is_empty().then(|| "nothing was checked".into());
+    };
+    let mut reason = match &run.aborted {
+        Some(why) if case.code == firedrill_judge::Code::Aborted => {
+            format!("aborted: {}", first_clause(why).0)
+        }
+        _ => run.describe_cause(case),
+    };
+    if let Some(name) = &run.run {
+        reason = reason.replace(name, "RUN");
+    }
+    // The label already says that.
+    match reason.strip_prefix("not run: ") {
+        Some(rest) if run.not_run => Some(rest.into()),
+        _ => Some(reason),
+    }
+}

@@ -1,0 +1,208 @@
+//! The summary of many drills: a table, the totals, and one line for each cause. The terminal, the Markdown summary
+//! and the page show the same [`Summary`].
+
+mod causes;
+mod latest;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use serde_json::json;
+
+use crate::layout::{self, Colour, plural, wrap_to};
+use crate::outcome::Outcome;
+use crate::plain::one_line;
+use crate::runs::{RunSummary, repetitions};
+use crate::{ReportError, RunReport, Status, html, unique};
+pub(crate) use causes::Cause;
+pub use latest::latest;
+
+/// The headings of the table.
+pub(crate) const COLUMNS: [&str; 6] =
+    ["drill", "verdict", "outage", "data loss", "availability", "duration"];
+
+/// The width of the lines below the table, which is about that wide itself.
+const WIDTH: usize = 100;
+
+/// What all formats show of a suite.
+pub(crate) struct Summary {
+    /// One for each run, in their order.
+    pub rows: Vec<Row>,
+    /// For example: `3 drills: 2 passed, 1 failed`.
+    pub totals: String,
+    /// The most urgent one is last, where readers of a terminal look first.
+    pub causes: Vec<Cause>,
+}
+
+/// A line of the table.
+pub(crate) struct Row {
+    pub name: String,
+    pub outcome: Outcome,
+    /// Outage, data loss, availability and duration.
+    pub figures: Vec<String>,
+}
+
+impl Summary {
+    pub fn of(runs: &[RunReport]) -> Summary {
+        let names = names(runs);
+        let causes = causes::of(runs, &names);
+        let mut rows = vec![];
+        for (run, name) in runs.iter().zip(names) {
+            let mut figures = RunSummary::from(run).figures().to_vec();
+            figures.push(duration(run.seconds));
+            rows.push(Row { name, outcome: Outcome::of(run), figures });
+        }
+        Summary { rows, totals: totals(runs), causes }
+    }
+}
+
+/// The names of the drills. The target and the environment are added where they tell the runs of a scenario apart.
+fn names(runs: &[RunReport]) -> Vec<String> {
+    let mut names = vec![];
+    for run in runs {
+        let namesakes: Vec<_> =
+            runs.iter().filter(|other| other.scenario == run.scenario).collect();
+        let mut places = vec![];
+        if namesakes.iter().any(|other| other.target != run.target) {
+            places.extend(run.target.as_deref());
+        }
+        if runs.iter().any(|other| other.environment != run.environment) {
+            places.extend(run.environment.as_deref());
+        }
+        if places.is_empty() {
+            names.push(one_line(&run.scenario));
+        } else {
+            names.push(one_line(&format!("{} ({})", run.scenario, places.join(", "))));
+        }
+    }
+    unique(&names, |name, n| format!("{name} #{n}"))
+}
+
+/// `8.4 s`, or `2 min 5 s`.
+fn duration(seconds: f64) -> String {
+    let whole = seconds.round() as u64;
+    if seconds <= 0.0 {
+        "-".into()
+    } else if whole < 60 {
+        format!("{seconds:.1} s")
+    } else {
+        format!("{} min {} s", whole / 60, whole % 60)
+    }
+}
+
+fn totals(runs: &[RunReport]) -> String {
+    let mut counts = BTreeMap::new();
+    for run in runs {
+        *counts.entry(Outcome::of(run)).or_insert(0) += 1;
+    }
+    let mut parts = vec![];
+    for (outcome, count) in counts {
+        parts.push(match outcome {
+            Outcome::Pass => format!("{count} passed"),
+            Outcome::Fail => format!("{count} failed"),
+            Outcome::KnownFailure => plural(count, outcome.name()),
+            _ => format!("{count} {}", outcome.name()),
+        });
+    }
+    let mut text = plural(runs.len(), "drill");
+    if let Some(environment) = runs.first().and_then(|run| run.environment.as_ref())
+        && runs.iter().all(|run| run.environment.as_ref() == Some(environment))
+    {
+        text += &format!(" in {}", one_line(environment));
+    }
+    if !parts.is_empty() {
+        text += &format!(": {}", parts.join(", "));
+    }
+    let unrestored = runs.iter().filter(|run| !run.left_behind.is_empty()).count();
+    if unrestored > 0 {
+        text += &format!("; {unrestored} NOT RESTORED");
+    }
+    text
+}
+
+/// Renders the summary for the terminal. Repeated scenarios add the seeds, and a table of their figures.
+pub fn text(runs: &[RunReport], colour: Colour) -> String {
+    let summary = Summary::of(runs);
+    let has_repetitions = runs
+        .iter()
+        .enumerate()
+        .any(|(at, run)| runs[..at].iter().any(|earlier| earlier.drill() == run.drill()));
+    let mut rows = vec![COLUMNS.map(String::from).to_vec()];
+    if has_repetitions {
+        rows[0].push("seed".into());
+    }
+    for (row, run) in summary.rows.iter().zip(runs) {
+        let mut cells = vec![row.name.clone(), row.outcome.name().into()];
+        cells.extend(row.figures.iter().cloned());
+        if has_repetitions {
+            cells.extend(run.seed.map(|seed| seed.to_string()));
+        }
+        rows.push(cells);
+    }
+
+    // Add the colours after the layout, so that their codes do not count towards the width.
+    let mut lines: Vec<String> = layout::table(&rows).lines().map(String::from).collect();
+    for (line, row) in lines.iter_mut().skip(1).zip(&summary.rows) {
+        let word = row.outcome.name();
+        let (name, rest) = line.split_at(row.name.len());
+        let rest = rest.replacen(word, &colour.paint(row.outcome.style(), word), 1);
+        *line = format!("{name}{rest}");
+    }
+    lines.extend(repetitions::text(runs).lines().map(String::from));
+    lines.push(String::new());
+    lines.extend(wrap_to(WIDTH, "", &summary.totals));
+    let width = summary.causes.iter().map(|cause| cause.label.len()).max().unwrap_or(0);
+    for cause in &summary.causes {
+        let label = cause.label.to_uppercase();
+        let mut wrapped = wrap_to(WIDTH, &format!("{label:<width$}  "), &cause.describe());
+        if let Some(first) = wrapped.first_mut() {
+            *first = first.replacen(&label, &colour.paint(cause.outcome.style(), &label), 1);
+        }
+        lines.append(&mut wrapped);
+    }
+    lines.join("\n") + "\n"
+}
+
+/// Renders the summary as a page. `link` turns the path of a run's page into one that is relative to this page.
+pub fn page(
+    runs: &[RunReport],
+    link: &dyn Fn(&Path) -> Option<String>,
+) -> Result<String, ReportError> {
+    let summary = Summary::of(runs);
+    let mut rows = vec![];
+    for (row, run) in summary.rows.iter().zip(runs) {
+        let path = run.page.as_ref().and_then(|page| link(Path::new(page)));
+        rows.push(json!({
+            "name": row.name,
+            "url": path.as_deref().map(html::relative_url),
+            "verdict": row.outcome.name(),
+            "class": row.outcome.class(),
+            "figures": row.figures,
+            "began": run.began,
+        }));
+    }
+    let mut causes = vec![];
+    for cause in summary.causes.iter().rev() {
+        causes.push(json!({
+            "label": cause.label,
+            "class": cause.outcome.class(),
+            "drills": cause.drills,
+            "text": cause.text,
+        }));
+    }
+    let is_restored = runs.iter().all(|run| run.left_behind.is_empty());
+    let worst = Status::worst(runs.iter().map(RunReport::effective_verdict));
+    let starts = runs.iter().filter_map(|run| run.began.as_ref());
+    let context = json!({
+        "verdict": if is_restored { worst } else { worst.max(Status::Inconclusive) },
+        "first": starts.clone().min(),
+        "last": starts.max(),
+        "totals": summary.totals,
+        "columns": COLUMNS,
+        "rows": rows,
+        "causes": causes,
+    });
+    html::render("suite.html", &context)
+}
