@@ -18,11 +18,14 @@ inputs:
 
 outputs:
   verdict:
-    description: pass, fail or inconclusive
+    description: pass, fail or inconclusive; a known failure counts as a pass
     value: ${{ steps.verdict.outputs.verdict }}
   page:
     description: The path of the HTML page of the first run with the worst verdict, if it has one
     value: ${{ steps.verdict.outputs.page }}
+  summary:
+    description: The path of the HTML page that links all runs, if there are several
+    value: ${{ steps.verdict.outputs.summary }}
   junit:
     description: The path of the JUnit report, if there is one
     value: ${{ steps.verdict.outputs.junit }}

@@ -13,7 +13,7 @@ use firedrill_report::{RunReport, Status};
 /// whereas the run may succeed next time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Exit {
-    /// 0: every check passed.
+    /// 0: every check passed, or failed as its scenario expects.
     Pass,
     /// 3: inconclusive. An injection was not proven, nothing was drilled, or the drill was interrupted.
     Inconclusive,
@@ -55,7 +55,7 @@ impl Exit {
     }
 
     fn of_run(run: &RunReport) -> Option<Exit> {
-        let verdict = match run.verdict {
+        let verdict = match run.effective_verdict() {
             Status::Skipped => None,
             Status::Pass => Some(Exit::Pass),
             Status::Inconclusive => Some(Exit::Inconclusive),

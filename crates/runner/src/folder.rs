@@ -4,6 +4,8 @@ use std::fs;
 use std::io::Write;
 use std::path::Path;
 
+use serde::{Deserialize, Serialize};
+
 use crate::error::Error;
 use crate::optional_file::{read_json, read_or_warn};
 use crate::{baseline, operator};
@@ -24,6 +26,29 @@ const STAMP: &str = "%Y%m%d-%H%M%S";
 /// How many symbolic links in a row are followed, as in Linux.
 const LINKS_MAX: usize = 40;
 
+/// The contents of [`ORIGIN_FILE`].
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct OriginFile {
+    #[serde(flatten)]
+    origin: Origin,
+    /// The environment that the copy of the scenario already includes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub environment: Option<String>,
+    /// Whether that copy is generated, so that its lines are not those of the user's file.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_merged: bool,
+    /// Whether the run is a trial of `explore`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_trial: bool,
+}
+
+impl OriginFile {
+    /// Reads that of the run in this folder. Empty if it has none.
+    pub fn read(folder: &Path) -> OriginFile {
+        read_or_warn(&folder.join(ORIGIN_FILE))
+    }
+}
+
 /// Creates a run's folder in `out`, and writes the scenario, the overrides and the plan to it.
 pub(crate) fn create(prepared: &Prepared, out: &Path, binary: &Path) -> Result<RunPaths, Error> {
     let stamp = jiff::Timestamp::now().strftime(STAMP);
@@ -43,7 +68,12 @@ pub(crate) fn create(prepared: &Prepared, out: &Path, binary: &Path) -> Result<R
         write(CONFIG_FILE, &config.text)?;
     }
     write(OVERRIDES_FILE, &serde_json::to_string_pretty(&prepared.set).map_err(not_json)?)?;
-    let origin = operator::origin(prepared);
+    let origin = OriginFile {
+        origin: operator::origin(prepared),
+        environment: prepared.scenario.environment.clone(),
+        is_merged: prepared.scenario.sources.is_merged(),
+        is_trial: prepared.is_trial,
+    };
     write(ORIGIN_FILE, &serde_json::to_string_pretty(&origin).map_err(not_json)?)?;
     let baselines = baseline::copies(&prepared.scenario);
     if !baselines.is_empty() {
@@ -114,7 +144,7 @@ pub fn replace_file(path: &Path, text: &str) -> Result<(), Error> {
 }
 
 /// Replaces a file atomically with one that only its owner can read.
-pub(crate) fn replace(folder: &Path, name: &str, text: &str) -> Result<(), Error> {
+pub fn replace(folder: &Path, name: &str, text: &str) -> Result<(), Error> {
     let partial = folder.join(format!(".{name}.{:08x}", rand::random::<u32>()));
     let written =
         files::write(&partial, text).and_then(|()| fs::rename(&partial, folder.join(name)));

@@ -5,13 +5,15 @@ use std::path::{Path, PathBuf};
 use crate::early_judgement::EarlyJudgement;
 use crate::error::{Error, InvalidScenario};
 use crate::exchanges::Exchanges;
-use crate::folder::{self, SCENARIO_FILE};
-use crate::{assemble, baseline, config, consent};
+use crate::folder::{self, OriginFile, SCENARIO_FILE};
+use crate::prepare::parse_named;
+use crate::{assemble, baseline, config, consent, reports};
 use firedrill_consistency::explanation::html::html;
 use firedrill_core::secret::{files, scrub};
-use firedrill_judge::{self as check, Analysis, Budget, Code, RunCheck, Spec};
+use firedrill_judge::{self as check, Analysis, Budget, CaseKind, Code, RunCheck, Spec};
 use firedrill_record::history::file::HistoryError;
 use firedrill_record::history::run::{RUN_FILE, Run, Stage, find_history};
+use firedrill_record::history::test_programs::CASE_SEPARATOR;
 use firedrill_record::history::{End, encoding};
 use firedrill_report::diagnosis::shown_operations;
 use firedrill_report::{CaseReport, RunReport, Status};
@@ -176,13 +178,61 @@ pub(crate) fn judge(
         check::judge_analyzed(run, analysis, &checks, options.budget, &refuse, &[])
     };
     let accepted = checked.map_or(&[][..], |scenario| &scenario.accept);
-    let report = RunReport {
+    let origin = OriginFile::read(folder);
+    let mut report = RunReport {
+        environment: origin.environment,
         notes: run.notes.clone(),
         description: checked.map(|scenario| scenario.description.clone()).unwrap_or_default(),
         origin: folder::origin(folder),
         ..RunReport::judged(run, &checks, accepted, Some(display_path(folder)), judge)
     };
-    report.with_set(&folder::overrides(folder).unwrap_or_default())
+    if origin.is_merged && options.scenario.is_none() {
+        restore_lines(&mut report, checks.len(), folder);
+    }
+    let report = report.with_set(&folder::overrides(folder).unwrap_or_default());
+    match checked {
+        Some(scenario) if !origin.is_trial => apply_known_failure(report, scenario),
+        _ => report,
+    }
+}
+
+/// Replaces the lines of a merged copy with those that the scenario's checks had in the drill's own result, or with
+/// none. The lines of faults and tests come from the record.
+fn restore_lines(report: &mut RunReport, checks: usize, folder: &Path) {
+    let stored = reports::stored(folder).map(|stored| stored.cases).unwrap_or_default();
+    for case in report.cases.iter_mut().filter(|case| case.kind == CaseKind::Check).take(checks) {
+        case.line = stored.iter().find(|old| old.name == case.name).and_then(|old| old.line);
+    }
+}
+
+/// Adds the scenario's `known_failure` to a report, which must have its start and its overrides.
+pub(crate) fn apply_known_failure(report: RunReport, scenario: &Scenario) -> RunReport {
+    let Some(mark) = &scenario.known_failure else { return report };
+    // The mark is about the scenario's own faults.
+    if report.is_unplanned() {
+        return report;
+    }
+    let mut names = vec![];
+    // The cases of the scenario's checks are first, and in their order.
+    let mut kinds = scenario.checks.iter().map(|check| check.name());
+    for case in report.cases.iter().filter(|case| case.kind == CaseKind::Check) {
+        let is_marked = match kinds.next() {
+            Some(kind) => mark.has_name(kind) || mark.has_name(&case.name),
+            None => mark.has_name(&program_of(case, &report)),
+        };
+        if is_marked {
+            names.push(case.name.clone());
+        }
+    }
+    report.with_known_failure(names, &mark.reason, mark.until)
+}
+
+/// The name of a program's case: `test e2e` for itself, for `test e2e > login`, and for `test e2e in n1 > login`.
+fn program_of(case: &CaseReport, report: &RunReport) -> String {
+    let Some((label, _)) = case.name.split_once(CASE_SEPARATOR) else { return case.name.clone() };
+    let without_node =
+        report.nodes.iter().find_map(|node| label.strip_suffix(&format!(" in {}", node.name)));
+    without_node.unwrap_or(label).into()
 }
 
 /// The scenario with the checks to apply: the named one, or else that of the run with its recorded overrides.
@@ -208,13 +258,17 @@ pub(crate) fn scenario(
         config => config,
     };
     let config = config.map_err(|e| InvalidScenario::new(record, e))?;
+    if named.is_some() {
+        let environment = OriginFile::read(folder).environment;
+        let mut scenario = parse_named(&path, &text, config.as_ref(), environment.as_deref())
+            .map_err(|invalid| InvalidScenario { file: record.display().to_string(), ..invalid })?;
+        baseline::load(&mut scenario, &path)?;
+        return Ok(scenario);
+    }
     let mut scenario =
         Scenario::configured(&path.display().to_string(), &text, config.as_ref(), &set)
             .map_err(|errors| InvalidScenario::from_diagnostics(record, &errors))?;
-    match named {
-        Some(file) => baseline::load(&mut scenario, file)?,
-        None => baseline::load_copies(&mut scenario, folder),
-    }
+    baseline::load_copies(&mut scenario, folder);
     Ok(scenario)
 }
 

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::diagnosis;
 use crate::error::Error;
-use crate::folder::{self, PLAN_FILE, replace};
+use crate::folder::{self, OriginFile, PLAN_FILE, replace};
 use crate::journal::{self, Runner};
 use crate::judge::{self, CheckOptions};
 use firedrill_judge::{Code, Spec};
@@ -43,10 +43,22 @@ pub struct Contents {
 }
 
 /// The result in a run's folder, if it has an intact one.
-pub(crate) fn stored(folder: &Path) -> Option<RunReport> {
+pub fn stored(folder: &Path) -> Option<RunReport> {
     let document =
         serde_json::from_slice::<json::Document>(&fs::read(folder.join(JSON_FILE)).ok()?);
     document.ok()?.runs.pop()
+}
+
+/// The result of the run in this folder, with the paths that it has today. Runs no program of the scenario.
+pub fn result(folder: &Path) -> RunReport {
+    let report =
+        stored(folder).unwrap_or_else(|| read(folder, &CheckOptions::without_commands()).report);
+    let page = Some(folder.join(HTML_FILE)).filter(|page| page.is_file());
+    RunReport {
+        folder: Some(display_path(folder)),
+        page: page.map(|page| page.display().to_string()),
+        ..report
+    }
 }
 
 /// Whether the runner may still be working on this run, which has no result.
@@ -69,6 +81,7 @@ pub(crate) fn without_record(folder: &Path, reason: &str) -> RunReport {
     RunReport {
         run: Some(name.to_string()),
         began: began.map(|time| time.to_string()),
+        environment: OriginFile::read(folder).environment,
         target: plan["target"].as_str().map(String::from),
         ..RunReport::aborted(plan["scenario"].as_str().unwrap_or(&name), "", reason)
     }
@@ -191,7 +204,7 @@ impl Contents {
 }
 
 pub(crate) fn save_result(folder: &Path, report: &RunReport) -> Result<(), Error> {
-    let exit_code = match report.verdict {
+    let exit_code = match report.effective_verdict() {
         _ if !report.left_behind.is_empty() => 4,
         Status::Pass => 0,
         Status::Fail => 1,

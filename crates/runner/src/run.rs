@@ -276,6 +276,10 @@ fn save(
     let mut report = report.with_set(&prepared.set).with_target(&prepared.plan.target);
     report.run = Some(paths.run.clone());
     report.began.get_or_insert_with(|| jiff::Timestamp::now().to_string());
+    report.environment.clone_from(&prepared.scenario.environment);
+    if !prepared.is_trial {
+        report = judge::apply_known_failure(report, &prepared.scenario);
+    }
     report.description.clone_from(&prepared.scenario.description);
     report.origin = folder::origin(&paths.folder);
     let is_cut = run.as_ref().is_some_and(|run| run.record.end.is_none());
@@ -293,4 +297,11 @@ pub fn not_run(prepared: &Prepared, reason: &str) -> RunReport {
         .with_config(prepared.config())
         .with_set(&prepared.set)
         .with_target(&prepared.plan.target)
+        .with_environment(prepared.scenario.environment.clone())
+}
+
+/// The inconclusive report of a drill that its suite did not try, because the suite ended early or gave up on the
+/// drill's system. Summaries show it as "not run".
+pub fn not_tried(prepared: &Prepared, reason: &str) -> RunReport {
+    RunReport { not_run: true, ..not_run(prepared, reason) }
 }

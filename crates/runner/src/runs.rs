@@ -23,7 +23,7 @@ use firedrill_report::{Link, RunReport, Status};
 
 const INDEX_FILE: &str = ".history-index.json";
 /// Changes when a summary gets a new field.
-const INDEX_FORMAT: u32 = 3;
+const INDEX_FORMAT: u32 = 4;
 /// How many earlier runs of a scenario are searched for links, or read for their coverage.
 const RECENT_RUNS: usize = 20;
 
@@ -146,7 +146,7 @@ pub(crate) fn recent_links(out: &Path, scenario: &str) -> Vec<Link> {
 /// Which runs to delete. A run must meet each condition that is set.
 #[derive(Debug, Clone, Copy)]
 pub struct Retention {
-    /// It is not among this many latest runs of its scenario and target.
+    /// It is not among this many latest runs of its scenario, target and environment.
     pub keep: Option<usize>,
     /// It started before this time.
     pub before: Option<Timestamp>,
@@ -163,9 +163,9 @@ pub enum Protection {
     NotOwn,
     /// Its folder was renamed.
     Renamed,
-    /// It is the latest run of its scenario and target.
+    /// It is the latest run of its scenario, target and environment.
     LatestRun,
-    /// It is the latest run of its scenario and target that passed.
+    /// It is the latest run of its scenario, target and environment that passed.
     LatestPass,
 }
 

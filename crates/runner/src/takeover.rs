@@ -189,11 +189,12 @@ impl Run {
 
     /// Writes an inconclusive result to the metrics file, and returns its notification.
     fn record(&self, why: &str, left: &[String]) -> Notice {
-        let RunInfo { about, started_ms, metrics, .. } = &*self.info;
+        let RunInfo { about, environment, started_ms, metrics, .. } = &*self.info;
         let report = RunReport {
             began: Timestamp::from_millisecond(*started_ms).ok().map(|time| time.to_string()),
             seconds: (Timestamp::now().as_millisecond() - started_ms) as f64 / 1e3,
             left_behind: left.to_vec(),
+            environment: environment.clone(),
             ..RunReport::aborted(&about.scenario, "", why).with_target(&about.target)
         };
         if let Err(e) = metrics::update(metrics.as_deref(), std::slice::from_ref(&report)) {

@@ -52,6 +52,7 @@ pub(crate) enum Note {
 pub(crate) struct RunInfo {
     pub about: About,
     pub location: String,
+    pub environment: Option<String>,
     pub started_ms: i64,
     pub endpoints: Vec<Endpoint>,
     pub secrets: Snapshot,
@@ -63,6 +64,7 @@ pub(crate) struct RunInfo {
 pub(crate) struct Notifier {
     outbox: Arc<Outbox>,
     about: About,
+    environment: Option<String>,
     endpoints: Vec<Endpoint>,
     watchdog: Option<Notes>,
     /// The task that translates the events.
@@ -93,6 +95,7 @@ impl Notifier {
         Notifier {
             outbox,
             about,
+            environment: None,
             endpoints,
             watchdog,
             translator,
@@ -112,7 +115,11 @@ impl Notifier {
             labels: scenario.labels.clone(),
         };
         let endpoints = scenario.notify.iter().map(|spec| Endpoint::of(spec)).collect();
-        Notifier { location: location(&scenario.target), ..Notifier::start(about, endpoints) }
+        Notifier {
+            location: location(&scenario.target),
+            environment: scenario.environment.clone(),
+            ..Notifier::start(about, endpoints)
+        }
     }
 
     /// Whether a receiver keeps a document about the scenario.
@@ -126,6 +133,7 @@ impl Notifier {
         watchdog.send(&Note::Start(Box::new(RunInfo {
             about: self.about.clone(),
             location: self.location.clone(),
+            environment: self.environment.clone(),
             started_ms: Timestamp::now().as_millisecond(),
             endpoints: self.endpoints.clone(),
             secrets: Snapshot::take(),
@@ -155,6 +163,7 @@ impl Notifier {
         }
         // Metrics need the time of each result, also of a drill that did not start.
         report.began.get_or_insert_with(|| Timestamp::now().to_string());
+        report.environment = report.environment.or(self.environment.take());
         self.watchdog.iter().for_each(|notes| notes.send(&Note::Verdict(report.verdict)));
         let publication = self.publishes().then(|| {
             let page = self.page.take();
@@ -199,8 +208,11 @@ pub(crate) fn location(target: &Target) -> String {
 /// The notification about a result.
 pub(crate) fn finished(about: &About, report: &RunReport) -> Notice {
     let (of_run, last_pass) = metrics::for_pushgateway(report);
+    let known = report.known_failure.as_ref().filter(|_| report.is_known_failure());
     Notice {
         verdict: Some(report.verdict.name()),
+        known_failure: known.map(|mark| mark.reason.clone()),
+        environment: report.environment.clone(),
         seconds: Some(report.seconds),
         figures: report.figures.clone(),
         left_behind: report.left_behind.clone(),
@@ -212,7 +224,11 @@ pub(crate) fn finished(about: &About, report: &RunReport) -> Notice {
 
 /// Describes a result, the most urgent part first: changes that remain, the verdict, its cause.
 fn result(report: &RunReport) -> String {
-    let mut text = report.verdict.name().to_string();
+    let note = report.known_failure_note();
+    let mut text = match &note {
+        Some(note) if report.is_known_failure() => note.clone(),
+        _ => report.verdict.name().to_string(),
+    };
     match report.deciding_case() {
         Some(case) if matches!(case.code, Code::Aborted | Code::NoRecord | Code::Skipped) => {
             text += &format!(": {}", case.summary);
@@ -222,6 +238,9 @@ fn result(report: &RunReport) -> String {
     }
     if let Some(why) = report.aborted.as_ref().filter(|why| !text.contains(*why)) {
         text += &format!("; aborted: {why}");
+    }
+    if let Some(note) = note.filter(|_| !report.is_known_failure()) {
+        text += &format!("; {note}");
     }
     if report.left_behind.is_empty() {
         text

@@ -46,6 +46,12 @@ pub enum RuleError {
     #[error("expected one of {}, found several", list(.0))]
     SeveralOf(Vec<&'static str>),
 
+    // Known failures
+    #[error("the scenario has no check `{name}`")]
+    UnknownMarkedCheck { name: String, known: Vec<String> },
+    #[error("expected the reason for the failure, such as its ticket, found an empty text")]
+    KnownFailureWithoutReason,
+
     // Targets
     #[error("duplicate target `{0}`")]
     DuplicateTarget(String),
@@ -240,6 +246,10 @@ impl RuleError {
             | Self::UnknownTemplatePort { port: name, known, .. }
             | Self::UnknownHttpPort { port: name, known }
             | Self::UnknownProbe { name, known } => return name_hint(name, known),
+            Self::UnknownMarkedCheck { name, known } => &match name_hint(name, known) {
+                Some(hint) => format!("name one of its checks, or remove `known_failure`; {hint}"),
+                None => "add it to `checks`, or remove `known_failure`".into(),
+            },
             Self::Operation(error) => return error.help(),
             Self::Message(error) => return error.help(),
             Self::Group(error) => return error.help(),

@@ -7,6 +7,7 @@ mod dependencies;
 mod deploys;
 mod geography;
 mod groups;
+mod known_failure;
 mod messages;
 mod operations;
 mod pods;
@@ -39,6 +40,7 @@ pub fn validate(scenario: &Scenario) -> Vec<Diagnostic> {
     rules.traffic();
     rules.keys();
     rules.checks();
+    rules.known_failure();
     rules.client();
     rules.requests();
     rules.operations();
