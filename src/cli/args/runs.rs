@@ -19,9 +19,10 @@ pub struct Out {
 /// Arguments of `report`.
 #[derive(Debug, Clone, Args)]
 pub struct ReportArgs {
-    /// Make the page of this run, given by folder or name
-    pub run: PathBuf,
-    /// Write the page to FILE [default: report.html in the run's folder]
+    /// Make the page of this run, given by folder or name, or the summary of these folders of runs
+    #[arg(required = true, value_name = "RUN")]
+    pub sources: Vec<PathBuf>,
+    /// Write the page to FILE [default: report.html in the run's folder, or suite.html in the first folder of runs]
     #[arg(short, long, value_name = "FILE")]
     pub output: Option<PathBuf>,
     /// Open the page in a browser

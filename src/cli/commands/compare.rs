@@ -156,6 +156,12 @@ fn read_set(sources: &[PathBuf], out: &Path, scenario: Option<&str>) -> Result<S
             return Err(UsageError::MixedRuns { runs, difference: Box::new(difference) }.into());
         }
     }
+    if let Some(pair) = all.windows(2).find(|pair| pair[0].environment != pair[1].environment) {
+        let runs = [pair[0].run.clone(), pair[1].run.clone()];
+        let [a, b] = [&pair[0], &pair[1]].map(|run| run.environment.as_deref().unwrap_or("none"));
+        let difference = Box::new(["environment", a, b].map(String::from));
+        return Err(UsageError::MixedRuns { runs, difference }.into());
+    }
     let counts = [
         (all.len() - runs.len(), "left out, because the drill was inconclusive"),
         (all.iter().filter(|run| run.verdict == Status::Fail).count(), "failed a check"),

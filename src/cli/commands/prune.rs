@@ -1,9 +1,14 @@
-//! `firedrill prune`: deletes the folders of old runs.
+//! `firedrill prune`: deletes the folders of old runs, and the summaries of their suites.
+
+use std::fs;
+use std::io::ErrorKind;
+use std::path::PathBuf;
 
 use jiff::Timestamp;
 
 use super::history;
 use crate::cli::args::runs::PruneArgs;
+use crate::cli::display::suite_files::{SuiteFile, latest_results, run_folder};
 use crate::cli::error::worst;
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, terminal};
@@ -20,7 +25,7 @@ pub fn prune(args: PruneArgs) -> Result<Exit, CliError> {
         terminal::say(&format!("keeping the runs since {}", time.strftime("%Y-%m-%d %H:%M UTC")));
     }
     let verb = if args.dry_run { "would delete" } else { "deleted" };
-    let mut deleted = 0;
+    let mut deleted = vec![];
     let mut exit = Exit::Pass;
     for (folder, protection) in runs::expired(&all, Retention { keep: args.keep, before }) {
         let name = plain(&folder.display().to_string());
@@ -41,11 +46,54 @@ pub fn prune(args: PruneArgs) -> Result<Exit, CliError> {
         match tree::check_no_mounts(&folder).and_then(delete) {
             Ok(()) => {
                 terminal::data(&format!("{verb} {name}\n"))?;
-                deleted += 1;
+                deleted.push(folder);
             }
             Err(e) => exit = worst(exit, Some(CliError::of(format!("cannot delete {name}"), e))),
         }
     }
-    terminal::say(&format!("{verb} {deleted} of {}", plural(all.len(), "run")));
+    for suite in expired_suites(&args, before, &deleted) {
+        let name = plain(&suite.path.display().to_string());
+        let result = if args.dry_run { Ok(()) } else { delete_suite(&suite) };
+        match result {
+            Ok(()) => terminal::data(&format!("{verb} {name}\n"))?,
+            Err(e) => exit = worst(exit, Some(CliError::of(format!("cannot delete {name}"), e))),
+        }
+    }
+    terminal::say(&format!("{verb} {} of {}", deleted.len(), plural(all.len(), "run")));
     Ok(exit)
+}
+
+/// The old suites of which no run remains, unless they have the latest result of a drill that had no folder.
+fn expired_suites(
+    args: &PruneArgs,
+    before: Option<Timestamp>,
+    deleted: &[PathBuf],
+) -> Vec<SuiteFile> {
+    let mut suites = SuiteFile::list(&args.runs.out);
+    if suites.is_empty() {
+        return suites;
+    }
+    let Ok(latest) = latest_results(std::slice::from_ref(&args.runs.out), &[]) else {
+        return vec![];
+    };
+    suites.retain(|suite| {
+        let Ok(runs) = suite.read() else { return false };
+        if runs.iter().any(|run| run.run.is_none() && latest.contains(run)) {
+            return false;
+        }
+        let folders: Vec<PathBuf> =
+            runs.iter().filter_map(|run| run_folder(run, &args.runs.out)).collect();
+        // With a scenario, only the suites that have just lost their last run are concerned.
+        let is_selected = args.scenario.is_none() || !folders.is_empty();
+        let is_old = before.is_none_or(|time| suite.saved_at < time);
+        is_selected && is_old && folders.iter().all(|folder| deleted.contains(folder))
+    });
+    suites
+}
+
+fn delete_suite(suite: &SuiteFile) -> std::io::Result<()> {
+    match fs::remove_file(suite.page()) {
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
+        _ => fs::remove_file(&suite.path),
+    }
 }

@@ -6,4 +6,5 @@ pub mod live;
 pub mod logs;
 pub mod output;
 mod state;
+pub mod suite_files;
 mod view;

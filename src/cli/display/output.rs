@@ -5,6 +5,7 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path, PathBuf};
 
+use super::suite_files::SuiteFile;
 use crate::cli::args::Verbosity;
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, terminal};
@@ -136,23 +137,53 @@ fn render(run: &RunReport, verbosity: Verbosity, usual: Detail) -> String {
     report::text::render(&scrubbed(std::slice::from_ref(run)), detail, terminal::stdout_colour())
 }
 
-/// Prints the totals of several runs, except with `-q`, which prints one result per run anyway. On GitHub Actions,
+/// Like [`summary`], at the end of `run`. Also saves the result and the page of several runs in `out`.
+pub fn suite_summary(runs: &[RunReport], out: &Path, verbosity: Verbosity) -> Result<(), CliError> {
+    let printed = summary(runs, verbosity);
+    let saved = save_suite(&scrubbed(runs), out, verbosity);
+    printed.and(saved)
+}
+
+fn save_suite(runs: &[RunReport], out: &Path, verbosity: Verbosity) -> Result<(), CliError> {
+    match runs {
+        [] => Ok(()),
+        [run] if run.run.is_some() || !out.is_dir() => Ok(()),
+        // Without a folder, the only drill of a shard would be missing from the page of all shards.
+        [_] => SuiteFile::save(runs, out).map(drop),
+        _ => {
+            let file = SuiteFile::save(runs, out)?;
+            file.save_page(runs)?;
+            if !verbosity.quiet {
+                let page = report::plain(&file.page().display().to_string());
+                terminal::data(&format!("  report  {page}\n"))?;
+            }
+            Ok(())
+        }
+    }
+}
+
+/// Prints the summary of several runs, except with `-q`, which prints one result per run anyway. On GitHub Actions,
 /// also writes annotations and a Markdown summary.
 pub fn summary(runs: &[RunReport], verbosity: Verbosity) -> Result<(), CliError> {
     let runs = &*scrubbed(runs);
-    if runs.len() > 1 && !verbosity.quiet {
-        terminal::data(&report::text::tally(runs, terminal::stdout_colour()))?;
+    if terminal::on_github() {
+        terminal::data(&report::annotations::render(runs))?;
     }
+    if runs.len() > 1 && !verbosity.quiet {
+        terminal::data(&report::suite::text(runs, terminal::stdout_colour()))?;
+    }
+    github_summary(runs)
+}
+
+/// On GitHub Actions, appends the Markdown summary to that of the job.
+pub fn github_summary(runs: &[RunReport]) -> Result<(), CliError> {
+    let Some(path) = std::env::var_os("GITHUB_STEP_SUMMARY") else { return Ok(()) };
     if !terminal::on_github() {
         return Ok(());
     }
-    terminal::data(&report::annotations::render(runs))?;
-    if let Some(path) = std::env::var_os("GITHUB_STEP_SUMMARY") {
-        let path = PathBuf::from(path);
-        let page = report::markdown::render(runs);
-        let open = fs::File::options().append(true).create(true).open(&path);
-        open.and_then(|mut file| std::io::Write::write_all(&mut file, page.as_bytes()))
-            .map_err(|source| CliError::write(&path, source))?;
-    }
-    Ok(())
+    let path = PathBuf::from(path);
+    let page = report::markdown::render(runs);
+    let open = fs::File::options().append(true).create(true).open(&path);
+    open.and_then(|mut file| std::io::Write::write_all(&mut file, page.as_bytes()))
+        .map_err(|source| CliError::write(&path, source))
 }
