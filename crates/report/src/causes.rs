@@ -79,6 +79,12 @@ impl RunReport {
     /// Why a case did not pass, in a few words.
     pub(crate) fn describe_cause(&self, case: &CaseReport) -> String {
         let (clause, _) = first_clause(&case.summary);
+        // Such a run is shown as "not run" anyway.
+        if self.not_run
+            && let Some(reason) = clause.strip_prefix("not run: ")
+        {
+            return reason.into();
+        }
         if case.kind == CaseKind::Drill {
             // A failed command ends its first line with a colon, and its output with the error.
             return match case.evidence.iter().rfind(|line| !line.trim().is_empty()) {

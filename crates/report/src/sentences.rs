@@ -25,6 +25,11 @@ pub(super) fn describe_workload(w: &WorkloadReport) -> String {
 
 /// For example: `2 of 9 failed (recovery, linearizable)`, or `1 of 9 inconclusive: node n1 died`.
 pub(super) fn describe_verdict(run: &RunReport) -> String {
+    if run.not_run
+        && let Some(reason) = run.reason()
+    {
+        return one_line(&reason);
+    }
     let statuses = [Status::Fail, Status::Inconclusive, Status::Skipped];
     let mut parts: Vec<String> =
         statuses.into_iter().filter_map(|status| describe_cases(run, status)).collect();

@@ -43,6 +43,11 @@ pub fn render(runs: &[RunReport], detail: Detail, colour: Colour) -> String {
     let names = suite_names(runs);
     let mut out = String::new();
     for (run, name) in runs.iter().zip(&names) {
+        if run.not_run {
+            let lines = [verdict(run, name, false, colour), next_steps(run)].concat();
+            out.push_str(&(lines.join("\n") + "\n"));
+            continue;
+        }
         if detail == Detail::Problems {
             out.push_str(&problems(run, name, colour));
             continue;
@@ -428,6 +433,16 @@ mod tests {
         let runs = [fixtures::passed(), fixtures::failed()];
         let text = render(&runs, Detail::Summary, Colour::No);
         assert!(text.ends_with(&suite::text(&runs, Colour::No)), "{text}");
+    }
+
+    #[test]
+    fn drill_that_was_not_run_has_only_its_reason_and_command() {
+        let run = RunReport::aborted("s", "s.yaml", "not run: enough").with_seed(1);
+        let run = RunReport { not_run: true, ..run.with_environment(Some("ci".into())) };
+        insta::assert_snapshot!(render(&[run], Detail::Summary, Colour::No), @r"
+        NOT RUN  s: enough
+          repeat  firedrill run s.yaml --environment ci --seed 1
+        ");
     }
 
     #[test]

@@ -104,9 +104,5 @@ fn shared_reason(run: &RunReport) -> Option<String> {
     if let Some(name) = &run.run {
         reason = reason.replace(name, "RUN");
     }
-    // The label already says that.
-    match reason.strip_prefix("not run: ") {
-        Some(rest) if run.not_run => Some(rest.into()),
-        _ => Some(reason),
-    }
+    Some(reason)
 }
