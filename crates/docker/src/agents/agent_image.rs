@@ -48,8 +48,8 @@ pub(crate) async fn ensure(api: &Api, binary: &Path, run: &str) -> Result<String
     let build_error = |source: ImageError| Error::BuildImage { binary: binary.into(), source };
     // Keep one file open throughout, because an upgrade may replace the file at this path.
     let open = File::open(binary).map_err(|e| build_error(e.into()))?;
-    let hashed = blocking(open, fingerprint).await;
-    let (file, hash) = hashed.map_err(|e| build_error(e.into()))?;
+    let hashed = blocking(open, |file| Ok(fingerprint(file)?)).await;
+    let (file, hash) = hashed.map_err(build_error)?;
     let tag = format!("{hash}-{}", suffix(run));
     let name = format!("{REPOSITORY}:{tag}");
     let existing = tags(api).await?;
@@ -66,18 +66,21 @@ pub(crate) async fn ensure(api: &Api, binary: &Path, run: &str) -> Result<String
             return Ok(name);
         }
     }
-    let read = |file: &mut File| {
-        let mut bytes = vec![];
-        file.rewind()?;
-        file.read_to_end(&mut bytes).map(|_| bytes)
-    };
-    let (_, bytes) = blocking(file, read).await.map_err(|e| build_error(e.into()))?;
     let reference: Reference = name.parse()?;
-    let build = || Image::new(Part::new(&bytes, binary)?, vec![]);
-    let image = build().map_err(build_error)?;
-    let archive = archive(&image, &reference, this_machine());
-    load_archive(api, archive.map_err(|e| build_error(e.into()))?, &name).await?;
+    let path = binary.to_path_buf();
+    let packed = blocking(file, move |file| pack(file, &path, &reference)).await;
+    let (_, archive) = packed.map_err(build_error)?;
+    load_archive(api, archive, &name).await?;
     Ok(name)
+}
+
+/// Returns the image of the open binary at `path`, as an archive. Blocks.
+fn pack(binary: &mut File, path: &Path, name: &Reference) -> Result<Vec<u8>, ImageError> {
+    let mut bytes = vec![];
+    binary.rewind()?;
+    binary.read_to_end(&mut bytes)?;
+    let image = Image::new(Part::new(&bytes, path)?, vec![])?;
+    Ok(archive(&image, name, this_machine())?)
 }
 
 /// Gives an image another tag. Returns `false` if the engine refuses, as it does if the image is being deleted.
@@ -162,8 +165,8 @@ pub(crate) fn suffix(run: &str) -> String {
 /// Processes a file on a thread that may block, so that other tasks continue.
 async fn blocking<T: Send + 'static>(
     mut file: File,
-    work: impl FnOnce(&mut File) -> io::Result<T> + Send + 'static,
-) -> io::Result<(File, T)> {
+    work: impl FnOnce(&mut File) -> Result<T, ImageError> + Send + 'static,
+) -> Result<(File, T), ImageError> {
     let work = move || work(&mut file).map(|result| (file, result));
     tokio::task::spawn_blocking(work).await.map_err(io::Error::other)?
 }

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use bollard::Docker as Api;
 use bollard::query_parameters::{ListContainersOptionsBuilder, StopContainerOptionsBuilder};
+use futures::future::join_all;
 
 use crate::agents::agent_image;
 use crate::api::engine::{self, force_remove_options, is_already_done, is_not_found};
@@ -37,20 +38,13 @@ pub(crate) async fn remove_labelled(
     stop_timeout: Option<i32>,
     timeout: Duration,
 ) -> Result<usize, Error> {
-    let filters = HashMap::from([("label", vec![label])]);
-    let options = ListContainersOptionsBuilder::default().all(true).filters(&filters).build();
     let started_at = Instant::now();
     let mut removed = BTreeSet::new();
     loop {
-        let found = engine::containers(api, Some(options.clone())).await?;
-        let found: Vec<String> = found.into_iter().filter_map(|summary| summary.id).collect();
+        let found = find_labelled(api, label).await?;
         if let Some(seconds) = stop_timeout {
-            let stop = StopContainerOptionsBuilder::default().t(seconds).build();
-            let stopped = found.iter().map(|id| api.stop_container(id, Some(stop.clone())));
-            let stopped = futures::future::join_all(stopped).await;
             // A container that ended may already have removed itself, so count it here.
-            let ended = found.iter().zip(stopped).filter(|(_, stopped)| stopped.is_ok());
-            removed.extend(ended.map(|(id, _)| id.clone()));
+            removed.extend(stop_all(api, &found, seconds).await);
         }
         for id in found {
             match api.remove_container(&id, Some(force_remove_options())).await {
@@ -64,4 +58,21 @@ pub(crate) async fn remove_labelled(
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
+}
+
+/// The IDs of all containers with a label.
+pub(crate) async fn find_labelled(api: &Api, label: &str) -> Result<Vec<String>, Error> {
+    let filters = HashMap::from([("label", vec![label])]);
+    let options = ListContainersOptionsBuilder::default().all(true).filters(&filters).build();
+    let found = engine::containers(api, Some(options)).await?;
+    Ok(found.into_iter().filter_map(|summary| summary.id).collect())
+}
+
+/// Stops containers at the same time, and kills those that still run after `seconds`. Returns the IDs of those that
+/// have ended.
+pub(crate) async fn stop_all(api: &Api, ids: &[String], seconds: i32) -> Vec<String> {
+    let options = StopContainerOptionsBuilder::default().t(seconds).build();
+    let results =
+        join_all(ids.iter().map(|id| api.stop_container(id, Some(options.clone())))).await;
+    ids.iter().zip(results).filter(|(_, result)| result.is_ok()).map(|(id, _)| id.clone()).collect()
 }

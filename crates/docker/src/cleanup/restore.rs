@@ -29,7 +29,9 @@ use crate::cleanup::external_changes;
 use crate::cleanup::external_changes::Left;
 use crate::cleanup::leftover::{PROJECT_PREFIX, project_of};
 use crate::cleanup::mounts;
-use crate::cleanup::removal::{HELPER_STOP_SECS, remove_helpers, remove_labelled};
+use crate::cleanup::removal::{
+    HELPER_STOP_SECS, find_labelled, remove_helpers, remove_labelled, stop_all,
+};
 use crate::error::{Error, ExternalChange};
 use firedrill_agent::control::RUN_LABEL;
 use firedrill_agent::node_process::Limits;
@@ -229,6 +231,14 @@ fn report_change(
         Ok(()) => Ok(Some(what)),
         Err(e) if is_already_done(&e) || is_not_found(&e) => Ok(None),
         Err(e) => Err(e.into()),
+    }
+}
+
+/// Stops the containers of the drill's own project ahead of its removal. Ignores errors, because the removal stops them
+/// again.
+pub(crate) async fn stop_project(api: &Api, project: &str) {
+    if let Ok(containers) = find_labelled(api, &format!("{PROJECT}={project}")).await {
+        stop_all(api, &containers, PROJECT_STOP_SECS).await;
     }
 }
 

@@ -5,7 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use futures::future::{BoxFuture, FutureExt, join_all};
+use bollard::Docker as Api;
+use futures::future::{BoxFuture, FutureExt, join, join_all};
 use tokio::sync::mpsc;
 
 use super::trust::Trust;
@@ -30,7 +31,7 @@ use crate::nodes::member::{Context, Member, NodeState};
 use crate::nodes::ready;
 use crate::nodes::running::RunningTarget;
 use crate::nodes::storage::Volumes;
-use crate::{Error, Options, Selector, revert};
+use crate::{Compose, Error, Options, Selector, revert};
 use firedrill_agent::command::Output;
 use firedrill_agent::control::{Agent, ProcessFaults, missing_feature, uses_netem};
 use firedrill_agent::disks::protocol::TracedCalls;
@@ -74,50 +75,7 @@ impl Docker {
         let time = engine::time(&api).await;
         let clock_offset_ms = time.map(|time| time.as_millisecond() - asked_at.as_millisecond());
         let started_at = time.and_then(|time| time.as_second().try_into().ok()).unwrap_or(0);
-        let image = agent_image::ensure(&api, &options.binary, &options.run).await?;
-        if let (Some((compose, _)), Selector::Project { project, .. }) =
-            (&options.compose, &options.selector)
-        {
-            let mut isolated = compose.isolated().await?;
-            options.mount_backups(&mut isolated.model).map_err(TargetError::platform)?;
-            disks::label(options, &mut isolated.model);
-            let decryption = options.decryption.as_deref();
-            let trust = decryption.map(|one| Trust::add_to(&mut isolated.model, one));
-            let up = |mode: &[&str]| {
-                let mode = Vec::from_iter(mode.iter().map(ToString::to_string));
-                let compose = compose.clone();
-                let project = project.clone();
-                let isolated = isolated.clone();
-                let guard = options.binary.clone();
-                let subject = format!("Compose to {}", compose.task());
-                Progress::wait_for(subject, options.ready_timeout, move |progress| {
-                    let mode = Vec::from_iter(mode.iter().map(String::as_str));
-                    compose.up((&project, &isolated), &mode, &guard, progress)
-                })
-            };
-            let services =
-                isolated.model["services"].as_object().into_iter().flat_map(|all| all.keys());
-            let (cold, warm): (Vec<_>, Vec<_>) = services
-                .map(String::as_str)
-                .partition(|name| options.is_standby(&NodeId::new(*name)));
-            let started = if options.drives.is_empty() && cold.is_empty() && trust.is_none() {
-                up(&["--detach"]).await
-            } else {
-                up(&["--no-start"]).await?;
-                if let Some(trust) = trust {
-                    trust.write_files(&api, &options.run, &image, project).await?;
-                }
-                if !options.drives.is_empty() {
-                    self.drives.attach((&api, &image), options, (compose, project)).await?;
-                }
-                let named = if cold.is_empty() { &[] } else { &warm[..] };
-                up(&[&["--detach", "--no-recreate"], named].concat()).await
-            };
-            if started.is_err() {
-                logs::save_unstarted(&api, options).await;
-            }
-            started?;
-        }
+        let image = self.start_project_and_load_image(&api).await?;
         let found = discover::find(&api, &options.selector, &options.zones).await?;
         managed::as_planned(&options.nodes, found.iter().map(|f| (&f.node, &f.zone)))?;
         let (agents, losses) = Agents::new().map_err(Error::ProbeSocket)?;
@@ -168,6 +126,60 @@ impl Docker {
         }
     }
 
+    /// Starts the drill's own project, if it has one, and loads the agent's image meanwhile. Returns the image's name.
+    async fn start_project_and_load_image(&self, api: &Api) -> Result<String, TargetError> {
+        let options = &self.options;
+        let load_image = agent_image::ensure(api, &options.binary, &options.run);
+        let (Some((compose, _)), Selector::Project { project, .. }) =
+            (&options.compose, &options.selector)
+        else {
+            return Ok(load_image.await?);
+        };
+        let mut isolated = compose.isolated().await?;
+        options.mount_backups(&mut isolated.model).map_err(TargetError::platform)?;
+        disks::label(options, &mut isolated.model);
+        let decryption = options.decryption.as_deref();
+        let trust = decryption.map(|one| Trust::add_to(&mut isolated.model, one));
+        let up = |mode: &[&str]| {
+            let mode = Vec::from_iter(mode.iter().map(ToString::to_string));
+            let compose = compose.clone();
+            let project = project.clone();
+            let isolated = isolated.clone();
+            let guard = options.binary.clone();
+            let subject = format!("Compose to {}", compose.task());
+            Progress::wait_for(subject, options.ready_timeout, move |progress| {
+                let mode = Vec::from_iter(mode.iter().map(String::as_str));
+                compose.up((&project, &isolated), &mode, &guard, progress)
+            })
+        };
+        let services =
+            isolated.model["services"].as_object().into_iter().flat_map(|all| all.keys());
+        let (cold, warm): (Vec<_>, Vec<_>) =
+            services.map(String::as_str).partition(|name| options.is_standby(&NodeId::new(*name)));
+        let has_two_steps = !options.drives.is_empty() || !cold.is_empty() || trust.is_some();
+        let mode = if has_two_steps { "--no-start" } else { "--detach" };
+
+        // Wait for both, even if one fails. Otherwise the engine could complete the other after the cleanup.
+        let (image, mut started) = join(load_image, up(&[mode])).await;
+        let image = image?;
+        if has_two_steps {
+            started?;
+            if let Some(trust) = trust {
+                trust.write_files(api, &options.run, &image, project).await?;
+            }
+            if !options.drives.is_empty() {
+                self.drives.attach((api, &image), options, (compose, project)).await?;
+            }
+            let named = if cold.is_empty() { &[] } else { &warm[..] };
+            started = up(&[&["--detach", "--no-recreate"], named].concat()).await;
+        }
+        if started.is_err() {
+            logs::save_unstarted(api, options).await;
+        }
+        started?;
+        Ok(image)
+    }
+
     async fn tear_down(&self) -> Vec<String> {
         let Some(target) = self.handle.end() else { return self.compose_down().await };
         target.context.agents.close();
@@ -204,36 +216,49 @@ impl Docker {
                 remaining.extend(by_hand);
             }
         }
-        // The end of the disk agent would add errors to the logs.
-        let has_disks = !self.options.drives.is_empty();
-        if has_disks {
-            logs::save(&target).await;
-        }
+        remaining.extend(self.save_logs_and_remove_helpers(&target).await);
+        remaining.extend(self.compose_down().await);
+        remaining
+    }
+
+    /// Returns what remains of the helpers. May stop the drill's own project meanwhile, but removes none of its
+    /// containers: the engine would keep an anonymous volume that a helper still uses.
+    async fn save_logs_and_remove_helpers(&self, target: &RunningTarget) -> Option<String> {
+        let api = &target.context.api;
         // A drill that is interrupted during its start may have requests pending at the engine.
         let pending_timeout = if target.agents_started.load(Ordering::Acquire) {
             Duration::ZERO
         } else {
             restore::PENDING_TIMEOUT
         };
-        if let Err(error) =
-            remove_helpers(&target.context.api, &self.options.run, pending_timeout).await
-        {
-            remaining.push(format!("{} ({error})", self.helpers_restore().by_hand()));
+        let removal = remove_helpers(api, &self.options.run, pending_timeout);
+        let removed = if self.options.drives.is_empty() {
+            let stop_nodes = async {
+                logs::save(target).await;
+                if let Some((_, project)) = self.temporary_project() {
+                    restore::stop_project(api, project).await;
+                }
+            };
+            join(removal, stop_nodes).await.0
+        } else {
+            // The end of the disk agent would add errors to the logs.
+            logs::save(target).await;
+            removal.await
+        };
+        let error = removed.err()?;
+        Some(format!("{} ({error})", self.helpers_restore().by_hand()))
+    }
+
+    /// The Compose project that the drill creates and does not keep, with its name.
+    fn temporary_project(&self) -> Option<(&Compose, &str)> {
+        match (&self.options.compose, &self.options.selector) {
+            (Some((compose, false)), Selector::Project { project, .. }) => Some((compose, project)),
+            _ => None,
         }
-        // Only the removal of the drill's own containers has to wait for the logs.
-        if !has_disks {
-            logs::save(&target).await;
-        }
-        remaining.extend(self.compose_down().await);
-        remaining
     }
 
     async fn compose_down(&self) -> Vec<String> {
-        let (Some((compose, false)), Selector::Project { project, .. }) =
-            (&self.options.compose, &self.options.selector)
-        else {
-            return vec![];
-        };
+        let Some((compose, project)) = self.temporary_project() else { return vec![] };
         let compose = compose.clone();
         let idle = blocking(move || {
             compose.wait_until_idle();
@@ -318,9 +343,7 @@ impl Target for Docker {
         restores.extend(
             self.options.shared_backups().map(|folder| self.restore(backups(folder)).into()),
         );
-        if let (Some((_, false)), Selector::Project { project, .. }) =
-            (&self.options.compose, &self.options.selector)
-        {
+        if let Some((_, project)) = self.temporary_project() {
             restores.push(Restore::from(self.restore(self.project_change(project))));
         }
         restores
