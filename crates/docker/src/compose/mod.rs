@@ -33,10 +33,7 @@ use firedrill_agent::process;
 /// A Compose project that the drill creates.
 #[derive(Debug, Clone)]
 pub struct Compose {
-    /// The program and its first arguments.
-    program: Vec<String>,
-    /// Whether the program is Compose 1.
-    is_legacy: bool,
+    installation: &'static Installation,
     /// The first file. Paths in all files are relative to its folder.
     file: PathBuf,
     /// The files that Compose merges into it.
@@ -52,6 +49,32 @@ pub struct Compose {
     model: Arc<OnceLock<Value>>,
     /// Allows one Compose command at a time, so that a project is not removed while it is still starting.
     command_lock: Arc<Mutex<()>>,
+}
+
+/// The Compose of this machine.
+#[derive(Debug)]
+struct Installation {
+    /// The program and its first arguments.
+    program: Vec<String>,
+    /// Whether the program is Compose 1.
+    is_legacy: bool,
+}
+
+impl Installation {
+    /// Keeps its first success, because the search starts up to two programs, and each drill needs it several times.
+    fn find() -> Result<&'static Installation, Error> {
+        static FOUND: OnceLock<Installation> = OnceLock::new();
+        if let Some(installation) = FOUND.get() {
+            return Ok(installation);
+        }
+        let candidates = [vec!["docker", "compose"], vec!["docker-compose"]];
+        let found = candidates.into_iter().find_map(|argv| Some((version(&argv)?, argv)));
+        let (version, program) = found.ok_or(Error::ComposeNotInstalled)?;
+        Ok(FOUND.get_or_init(|| Installation {
+            program: program.into_iter().map(String::from).collect(),
+            is_legacy: version.starts_with("docker-compose version 1."),
+        }))
+    }
 }
 
 /// A service of the Compose file.
@@ -138,15 +161,10 @@ impl Compose {
         });
         let file = files.next().ok_or(Error::NoComposeFile)??;
         let overrides = files.collect::<Result<_, _>>()?;
-        let candidates = [vec!["docker", "compose"], vec!["docker-compose"]];
-        let found = candidates.into_iter().find_map(|argv| Some((version(&argv)?, argv)));
-        let (version, program) = found.ok_or(Error::ComposeNotInstalled)?;
-        let program = program.into_iter().map(String::from).collect();
-        let is_legacy = version.starts_with("docker-compose version 1.");
+        let installation = Installation::find()?;
         let (profiles, pinned, model, command_lock) = Default::default();
         Ok(Compose {
-            program,
-            is_legacy,
+            installation,
             file,
             overrides,
             profiles,
@@ -189,14 +207,14 @@ impl Compose {
             return Ok(model);
         }
         let files = [&self.file].into_iter().chain(&self.overrides);
-        let mut argv = self.program.clone();
+        let mut argv = self.installation.program.clone();
         argv.extend(files.flat_map(|file| ["--file".into(), file.display().to_string()]));
         argv.extend(self.profiles.iter().map(|profile| format!("--profile={profile}")));
         argv.push("config".into());
         let output = self.run_command(&mut command(&argv), &argv)?;
         let text = String::from_utf8_lossy(&output.stdout);
         let mut model = output::parse(&text).map_err(|e| self.project_error(e))?;
-        let active = self.is_legacy.then(|| self.active_profiles());
+        let active = self.installation.is_legacy.then(|| self.active_profiles());
         select(&mut model, active.as_deref(), &self.profiles).map_err(|e| self.project_error(e))?;
         Ok(self.model.get_or_init(|| model)) // another thread may have set the same model
     }
@@ -312,7 +330,7 @@ impl Compose {
 
     fn argv(&self, arguments: &[&str]) -> Vec<String> {
         let arguments = arguments.iter().map(|argument| argument.to_string());
-        self.program.iter().cloned().chain(arguments).collect()
+        self.installation.program.iter().cloned().chain(arguments).collect()
     }
 
     fn run_command(&self, command: &mut Command, argv: &[String]) -> Result<Output, Error> {
