@@ -29,6 +29,8 @@ const POOL_CONNECTIONS: u64 = 10;
 const POOL_TIME: Duration = Duration::from_secs(3);
 /// This many new connections in the first second are a library that connects to each member of a cluster.
 const START_CONNECTIONS: u64 = 3;
+/// How many connections the drill's own polls of the leader and of the members may open to one node in a second.
+const POLL_CONNECTIONS: u64 = 4;
 
 /// What to find out about the load.
 #[derive(Debug, Clone, Default)]
@@ -182,10 +184,8 @@ impl<'a> TrafficRecorder<'a> {
             sleep(PERIOD).await;
             let to = self.context.now();
             let reading = self.read().await?;
-            let of_clients =
-                reading.flows.iter().filter(|(route, _)| route.caller == Party::Clients);
-            let opened: u64 = of_clients.map(|(_, volume)| volume.connections).sum();
-            if opened < limit || to >= deadline {
+            if count_pool_connections(&reading, self.options.is_indirect) < limit || to >= deadline
+            {
                 return Some(TrafficSample::new(from, to, reading));
             }
             limit = POOL_CONNECTIONS;
@@ -305,6 +305,14 @@ impl<'a> TrafficRecorder<'a> {
     }
 }
 
+/// The new connections of clients that may belong to a pool. A built-in client that connects directly also polls each
+/// node. That never ends, so a node with no more connections than these polls does not count.
+fn count_pool_connections(reading: &Reading, is_indirect: bool) -> u64 {
+    let of_clients = reading.flows.iter().filter(|(route, _)| route.caller == Party::Clients);
+    let counts = of_clients.map(|(_, volume)| volume.connections);
+    counts.filter(|count| is_indirect || *count > POLL_CONNECTIONS).sum()
+}
+
 fn party(peer: &Peer) -> Party {
     match peer {
         Peer::Node(node) => Party::Node(node.clone()),
@@ -317,6 +325,7 @@ fn party(peer: &Peer) -> Party {
 mod tests {
     use super::*;
     use crate::drill::fixture::Fixture;
+    use firedrill_record::history::traffic::{Route, Volume};
 
     fn observations(fixture: &Fixture) -> Vec<TrafficObservation> {
         let traffic = |event| if let EventKind::Traffic(it) = event { Some(it) } else { None };
@@ -340,6 +349,17 @@ mod tests {
             [sample.from, sample.to].map(|at| at.0 / 100_000_000)
         });
         assert_eq!(Vec::from_iter(times), [[0, 10], [10, 15], [15, 25], [25, 27]]);
+    }
+
+    #[test]
+    fn polls_of_many_nodes_are_no_pool() {
+        let mut reading = Reading::default();
+        for (node, connections) in [("a", 3), ("b", 4), ("c", 3), ("d", 12)] {
+            let route = Route::new(Party::Clients, Party::Node(node.into()), 6379);
+            reading.flows.push((route, Volume::new(connections, 0, 0, 0)));
+        }
+        assert_eq!(count_pool_connections(&reading, false), 12);
+        assert_eq!(count_pool_connections(&reading, true), 22);
     }
 
     #[tokio::test]
