@@ -174,6 +174,10 @@ https/push-provider:
     healthy: {}
     no-idempotency-key: {env: {DEFECT: no-idempotency-key}, fails: [duplicate-call]}
     no-wait: {env: {DEFECT: no-wait}, fails: [retried-too-early]}
+chat-api/drills/api-hangs: {place: docker, tested_in: tests/docker/suite.rs}
+chat-api/drills/api-killed: {place: docker, tested_in: tests/docker/suite.rs}
+chat-api/drills/primary-killed: {place: docker, tested_in: tests/docker/suite.rs}
+chat-api/drills/standby-killed: {place: docker, tested_in: tests/docker/suite.rs}
 chat-api/new-format:
   place: docker
   images: [etcd, patroni]

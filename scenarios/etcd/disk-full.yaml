@@ -5,31 +5,16 @@
 #
 # Needs Docker, and the image: scenarios/images/build etcd
 # Run: firedrill run scenarios/etcd/disk-full.yaml
-name: disk-full
+extends: base.yaml
 description: An etcd leader whose disk is full gives way to another, and comes back with every write.
-labels: {system: etcd}
 
-target:
-  docker:
-    compose: compose-small-disks.yaml
-    services: [n1, n2, n3, n4, n5]
-    zone_label: dc
-    ports: {client: 2379, peer: 2380}
-
-workload:
-  client: etcd
-  model: register
-  rate: 100/s
-  keys: 20
-  timeout: 1s
+target: {docker: {compose: compose-small-disks.yaml, services: [n1, n2, n3, n4, n5]}}
+workload: {rate: 100/s}
 
 faults:
   - {at: 5s, for: 15s, inject: {disk-full: {nodes: leader, path: /var/lib/etcd}}}
 
 checks:
-  - linearizable
-  - lost-writes: {at_most: 0}
-  - convergence
   - recovery: {within: 15s, from: heal}
   - availability: {at_least: 50%}
   # etcd exits by itself when the disk is full. This check counts each of these exits.

@@ -5,28 +5,14 @@
 #
 # Needs Docker, and the image: scenarios/images/build etcd
 # Run: firedrill run scenarios/etcd/leader-datacenter-cut.yaml
-name: leader-datacenter-cut
+extends: base.yaml
 description: An etcd leader that is cut off with its datacenter answers nobody, and its successor has every write.
-labels: {system: etcd}
-
-target:
-  docker: {compose: compose.yaml, zone_label: dc, ports: {client: 2379, peer: 2380}}
-
-workload:
-  client: etcd
-  model: register
-  rate: 200/s
-  keys: 20
-  timeout: 1s
 
 faults:
   # Clients reach both sides, so a stale read from an isolated member is detected.
   - {at: 5s, for: 15s, inject: {datacenter-partition: {zone: leader, clients: everywhere}}}
 
 checks:
-  - linearizable
-  - lost-writes: {at_most: 0}
-  - convergence
   # A client of an isolated member times out once, then switches to the next member.
   - recovery: {within: 15s, from: heal}
   - availability: {at_least: 30%}

@@ -4,27 +4,13 @@
 #
 # Needs Docker, and the image: scenarios/images/build etcd
 # Run: firedrill run scenarios/etcd/rolling-restart.yaml
-name: rolling-restart
+extends: base.yaml
 description: A rolling restart of all five etcd members under load costs no acknowledged write.
-labels: {system: etcd}
-
-target:
-  docker: {compose: compose.yaml, zone_label: dc, ports: {client: 2379, peer: 2380}}
-
-workload:
-  client: etcd
-  model: register
-  rate: 200/s
-  keys: 20
-  timeout: 1s
 
 faults:
   - {at: 5s, for: 50s, inject: {rolling-restart: {nodes: all, down: 2s, pause: 6s}}}
 
 checks:
-  - linearizable
-  - lost-writes: {at_most: 0}
-  - convergence
   - recovery: {within: 10s, from: heal}
   - availability: {at_least: 70%}
 

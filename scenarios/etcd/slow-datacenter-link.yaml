@@ -4,19 +4,10 @@
 #
 # Needs Docker, and the image: scenarios/images/build etcd
 # Run: firedrill run scenarios/etcd/slow-datacenter-link.yaml
-name: slow-datacenter-link
+extends: base.yaml
 description: A slow and lossy link between two datacenters makes etcd slower, and nothing worse.
-labels: {system: etcd}
 
-target:
-  docker: {compose: compose.yaml, zone_label: dc, ports: {client: 2379, peer: 2380}}
-
-workload:
-  client: etcd
-  model: register
-  rate: 100/s
-  keys: 20
-  timeout: 2s
+workload: {rate: 100/s, timeout: 2s}
 
 faults:
   - at: 5s
@@ -27,9 +18,6 @@ faults:
     inject: {loss: {between: [{zone: dc1}, {zone: dc2}], loss: 5%, direction: both}}
 
 checks:
-  - linearizable
-  - lost-writes: {at_most: 0}
-  - convergence
   - recovery: {within: 10s, from: heal}
   - availability: {at_least: 90%}
 

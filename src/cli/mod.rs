@@ -58,7 +58,7 @@ fn dispatch(cli: Cli, logs: &logs::Logs) -> Result<Exit, CliError> {
         Command::Run(args) if args.in_cluster => run::in_cluster::run(&args, cli.verbosity),
         Command::Run(args) if !args.in_cluster => run::run(args, cli.verbosity, logs),
         Command::Explore(args) => commands::explore::explore(&args, cli.verbosity),
-        Command::Trial(args) => commands::explore::child::run(&args, logs),
+        Command::Child(args) => run::child::run(&args, cli.verbosity, logs),
         Command::Inject(args) => commands::unplanned::inject::inject(args, cli.verbosity, logs),
         Command::Nodes(args) => commands::unplanned::nodes::nodes(&args, cli.verbosity, logs),
         Command::Serve(args) => commands::unplanned::serve::serve(args, cli.verbosity, logs),

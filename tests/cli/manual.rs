@@ -179,13 +179,13 @@ fn check_command(surroundings: &Surroundings, line: &str, is_whole: bool) -> Opt
     };
     let shipped =
         files.iter().filter(|file| file.starts_with("scenarios") && file.extension().is_some());
-    let errors = shipped.flat_map(|file| match fs::read_to_string(repository().join(file)) {
-        Ok(text) if text.contains("local:") => surroundings.plan(&text, &variation.set, false),
-        Ok(text) => {
-            let errors = Scenario::parse("example", &text, &variation.set).err();
-            errors.into_iter().flatten().map(|error| error.render()).collect()
+    let errors = shipped.flat_map(|file| {
+        let text = super::shipped_scenarios::whole_text(&repository().join(file));
+        if text.contains("local:") {
+            return surroundings.plan(&text, &variation.set, false);
         }
-        Err(error) => vec![error.to_string()],
+        let errors = Scenario::parse("example", &text, &variation.set).err();
+        errors.into_iter().flatten().map(|error| error.render()).collect()
     });
     errors.into_iter().next()
 }

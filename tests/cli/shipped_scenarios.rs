@@ -16,16 +16,27 @@ fn shipped() -> Vec<(String, String)> {
     scenarios_in(&folder())
 }
 
-/// The scenarios in a folder, without Compose files.
+/// The text of a scenario, with what it inherits.
+pub fn whole_text(path: &Path) -> String {
+    let text = fs::read_to_string(path).unwrap();
+    if scenario::extended_file(&text).is_none() {
+        return text;
+    }
+    let merged = firedrill_runner::read_scenario(path, &Default::default()).unwrap();
+    format!("{}\n{}", text.lines().next().unwrap(), merged.sources.text())
+}
+
+/// The scenarios in a folder, without Compose files and bases.
 fn scenarios_in(folder: &Path) -> Vec<(String, String)> {
     let mut files: Vec<(String, String)> = std::fs::read_dir(folder)
         .unwrap()
         .map(|entry| entry.unwrap().path())
         .filter(|path| path.extension().is_some_and(|ext| ext == "yaml"))
         .filter(|path| !path.file_stem().unwrap().to_string_lossy().starts_with("compose"))
+        .filter(|path| !path.ends_with("base.yaml"))
         .map(|path| {
             let name = path.file_stem().unwrap().to_string_lossy().into_owned();
-            (name, std::fs::read_to_string(path).unwrap())
+            (name, whole_text(&path))
         })
         .collect();
     files.sort();
@@ -205,7 +216,9 @@ fn saved_variants_of_all_scenarios_give_the_same_plan() {
     while let Some(folder) = folders.pop() {
         let paths = fs::read_dir(&folder).unwrap().map(|entry| entry.unwrap().path());
         folders.extend(paths.filter(|path| path.is_dir()));
-        let system = folder.file_name().unwrap().to_string_lossy().into_owned();
+        // A suite is in a subfolder of its system.
+        let system = if folder.ends_with("drills") { folder.parent().unwrap() } else { &folder };
+        let system = system.file_name().unwrap().to_string_lossy().into_owned();
         for (name, text) in scenarios_in(&folder) {
             if !text.starts_with("# yaml-language-server") {
                 continue; // a manifest of Kubernetes

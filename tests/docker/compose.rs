@@ -114,6 +114,29 @@ fn wait_that_runs_out_names_the_worker_that_has_died() {
 }
 
 #[test]
+fn port_of_a_killed_node_is_not_given_to_another_drill() {
+    if !engine() {
+        return;
+    }
+    let port = free_port();
+    let team = Team::new(
+        &format!("services: {{web: {{{PYTHON}, {WEB}, ports: ['127.0.0.1:{port}:8000']}}}}"),
+        &format!(
+            "target: {{docker: {{compose: compose.yaml}}}}
+workload: {{client: {{http: {{url: 'http://127.0.0.1:{port}'}}}}, model: requests, rate: 10/s}}
+faults: [{{at: 1s, for: 10m, inject: {{kill: {{nodes: web}}}}}}]
+checks: [{{recovery: {{within: 60s, from: heal}}}}]
+"
+        ),
+    );
+    let mut first = team.home.start("run s.yaml --yes");
+    first.wait_for("injected");
+    let moved = format!("port {port} of the host is used");
+    team.home.run("run s.yaml --yes --set faults.0.for=2s").expect(0, &[&moved]);
+    first.interrupt().expect(3, &[]);
+}
+
+#[test]
 fn clients_feel_a_silent_death_at_a_published_port() {
     if !engine() {
         return;

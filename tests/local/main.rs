@@ -31,6 +31,7 @@ mod side_effects;
 mod stalls;
 mod steering;
 mod store;
+mod suite;
 mod surges;
 mod teardown;
 mod traffic;

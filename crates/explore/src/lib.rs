@@ -33,7 +33,7 @@ mod trial;
 
 pub use error::{Exclusion, MergeError};
 pub use exploration::Exploration;
-pub use order::Shard;
+pub use firedrill_suite::Shard;
 pub use overrides::without_faults;
 pub use schedule::Schedule;
 pub use search::{Search, Weakness};

@@ -3,9 +3,6 @@
 //! their priority, which depends on the traffic that it has measured.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::str::FromStr;
-
-use serde::{Deserialize, Serialize};
 
 use crate::schedule::{Schedule, Step};
 use crate::{Proposal, Space, Stage};
@@ -20,39 +17,6 @@ const FIRST_RANK: u8 = 1;
 const PAIRED_MAX: usize = 100;
 /// The fewest and the most faults of a mix.
 const MIX_SIZES: (u64, u64) = (3, 6);
-const SHARDS_MAX: u32 = 1000;
-
-/// Every `count`th trial of the order.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Shard {
-    /// From 1 to `count`.
-    pub index: u32,
-    /// The number of shards.
-    pub count: u32,
-}
-
-impl Default for Shard {
-    fn default() -> Shard {
-        Shard { index: 1, count: 1 }
-    }
-}
-
-impl FromStr for Shard {
-    type Err = &'static str;
-
-    /// `0/N` is the same as `N/N`, so that shards can be counted from 0 or from 1.
-    fn from_str(text: &str) -> Result<Shard, &'static str> {
-        match text
-            .split_once('/')
-            .map(|(index, count)| (index.trim().parse(), count.trim().parse()))
-        {
-            Some((Ok(index), Ok(count @ 1..=SHARDS_MAX))) if index <= count => {
-                Ok(Shard { index: if index == 0 { count } else { index }, count })
-            }
-            _ => Err("expected I/N, such as 2/4, with N from 1 to 1000, and I at most N"),
-        }
-    }
-}
 
 pub(crate) struct Order<'a> {
     space: &'a Space<'a>,

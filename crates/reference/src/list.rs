@@ -115,7 +115,10 @@ mod tests {
         let pattern = glob::Pattern::escape(folder.to_str().unwrap()) + "/**/*.y*ml";
         let shipped: BTreeSet<String> = (glob::glob(&pattern).unwrap().flatten())
             .filter(|path| {
-                fs::read_to_string(path).unwrap().lines().any(|l| l.starts_with("target"))
+                let text = fs::read_to_string(path).unwrap();
+                let is_scenario =
+                    text.lines().any(|l| l.starts_with("target") || l.starts_with("extends"));
+                is_scenario && !path.ends_with("base.yaml")
             })
             .map(|path| {
                 path.strip_prefix(&folder).unwrap().with_extension("").display().to_string()

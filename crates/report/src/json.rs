@@ -32,10 +32,13 @@ pub struct Document {
 pub fn render(runs: &[RunReport], exit_code: u8) -> Result<String, ReportError> {
     let mut runs = runs.to_vec();
     runs.iter_mut().for_each(RunReport::update_known_failure);
+    // A shard without a drill succeeds.
+    let is_empty_selection = runs.is_empty() && exit_code == 0;
+    let verdicts = runs.iter().map(RunReport::effective_verdict);
     let document = Document {
         format: FORMAT,
         firedrill: env!("CARGO_PKG_VERSION").into(),
-        verdict: Status::worst(runs.iter().map(RunReport::effective_verdict)),
+        verdict: if is_empty_selection { Status::Pass } else { Status::worst(verdicts) },
         exit_code,
         repetitions: repetitions::summarize(&runs),
         runs,

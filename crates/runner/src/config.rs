@@ -9,7 +9,7 @@ use std::path::Path;
 use crate::error::{Cause, ConfigError, UnknownRules, UnreadRules};
 use crate::folder::CONFIG_FILE;
 use firedrill_record::history::encoding;
-use firedrill_scenario::ConfigFile;
+use firedrill_scenario::{ConfigFile, extended_file};
 
 /// Reads the configuration for a scenario. `named`: the file of `--config`, which must exist.
 pub(crate) fn find(
@@ -91,7 +91,8 @@ pub(crate) fn is_config(path: &Path) -> bool {
 pub(crate) fn resembles_scenario(path: &Path) -> bool {
     let keys = ["target:", "workload:", "faults:", "checks:"];
     let has_key = |line: &str| keys.iter().any(|key| line.starts_with(key));
-    read(path).ok().is_none_or(|file| file.is_scenario() || file.text.lines().any(has_key))
+    let Ok(file) = read(path) else { return true };
+    file.is_scenario() || file.text.lines().any(has_key) || extended_file(&file.text).is_some()
 }
 
 fn read(path: &Path) -> Result<ConfigFile, ConfigError> {

@@ -142,6 +142,16 @@ impl Controller {
     pub fn is_stopped(&self) -> bool {
         self.stop.soft.is_cancelled()
     }
+
+    /// Waits until [`Controller::is_stopped`] holds.
+    pub async fn stopped(&self) {
+        self.stop.soft.cancelled().await;
+    }
+
+    /// Waits for [`Command::StopNow`].
+    pub async fn stopped_now(&self) {
+        self.stop.hard.cancelled().await;
+    }
 }
 
 /// The receiving end of the channel.

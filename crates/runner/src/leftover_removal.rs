@@ -24,7 +24,8 @@ impl Job {
         let read = |path: &Path| -> Result<Scenario, Cause> {
             let source = firedrill_record::history::encoding::read(path)?;
             let set = folder::overrides(run)?;
-            let mut scenario = prepare::parse_for_cleanup(&self.file, &source, &set)?;
+            let environment = self.environment.as_deref();
+            let mut scenario = prepare::parse_for_cleanup(&self.file, &source, environment, &set)?;
             let kinds = scenario.targets.iter().map(|target| target.kind());
             if let Some(kind) = kinds.into_iter().find(|kind| kind.to_string() == self.target) {
                 let _ = scenario.retarget(kind); // it has this target

@@ -34,6 +34,8 @@ pub(crate) enum Leftover {
 pub(crate) struct Job {
     pub run: String,
     pub file: PathBuf,
+    #[serde(default)]
+    pub environment: Option<String>,
     pub target: String,
     pub leftover: Leftover,
 }
@@ -44,6 +46,7 @@ impl Leftover {
         let job = Job {
             run: paths.run.clone(),
             file: prepared.file.clone().into(),
+            environment: prepared.scenario.environment.clone(),
             target: prepared.plan.target.clone(),
             leftover: self,
         };

@@ -6,7 +6,7 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | `prepare`, [`config`], [`secrets`], [`consent`], [`programs`], [`traffic`] | from a file to a planned scenario |
+//! | `scenario_folders`, `scenario_file`, `prepare`, [`config`], [`secrets`], [`consent`], [`programs`], [`traffic`] | from a file to a planned scenario |
 //! | [`assemble`] | converts the scenario into the options of a drill; only this module knows both |
 //! | `run`, [`folder`], [`judge`], [`metrics`] | one run: its folder, its drill, its report |
 //! | [`reports`], [`live`], [`operator`] | the page and the result in a run's folder |
@@ -70,6 +70,7 @@ mod restore_nodes;
 mod run;
 mod runbook_notes;
 pub mod runs;
+mod scenario_file;
 mod scenario_folders;
 pub mod secrets;
 pub mod shared;
@@ -87,7 +88,8 @@ pub use prepare::{
     Overrides, check_unread_rules, missing_program, read_for_cleanup, read_scenario,
 };
 pub use providers::Providers;
-pub use run::{RunOptions, not_run};
+pub use run::{RunOptions, not_run, not_tried};
+pub use scenario_file::read_outline;
 pub use scenario_folders::{find_scenarios, scenario_files, skipped_subfolders};
 
 /// Prepares and runs drills.

@@ -5,16 +5,18 @@ use std::path::{Path, PathBuf};
 use crate::consent::Programs;
 use crate::error::InvalidScenario;
 use crate::programs::is_installed;
+use crate::scenario_file::{input, read_text};
 use crate::{Runner, assemble, baseline, config, decryption, secrets};
 use firedrill_agent::command::quote;
 use firedrill_core::condition::Condition;
 use firedrill_core::secret::scrub;
 use firedrill_judge::{Scope, Spec};
-use firedrill_record::history::encoding;
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::fault::{At, StepKind};
 use firedrill_scenario::plan::neighbours::describe_neighbours;
-use firedrill_scenario::{ClientSpec, Diagnostic, Scenario, TargetKind, plan};
+use firedrill_scenario::{
+    ClientSpec, ConfigFile, Diagnostic, Input, Outline, Scenario, TargetKind, plan,
+};
 use firedrill_target::Refused;
 use firedrill_target::provider::{Inspection, Prepared, Request};
 
@@ -23,6 +25,8 @@ use firedrill_target::provider::{Inspection, Prepared, Request};
 pub struct Overrides {
     /// The target on which the nodes run.
     pub target: Option<TargetKind>,
+    /// The entry of `environments` to apply.
+    pub environment: Option<String>,
     /// The seed of the random choices.
     pub seed: Option<u64>,
     /// Paths in the scenario, each with its value in YAML.
@@ -126,13 +130,8 @@ pub(crate) fn read_for_drill(
     file: &Path,
     overrides: &Overrides,
 ) -> Result<Scenario, InvalidScenario> {
-    let config = overrides.config.as_deref();
-    let set = &overrides.set;
-    check_unread_rules(file, config)?;
-    let mut scenario = match &overrides.source {
-        Some(source) => parse_scenario(file, source, config, set),
-        None => read_scenario(file, config, set),
-    }?;
+    check_unread_rules(file, overrides.config.as_deref())?;
+    let mut scenario = read_scenario(file, overrides)?;
     let retargeted = overrides.target.map_or(Ok(()), |kind| scenario.retarget(kind));
     retargeted.map_err(|errors| InvalidScenario::from_diagnostics(file, &errors))?;
     Ok(scenario)
@@ -242,47 +241,54 @@ fn check_client(scenario: &Scenario, client: &At<ClientSpec>) -> Result<(), Vec<
     assemble::tls_error(client).map_or(Ok(()), |message| refuse(message, None))
 }
 
-/// Reads a scenario without contacting its target. `config`: the configuration file that the user has named.
-pub fn read_scenario(
-    file: &Path,
-    config: Option<&Path>,
-    set: &[(String, String)],
-) -> Result<Scenario, InvalidScenario> {
-    parse_scenario(file, &read_source(file)?, config, set)
-}
-
 /// Reads a scenario to clean up after its drill, without the configuration.
-pub fn read_for_cleanup(file: &Path) -> Result<Scenario, InvalidScenario> {
-    parse_for_cleanup(file, &read_source(file)?, &[])
-}
-
-fn read_source(file: &Path) -> Result<String, InvalidScenario> {
-    encoding::read(file).map_err(|e| InvalidScenario::new(file, format!("{}: {e}", file.display())))
+pub fn read_for_cleanup(
+    file: &Path,
+    environment: Option<&str>,
+) -> Result<Scenario, InvalidScenario> {
+    parse_for_cleanup(file, &read_text(file)?, environment, &[])
 }
 
 pub(crate) fn parse_for_cleanup(
     file: &Path,
-    source: &str,
-    set: &[(String, String)],
+    text: &str,
+    environment: Option<&str>,
+    overrides: &[(String, String)],
 ) -> Result<Scenario, InvalidScenario> {
-    let mut scenario = Scenario::for_cleanup(&file.display().to_string(), source, set)
-        .map_err(|errors| InvalidScenario::from_diagnostics(file, &errors))?;
+    let name = file.display().to_string();
+    let mut scenario =
+        Scenario::for_cleanup(&Input { environment, overrides, ..input(&name, text) })
+            .map_err(|errors| InvalidScenario::from_diagnostics(file, &errors))?;
     find_certificates(&mut scenario, file);
     Ok(scenario)
 }
 
-fn parse_scenario(
+/// Parses a scenario with whose checks a recorded run is judged. Applies the run's environment if the scenario has it.
+pub(crate) fn parse_named(
     file: &Path,
-    source: &str,
-    config: Option<&Path>,
-    set: &[(String, String)],
+    text: &str,
+    config: Option<&ConfigFile>,
+    environment: Option<&str>,
 ) -> Result<Scenario, InvalidScenario> {
+    let name = file.display().to_string();
+    let input = Input { config, ..input(&name, text) };
+    let known = Outline::read(&input).environments;
+    let environment = environment.filter(|name| known.iter().any(|known| known == name));
+    Scenario::read(&Input { environment, ..input })
+        .map_err(|errors| InvalidScenario::from_diagnostics(file, &errors))
+}
+
+/// Reads a scenario without contacting its target. Ignores the target and the seed of the overrides.
+pub fn read_scenario(file: &Path, overrides: &Overrides) -> Result<Scenario, InvalidScenario> {
+    let set = &overrides.set;
+    let text = overrides.source.clone().map_or_else(|| read_text(file), Ok)?;
     let is_preflight = |path: &str| {
         path.split(['.', '['])
             .next()
             .is_some_and(|key| key.trim().eq_ignore_ascii_case("preflight"))
     };
-    let config = config::find(config, file).map_err(|e| InvalidScenario::new(file, e))?;
+    let config = config::find(overrides.config.as_deref(), file)
+        .map_err(|e| InvalidScenario::new(file, e))?;
     // The pod of a drill gets its secrets through longer paths.
     if let Some((path, _)) =
         set.iter().find(|(path, _)| is_preflight(path) && !path.contains("webhook."))
@@ -292,9 +298,13 @@ fn parse_scenario(
             format!("--set cannot change `{path}`; edit the file that has it"),
         ));
     }
-    let mut scenario =
-        Scenario::configured(&file.display().to_string(), source, config.as_ref(), set)
-            .map_err(|errors| InvalidScenario::from_diagnostics(file, &errors))?;
+    let mut scenario = Scenario::read(&Input {
+        environment: overrides.environment.as_deref(),
+        config: config.as_ref(),
+        overrides: set,
+        ..input(&file.display().to_string(), &text)
+    })
+    .map_err(|errors| InvalidScenario::from_diagnostics(file, &errors))?;
     if let Some(Err(error)) = config.map(|config| config.check_windows(&scenario.sources)) {
         return Err(InvalidScenario::from_diagnostics(file, &[error]));
     }

@@ -5,19 +5,22 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use crate::error::Error;
+use crate::scenario_file::read_text;
 use crate::{config, runs};
+use firedrill_scenario::{extended_file, is_drill};
 
 /// Marks the folder of a search of `explore`.
 const EXPLORATION_FILE: &str = "exploration.json";
 
-/// Expands folders into the scenario files in them: all `*.yaml` and `*.yml` except Compose files and the configuration
-/// file, sorted by name, without subfolders. Files are returned unchanged.
+/// Expands folders into the scenario files in them: all `*.yaml` and `*.yml` except Compose files, the configuration
+/// file and bases, sorted by name, without subfolders. Files are returned unchanged.
 pub fn scenario_files(paths: &[PathBuf]) -> Result<Vec<PathBuf>, Error> {
     find_scenarios(paths, false)
 }
 
 /// Like [`scenario_files`]. With `recursive`, a folder's own files are followed by the scenarios in its subfolders.
 pub fn find_scenarios(paths: &[PathBuf], recursive: bool) -> Result<Vec<PathBuf>, Error> {
+    let bases = bases(paths);
     let mut files = vec![];
     for path in paths {
         if !path.is_dir() {
@@ -31,6 +34,7 @@ pub fn find_scenarios(paths: &[PathBuf], recursive: bool) -> Result<Vec<PathBuf>
             search_subfolders(path, &mut BTreeSet::from([real_path(path)]), &mut nested)?;
             found.append(&mut nested);
         }
+        found.retain(|file| !bases.contains(&real_path(file)));
         if found.is_empty() {
             return Err(Error::NoScenarios(path.clone()));
         }
@@ -47,10 +51,40 @@ pub fn skipped_subfolders(paths: &[PathBuf]) -> Vec<PathBuf> {
         // A subfolder that cannot be read does not affect the scenarios that run.
         let _ = search_subfolders(path, &mut BTreeSet::from([real_path(path)]), &mut nested);
     }
-    nested.retain(|file| !named.contains(&real_path(file)));
+    let bases = bases(paths);
+    nested.retain(|file| !named.contains(&real_path(file)) && !bases.contains(&real_path(file)));
     let folders = nested.iter().filter_map(|file| file.parent());
     let folders = folders.filter(|folder| !named.contains(&real_path(folder)));
     Vec::from_iter(BTreeSet::from_iter(folders.map(PathBuf::from)))
+}
+
+/// The real paths of the files that are no drills, because they have neither faults nor tests, and a scenario in these
+/// paths or their subfolders extends them.
+fn bases(paths: &[PathBuf]) -> BTreeSet<PathBuf> {
+    // Errors are ignored here, and reported for the files that run.
+    let mut pending = vec![];
+    for path in paths {
+        if path.is_dir() {
+            pending.extend(entries(path).into_iter().flatten().filter(|file| is_candidate(file)));
+            let _ = search_subfolders(path, &mut BTreeSet::from([real_path(path)]), &mut pending);
+        } else if path.is_file() {
+            pending.push(path.clone());
+        }
+    }
+    let mut extended = BTreeSet::new();
+    while let Some(file) = pending.pop() {
+        let Some(base) = read_text(&file).ok().and_then(|text| extended_file(&text)) else {
+            continue;
+        };
+        let base = file.with_file_name(base);
+        // A file that extends itself must run, so that its error is reported.
+        let is_other = real_path(&base) != real_path(&file);
+        if base.is_file() && is_other && extended.insert(real_path(&base)) {
+            pending.push(base);
+        }
+    }
+    extended.retain(|file| read_text(file).is_ok_and(|text| !is_drill(&text)));
+    extended
 }
 
 /// Appends the scenarios of all subfolders, and continues after an error. `visited` ends cycles of symbolic links.

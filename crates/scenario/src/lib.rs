@@ -14,6 +14,7 @@
 //! | `documents` | the documents other than a whole scenario |
 //! | `starter` | the scenarios of `firedrill new` |
 //! | `sections` | the sections of a scenario other than its target and its workload |
+//! | `inheritance` | merges a scenario with the files that it extends, and with an environment |
 //! | `source` | works on a scenario's text |
 //! | `fault` | the catalogue of faults: turns a fault into conditions of nodes |
 //! | `workload` | the section `workload`, and the options of clients |
@@ -29,6 +30,7 @@ mod documents;
 mod error;
 pub mod fault;
 pub mod forecast;
+mod inheritance;
 pub mod plan;
 mod sections;
 mod source;
@@ -49,6 +51,7 @@ pub use documents::outline::Outline;
 pub use documents::schema::{config_schema, schema};
 pub use error::suggest::{name_hint, nearest};
 pub use error::{GroupError, HeaderError, RuleError, SecretError, TemplateError, ValueError};
+pub use inheritance::{extended_file, is_drill};
 pub use sections::calendar;
 pub use sections::explore::Explore;
 pub use sections::group::{Group, GroupPort, LeaderQuery, LeaderRequest, clients_mut};
@@ -67,6 +70,8 @@ pub use sections::step::{Step, When};
 pub use sections::tls_probe::{TlsProbe, TlsProtocol, TlsVersion};
 pub use sections::traces::Traces;
 pub use source::diagnostic::{ConfigFile, Diagnostic, Sources};
+pub use source::input::{Files, Input};
+pub use source::paths::Lookup;
 pub use source::redact::ClearTextSecret;
 pub use source::rewrite::{Rewrite, flow_yaml};
 pub use starter::{ClientStarter, Language, Starter, System, starter, template};
@@ -100,6 +105,8 @@ pub use workload::{
 };
 
 use crate::fault::{At, CommandStep, step_list};
+use crate::inheritance::Merged;
+use crate::sections::inheritance::Applied;
 use firedrill_core::model::Model;
 use firedrill_core::secret;
 use firedrill_judge::RunCheck;
@@ -115,20 +122,27 @@ use firedrill_record::quantity::Span;
 #[serde(deny_unknown_fields)]
 pub struct Scenario {
     /// Name of the scenario in reports: letters of any script, digits, `-`, `_` and `.`, at most 100 characters, not
-    /// beginning with a dot.
-    #[serde(deserialize_with = "values::bounds::name")]
-    #[schemars(regex(pattern = r"^([A-Za-z0-9_.-]|[^\x00-\x7f]){1,100}$"))]
+    /// beginning with a dot. Default: the name of the file, without its extension.
+    #[serde(default, deserialize_with = "values::bounds::name")]
+    #[schemars(!default, regex(pattern = r"^([A-Za-z0-9_.-]|[^\x00-\x7f]){1,100}$"))]
     pub name: String,
     /// What the scenario verifies, in one sentence.
     #[serde(default)]
     pub description: String,
-    /// Custom labels for reports, such as `{tier: nightly}`.
+    /// Custom labels for reports and for `--label`, such as `{tier: nightly}`.
     #[serde(default)]
     pub labels: BTreeMap<String, String>,
+    /// Another scenario file, relative to this one, from which this one inherits all fields except `name` and
+    /// `known_failure`.
+    #[serde(default)]
+    pub extends: Applied<String>,
+    /// Named changes of the scenario, such as `{staging: {workload: {rate: 5/s}}}`. `--environment` applies one.
+    #[serde(default)]
+    pub environments: Applied<BTreeMap<String, serde_json::Value>>,
     /// Programs that must be installed on the machine that runs firedrill. If one is missing, the drill is skipped.
     #[serde(default)]
     pub requires: Vec<At<String>>,
-    /// The system under test.
+    /// The system under test. Required.
     pub target: At<Target>,
     /// Alternative targets. `--target` selects one by its kind instead of `target`.
     #[serde(default)]
@@ -288,29 +302,25 @@ impl Scenario {
         config: Option<&ConfigFile>,
         overrides: &[(String, String)],
     ) -> Result<Scenario, Vec<Diagnostic>> {
-        let scenario = Scenario::decode(file, source, config, overrides, &[])?;
+        Scenario::read(&Input { config, overrides, ..Input::new(file, source) })
+    }
+
+    /// Like [`Scenario::configured`], with the files that the scenario extends, and with an environment.
+    pub fn read(input: &Input) -> Result<Scenario, Vec<Diagnostic>> {
+        let scenario = Scenario::decode(input, &[])?;
         let errors = validate::validate(&scenario);
         if errors.is_empty() { Ok(scenario) } else { Err(errors) }
     }
 
     /// Reads a scenario to clean up after its drill, which must work whatever has become of the configuration file. It
     /// has no probes, receivers and `preflight`. It is not validated, because its checks may name such probes.
-    pub fn for_cleanup(
-        file: &str,
-        source: &str,
-        overrides: &[(String, String)],
-    ) -> Result<Scenario, Vec<Diagnostic>> {
-        Scenario::decode(file, source, None, overrides, &["probes", "notify", "preflight"])
+    pub fn for_cleanup(input: &Input) -> Result<Scenario, Vec<Diagnostic>> {
+        Scenario::decode(&Input { config: None, ..*input }, &["probes", "notify", "preflight"])
     }
 
     /// `omitted`: the fields to leave out, with their overrides.
-    fn decode(
-        file: &str,
-        source: &str,
-        config: Option<&ConfigFile>,
-        overrides: &[(String, String)],
-        omitted: &[&str],
-    ) -> Result<Scenario, Vec<Diagnostic>> {
+    fn decode(input: &Input, omitted: &[&str]) -> Result<Scenario, Vec<Diagnostic>> {
+        let Input { file, config, overrides, .. } = *input;
         // The words in the files' names appear in reports, so they must not be redacted.
         let names = [Some(file), config.map(|config| config.name.as_str())].into_iter().flatten();
         let name_parts = names.flat_map(|name| name.split(|c: char| !c.is_ascii_alphabetic()));
@@ -318,16 +328,10 @@ impl Scenario {
         let mut ids = yaml::tree::Ids::default();
         // First, so that its secrets are also redacted in the scenario.
         let config = config.and_then(|config| config.parse(&mut ids));
-        let read = yaml::tree::read(source, 0, &mut ids);
-        let redactions = match &read {
-            Ok(root) => source::redact::find(root, source, "", false),
-            Err(_) => source::redact::guess(source),
-        };
-        let mut sources = Sources::new(file, source, redactions);
-        let mut root = read.map_err(|error| {
-            let help = yaml::lookalikes::describe_near(source, error.place.line);
-            vec![sources.diagnose(error.place, error.kind.to_string(), help)]
-        })?;
+        let Merged { mut root, mut sources, errors, .. } = inheritance::read(input, &mut ids);
+        if !errors.is_empty() {
+            return Err(errors);
+        }
         let configured = config.map(|config| config.join(&mut root, &mut sources)).transpose();
         let (calendar, mut input_errors) =
             configured.map_or_else(|errors| (None, errors), |ok| (ok, vec![]));
@@ -353,6 +357,7 @@ impl Scenario {
         match decoded {
             Ok(mut scenario) if input_errors.is_empty() => {
                 scenario.sources = sources;
+                scenario.environment = input.environment.map(String::from);
                 scenario.calendar = calendar.unwrap_or_default();
                 scenario.set_check_options(options);
                 scenario.set_invariants(invariants)?;
@@ -462,6 +467,13 @@ impl Scenario {
         let errors = validate::validate(self);
         if errors.is_empty() { Ok(()) } else { Err(errors) }
     }
+}
+
+/// The names of a scenario's top-level fields.
+fn field_names() -> Vec<String> {
+    let schema = schemars::schema_for!(Scenario);
+    let fields = schema.get("properties").and_then(serde_json::Value::as_object);
+    fields.into_iter().flatten().map(|(name, _)| name.clone()).collect()
 }
 
 /// All checks with their summaries and parameters.

@@ -9,39 +9,11 @@
 #   firedrill run scenarios/applications/flask/primary-killed.yaml
 #
 # Without retries, the drill fails: --set target.local.env.RETRIES=0
-name: primary-killed
+extends: base.yaml
 description: Users get no error during a failover.
-labels: {system: flask}
 
-requires: [python3, redis-server, redis-sentinel]
-
-target:
-  local:
-    env: {RETRIES: "30"}
-    groups:
-      api: {command: [python3, scenarios/applications/flask/app.py, "{listen.client}", "{peers.sentinel}"]}
-      redis:
-        count: 2
-        ports: [redis]
-        command: [scenarios/applications/flask/redis, server, "{data}", "{listen.redis}", "{address.redis}",
-                  "{nodes.redis1.redis}"]
-      sentinel:
-        count: 3
-        ports: [sentinel]
-        command: [scenarios/applications/flask/redis, sentinel, "{data}", "{listen.sentinel}", "{address.sentinel}",
-                  "{nodes.redis1.redis}"]
-
-workload:
-  model: set
-  rate: 5/s
-  workers: 100
-  keys: 5
-  timeout: 15s
-  client:
-    http:
-      operations:
-        insert: {post: "/lists/{key}", json: {text: "{value}"}}
-        elements: {get: "/lists/{key}", values: "$[*]"}
+target: {local: {env: {RETRIES: "30"}}}
+workload: {rate: 5/s, workers: 100, timeout: 15s}
 
 faults:
   # Sentinel looks for replicas every 10 s.

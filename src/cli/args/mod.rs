@@ -6,10 +6,12 @@ pub mod generators;
 pub mod help;
 pub mod internal;
 pub mod program;
+pub mod run;
 pub mod runs;
 pub mod steering;
 pub mod tryout;
 
+use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::{ArgAction, Args, Parser, Subcommand, ValueEnum};
@@ -17,7 +19,9 @@ use clap::{ArgAction, Args, Parser, Subcommand, ValueEnum};
 use check::CheckArgs;
 use firedrill_core::image_reference::Reference;
 use firedrill_runner::Overrides;
+use firedrill_suite::{LabelFilter, Selection};
 use internal::Passed;
+pub use run::RunArgs;
 
 /// Run failover drills: inject faults into a replicated system while clients use it, then check what the clients saw
 #[derive(Debug, Parser)]
@@ -45,6 +49,14 @@ pub struct Verbosity {
     /// Print more details (-vv: all)
     #[arg(short, long, global = true, action = ArgAction::Count)]
     pub verbose: u8,
+}
+
+impl Verbosity {
+    /// The options that give another firedrill process the same verbosity.
+    pub fn arguments(self) -> Vec<String> {
+        let flag = if self.quiet { "-q" } else { "-v" };
+        vec![flag.into(); usize::from(self.quiet) + usize::from(self.verbose)]
+    }
 }
 
 /// The subcommands.
@@ -81,7 +93,7 @@ pub enum Command {
         /// The code, check or fault, such as stale-read or data-loss [default: list all codes]
         code: Option<String>,
     },
-    /// Make the HTML page of a run
+    /// Make the HTML page of a run, or the summary of folders of runs
     Report(runs::ReportArgs),
     /// List runs, with the trend of outage, data loss and availability
     History(runs::HistoryArgs),
@@ -112,9 +124,9 @@ pub enum Command {
     /// Run a node of the embedded store
     #[command(hide = true)]
     Store(Passed),
-    /// Run one trial of `explore`
+    /// Run one drill for `run --jobs` or `explore`
     #[command(hide = true)]
-    Trial(RunArgs),
+    Child(run::ChildArgs),
     /// Run a process, and kill it when the runner dies
     #[command(hide = true)]
     Guard(Passed),
@@ -253,9 +265,35 @@ fn schedule(text: &str) -> Result<String, String> {
     }
 }
 
-/// Overrides of a scenario: its target, its seed, its values.
+/// Which scenarios of a folder a command takes.
+#[derive(Debug, Clone, Default, Args)]
+pub struct FilterArgs {
+    /// Also take the scenarios in subfolders
+    #[arg(long)]
+    pub recursive: bool,
+    /// Take only the scenarios with this label, or with KEY!=VALUE those without it; if repeated, all must hold
+    #[arg(long = "label", value_name = "KEY=VALUE")]
+    pub labels: Vec<LabelFilter>,
+}
+
+impl FilterArgs {
+    /// The selection by labels.
+    pub(crate) fn selection(&self) -> Selection<'_> {
+        Selection { labels: &self.labels, ..Selection::default() }
+    }
+
+    /// The options that select the same labels.
+    pub fn label_arguments(&self) -> impl Iterator<Item = String> {
+        self.labels.iter().map(|filter| format!("--label={filter}"))
+    }
+}
+
+/// Overrides of a scenario: its environment, its target, its seed, its values.
 #[derive(Debug, Clone, Default, Args)]
 pub struct Variation {
+    /// Apply this entry of the scenario's `environments`
+    #[arg(long, value_name = "NAME")]
+    pub environment: Option<String>,
     /// Run the nodes on this target instead of the scenario's
     #[arg(long, value_enum)]
     pub target: Option<TargetKind>,
@@ -273,8 +311,9 @@ pub struct Variation {
 impl Variation {
     /// The same for the runner.
     pub fn overrides(&self) -> Overrides {
-        let Variation { target, seed, set, config } = self.clone();
+        let Variation { environment, target, seed, set, config } = self.clone();
         Overrides {
+            environment,
             target: target.map(Into::into),
             seed,
             set,
@@ -282,6 +321,20 @@ impl Variation {
             source: None,
             is_preview: false,
         }
+    }
+
+    /// The same as options for another firedrill process.
+    pub fn arguments(&self) -> Vec<OsString> {
+        let mut options: Vec<String> = vec![];
+        options.extend(self.environment.iter().map(|name| format!("--environment={name}")));
+        options.extend(self.target.map(|kind| format!("--target={}", kind.name())));
+        options.extend(self.seed.map(|seed| format!("--seed={seed}")));
+        options.extend(self.set.iter().map(|(path, value)| format!("--set={path}={value}")));
+        let mut options: Vec<OsString> = options.into_iter().map(OsString::from).collect();
+        if let Some(file) = &self.config {
+            options.push([OsString::from("--config="), file.into()].into_iter().collect());
+        }
+        options
     }
 }
 
@@ -325,90 +378,24 @@ impl TargetKind {
     }
 }
 
-/// Arguments of `run`.
-#[derive(Debug, Clone, Args)]
-pub struct RunArgs {
-    /// Run these scenario files, or all in these folders; `-- PROGRAM...` after them runs that as their `tests`
-    #[arg(required = true, value_name = "SCENARIO")]
-    pub scenarios: Vec<PathBuf>,
-    /// Also run the scenarios in subfolders
-    #[arg(long)]
-    pub recursive: bool,
-    /// Overrides of the scenarios.
-    #[command(flatten)]
-    pub variation: Variation,
-    /// Run each scenario N times, with consecutive seeds, and print the median and the worst of its figures
-    #[arg(long, value_name = "N", default_value_t = 1)]
-    #[arg(value_parser = clap::value_parser!(u32).range(1..=10_000))]
-    pub repeat: u32,
-    /// Repeat a drill up to N times if it is inconclusive only because firedrill itself was too slow
-    #[arg(long, value_name = "N", default_value_t = 0)]
-    #[arg(value_parser = clap::value_parser!(u32).range(0..=100))]
-    pub retries: u32,
-    /// Exit with code 3 if any drill is skipped [default: only if all are]
-    #[arg(long)]
-    pub no_skip: bool,
-    /// Create the folders of the runs in DIR
-    #[arg(long, value_name = "DIR", default_value = "reports")]
-    pub out: PathBuf,
-    /// Write a JUnit report of all runs to FILE
-    #[arg(long, value_name = "FILE")]
-    pub junit: Option<PathBuf>,
-    /// Write a JSON report of all runs to FILE
-    #[arg(long, value_name = "FILE")]
-    pub json: Option<PathBuf>,
-    /// Write the results as metrics to FILE, for the textfile collector of Prometheus' node_exporter
-    #[arg(long, value_name = "FILE")]
-    pub metrics: Option<PathBuf>,
-    /// Make a drill inconclusive if it has not tested something that its scenario does not list under `accept`
-    #[arg(long)]
-    pub strict: bool,
-    /// Serve a page to watch and steer the drill, on this PORT or HOST:PORT [default: a free port of 127.0.0.1]
-    #[arg(long, value_name = "ADDRESS", num_args = 0..=1)]
-    #[arg(default_missing_value = steering::LOOPBACK)]
-    #[arg(value_parser = steering::address)]
-    #[arg(conflicts_with_all = ["in_cluster", "repeat", "retries"])]
-    pub ui: Option<steering::Address>,
-    /// Windows and other drills.
-    #[command(flatten)]
-    pub permit: steering::PermitArgs,
-    /// Run the drill as a job in the pods' cluster, and copy its output and records back
-    #[arg(long)]
-    pub in_cluster: bool,
-    /// Run the job from this image: one that `firedrill image` built, or your own with firedrill at /firedrill and
-    /// the programs that the scenario runs [default: the scenario's agent_image]
-    #[arg(long, value_name = "REF", requires = "in_cluster")]
-    pub image: Option<Reference>,
-    /// Run the job as this service account [default: the one of `manifests rbac`]
-    #[arg(long, value_name = "NAME", requires = "in_cluster")]
-    pub service_account: Option<String>,
-    /// Request these resources for the job's pod [default: cpu=250m,memory=128Mi]
-    #[arg(long, value_name = "NAME=QUANTITY", requires = "in_cluster")]
-    #[arg(value_delimiter = ',', value_parser = resource)]
-    pub requests: Vec<(String, String)>,
-    /// Limit the resources of the job's pod [default: cpu=2,memory=1Gi]
-    #[arg(long, value_name = "NAME=QUANTITY", requires = "in_cluster")]
-    #[arg(value_delimiter = ',', value_parser = resource)]
-    pub limits: Vec<(String, String)>,
-    /// The load generators.
-    #[command(flatten)]
-    pub load: generators::GeneratorArgs,
-    /// Do not ask for confirmation before injecting faults into a target that is not local
-    #[arg(long, short)]
-    pub yes: bool,
-}
-
 /// Arguments of `plan`.
 #[derive(Debug, Clone, Args)]
 pub struct PlanArgs {
-    /// Read the scenario from this file
-    pub scenario: PathBuf,
-    /// Overrides of the scenario.
+    /// Plan these scenario files, or all in these folders
+    #[arg(required = true, value_name = "SCENARIO")]
+    pub scenarios: Vec<PathBuf>,
+    /// Which of the scenarios to plan.
+    #[command(flatten)]
+    pub filter: FilterArgs,
+    /// Overrides of the scenarios.
     #[command(flatten)]
     pub variation: Variation,
-    /// Print the plan as JSON
+    /// Print the plan as JSON; for a folder or several files, a list of plans
     #[arg(long)]
     pub json: bool,
+    /// Print the scenario with all that it inherits, and without its secrets, instead of the plan
+    #[arg(long, conflicts_with = "json")]
+    pub merged: bool,
     /// Run the programs that the scenario's files name, even if another user or machine created the files
     #[arg(long)]
     pub allow_commands: bool,
@@ -432,6 +419,9 @@ pub struct HealArgs {
     /// run changed. Asks first if a run has no folder here, because its drill may still run elsewhere
     #[arg(long, value_name = "SCENARIO")]
     pub cluster_of: Option<PathBuf>,
+    /// With --cluster-of, apply this entry of the scenario's `environments`
+    #[arg(long, value_name = "NAME", requires = "cluster_of")]
+    pub environment: Option<String>,
     /// Deprecated: healing does not read the configuration
     #[arg(long, value_name = "FILE", requires = "cluster_of", hide = true)]
     pub config: Option<PathBuf>,

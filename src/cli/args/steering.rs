@@ -123,6 +123,9 @@ pub struct NodeArgs {
     /// The image of the agents in pods, which network faults need; see `firedrill image`
     #[arg(long, value_name = "REF", conflicts_with_all = ["project", "containers"])]
     pub agent_image: Option<Reference>,
+    /// With --scenario, apply this entry of its `environments`
+    #[arg(long, value_name = "NAME", requires = "scenario")]
+    pub environment: Option<String>,
     /// Set another field of the scenario, such as blast_radius.nodes=1; may be repeated
     #[arg(long = "set", value_name = "PATH=VALUE", value_parser = super::assignment)]
     pub set: Vec<(String, String)>,
@@ -256,9 +259,12 @@ pub struct ScheduleArgs {
     /// Run these scenario files, or all in these folders
     #[arg(required = true, value_name = "SCENARIO")]
     pub scenarios: Vec<PathBuf>,
-    /// Also run the scenarios in subfolders
-    #[arg(long)]
-    pub recursive: bool,
+    /// Which of the scenarios to run.
+    #[command(flatten)]
+    pub filter: super::FilterArgs,
+    /// Apply this entry of the scenarios' `environments`
+    #[arg(long, value_name = "NAME")]
+    pub environment: Option<String>,
     /// The times.
     #[command(flatten)]
     pub times: Times,
@@ -280,6 +286,14 @@ pub struct ScheduleArgs {
     /// Run the login program of a kubeconfig file that the scenario names, also when the job heals
     #[arg(long)]
     pub allow_commands: bool,
+}
+
+impl ScheduleArgs {
+    /// The changes that the job makes to its scenarios.
+    pub fn variation(&self) -> super::Variation {
+        let ScheduleArgs { environment, config, .. } = self.clone();
+        super::Variation { environment, config, ..Default::default() }
+    }
 }
 
 /// Arguments of `due`.

@@ -44,7 +44,7 @@ pub fn scheduled(
     files: &[PathBuf],
     zone: &str,
 ) -> Result<Option<String>, CliError> {
-    let variation = Variation { config: args.config.clone(), ..Variation::default() };
+    let variation = args.variation();
     let mut documents = vec![];
     for file in files {
         let prepared =
@@ -55,6 +55,7 @@ pub fn scheduled(
         drill.schedule = args.times.cron.to_string();
         drill.time_zone = Some(zone.into());
         drill.claim.clone_from(&args.claim);
+        drill.arguments.extend(args.filter.label_arguments());
         // The jobs start together, and take turns with their nodes.
         drill.arguments.extend((files.len() > 1).then(|| "--wait=1h".into()));
         let cluster = kubernetes::describe_cluster(&provider::which(spec, file));
@@ -139,6 +140,10 @@ pub fn drill_in_cluster(
     let image = named.or_else(|| spec.agent_image.clone());
     let image = image.ok_or_else(|| UsageError::NoImage(prepared.file.clone()))?;
     let mut arguments = vec![];
+    // The scenario is merged already, so this only names the environment in the reports.
+    if let Some(name) = &variation.environment {
+        arguments.push(format!("--environment={name}"));
+    }
     if let Some(target) = variation.target {
         arguments.extend(["--target".to_string(), target.name().to_string()]);
     }

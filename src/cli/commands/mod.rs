@@ -29,6 +29,7 @@ pub mod run;
 pub mod schedule;
 pub mod schema;
 mod scopes;
+mod selection;
 pub mod store;
 pub mod tryout;
 pub mod unplanned;

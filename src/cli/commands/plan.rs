@@ -1,5 +1,8 @@
 //! `firedrill plan`: prints which faults a drill would inject, where and when, without running it.
 
+use std::path::{Path, PathBuf};
+
+use super::selection::select;
 use crate::cli::args::PlanArgs;
 use crate::cli::display::output;
 use crate::cli::exit::Exit;
@@ -7,35 +10,93 @@ use crate::cli::terminal;
 use crate::cli::{CliError, runner};
 use firedrill_report::plan_text::{self, Head, Row};
 use firedrill_runner::consent::Programs;
-use firedrill_runner::{InvalidScenario, Overrides, Prepared, traffic};
-use firedrill_scenario::plan::PlannedFault;
+use firedrill_runner::{InvalidScenario, Overrides, Prepared, read_scenario, traffic};
+use firedrill_scenario::Rewrite;
+use firedrill_scenario::plan::{Plan, PlannedFault};
 
+/// Prints the valid scenarios, also if others are invalid.
 pub fn plan(args: PlanArgs) -> Result<Exit, CliError> {
-    let programs = Programs::allowed(args.allow_commands);
-    let file = &args.scenario;
     let overrides = Overrides { is_preview: true, ..args.variation.overrides() };
-    let prepared = runner().prepare(file, &overrides, &programs);
-    let prepared =
-        prepared.and_then(|mut prepared| match prepared.platform.clone().dry_run(&mut prepared) {
-            Ok(()) => Ok(prepared),
-            Err(errors) => Err(InvalidScenario::from_diagnostics(file, &errors)),
-        });
-    let Ok(prepared) = prepared.inspect_err(output::print_errors) else { return Ok(Exit::Invalid) };
-    let text = if args.json {
-        json(&prepared)?
-    } else {
-        let head = head(&prepared);
-        let rows = rows(&prepared);
-        plan_text::render(&head, &rows, terminal::stdout_colour())
-    };
-    terminal::data(&text)?;
-    super::warnings::warn(&[&prepared]);
-    Ok(Exit::Pass)
+    let files =
+        select(&args.scenarios, args.filter.recursive, args.filter.selection(), &overrides)?;
+    let is_list = args.scenarios.len() > 1 || args.scenarios[0].is_dir();
+    if args.merged {
+        return print_merged(&files, &overrides, is_list);
+    }
+    let programs = Programs::allowed(args.allow_commands);
+    let mut plans = vec![];
+    for file in &files {
+        let prepared = prepare(file, &overrides, &programs).inspect_err(output::print_errors);
+        let Ok(prepared) = prepared else { continue };
+        if !args.json {
+            let separator = if plans.is_empty() { "" } else { "\n" };
+            let text =
+                plan_text::render(&head(&prepared), &rows(&prepared), terminal::stdout_colour());
+            terminal::data(&format!("{separator}{text}"))?;
+        }
+        super::warnings::warn(&[&prepared]);
+        plans.push(prepared.plan);
+    }
+    if args.json {
+        print_json(&plans, is_list)?;
+    }
+    Ok(if plans.len() == files.len() { Exit::Pass } else { Exit::Invalid })
 }
 
-fn json(prepared: &Prepared) -> Result<String, CliError> {
-    let text = serde_json::to_string_pretty(&prepared.plan);
-    Ok(text.map_err(CliError::failed)? + "\n")
+/// `is_list`: each scenario is a YAML document with the name of its file.
+fn print_merged(files: &[PathBuf], overrides: &Overrides, is_list: bool) -> Result<Exit, CliError> {
+    let mut exit = Exit::Pass;
+    for file in files {
+        match merged(file, overrides) {
+            Ok(text) if is_list => {
+                terminal::data(&format!("---\n# {file:?}\n{}\n", text.trim_end()))?
+            }
+            Ok(text) => terminal::data(&text)?,
+            Err(invalid) => {
+                output::print_errors(&invalid);
+                exit = Exit::Invalid;
+            }
+        }
+    }
+    Ok(exit)
+}
+
+fn prepare(
+    file: &Path,
+    overrides: &Overrides,
+    programs: &Programs,
+) -> Result<Prepared, InvalidScenario> {
+    let mut prepared = runner().prepare(file, overrides, programs)?;
+    let result = prepared.platform.clone().dry_run(&mut prepared);
+    result.map_err(|errors| InvalidScenario::from_diagnostics(file, &errors))?;
+    Ok(prepared)
+}
+
+/// The scenario as one text, with its overrides. Does not contact its target.
+fn merged(file: &Path, overrides: &Overrides) -> Result<String, InvalidScenario> {
+    let mut scenario = read_scenario(file, overrides)?;
+    if let Some(kind) = overrides.target {
+        scenario
+            .retarget(kind)
+            .map_err(|errors| InvalidScenario::from_diagnostics(file, &errors))?;
+    } else if overrides.set.is_empty() {
+        return Ok(scenario.sources.text().into());
+    }
+    let rewrite = Rewrite {
+        set: &scenario.sources.overrides(),
+        target: scenario.target.kind(),
+        relocate: &|_, _| None,
+    };
+    Ok(rewrite.apply(scenario.sources.text()).unwrap_or_default())
+}
+
+fn print_json(plans: &[Plan], is_list: bool) -> Result<(), CliError> {
+    let text = match plans {
+        _ if is_list => serde_json::to_string_pretty(plans),
+        [plan] => serde_json::to_string_pretty(plan),
+        _ => return Ok(()),
+    };
+    Ok(terminal::data(&(text.map_err(CliError::failed)? + "\n"))?)
 }
 
 fn head(prepared: &Prepared) -> Head {

@@ -8,13 +8,13 @@ use jiff::Timestamp;
 
 use super::history;
 use crate::cli::args::runs::PruneArgs;
-use crate::cli::display::suite_files::{SuiteFile, latest_results, run_folder};
 use crate::cli::error::worst;
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, terminal};
 use firedrill_agent::tree;
 use firedrill_report::{plain, plural};
 use firedrill_runner::runs::{self, Protection, Retention};
+use firedrill_suite::files::{SuiteFile, latest_results, run_folder};
 
 /// Deletes the expired runs that nothing protects. An error with one does not stop the others.
 pub fn prune(args: PruneArgs) -> Result<Exit, CliError> {

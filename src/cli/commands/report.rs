@@ -6,7 +6,6 @@ use std::process::{Command, Stdio};
 
 use crate::cli::args::runs::ReportArgs;
 use crate::cli::display::output;
-use crate::cli::display::suite_files::{self, SuiteFile};
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, UsageError, terminal};
 use firedrill_record::history::run::find_history;
@@ -15,6 +14,7 @@ use firedrill_runner::folder::replace_file;
 use firedrill_runner::judge::CheckOptions;
 use firedrill_runner::reports::{self, HTML_FILE, JSON_FILE};
 use firedrill_runner::runs;
+use firedrill_suite::files::{self, SuiteFile};
 
 /// The default name of the summary's page.
 const SUITE_PAGE: &str = "suite.html";
@@ -76,7 +76,7 @@ fn run_page(folder: &Path, args: &ReportArgs) -> Result<PathBuf, CliError> {
 /// Prints the summary of the latest results, writes its page, and returns its path. `outs`: folders of runs. `named`:
 /// the folders of further runs.
 fn suite_page(outs: &[PathBuf], named: &[PathBuf], args: &ReportArgs) -> Result<PathBuf, CliError> {
-    let results = suite_files::latest_results(outs, named)?;
+    let results = files::latest_results(outs, named).map_err(CliError::invalid)?;
     let first = args.sources.first().cloned().unwrap_or_default();
     if results.is_empty() {
         return Err(UsageError::NoRun { run: first, out: args.runs.out.clone() }.into());
@@ -88,7 +88,7 @@ fn suite_page(outs: &[PathBuf], named: &[PathBuf], args: &ReportArgs) -> Result<
     };
     terminal::data(&suite::text(&results, terminal::stdout_colour()))?;
     output::github_summary(&results)?;
-    replace_file(&path, &suite_files::render_page(&results, &path)?)?;
+    replace_file(&path, &files::render_page(&results, &path).map_err(CliError::failed)?)?;
     terminal::data(&format!("  report  {}\n", plain(&path.display().to_string())))?;
     Ok(path)
 }

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use serde_json::json;
 
 use self::environment::{Environment, text};
+use super::selection::select;
 use crate::cli::args::Verbosity;
 use crate::cli::args::steering::{DueArgs, ScheduleArgs, Scheduler, Times};
 use crate::cli::display::output;
@@ -43,12 +44,13 @@ pub fn schedule(args: &ScheduleArgs) -> Result<Exit, CliError> {
     if args.scheduler != Scheduler::Kubernetes && (args.image.is_some() || args.claim.is_some()) {
         return Err(UsageError::Expected("--image and --claim only with --as kubernetes").into());
     }
+    let overrides = args.variation().overrides();
     let files =
-        super::run::scenario_files(&args.scenarios, args.recursive).map_err(CliError::invalid)?;
+        select(&args.scenarios, args.filter.recursive, args.filter.selection(), &overrides)?;
     let mut scenarios = vec![];
     for file in &files {
         let read = check_unread_rules(file, args.config.as_deref())
-            .and_then(|()| read_scenario(file, args.config.as_deref(), &[]))
+            .and_then(|()| read_scenario(file, &overrides))
             .inspect_err(output::print_errors);
         let Ok(scenario) = read else { return Ok(Exit::Invalid) };
         if let Some(field) = scenario.waits_for_person() {
@@ -119,7 +121,13 @@ impl Job<'_> {
         for path in &args.scenarios {
             run.push(path_argument(path)?);
         }
-        run.extend(args.recursive.then(|| "--recursive".into()));
+        if args.filter.recursive {
+            run.push("--recursive".into());
+        }
+        let environment = args.environment.as_ref().map(|name| format!("--environment={name}"));
+        for option in environment.clone().into_iter().chain(args.filter.label_arguments()) {
+            run.push(text("an option", &option)?);
+        }
         run.extend(["--yes".into(), "--no-skip".into()]);
         // A job that names its rules fails without them, instead of drilling at any time.
         let found = scenarios.iter().filter_map(|scenario| scenario.sources.config());
@@ -142,6 +150,7 @@ impl Job<'_> {
                 }),
                 Target::Kubernetes(spec) if spec.kubeconfig.is_some() => {
                     heal.push(format!("--cluster-of={}", path_argument(file)?));
+                    heal.extend(environment.clone());
                     heal.extend(args.allow_commands.then(|| "--allow-commands".into()));
                 }
                 Target::Kubernetes(spec) => {
@@ -321,11 +330,16 @@ fn shell(program: &str, words: &[String]) -> String {
 }
 
 fn job_name(scenarios: &[Scenario]) -> String {
-    match scenarios {
-        [] => "firedrill".into(),
-        [only] => format!("firedrill-{}", only.name),
-        [first, others @ ..] => format!("firedrill-{}-and-{}-more", first.name, others.len()),
+    let [first, others @ ..] = scenarios else { return "firedrill".into() };
+    let mut name = format!("firedrill-{}", first.name);
+    if !others.is_empty() {
+        name += &format!("-and-{}-more", others.len());
     }
+    // The jobs of two environments must not replace each other.
+    if let Some(environment) = &first.environment {
+        name += &format!("-{}", environment.replace(|c: char| !c.is_alphanumeric(), "-"));
+    }
+    name
 }
 
 fn path_argument(path: &Path) -> Result<String, UsageError> {

@@ -6,5 +6,4 @@ pub mod live;
 pub mod logs;
 pub mod output;
 mod state;
-pub mod suite_files;
 mod view;

@@ -5,7 +5,6 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path, PathBuf};
 
-use super::suite_files::SuiteFile;
 use crate::cli::args::Verbosity;
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, terminal};
@@ -14,6 +13,7 @@ use firedrill_report::text::Detail;
 use firedrill_report::{self as report, RunReport};
 use firedrill_runner::folder::replace_file;
 use firedrill_runner::{InvalidScenario, metrics};
+use firedrill_suite::files::SuiteFile;
 
 /// How many symbolic links Linux follows in one path.
 const LINKS_MAX: u32 = 40;
@@ -145,14 +145,15 @@ pub fn suite_summary(runs: &[RunReport], out: &Path, verbosity: Verbosity) -> Re
 }
 
 fn save_suite(runs: &[RunReport], out: &Path, verbosity: Verbosity) -> Result<(), CliError> {
+    let save = || SuiteFile::save(runs, Exit::of(runs).code(), out).map_err(CliError::failed);
     match runs {
         [] => Ok(()),
         [run] if run.run.is_some() || !out.is_dir() => Ok(()),
         // Without a folder, the only drill of a shard would be missing from the page of all shards.
-        [_] => SuiteFile::save(runs, out).map(drop),
+        [_] => save().map(drop),
         _ => {
-            let file = SuiteFile::save(runs, out)?;
-            file.save_page(runs)?;
+            let file = save()?;
+            file.save_page(runs).map_err(CliError::failed)?;
             if !verbosity.quiet {
                 let page = report::plain(&file.page().display().to_string());
                 terminal::data(&format!("  report  {page}\n"))?;

@@ -1,7 +1,7 @@
 //! Lists the resources that an engine's containers use: host ports, folders that they write to, subnets and image
 //! names.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fs;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
@@ -9,8 +9,11 @@ use std::time::SystemTime;
 
 use bollard::Docker as Api;
 use bollard::errors::Error;
-use bollard::query_parameters::{InspectContainerOptions, ListImagesOptions, ListNetworksOptions};
+use bollard::query_parameters::{
+    InspectContainerOptions, ListContainersOptionsBuilder, ListImagesOptions, ListNetworksOptions,
+};
 
+use crate::PROJECT_PREFIX;
 use crate::api::engine::containers;
 use crate::api::host::Host;
 use crate::api::subnet::overlap;
@@ -85,6 +88,7 @@ impl UsedResources {
                 }));
             }
         }
+        found.ports.extend(ports_of_stopped_nodes(api).await?);
         for network in api.list_networks(None::<ListNetworksOptions>).await? {
             let name = network.name.unwrap_or_default();
             let subnets = network.ipam.and_then(|ipam| ipam.config).unwrap_or_default();
@@ -127,6 +131,36 @@ impl UsedResources {
     pub fn has_image(&self, name: &str) -> bool {
         self.images.contains(&tagged(name))
     }
+}
+
+/// The ports that the stopped containers of other drills will publish again when their faults are healed, each with
+/// the name of its container. The engine lists only those of running containers.
+async fn ports_of_stopped_nodes(api: &Api) -> Result<Vec<(u16, String)>, Error> {
+    let filters = HashMap::from([
+        ("label", vec![PROJECT]),
+        ("status", vec!["created", "exited", "restarting"]),
+    ]);
+    let options = ListContainersOptionsBuilder::default().all(true).filters(&filters).build();
+    let mut ports = vec![];
+    for container in containers(api, Some(options)).await? {
+        let project = container.labels.unwrap_or_default().remove(PROJECT).unwrap_or_default();
+        if !project.starts_with(PROJECT_PREFIX) {
+            continue;
+        }
+        let id = container.id.unwrap_or_default();
+        // Its drill may have removed it meanwhile.
+        let Ok(details) = api.inspect_container(&id, None::<InspectContainerOptions>).await else {
+            continue;
+        };
+        let name = details.name.unwrap_or_default().trim_start_matches('/').to_string();
+        let bindings = details.host_config.and_then(|config| config.port_bindings);
+        for binding in bindings.unwrap_or_default().into_values().flatten().flatten() {
+            if let Some(port) = binding.host_port.and_then(|port| port.parse().ok()) {
+                ports.push((port, name.clone()));
+            }
+        }
+    }
+    Ok(ports)
 }
 
 /// The name of an image with its tag.

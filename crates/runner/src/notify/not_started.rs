@@ -8,12 +8,10 @@ use tokio_util::sync::CancellationToken;
 use super::Notifier;
 use super::endpoint::Endpoint;
 use crate::error::Error;
-use crate::{Overrides, config, secrets};
+use crate::{Overrides, read_outline, secrets};
 use firedrill_core::runtime::Runtime;
-use firedrill_record::history::encoding;
 use firedrill_report::RunReport;
 use firedrill_report::notify::About;
-use firedrill_scenario::Outline;
 
 /// Sends these reports of drills that did not start, and adds name, target and time to them. Blocks.
 pub fn not_started(
@@ -32,14 +30,7 @@ pub fn not_started(
 
 async fn notify_one(mut report: RunReport, overrides: &Overrides) -> RunReport {
     let file = Path::new(&report.file);
-    // A pipe cannot be read again.
-    let read = || file.is_file().then(|| encoding::read(file).ok())?;
-    let source = overrides.source.clone().or_else(read).unwrap_or_default();
-    let config = match overrides.config.as_deref() {
-        Some(named) if !named.is_file() => None,
-        named => config::find(named, file).ok().flatten(),
-    };
-    let mut outline = Outline::read(&source, config.as_ref(), &overrides.set);
+    let mut outline = read_outline(file, overrides);
     let mut endpoints = vec![];
     let mut unusable = vec![];
     for receiver in &mut outline.notify {
@@ -49,6 +40,7 @@ async fn notify_one(mut report: RunReport, overrides: &Overrides) -> RunReport {
         }
     }
     report.scenario = outline.name.unwrap_or(report.scenario);
+    report.environment.clone_from(&overrides.environment);
     let target = overrides.target.map(|kind| kind.to_string());
     report.target = target.or(outline.target);
     let about = About {

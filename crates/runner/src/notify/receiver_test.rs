@@ -10,7 +10,7 @@ use super::Notifier;
 use super::endpoint::Endpoint;
 use crate::error::InvalidScenario;
 use crate::folder::CONFIG_FILE;
-use crate::{config, read_scenario, secrets};
+use crate::{Overrides, config, read_scenario, secrets};
 use firedrill_report::notify::{Notice, TEST_SCENARIO};
 use firedrill_scenario::Scenario;
 
@@ -31,7 +31,10 @@ pub async fn test(
     config: Option<&Path>,
 ) -> Result<Vec<Tested>, InvalidScenario> {
     let mut scenario = match file {
-        Some(file) => read_scenario(file, config, &[])?,
+        Some(file) => read_scenario(
+            file,
+            &Overrides { config: config.map(Into::into), ..Overrides::default() },
+        )?,
         None => {
             let name = config.unwrap_or(Path::new(CONFIG_FILE));
             let config =

@@ -6,7 +6,6 @@
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use crate::documents::outline;
 use crate::error::RuleError;
 use crate::fault::{At, Place};
 use crate::sections::calendar::{Blackout, Calendar, Window};
@@ -130,7 +129,7 @@ impl Parsed {
     pub(crate) fn join_receivers(self, scenario: &mut Node, sources: &mut Sources, ids: &mut Ids) {
         let Parsed { file, redactions, .. } = self;
         sources.push_config(&file.name, &file.text, redactions);
-        merge(scenario, outline::sections(&file.text, CONFIG, &["notify"], ids));
+        merge(scenario, tree::read_fields(&file.text, CONFIG, &["notify"], ids));
     }
 
     /// Adds the entries to the tree of a scenario, and the text to its sources. Returns the rest.

@@ -4,5 +4,6 @@
 
 pub(crate) mod config;
 pub(crate) mod outline;
+mod partial_schema;
 pub(crate) mod request;
 pub(crate) mod schema;

@@ -5,11 +5,14 @@ use schemars::JsonSchema;
 use schemars::generate::SchemaSettings;
 use serde_json::{Value, json};
 
+use super::partial_schema;
 use crate::{Config, Scenario};
 
 /// The schema of a scenario file.
 pub fn schema() -> Value {
-    generate::<Scenario>("A firedrill scenario")
+    let mut schema = generate::<Scenario>("A firedrill scenario");
+    partial_schema::allow_parts(&mut schema);
+    schema
 }
 
 /// The schema of a configuration file.

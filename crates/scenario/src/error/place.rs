@@ -19,7 +19,8 @@ pub const PLACE: &str = "$firedrill::At";
 /// A position in the scenario or its overrides. The default means unknown.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Place {
-    /// 0 for the scenario file; then follow the configuration file, if there is one, and the overrides.
+    /// 0 for the scenario file; then follow the configuration file, if there is one, and the overrides. The files that
+    /// the scenario extends have higher numbers than all of these.
     pub source: u32,
     /// Line number from 1. 0 means unknown.
     pub line: u32,
@@ -34,7 +35,7 @@ impl Place {
     pub fn is_known(self) -> bool {
         self.line > 0
     }
-    /// The line in the scenario file, from 1. `None`: in an override, or unknown.
+    /// The line in the scenario file, from 1. `None`: in another file or an override, or unknown.
     pub fn file_line(self) -> Option<u32> {
         (self.source == 0 && self.is_known()).then_some(self.line)
     }

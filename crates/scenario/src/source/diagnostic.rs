@@ -12,6 +12,7 @@ use crate::error::place::Place;
 use crate::source::redact::{ClearTextSecret, Redactions};
 use crate::yaml::lines::lines;
 use crate::yaml::lookalikes;
+use crate::yaml::tree::Node;
 use firedrill_core::secret::REDACTED;
 
 /// An error in a scenario.
@@ -89,11 +90,18 @@ pub struct ConfigFile {
 
 /// The index of the configuration file among the sources.
 pub(crate) const CONFIG: u32 = 1;
+/// The index of the file that the scenario extends. The base of that file has the next one.
+pub(crate) const FIRST_BASE: u32 = 1 << 24;
 
-/// The scenario file, the configuration file and the overrides, with secrets redacted.
+/// The scenario's files, the configuration file and the overrides, with secrets redacted.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Sources {
+    /// The scenario's own file, the configuration file and the overrides.
     all: Vec<Source>,
+    /// The files that it extends, from the nearest one.
+    bases: Vec<Source>,
+    /// The whole scenario, if its own file is not that.
+    merged: Option<String>,
     has_config: bool,
     clear_text: Vec<ClearTextSecret>,
     arguments: Vec<ClearTextSecret>,
@@ -170,9 +178,34 @@ impl Sources {
         let all = vec![Source::new(file, text, &redactions.spans)];
         Sources {
             all,
-            has_config: false,
             clear_text: redactions.clear_text,
             arguments: redactions.arguments,
+            ..Sources::default()
+        }
+    }
+    /// Adds the next file that the scenario extends.
+    pub(crate) fn push_base(&mut self, name: &str, text: &str, redactions: Redactions) {
+        self.bases.push(Source::new(name, text, &redactions.spans));
+        self.clear_text.extend(redactions.clear_text);
+        self.arguments.extend(redactions.arguments);
+    }
+    /// Sets the text of the merged scenario, which must be redacted.
+    pub(crate) fn set_merged(&mut self, text: String) {
+        self.merged = Some(text);
+    }
+    /// Forgets the secrets that the merged tree does not have, such as those of other environments. They stay redacted.
+    pub(crate) fn forget_unused_secrets(&mut self, root: &Node) {
+        self.clear_text.retain(|secret| root.contains(secret.place));
+        self.arguments.retain(|secret| root.contains(secret.place));
+    }
+    /// The redacted text of the source with this index.
+    pub(crate) fn text_of(&self, source: u32) -> Option<&str> {
+        self.get(source).map(|source| source.text.as_str())
+    }
+    fn get(&self, source: u32) -> Option<&Source> {
+        match source.checked_sub(FIRST_BASE) {
+            Some(index) => self.bases.get(index as usize),
+            None => self.all.get(source as usize),
         }
     }
     /// The index of the next override.
@@ -209,9 +242,9 @@ impl Sources {
     }
     /// Formats a position as FILE:LINE, or as `--set` for an override.
     pub fn label(&self, place: Place) -> String {
-        let files = 1 + u32::from(self.has_config);
-        match self.all.get(place.source as usize) {
-            Some(source) if place.source < files => format!("{}:{}", source.name, place.line),
+        let is_file = place.source <= u32::from(self.has_config) || place.source >= FIRST_BASE;
+        match self.get(place.source) {
+            Some(source) if is_file => format!("{}:{}", source.name, place.line),
             _ => "--set".into(),
         }
     }
@@ -219,9 +252,17 @@ impl Sources {
     pub fn file(&self) -> &str {
         self.all.first().map_or("", |source| &source.name)
     }
-    /// The text of the scenario file.
+    /// The names of the files that it extends.
+    pub fn bases(&self) -> impl Iterator<Item = &str> {
+        self.bases.iter().map(|source| source.name.as_str())
+    }
+    /// The scenario before the configuration file and the overrides. It needs no other file and no environment.
     pub fn text(&self) -> &str {
-        self.all.first().map_or("", |source| &source.text)
+        self.merged.as_deref().or(self.text_of(0)).unwrap_or_default()
+    }
+    /// Whether [`Sources::text`] is generated, so that its lines are not those of the user's file.
+    pub fn is_merged(&self) -> bool {
+        self.merged.is_some()
     }
     /// The overrides as pairs of path and value.
     pub fn overrides(&self) -> Vec<(String, String)> {
@@ -244,7 +285,7 @@ impl Sources {
         message: impl Into<String>,
         help: Option<String>,
     ) -> Diagnostic {
-        let source = self.all.get(place.source as usize);
+        let source = self.get(place.source);
         let (file, text) = source.map_or(("", ""), |source| (&source.name, &source.text));
         let line = place.line.max(1);
         let (caret, width) = source.map_or((1, 1), |source| source.redacted_position(place));

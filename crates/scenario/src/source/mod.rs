@@ -3,7 +3,9 @@
 //! May use `error`, `yaml`, `system` and `workload`.
 
 pub(crate) mod diagnostic;
+pub(crate) mod input;
 pub(crate) mod overrides;
+pub(crate) mod paths;
 pub(crate) mod recover;
 pub(crate) mod redact;
 pub(crate) mod rewrite;

@@ -1,14 +1,12 @@
 //! Writes a scenario with its overrides as one file. Comments are lost, and aliases are written out.
 
 use crate::source::overrides;
-use crate::yaml::tree::{self, Entry, Ids, Node, Value};
+use crate::source::paths::{self, Lookup};
+use crate::yaml::tree::{self, Ids, Node, Value};
 use crate::{Sources, TargetKind};
 
 /// A list or a mapping stays on one line up to this width.
 const COLUMNS: usize = 116;
-/// The fields whose paths may start in the scenario's folder.
-const PATH_FIELDS: [&str; 8] =
-    ["compose", "kubeconfig", "file", "baseline", "ca", "cert", "key", "run"];
 
 /// Changes to the text of a scenario.
 pub struct Rewrite<'a> {
@@ -16,18 +14,22 @@ pub struct Rewrite<'a> {
     pub set: &'a [(String, String)],
     /// The target to keep.
     pub target: TargetKind,
-    /// Gets the name of a field and a path in it, and returns the path for the new file, if that differs.
-    pub relocate: &'a dyn Fn(&str, &str) -> Option<String>,
+    /// Gets a path, and returns the path for the new file, if that differs.
+    pub relocate: &'a dyn Fn(Lookup, &str) -> Option<String>,
 }
 
 impl Rewrite<'_> {
-    /// Returns the new text. `None`: the text or an override is invalid.
+    /// Returns the new text. Ignores the overrides that do not fit. `None`: the text is invalid.
     pub fn apply(&self, source: &str) -> Option<String> {
         let mut ids = Ids::default();
         let mut sources = Sources::default();
         let mut root = tree::read(source, 0, &mut ids).ok()?;
         for (path, value) in self.set {
-            overrides::apply(&mut root, path, value, &mut sources, &mut ids).ok()?;
+            // An override of the configuration file has no place in the scenario.
+            let mut changed = root.clone();
+            if overrides::apply(&mut changed, path, value, &mut sources, &mut ids).is_ok() {
+                root = changed;
+            }
         }
         let Value::Map(fields) = &mut root.value else { return None };
         let others = fields.extract_if(.., |field| field.key == "targets").next();
@@ -41,8 +43,8 @@ impl Rewrite<'_> {
             *target = targets.into_iter().find(|target| self.is_selected(target))?;
         }
         fields.retain(|field| !field.value.is_null());
-        self.relocate_paths("", &mut root);
-        Some(block(&root, 0))
+        paths::relocate(&mut root, &|lookup, path, _| (self.relocate)(lookup, path));
+        Some(block_yaml(&root))
     }
 
     fn is_selected(&self, target: &Node) -> bool {
@@ -53,27 +55,11 @@ impl Rewrite<'_> {
             Value::List(_) => false,
         }
     }
+}
 
-    fn relocate_paths(&self, field: &str, node: &mut Node) {
-        match &mut node.value {
-            Value::Scalar { text, .. } if PATH_FIELDS.contains(&field) => {
-                *text = (self.relocate)(field, text).unwrap_or_else(|| text.clone());
-            }
-            Value::Scalar { .. } => {}
-            Value::List(items) => {
-                // Of a command, only the program is searched there.
-                let count = if field == "run" { 1 } else { items.len() };
-                items.iter_mut().take(count).for_each(|item| self.relocate_paths(field, item));
-            }
-            Value::Map(entries) => {
-                // Only the programs of backups are searched there.
-                let may_have_paths = |entry: &&mut Entry| entry.key != "run" || field == "backup";
-                for Entry { key, value, .. } in entries.iter_mut().filter(may_have_paths) {
-                    self.relocate_paths(key, value);
-                }
-            }
-        }
-    }
+/// Writes the tree of a scenario as YAML.
+pub(crate) fn block_yaml(root: &Node) -> String {
+    block(root, 0)
 }
 
 /// Writes a JSON value as YAML on one line, with quotes only where they are needed.

@@ -38,7 +38,7 @@ mod tests {
 
     fn errors(mark: &str, set: &[(&str, &str)]) -> String {
         let text = format!(
-            "name: s\ntarget: {{local: {{}}}}\nworkload: {{client: store, model: set}}\n\
+            "name: s\ntarget: {{local: {{}}}}\nworkload: {{client: store, model: set, rate: 9/s}}\n\
              tests: [{{name: e2e, run: [a]}}]\n\
              checks: [set, availability: {{at_least: 9%}}, availability: {{at_least: 8%}}]\n\
              known_failure: {mark}\n"

@@ -8,6 +8,13 @@ pub(crate) fn is_allowed(c: char) -> bool {
     unicode_ident::is_xid_continue(c) || matches!(c, '-' | '.')
 }
 
+/// The name of a scenario that has none: that of its file, with `-` for each character that a name cannot have.
+pub(crate) fn from_file_stem(stem: &str) -> String {
+    let characters = stem.trim_start_matches('.').chars().take(LENGTH_MAX);
+    let name: String = characters.map(|c| if is_allowed(c) { c } else { '-' }).collect();
+    if name.is_empty() { "drill".into() } else { name }
+}
+
 /// The start of the IDs and folders of a scenario's runs. Labels, topics and tables take only ASCII, so other letters
 /// are replaced by a hash of the name.
 pub fn ascii_name(name: &str) -> String {

@@ -82,6 +82,72 @@ impl Node {
         matches!(&self.value, Value::Scalar { text, plain: true }
             if matches!(text.as_str(), "" | "~" | "null"))
     }
+    /// Whether the value is `null` or `~`, and not only missing.
+    pub fn is_written_null(&self) -> bool {
+        let is_written = matches!(&self.value, Value::Scalar { text, .. }
+            if !text.is_empty() && text.len() == self.bytes.len());
+        self.is_null() && is_written
+    }
+    /// The text of a scalar that is not null.
+    pub fn text(&self) -> Option<&str> {
+        match &self.value {
+            Value::Scalar { text, .. } if !self.is_null() => Some(text),
+            _ => None,
+        }
+    }
+    /// The entries of a mapping. Any other value has none.
+    pub fn entries(&self) -> &[Entry] {
+        match &self.value {
+            Value::Map(entries) => entries,
+            _ => &[],
+        }
+    }
+    /// The value of a mapping for this key.
+    pub fn field(&self, key: &str) -> Option<&Node> {
+        self.entries().iter().find(|entry| entry.key == key).map(|entry| &entry.value)
+    }
+    /// Like [`Node::field`], to change the value.
+    pub fn field_mut(&mut self, key: &str) -> Option<&mut Node> {
+        let Value::Map(entries) = &mut self.value else { return None };
+        entries.iter_mut().find(|entry| entry.key == key).map(|entry| &mut entry.value)
+    }
+    /// Adds an entry to a mapping, at this index.
+    pub fn insert_field(&mut self, index: usize, key: &str, value: Node) {
+        if let Value::Map(entries) = &mut self.value {
+            entries.insert(index, Entry { key: key.into(), place: value.place, value });
+        }
+    }
+    /// Removes the entries with these keys from a mapping.
+    pub fn remove_fields(&mut self, keys: &[&str]) {
+        if let Value::Map(entries) = &mut self.value {
+            entries.retain(|entry| !keys.contains(&entry.key.as_str()));
+        }
+    }
+    /// The kind that the value chooses: `http` for both `http` and `{http: {...}}`.
+    pub fn variant(&self) -> Option<&str> {
+        match self.entries() {
+            [only] => Some(&only.key),
+            _ => self.text(),
+        }
+    }
+    /// Whether the value is `{env: NAME}` or `{file: PATH}`.
+    pub fn is_secret_reference(&self) -> bool {
+        matches!(self.entries(), [only]
+            if matches!(only.key.as_str(), "env" | "file") && only.value.text().is_some())
+    }
+    /// Whether this node, or one inside it, is at this position.
+    pub fn contains(&self, place: Place) -> bool {
+        let is_inside = match &self.value {
+            Value::Scalar { .. } => false,
+            Value::List(items) => items.iter().any(|item| item.contains(place)),
+            Value::Map(entries) => entries.iter().any(|entry| entry.value.contains(place)),
+        };
+        is_inside || self.place == place
+    }
+    /// The number of nodes, including this one.
+    pub fn count(&self) -> usize {
+        size(self).0
+    }
     /// Describes the value for messages such as `expected ..., found ...`.
     pub fn describe(&self) -> String {
         match &self.value {
@@ -118,6 +184,36 @@ pub fn read(text: &str, source: u32, ids: &mut Ids) -> Result<Node, SyntaxError>
     let mut reader = Reader { source, text, lines, ids, anchors: HashMap::new(), nodes: 0 };
     let options: Options = options! { emit_comments: false };
     reader.document(&mut Parser::new_from_str_with_options(text, options), start)
+}
+
+/// Returns a mapping with the entries of a text that have these keys. After a syntax error, parses each by itself.
+pub fn read_fields(text: &str, source: u32, keys: &[&str], ids: &mut Ids) -> Node {
+    let mut parse = |text: &str| match read(text, source, ids) {
+        Ok(Node { value: Value::Map(entries), .. }) => Some(entries),
+        _ => None,
+    };
+    let mut entries: Vec<Entry> = parse(text).unwrap_or_else(|| {
+        keys.iter().filter_map(|key| parse(&only_field(text, key))).flatten().collect()
+    });
+    entries.retain(|entry| keys.contains(&entry.key.as_str()));
+    Node { id: ids.next(), place: Place::default(), bytes: 0..0, value: Value::Map(entries) }
+}
+
+/// Replaces all but the top-level entry `key` with spaces, so that its positions stay the same.
+fn only_field(text: &str, key: &str) -> String {
+    let mut is_within = false;
+    let blank = |line: &str| {
+        if line.starts_with(char::is_alphabetic) {
+            is_within = line.strip_prefix(key).is_some_and(|rest| rest.starts_with(':'));
+        }
+        let content = lines::lines(line).next().unwrap_or_default();
+        if is_within {
+            line.to_string()
+        } else {
+            " ".repeat(content.len()) + &line[content.len()..]
+        }
+    };
+    text.split_inclusive('\n').map(blank).collect()
 }
 
 struct Reader<'a> {

@@ -6,8 +6,8 @@ use super::error::ExploreError;
 use super::folder::{self, Folder};
 use crate::cli::CliError;
 use crate::cli::args::explore::ExploreArgs;
-use crate::cli::commands::history::relative;
 use firedrill_explore::Exploration;
+use firedrill_suite::files::relative;
 
 /// Writes the combined result to a new folder. Its links lead to the runs in the shards' folders.
 pub fn merge(args: &ExploreArgs) -> Result<(Folder, Exploration), CliError> {

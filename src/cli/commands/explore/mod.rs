@@ -1,7 +1,5 @@
 //! `firedrill explore`: prepares a search, asks the user, and reports. `firedrill-explore` chooses the trials.
 
-mod capacity;
-pub mod child;
 mod error;
 mod folder;
 mod merge;
@@ -133,7 +131,7 @@ fn search(
         outputs,
         show: terminal::show(verbosity),
     };
-    let saved = trials.run(&runtime, &controller, &commands);
+    let saved = trials.run(&runtime, &controller);
     let report = print_result(&trials.state, &trials.folder)?;
     saved?;
     let mut named = base.clone();

@@ -9,7 +9,7 @@ use firedrill_judge::{RunCheck, ScopedCheck};
 use firedrill_record::quantity::Span;
 use firedrill_runner::Prepared;
 use firedrill_scenario::forecast::{self, Cause};
-use firedrill_scenario::{Rewrite, flow_yaml};
+use firedrill_scenario::{Lookup, Rewrite, flow_yaml};
 use firedrill_target::provider::display_path;
 
 /// The explored scenario with the faults and the seed of a finding, and without secrets. Its paths start in the current
@@ -21,35 +21,24 @@ pub fn text(base: &Prepared, space: &Space, finding: &Weakness) -> String {
         ("description", flow_yaml(&description.into())),
         ("seed", finding.schedule.seed.to_string()),
         ("explore", "null".into()),
+        ("known_failure", "null".into()),
+        ("environments", "null".into()),
     ];
     let own = own.map(|(path, value)| (path.to_string(), value));
-    let relocate = |field: &str, path: &str| {
+    let relocate = |lookup: Lookup, path: &str| {
         let found =
             Some(Path::new(&base.file).with_file_name(path)).filter(|file| file.is_file())?;
-        match field {
-            // Never searched in the current folder, where it may lead to another cluster.
-            "kubeconfig" => Some(std::path::absolute(found).ok()?.display().to_string()),
-            "ca" | "cert" | "key" | "run" if Path::new(path).exists() => None,
-            _ => Some(display_path(&found)),
+        match lookup {
+            Lookup::ScenarioOnly => Some(std::path::absolute(found).ok()?.display().to_string()),
+            Lookup::CurrentFirst if Path::new(path).exists() => None,
+            Lookup::CurrentFirst | Lookup::ScenarioFirst => Some(display_path(&found)),
         }
     };
-    let target = base.scenario.target.kind();
-    let mut text = base.source.clone();
-    let apply = |set: &[(String, String)], text: &str| {
-        Rewrite { set, target, relocate: &relocate }.apply(text)
-    };
-    let mut set = vec![];
     let trial = space.overrides(&finding.schedule);
     let from_heal = count_from_heal(base, space, finding, &trial);
-    for entry in base.set.iter().cloned().chain(trial).chain(from_heal).chain(own) {
-        set.push(entry);
-        // An override of the configuration file has no place in the scenario.
-        match apply(&set, &base.source) {
-            Some(new) => text = new,
-            None => drop(set.pop()),
-        }
-    }
-    text
+    let set = [base.set.clone(), trial, from_heal, own.into()].concat();
+    let rewrite = Rewrite { set: &set, target: base.scenario.target.kind(), relocate: &relocate };
+    rewrite.apply(&base.source).unwrap_or_else(|| base.source.clone())
 }
 
 /// The overrides for checks whose limit is longer than the shrunk faults, and which could not pass an outage that the

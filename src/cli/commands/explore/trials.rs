@@ -1,20 +1,16 @@
 //! Runs the trials of a search within its budget, and saves the result after each.
 
 use std::path::Path;
-use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use futures::StreamExt;
-use futures::stream::FuturesUnordered;
 use indicatif::{ProgressBar, ProgressStyle};
 
-use super::capacity::Capacity;
-use super::child::{self, Answer};
 use super::error::Stop;
 use super::folder::Folder;
 use super::regression_drill;
 use crate::cli::CliError;
 use crate::cli::args::explore::ExploreArgs;
+use crate::cli::commands::run::child;
 use crate::cli::display::output::Outputs;
 use crate::cli::exit::Exit;
 use crate::cli::terminal::{self, Show};
@@ -25,9 +21,9 @@ use firedrill_record::history::run::{Run, find_history};
 use firedrill_record::quantity::Span;
 use firedrill_report::plural;
 use firedrill_runner::consent::Programs;
-use firedrill_runner::{Commands, Controller, Prepared, read_scenario};
+use firedrill_runner::{Controller, Prepared, read_scenario};
+use firedrill_suite::{Ended, Outcome, Pool};
 
-const TICK: Duration = Duration::from_secs(1);
 /// After this many trials without a fault, the scenario or the system must be repaired first.
 const FALSE_STARTS_MAX: usize = 3;
 
@@ -46,67 +42,56 @@ pub struct Trials<'a> {
 
 impl Trials<'_> {
     /// Returns when the budget is used, or something has stopped the search, and all trials have ended.
-    pub fn run(
-        &mut self,
-        runtime: &Runtime,
-        controller: &Controller,
-        commands: &Commands,
-    ) -> Result<(), CliError> {
+    pub fn run(&mut self, runtime: &Runtime, controller: &Controller) -> Result<(), CliError> {
         let started_at = Instant::now();
         let budget = self.args.budget.0;
         let bar = self.progress_bar();
         let earlier_seconds = self.state.seconds;
         let earlier_trials = self.state.trials.len();
-        let mut children = FuturesUnordered::new();
+        let mut pool = Pool::new(self.args.jobs, controller.clone());
         let mut running = Vec::<Proposal>::new();
-        let mut jobs = self.args.jobs as usize;
         let mut remaining = self.args.trials.unwrap_or(u32::MAX);
-        // Systems start one at a time, so that each sees which ports the others have.
-        let mut capacity = Capacity::default();
-        let starting = Rc::new(());
-        // The shortest time that a trial took in addition to its load.
         let mut stop = None;
+        // The shortest time that a trial took in addition to its load.
         let mut overhead = None::<Duration>;
         self.state.stopped = Some(Stop::Unfinished.to_string());
         self.state.left_behind = vec![];
         self.save()?;
         loop {
             stop = stop.or(controller.is_stopped().then_some(Stop::Interrupted));
-            let has_room =
-                capacity.has_room() && Rc::strong_count(&starting) == 1 && running.len() < jobs;
-            if stop.is_none()
+            if pool.measure_room()
+                && stop.is_none()
                 && remaining > 0
-                && (has_room || running.is_empty())
                 && let Some(next) = self.search.next(&self.state.trials, &running)
             {
                 let load = self.space.plan(&next.schedule).map_or(Duration::ZERO, |plan| plan.load);
                 if started_at.elapsed() + load + overhead.unwrap_or_default() <= budget
                     && self.confirm_unchanged(&next).map_err(|reason| stop = Some(reason)).is_ok()
                 {
-                    let set = self.space.overrides(&next.schedule);
-                    let out = self.folder.path.join(TRIALS);
-                    let command = child::command(self.args, &set, next.schedule.seed, &out);
-                    let answer = child::supervise(command, commands, starting.clone());
                     let planned_end = Instant::now() + load;
-                    running.push(next.clone());
-                    children.push(async move { (next, answer.await, planned_end.elapsed()) });
+                    pool.start((next.clone(), planned_end), self.command(&next));
+                    running.push(next);
                     remaining -= 1;
                 }
             }
             self.show_progress(&bar, started_at.elapsed(), running.len());
-            let Ok(ended) =
-                runtime.block_on(async { tokio::time::timeout(TICK, children.next()).await })
+            if pool.is_empty() {
+                break;
+            }
+            let Some(Ended { tag: (proposal, planned_end), outcome }) =
+                runtime.block_on(pool.wait())
             else {
                 continue;
             };
-            let Some((proposal, answer, extra)) = ended else { break };
-            let others = running.len() - 1;
+            let extra = planned_end.elapsed();
             running.iter().position(|other| *other == proposal).map(|index| running.remove(index));
             overhead = Some(overhead.map_or(extra, |shortest| shortest.min(extra)));
             self.state.seconds = earlier_seconds + started_at.elapsed().as_secs_f64();
-            let recorded = answer.and_then(|answer| self.record(proposal, answer, &bar));
+            let recorded = outcome
+                .map_err(Stop::NoResult)
+                .and_then(|outcome| self.record(proposal, outcome, &bar));
             if matches!(recorded, Ok(Some(Doubt::Busy | Doubt::NotStarted))) {
-                jobs = jobs.min(others).max(1);
+                pool.slow_down();
             }
             stop = stop.or(controller.is_stopped().then_some(Stop::Interrupted)).or(recorded.err());
             stop = stop.or_else(|| self.reason_to_stop(&self.state.trials[earlier_trials..]));
@@ -117,14 +102,25 @@ impl Trials<'_> {
         self.save()
     }
 
+    /// The command that runs a trial.
+    fn command(&self, trial: &Proposal) -> tokio::process::Command {
+        let mut variation = self.args.variation.clone();
+        variation.seed = Some(trial.schedule.seed);
+        variation.set.extend(self.space.overrides(&trial.schedule));
+        let file = Path::new(&self.base.file);
+        let out = self.folder.path.join(TRIALS);
+        let mut command = child::command(file, &variation, &self.args.permit, &out);
+        command.args(["--trial", "--quiet"]);
+        command
+    }
+
     /// Fails if the scenario's file, or the nodes of a running system, no longer allow a trial.
     fn confirm_unchanged(&self, next: &Proposal) -> Result<(), Stop> {
         let file = Path::new(&self.base.file);
         let overrides = super::base_overrides(self.args);
         let refused =
             |invalid: firedrill_runner::InvalidScenario| Stop::Refused(invalid.to_string());
-        let scenario =
-            read_scenario(file, overrides.config.as_deref(), &overrides.set).map_err(refused)?;
+        let scenario = read_scenario(file, &overrides).map_err(refused)?;
         if Exploration::digest(&scenario, &self.args.variation.set) != self.state.digest {
             return Err(Stop::FileChanged);
         } else if !self.base.keeps_data {
@@ -147,7 +143,7 @@ impl Trials<'_> {
     fn record(
         &mut self,
         proposal: Proposal,
-        Answer { report, is_stopped }: Answer,
+        Outcome { report, is_stopped, .. }: Outcome,
         bar: &ProgressBar,
     ) -> Result<Option<Doubt>, Stop> {
         self.state.left_behind.extend(report.left_behind.iter().cloned());

@@ -35,7 +35,7 @@ pub struct Cluster {
 impl Cluster {
     /// `None`: the scenario is invalid, as printed.
     pub fn read(scenario: &Path, args: &HealArgs) -> Result<Option<Cluster>, CliError> {
-        let read = read_for_cleanup(scenario);
+        let read = read_for_cleanup(scenario, args.environment.as_deref());
         let Ok(read) = read.inspect_err(output::print_errors) else { return Ok(None) };
         let file = scenario.display().to_string();
         let mut namespaces = vec![];

@@ -3,19 +3,19 @@
 #[cfg(feature = "kubernetes")]
 pub mod cluster;
 
-use std::path::{Component, Path, PathBuf};
+use std::path::Path;
 
 use jiff::Timestamp;
 
 use crate::cli::args::runs::HistoryArgs;
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, UsageError, terminal};
-use firedrill_record::history::encoding;
 use firedrill_report::runs::history::{self, Options};
 use firedrill_report::runs::{RunSummary, coverage};
 use firedrill_runner::folder::replace_file;
+use firedrill_runner::{Overrides, read_outline};
 use firedrill_runner::{refused, runs};
-use firedrill_scenario::Outline;
+use firedrill_suite::files::relative;
 
 pub fn history(args: HistoryArgs) -> Result<Exit, CliError> {
     let is_export = |name: &&String| name.ends_with(".json") || name.ends_with(".csv");
@@ -78,8 +78,9 @@ pub fn of_scenario(
     scenario: Option<&str>,
 ) -> Result<Vec<RunSummary>, CliError> {
     let Some(scenario) = scenario else { return Ok(runs) };
-    let source = Some(Path::new(scenario)).filter(|path| path.is_file()).map(encoding::read);
-    let in_file = source.and_then(|source| Outline::read(&source.ok()?, None, &[]).name);
+    let file = Path::new(scenario);
+    let in_file =
+        if file.is_file() { read_outline(file, &Overrides::default()).name } else { None };
     let name = in_file.unwrap_or(scenario.into());
     if runs.iter().all(|run| run.scenario != name) {
         let known = runs.into_iter().map(|run| run.scenario).collect();
@@ -87,15 +88,4 @@ pub fn of_scenario(
     }
     runs.retain(|run| run.scenario == name);
     Ok(runs)
-}
-
-/// The path of an existing file as seen from the file `from`, whose folder may not exist yet.
-pub fn relative(file: &Path, from: &Path) -> Option<PathBuf> {
-    let from = std::path::absolute(from).ok()?;
-    let folder = from.parent()?;
-    let file = file.canonicalize().ok()?;
-    let folder = folder.canonicalize().unwrap_or(folder.into());
-    let shared = file.components().zip(folder.components()).take_while(|(a, b)| a == b).count();
-    let up = folder.components().skip(shared).map(|_| Component::ParentDir);
-    Some(up.chain(file.components().skip(shared)).collect())
 }

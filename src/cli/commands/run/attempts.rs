@@ -6,21 +6,22 @@ use crate::cli::display::output;
 use crate::cli::error::CliError;
 use crate::cli::terminal;
 use firedrill_report::RunReport;
-use firedrill_runner::Commands;
+use firedrill_runner::{Commands, Subscriber};
 
-/// Returns the report of the last attempt, whose notes name the earlier ones. `launch` gets these notes.
-pub async fn run<'a>(
-    launch: impl Fn(Vec<String>) -> Launch<'a>,
+/// Returns the report of the last attempt, whose notes name the earlier ones. Each attempt gets new `subscribers`.
+pub async fn run(
+    launch: Launch<'_>,
+    subscribers: impl Fn() -> Vec<Subscriber>,
     retries: u32,
     commands: &mut Commands,
     verbosity: Verbosity,
 ) -> Result<RunReport, CliError> {
     let mut notes = vec![];
     loop {
-        let attempt = launch(notes.clone());
+        let attempt = Launch { notes: notes.clone(), ..launch.clone() };
         let controller = attempt.controller;
         let scenario = &attempt.drill.scenario;
-        let (report, ()) = attempt.run(commands, vec![], async |_, _| ()).await?;
+        let (report, ()) = attempt.run(commands, subscribers(), async |_, _| ()).await?;
         let may_repeat = notes.len() < retries as usize && !controller.is_stopped();
         if !may_repeat {
             return Ok(report);

@@ -56,10 +56,11 @@ fn run_job(
     verbosity: Verbosity,
     refusal: &mut Option<InvalidScenario>,
 ) -> Result<Exit, CliError> {
-    super::outputs(args).check_distinct()?;
-    let files = super::scenario_files(&args.scenarios, args.recursive);
-    let [file] = &files.map_err(CliError::invalid)?[..] else {
-        return Err(UsageError::SeveralScenarios.into());
+    args.outputs().check_distinct()?;
+    let file = match &super::select(args)?[..] {
+        [] => return super::nothing_to_run(args),
+        [file] => &file.clone(),
+        _ => return Err(UsageError::SeveralScenarios.into()),
     };
     // Starting the job does not require the drill's permissions.
     let programs = confirm::programs(args.yes);
@@ -93,8 +94,7 @@ fn run_job(
     if args.variation.seed.is_none() {
         drill.arguments.extend(["--seed".into(), prepared.plan.seed.to_string()]);
     }
-    let verbose = (0..verbosity.verbose).map(|_| "-v".to_string());
-    drill.arguments.extend(verbose.chain(verbosity.quiet.then(|| "-q".to_string())));
+    drill.arguments.extend(verbosity.arguments());
     drill.arguments.extend(["--repeat".into(), args.repeat.to_string()]);
     drill.arguments.extend((args.retries > 0).then(|| format!("--retries={}", args.retries)));
     confirm::needs_nobody(&prepared)?;

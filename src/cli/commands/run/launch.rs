@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use crate::cli::CliError;
+use crate::cli::args::RunArgs;
 use crate::cli::args::steering::{Address, PermitArgs};
 use crate::cli::display::live;
 use crate::cli::display::logs::Logs;
@@ -21,6 +22,7 @@ use firedrill_runner::{
 const LOG_FILE: &str = "firedrill.log";
 
 /// A drill and how to run it.
+#[derive(Clone)]
 pub struct Launch<'a> {
     pub runner: &'a Runner,
     pub drill: &'a Prepared,
@@ -48,7 +50,36 @@ pub struct Launch<'a> {
     pub logs: &'a Logs,
 }
 
-impl Launch<'_> {
+impl<'a> Launch<'a> {
+    /// A planned drill with the options of `run`.
+    pub fn of_run(
+        args: &'a RunArgs,
+        runner: &'a Runner,
+        drill: &'a Prepared,
+        controller: &'a Controller,
+        show: Show,
+        logs: &'a Logs,
+    ) -> Launch<'a> {
+        Launch {
+            runner,
+            drill,
+            controller,
+            out: &args.out,
+            permit: &args.permit,
+            metrics: args.metrics.clone(),
+            ui: args.ui.as_ref(),
+            prints_token: true,
+            is_open_ended: false,
+            takes_any_fault: false,
+            generators: None,
+            is_strict: args.strict,
+            agents_for: BTreeMap::new(),
+            notes: vec![],
+            show,
+            logs,
+        }
+    }
+
     /// Runs the drill and `companion` side by side, until both have ended. `Err`: the drill has not started.
     pub async fn run<T>(
         self,

@@ -1,5 +1,7 @@
 //! Reports drills that cannot start to their receivers and in the metrics, so that a broken scheduled job is noticed.
 
+use std::path::PathBuf;
+
 use crate::cli::CliError;
 use crate::cli::args::RunArgs;
 use firedrill_report::RunReport;
@@ -9,10 +11,14 @@ use firedrill_runner::{find_scenarios, metrics, notify};
 pub fn report_error(error: CliError, args: &RunArgs) -> CliError {
     let reason = error.to_string();
     let files = args.scenarios.iter().flat_map(|path| {
-        find_scenarios(std::slice::from_ref(path), args.recursive)
+        find_scenarios(std::slice::from_ref(path), args.filter.recursive)
             .unwrap_or_else(|_| vec![path.clone()])
     });
-    let reports = files.map(|file| {
+    // If the selection itself is the error, each scenario is affected.
+    let all: Vec<PathBuf> = files.collect();
+    let selected = args.selection().apply(all.clone(), &args.variation.overrides());
+    let files = selected.map_or(all, |selected| selected.files);
+    let reports = files.iter().map(|file| {
         let name = file.file_stem().unwrap_or(file.as_os_str()).to_string_lossy();
         RunReport::aborted(&name, &file.display().to_string(), &reason)
     });

@@ -50,7 +50,7 @@ pub fn try_out(args: &TryArgs, verbosity: Verbosity) -> Result<Exit, CliError> {
         programs: confirm::programs(args.yes),
         controller: controller.clone(),
         commands: &commands,
-        scenario: Snapshot::of([args.scenario.clone()]),
+        scenario: scenario_files(args),
         system: Snapshot::of([]),
         exit: Exit::Invalid,
     };
@@ -67,6 +67,12 @@ pub fn try_out(args: &TryArgs, verbosity: Verbosity) -> Result<Exit, CliError> {
 }
 
 /// A closed output must not prevent the cleanup.
+/// The present state of the scenario's file, and of the files that it extends.
+fn scenario_files(args: &TryArgs) -> Snapshot {
+    let outline = firedrill_runner::read_outline(&args.scenario, &args.variation.overrides());
+    Snapshot::of(outline.sources.bases().map(Into::into).chain([args.scenario.clone()]))
+}
+
 fn print(text: &str) {
     terminal::data(text).unwrap_or_else(|error| tracing::warn!("{error}"));
 }
@@ -75,7 +81,7 @@ impl Session<'_> {
     /// Reads the scenario, and tries it and its later versions until they need another system.
     async fn start_system(&mut self) -> Result<Next, CliError> {
         let TryArgs { scenario: file, variation, permit, yes, out, .. } = self.args;
-        self.scenario = self.scenario.now();
+        self.scenario = scenario_files(self.args);
         self.system = self.system.now();
         self.exit = Exit::Invalid;
         let prepared = block_in_place(|| {
@@ -146,7 +152,7 @@ impl Session<'_> {
     async fn try_versions(&mut self, tryout: &Tryout<'_>, running: &Prepared) -> Next {
         self.attempt(tryout, running).await;
         while self.wait_for_change().await {
-            self.scenario = self.scenario.now();
+            self.scenario = scenario_files(self.args);
             let file = &self.args.scenario;
             let overrides = self.args.variation.overrides();
             let is_outdated = self.system.is_outdated();

@@ -23,8 +23,12 @@ use firedrill_runner::{InvalidScenario, Overrides, Prepared, Subscriber};
 
 /// The file's name and the overrides of a scenario with these nodes. `faults`: its steps, as YAML.
 pub(super) fn scenario(name: &str, args: &NodeArgs, faults: Option<&str>) -> (PathBuf, Overrides) {
-    let mut overrides =
-        Overrides { set: args.set.clone(), config: args.config.clone(), ..Overrides::default() };
+    let mut overrides = Overrides {
+        environment: args.environment.clone(),
+        set: args.set.clone(),
+        config: args.config.clone(),
+        ..Overrides::default()
+    };
     if let Some(file) = &args.scenario {
         let set = [
             ("faults", faults.unwrap_or("[]")),

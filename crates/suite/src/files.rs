@@ -6,20 +6,31 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 
 use jiff::Timestamp;
 
-use crate::cli::CliError;
-use crate::cli::commands::history::relative;
-use crate::cli::exit::Exit;
-use firedrill_report::{RunReport, json, suite};
+use firedrill_report::{ReportError, RunReport, json, suite};
 use firedrill_runner::reports::{self, HTML_FILE};
 use firedrill_runner::{folder, runs};
 
 const PREFIX: &str = "suite-";
 /// The time in a name.
 const STAMP: &str = "%Y%m%d-%H%M%S";
+
+/// Why the results of suites cannot be saved or read.
+#[derive(Debug, thiserror::Error)]
+pub enum FileError {
+    /// A file or a folder of runs.
+    #[error(transparent)]
+    Runner(#[from] firedrill_runner::Error),
+    /// A result or a page cannot be rendered.
+    #[error(transparent)]
+    Report(#[from] ReportError),
+    /// The result in this file cannot be read, for this reason.
+    #[error("{}: {}", .0.display(), .1)]
+    Unreadable(PathBuf, String),
+}
 
 /// The result of a suite in a folder of runs.
 #[derive(Debug)]
@@ -31,8 +42,8 @@ pub struct SuiteFile {
 }
 
 impl SuiteFile {
-    /// Saves these results in `out`.
-    pub fn save(runs: &[RunReport], out: &Path) -> Result<SuiteFile, CliError> {
+    /// Saves these results in the folder `out`, which must exist.
+    pub fn save(runs: &[RunReport], exit_code: u8, out: &Path) -> Result<SuiteFile, FileError> {
         let saved_at = Timestamp::now();
         let mut runs = runs.to_vec();
         // The time decides which result of a drill is the latest, even if it did not start.
@@ -41,13 +52,12 @@ impl SuiteFile {
         }
         let name =
             format!("{PREFIX}{}-{:08x}.json", saved_at.strftime(STAMP), rand::random::<u32>());
-        fs::create_dir_all(out).map_err(|source| CliError::write(out, source))?;
-        folder::replace(out, &name, &json::render(&runs, Exit::of(&runs).code())?)?;
+        folder::replace(out, &name, &json::render(&runs, exit_code)?)?;
         Ok(SuiteFile { path: out.join(name), saved_at })
     }
 
     /// Writes the page of these results next to their file.
-    pub fn save_page(&self, runs: &[RunReport]) -> Result<(), CliError> {
+    pub fn save_page(&self, runs: &[RunReport]) -> Result<(), FileError> {
         let path = self.page();
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         let located: Vec<RunReport> = runs.iter().map(|run| located(run, self.out())).collect();
@@ -72,13 +82,12 @@ impl SuiteFile {
     }
 
     /// Its results, as they were at the end of the suite.
-    pub fn read(&self) -> Result<Vec<RunReport>, CliError> {
-        let name = self.path.display();
-        let bytes = fs::read(&self.path).map_err(|e| CliError::invalid(CliError::of(&name, e)))?;
-        match serde_json::from_slice::<json::Document>(&bytes) {
-            Ok(document) => Ok(document.runs),
-            Err(e) => Err(CliError::invalid(CliError::of(&name, e))),
-        }
+    pub fn read(&self) -> Result<Vec<RunReport>, FileError> {
+        let unreadable = |reason: String| FileError::Unreadable(self.path.clone(), reason);
+        let bytes = fs::read(&self.path).map_err(|e| unreadable(e.to_string()))?;
+        let document: json::Document =
+            serde_json::from_slice(&bytes).map_err(|e| unreadable(e.to_string()))?;
+        Ok(document.runs)
     }
 
     fn out(&self) -> &Path {
@@ -109,16 +118,16 @@ fn located(run: &RunReport, out: &Path) -> RunReport {
 }
 
 /// Renders the page that will be saved as `path`. It links only the pages that exist.
-pub fn render_page(runs: &[RunReport], path: &Path) -> Result<String, CliError> {
+pub fn render_page(runs: &[RunReport], path: &Path) -> Result<String, FileError> {
     let link = |page: &Path| Some(relative(page, path)?.display().to_string());
     Ok(suite::page(runs, &link)?)
 }
 
 /// The latest result of each drill. `outs`: folders of runs. `named`: the folders of further runs.
-pub fn latest_results(outs: &[PathBuf], named: &[PathBuf]) -> Result<Vec<RunReport>, CliError> {
+pub fn latest_results(outs: &[PathBuf], named: &[PathBuf]) -> Result<Vec<RunReport>, FileError> {
     let mut folders = named.to_vec();
     for out in outs {
-        let found = runs::list(out).map_err(CliError::invalid)?;
+        let found = runs::list(out)?;
         folders.extend(found.into_iter().map(|run| PathBuf::from(run.folder)));
     }
     // A run that was copied to several folders counts once.
@@ -143,4 +152,15 @@ pub fn latest_results(outs: &[PathBuf], named: &[PathBuf]) -> Result<Vec<RunRepo
     let mut all: Vec<Vec<RunReport>> = by_name.into_values().map(|run| vec![run]).collect();
     all.append(&mut suites);
     Ok(suite::latest(&all))
+}
+
+/// The path of an existing file as seen from the file `from`, whose folder may not exist yet.
+pub fn relative(file: &Path, from: &Path) -> Option<PathBuf> {
+    let from = std::path::absolute(from).ok()?;
+    let folder = from.parent()?;
+    let file = file.canonicalize().ok()?;
+    let folder = folder.canonicalize().unwrap_or(folder.into());
+    let shared = file.components().zip(folder.components()).take_while(|(a, b)| a == b).count();
+    let up = folder.components().skip(shared).map(|_| Component::ParentDir);
+    Some(up.chain(file.components().skip(shared)).collect())
 }

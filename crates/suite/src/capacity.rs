@@ -1,4 +1,4 @@
-//! Whether this machine can carry one more trial.
+//! Whether this machine can carry one more drill.
 
 use std::fs;
 

@@ -1,0 +1,102 @@
+//! The field `environments`: named changes of a scenario. All functions take the trees of the scenario's files, with
+//! its own first.
+
+use super::{Located, NOT_INHERITED};
+use crate::error::InheritanceError;
+use crate::yaml::tree::{Node, Value};
+
+/// The fields that identify a scenario and its files.
+const FORBIDDEN: [&str; 3] = ["extends", "environments", "name"];
+
+/// The names of the environments that no later file has removed, sorted.
+pub fn names(trees: &[Node]) -> Vec<String> {
+    let all = trees.iter().filter_map(|tree| tree.field("environments")).flat_map(Node::entries);
+    let mut names: Vec<String> = all.map(|entry| entry.key.clone()).collect();
+    names.sort();
+    names.dedup();
+    names.retain(|name| !definitions(trees, name).is_empty());
+    names
+}
+
+/// The errors in the form of all environments, and in the choice of one.
+pub fn validate(trees: &[Node], chosen: Option<&str>) -> Vec<Located> {
+    let mut errors = vec![];
+    for all in trees.iter().filter_map(|tree| tree.field("environments")) {
+        if !is_mapping_or_null(all) {
+            errors.push((all.place, InheritanceError::InvalidEnvironments(all.describe())));
+        }
+        for environment in all.entries().iter().map(|entry| &entry.value) {
+            if !is_mapping_or_null(environment) {
+                let error = InheritanceError::InvalidEnvironment(environment.describe());
+                errors.push((environment.place, error));
+            }
+            for field in environment.entries() {
+                if FORBIDDEN.contains(&field.key.as_str()) {
+                    errors
+                        .push((field.place, InheritanceError::NotInEnvironment(field.key.clone())));
+                }
+            }
+        }
+    }
+    if let Some(name) = chosen
+        && errors.is_empty()
+        && definitions(trees, name).is_empty()
+    {
+        let error = InheritanceError::UnknownEnvironment { name: name.into(), known: names(trees) };
+        errors.push((trees[0].place, error));
+    }
+    errors
+}
+
+/// The trees to merge into the scenario for an environment, in order: that of the last base comes first.
+pub fn changes(trees: &[Node], name: &str) -> Vec<Node> {
+    let mut changes = vec![];
+    for (distance, definition) in definitions(trees, name).into_iter().rev() {
+        if !matches!(definition.value, Value::Map(_)) {
+            continue;
+        }
+        let mut change = definition.clone();
+        if distance > 0 {
+            change.remove_fields(&NOT_INHERITED);
+            keep_client_of(&trees[..distance], &mut change);
+        }
+        changes.push(change);
+    }
+    changes
+}
+
+/// The environment in each file that has it, with the index of that file. Ends at a file that removes it.
+fn definitions<'a>(trees: &'a [Node], name: &str) -> Vec<(usize, &'a Node)> {
+    let mut found = vec![];
+    for (distance, tree) in trees.iter().enumerate() {
+        let Some(all) = tree.field("environments") else { continue };
+        let environment = all.field(name);
+        if all.is_written_null() || environment.is_some_and(Node::is_written_null) {
+            break;
+        }
+        found.extend(environment.map(|environment| (distance, environment)));
+    }
+    found
+}
+
+/// An inherited environment was written for the client of its own file. If one of the `later` files has chosen
+/// another kind of client, or no workload, removes the parts of the environment that would undo that.
+fn keep_client_of(later: &[Node], environment: &mut Node) {
+    for workload in later.iter().filter_map(|tree| tree.field("workload")) {
+        if workload.is_written_null() {
+            environment.remove_fields(&["workload"]);
+            return;
+        }
+        let Some(chosen) = workload.field("client").and_then(Node::variant) else { continue };
+        let Some(changed) = environment.field_mut("workload") else { return };
+        let kind = changed.field("client").and_then(Node::variant);
+        if kind.is_some_and(|kind| !kind.eq_ignore_ascii_case(chosen)) {
+            changed.remove_fields(&["client"]);
+        }
+        return;
+    }
+}
+
+fn is_mapping_or_null(node: &Node) -> bool {
+    node.is_null() || matches!(node.value, Value::Map(_))
+}

@@ -1,0 +1,27 @@
+//! Many drills: which of them run, in which order, and how many at once. `run` and `explore` both use this crate. It
+//! never prints.
+//!
+//! | module | content |
+//! |---|---|
+//! | `selection`, `label`, `shard` | which scenarios run |
+//! | `queue`, `failed_starts` | which drill of a suite is next, and which ones are not worth a try |
+//! | `pool`, `capacity` | drills side by side, while the machine has room |
+//! | [`child`] | a drill as a process of its own |
+//! | [`files`] | the stored result and page of a suite, and the merge of shards |
+
+mod capacity;
+pub mod child;
+mod failed_starts;
+pub mod files;
+mod label;
+mod pool;
+mod queue;
+mod selection;
+mod shard;
+
+pub use child::Outcome;
+pub use label::LabelFilter;
+pub use pool::{Ended, Pool};
+pub use queue::{Queue, Turn};
+pub use selection::{Selected, Selection, SelectionError};
+pub use shard::Shard;
