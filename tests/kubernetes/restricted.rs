@@ -85,7 +85,7 @@ mod exclusive {
 
         // The refusal of another fault names these.
         members.home.write("pause.yaml", &text.replace("kill:", "pause:"));
-        let expected = ["PodSecurity \"restricted", "these faults need no agent: kill, stop"];
+        let expected = ["PodSecurity \"restricted", "these faults need no agent: kill without"];
         members.run("plan pause.yaml").expect(2, &expected);
     }
 }

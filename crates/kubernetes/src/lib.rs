@@ -182,7 +182,7 @@ fn deletes_pod(condition: &Condition) -> bool {
     matches!(condition.life, Life::Stopped | Life::Killed)
 }
 
-/// Whether a condition cordons every Kubernetes node of a zone.
-fn cordons_zone(condition: &Condition) -> bool {
+/// Whether a condition keeps new pods off every Kubernetes node of a zone.
+fn closes_zone(condition: &Condition) -> bool {
     condition.machine.closed == Closed::Zone
 }

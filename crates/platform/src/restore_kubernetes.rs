@@ -167,7 +167,10 @@ impl Restore {
             kubectl += &format!(" --context {context}");
         }
         match &self.what {
-            What::Machine(name) => format!("{kubectl} uncordon {name}, and remove its taints"),
+            What::Machine(name) => format!(
+                "{kubectl} uncordon {name} if its annotation firedrill.held has `closed`, and \
+                 remove the taints that this annotation lists"
+            ),
             What::Pod(name) => format!(
                 "{kubectl} --namespace {namespace} edit pod {name}, and remove {DOWN_SUFFIX} from \
                  its images"

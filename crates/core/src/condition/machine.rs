@@ -35,7 +35,7 @@ pub enum Closed {
     Open,
     /// Not on this Kubernetes node (cordoned).
     Machine,
-    /// Not on any Kubernetes node of its zone.
+    /// Not on any Kubernetes node of its zone (tainted).
     Zone,
 }
 

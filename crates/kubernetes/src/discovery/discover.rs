@@ -76,7 +76,7 @@ pub(crate) enum ZoneNeed {
     None,
     /// The zone of each node.
     OfNodes,
-    /// The zone of each Kubernetes node, because a fault cordons a whole zone.
+    /// The zone of each Kubernetes node, because a fault closes a whole zone.
     OfMachines,
 }
 

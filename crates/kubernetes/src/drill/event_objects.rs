@@ -1,4 +1,4 @@
-//! The objects on which a fault's Events are written: the pods of its nodes, the Kubernetes nodes that it cordons, and
+//! The objects on which a fault's Events are written: the pods of its nodes, the Kubernetes nodes that it changes, and
 //! the controller that it changes. `kubectl describe` then shows the drill there.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -260,7 +260,7 @@ impl RunningTarget {
             self.backends.routing.notices.send(remark);
         }
         // Once the machines of a zone are off, the cluster itself decides on their pods.
-        let is_switched_off = crate::cordons_zone(condition)
+        let is_switched_off = crate::closes_zone(condition)
             && self.context.options.commands.pair(condition.machine.power).is_some();
         let life =
             if is_switched_off && !condition.is_fenced { Life::Running } else { condition.life };

@@ -31,7 +31,7 @@ use crate::nodes::execute::execute;
 use crate::nodes::member::Member;
 use crate::objects::labels;
 use crate::{
-    Options, cordons_zone, needs_network_agent, needs_process_agent, prefers_agent, terminates_pod,
+    Options, closes_zone, needs_network_agent, needs_process_agent, prefers_agent, terminates_pod,
 };
 use firedrill_agent::command::Output;
 use firedrill_agent::control::{Agent, UPGRADE, cannot_shape, missing_feature, too_old};
@@ -71,7 +71,7 @@ impl Kubernetes {
         let options = &self.options;
         let cluster = cluster::connect(&options.cluster).await?;
         // Planning has refused unknown zones if the scenario uses them.
-        let zone_need = if options.upcoming.iter().any(cordons_zone) {
+        let zone_need = if options.upcoming.iter().any(closes_zone) {
             ZoneNeed::OfMachines
         } else {
             ZoneNeed::None

@@ -36,6 +36,15 @@ pub(crate) const AGENTLESS_FAULTS: [&str; 15] = [
     "command",
 ];
 
+/// The name of such a fault, with the parameters for which it needs no agent.
+fn with_agentless_form(fault: &str) -> &str {
+    match fault {
+        "kill" => "kill without `silent`",
+        "datacenter-loss" => "datacenter-loss with `how: kill` or `how: nodes`",
+        other => other,
+    }
+}
+
 /// A drill cannot be planned or started. A field `roles` has the YAML of roles with the necessary permissions.
 #[derive(Debug, thiserror::Error)]
 pub enum SetupError {
@@ -128,7 +137,7 @@ impl SetupError {
                      namespace {namespace} pod-security.kubernetes.io/enforce=privileged \
                      --overwrite`, or exempt firedrill's user in the cluster from it \
                      (`exemptions.usernames`); these faults need no agent: {}",
-                    AGENTLESS_FAULTS.join(", ")
+                    AGENTLESS_FAULTS.map(with_agentless_form).join(", ")
                 )
             }
             SetupError::AgentNotAdmitted { .. } => "an admission controller of the cluster's says \

@@ -3,9 +3,11 @@
 //! Invariant: a fault on a node's Kubernetes node stays on the Kubernetes node that the pod ran on when the fault
 //! started, even if the pod moves.
 //!
-//! The loss of a zone cordons all its Kubernetes nodes before it deletes any pod. Otherwise a pod could return on a
-//! spare one. The pods of a DaemonSet tolerate a cordon, so their zone also gets a taint, which evicts nothing. If a
-//! replacement starts there all the same, the fault has ended early. Rejected: deleting each replacement, which the
+//! The loss of a zone taints all its Kubernetes nodes before it deletes any pod. Otherwise a pod could return on a
+//! spare one. The taint evicts nothing, and other programs ignore it. Rejected: a cordon, which makes the operators of
+//! databases move the primaries of all namespaces away.
+//!
+//! If a replacement starts in the zone all the same, the fault has ended early. Rejected: deleting each one, which the
 //! controller would create again at once.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,17 +29,13 @@ use crate::faults::versions::{Controllers, Deploys, Rollouts};
 use crate::nodes::context::Context;
 use crate::nodes::member::{Member, NodeState};
 use crate::objects::namespace::ControllerId;
-use crate::objects::pod::{PodState, Tolerance};
+use crate::objects::pod::PodState;
 use firedrill_agent::control::judge::{Measurement, confirmed, refuted};
-use firedrill_core::condition::{
-    Closed, Condition, Controller, Life, Machine, Power, Taint, TaintEffect,
-};
+use firedrill_core::condition::{Closed, Condition, Controller, Life, Machine, Power};
 use firedrill_target::{self as target, TargetError};
 
 /// How long an evicting taint may take to remove a pod before the proof reports that the pod stays.
 const TAINT_EVICTION_TIMEOUT: Duration = Duration::from_secs(10);
-/// The key of the taint that keeps pods out of a lost zone if a cordon does not.
-const LOST_ZONE_TAINT: &str = "firedrill.zone-lost";
 /// Pause between checks for deleted pods.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Pause between checks whether the Kubernetes nodes and the controller still have their faults.
@@ -154,16 +152,6 @@ impl ClusterFaults {
             Closed::Open | Closed::Machine => BTreeMap::new(),
         };
         requests.insert(faulted_machine, MachineRequest::new(requested, true, command));
-        if requested.closed == Closed::Zone && member.origin.tolerance == Tolerance::Cordon {
-            let taint = Taint {
-                key: LOST_ZONE_TAINT.into(),
-                value: String::new(),
-                effect: TaintEffect::NoSchedule,
-            };
-            requests
-                .values_mut()
-                .for_each(|request| _ = request.settings.taints.insert(taint.clone()));
-        }
         Ok(requests)
     }
 
@@ -245,7 +233,7 @@ impl ClusterFaults {
         let pod = member.current.borrow().clone();
         let requests = self.machine_faults.requests_of(&member.id);
         let is_closed =
-            requests.iter().any(|(name, request)| *name == pod.machine && request.settings.closed);
+            requests.iter().any(|(name, request)| *name == pod.machine && request.closes_zone());
         let is_lost =
             state.machine.closed == Closed::Zone && state.life == Life::Killed && is_closed;
         (is_lost && pod.container.running && pod.uid != state.affected_pod.uid).then_some(pod)

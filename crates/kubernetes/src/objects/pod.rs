@@ -65,29 +65,10 @@ pub(crate) struct PodState {
     pub agents: Vec<(String, AgentContainer)>,
 }
 
-/// The settings of a Kubernetes node despite which a pod is scheduled there.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Tolerance {
-    /// Neither a cordon nor an unknown taint.
-    #[default]
-    None,
-    /// A cordon, as for each pod of a DaemonSet.
-    Cordon,
-    /// A cordon, and any taint.
-    Everything,
-}
-
-impl Tolerance {
-    pub fn of(pod: &Pod) -> Tolerance {
-        let all = pod.spec.iter().flat_map(|spec| spec.tolerations.iter().flatten());
-        let all = all.filter(|one| ["", "NoSchedule"].contains(&one.effect.as_str()));
-        let found = all.map(|one| match one.key.as_str() {
-            "" => Tolerance::Everything,
-            "node.kubernetes.io/unschedulable" => Tolerance::Cordon,
-            _ => Tolerance::None,
-        });
-        found.max().unwrap_or_default()
-    }
+/// Whether no taint keeps the pod off a Kubernetes node.
+pub(crate) fn tolerates_each_taint(pod: &Pod) -> bool {
+    let mut all = pod.spec.iter().flat_map(|spec| spec.tolerations.iter().flatten());
+    all.any(|one| one.key.is_empty() && ["", "NoSchedule"].contains(&one.effect.as_str()))
 }
 
 /// How a pod's containers are isolated from the Kubernetes node's kernel.

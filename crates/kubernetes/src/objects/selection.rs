@@ -7,7 +7,7 @@ use kube::ResourceExt;
 use crate::objects::Pod;
 use crate::objects::labels;
 use crate::objects::namespace::{ControllerId, NamespaceId};
-use crate::objects::pod::{self, PodState, Tolerance};
+use crate::objects::pod::{self, PodState};
 use crate::objects::pod_identity::{deployment, is_firedrill_pod, runner_pod_name};
 use firedrill_target::restore_kubernetes::Kind;
 
@@ -130,7 +130,7 @@ pub(crate) struct Origin {
     pub container: String,
     /// Whether the scenario's `zones` has its zone, which then does not depend on where its pod runs.
     pub has_fixed_zone: bool,
-    pub tolerance: Tolerance,
+    pub tolerates_each_taint: bool,
 }
 
 /// The kind and name of the object that replaces a pod.
@@ -195,7 +195,7 @@ impl PodSelection {
         Origin {
             namespace: NamespaceId::of(&pod.metadata),
             has_fixed_zone: false,
-            tolerance: Tolerance::of(pod),
+            tolerates_each_taint: pod::tolerates_each_taint(pod),
             groups: self.groups_of(pod),
             controller: self.sources_of(pod).find_map(PodSource::controller),
             workload: workload(pod),

@@ -11,7 +11,7 @@
 use std::collections::BTreeSet;
 
 use crate::objects::selection::PodSelector;
-use crate::{cordons_zone, deletes_pod, needs_agent, prefers_agent};
+use crate::{closes_zone, deletes_pod, needs_agent, prefers_agent};
 use firedrill_agent::control::is_shaped;
 use firedrill_core::condition::{Condition, Life};
 use firedrill_target::restore_kubernetes::Kind;
@@ -173,7 +173,7 @@ pub(super) fn port_forward(release: u32, names: &[String]) -> Vec<Permission> {
 /// All permissions that a drill needs in one namespace, and in the cluster.
 pub(super) fn required_permissions(facts: &DrillFacts) -> Vec<Permission> {
     let machines =
-        facts.machines || facts.faults.iter().any(|(_, condition)| cordons_zone(condition));
+        facts.machines || facts.faults.iter().any(|(_, condition)| closes_zone(condition));
     let mut permissions = discovery(&facts.selectors, machines);
     let names =
         facts.names.as_deref().filter(|names| names.len() <= MAX_RESOURCE_NAMES).unwrap_or(&[]);

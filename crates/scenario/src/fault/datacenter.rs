@@ -33,7 +33,7 @@ pub enum Loss {
     /// they would on machines that have died.
     Dark,
     /// Kill its nodes, which closes their connections, and prevent restarts in the datacenter until the heal. On
-    /// Kubernetes, this cordons all Kubernetes nodes of the datacenter.
+    /// Kubernetes, this taints all Kubernetes nodes of the datacenter.
     #[default]
     Kill,
     /// Cut the network uplink: the nodes keep running, but can reach neither other datacenters nor the clients. On

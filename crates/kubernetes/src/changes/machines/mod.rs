@@ -22,7 +22,7 @@ use crate::changes::shared_change::{SharedChange, Turn};
 use crate::error::{ApiError, ChangeError, Subject};
 use crate::objects::Node;
 use firedrill_agent::command::{self, CommandEnv};
-use firedrill_core::condition::{self, Closed, Power};
+use firedrill_core::condition::{self, Closed, Power, Taint, TaintEffect};
 use firedrill_record::inventory::NodeId;
 
 /// How long a command for a Kubernetes node may take.
@@ -34,6 +34,15 @@ const LOSS_DETECTION_TIMEOUT: Duration = Duration::from_secs(56);
 const LAST_CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 /// Pause between checks of a Kubernetes node.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The taint that keeps new pods out of a lost zone.
+pub(crate) fn lost_zone_taint() -> Taint {
+    Taint {
+        key: "firedrill.zone-lost".into(),
+        value: String::new(),
+        effect: TaintEffect::NoSchedule,
+    }
+}
 
 /// The user's commands for Kubernetes nodes, for faults that the API cannot inject.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -136,13 +145,20 @@ impl MachineRequest {
         is_node_host: bool,
         command: Option<CommandPair>,
     ) -> MachineRequest {
-        let closed =
-            fault.closed == Closed::Zone || is_node_host && fault.closed == Closed::Machine;
-        let taints = if is_node_host { fault.taints.clone() } else { BTreeSet::new() };
+        let closed = is_node_host && fault.closed == Closed::Machine;
+        let mut taints = if is_node_host { fault.taints.clone() } else { BTreeSet::new() };
+        if fault.closed == Closed::Zone {
+            taints.insert(lost_zone_taint());
+        }
         MachineRequest {
             settings: MachineSettings { closed, taints },
             command: if is_node_host { command } else { None },
         }
+    }
+
+    /// Whether it keeps new pods out of a lost zone.
+    pub fn closes_zone(&self) -> bool {
+        self.settings.taints.contains(&lost_zone_taint())
     }
 
     /// The combined API settings that all nodes request.
@@ -214,7 +230,7 @@ impl MachineFaults {
         let command = requests.iter().find_map(|request| request.command.clone());
         let mut failures = vec![];
         // Heal commands run first, because other changes need a working Kubernetes node. The Kubernetes node is
-        // cordoned before a command takes it away.
+        // closed before a command takes it away.
         let is_healed = changes
             .active_command
             .as_ref()

@@ -19,7 +19,7 @@ use crate::error::{SetupError, UnsupportedFault};
 use crate::objects::namespace::NamespaceId;
 use crate::{
     self as kubernetes, AgentImage, CommandPair, Commands, EntryPoint, Kubernetes, Ports, Survey,
-    Which, cordons_zone, needs_process_agent,
+    Which, closes_zone, needs_process_agent,
 };
 use crate::{FaultNeeds, Kind};
 use firedrill_agent::control::{self, is_networked, is_shaped};
@@ -460,7 +460,7 @@ impl Platform for KubernetesPlatform {
         let known = || known.iter().map(|fault| &fault.condition);
         let capabilities = |condition| capabilities::needed_for(condition).len();
         let granted = known().filter(|c| needs_process_agent(c)).map(capabilities).max();
-        if conditions.values().any(cordons_zone) && !known().any(cordons_zone)
+        if conditions.values().any(closes_zone) && !known().any(closes_zone)
             || granted.is_some() && conditions.values().map(capabilities).max() > granted
         {
             return Err(Refused::because(UnsupportedFault::NotPrepared.to_string()));

@@ -101,11 +101,11 @@ impl Survey {
             let get = Permission::new("get", "coordination.k8s.io", "leases", &purpose);
             add(&namespace, vec![Permission { names: vec![name.into()], ..get }]);
         }
-        let is_cordoned = faults.iter().any(|fault| crate::cordons_zone(&fault.condition));
+        let is_closed = faults.iter().any(|fault| crate::closes_zone(&fault.condition));
         for permission in all.iter_mut().filter(|one| one.action() == "list nodes" && !one.optional)
         {
             // Without a use in the scenario, the zones are only shown.
-            let is_optional = !self.needs.uses_zones && !is_cordoned;
+            let is_optional = !self.needs.uses_zones && !is_closed;
             permission.optional = is_optional;
             permission.advised = is_optional;
         }

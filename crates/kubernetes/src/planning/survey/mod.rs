@@ -26,7 +26,7 @@ use crate::error::{
 use crate::faults::cluster::SWITCH_OFF_HELP;
 use crate::objects::Node;
 use crate::objects::namespace::{ControllerId, NamespaceId};
-use crate::objects::pod::{PodState, Tolerance};
+use crate::objects::pod::PodState;
 use crate::objects::pod_loss::{default_grace_period, replaces_evicted_pod};
 use crate::objects::selection::{PodSelection, renames_pods};
 use crate::{needs_network_agent, needs_process_agent, terminates_pod};
@@ -204,8 +204,8 @@ impl Survey {
     ) -> Option<String> {
         let origin = &self.found.iter().find(|found| found.node == *node)?.origin;
         let is_switched_off = has_commands && condition.machine.power == Power::Off;
-        if crate::cordons_zone(condition)
-            && origin.tolerance == Tolerance::Everything
+        if crate::closes_zone(condition)
+            && origin.tolerates_each_taint
             && !is_switched_off
             && !condition.keeps_pod_down()
         {
