@@ -1,9 +1,11 @@
 //! Measures the cost of faults on a real Docker engine: the time to apply and heal partitions of 1 to 50 containers,
 //! the start time and memory of the agents, the requested against the measured effect on links, and the same for
-//! resources, clocks and DNS lookups. Also compares a cut between two sites with one between the zones of one engine.
+//! resources, clocks and DNS lookups. Also compares a cut between two sites with one between the zones of one engine,
+//! and the time that a drill takes outside its load with that of Compose.
 //!
-//! `cargo bench --bench docker` prints the results, in milliseconds unless stated otherwise. Needs an engine with the
-//! image `debian:bookworm` (`scenarios/images/build` creates it).
+//! `cargo bench --bench docker` prints the results, in milliseconds unless stated otherwise. With `-- overhead`, it
+//! runs only the comparison with Compose. Needs Compose, and an engine with the images `debian:bookworm` and
+//! `firedrill/redis` (`scenarios/images/build` creates them).
 #![allow(clippy::print_stdout, clippy::print_stderr)]
 
 use std::collections::BTreeMap;
@@ -28,6 +30,27 @@ const ROUNDS: usize = 40;
 const SIZES: [usize; 4] = [1, 5, 20, 50];
 /// How many round trips are measured for each link.
 const TRIPS: usize = 50;
+/// How many times Compose and a drill each start and remove the project.
+const PROJECT_ROUNDS: usize = 5;
+
+const REDIS_PROJECT: &str = r#"
+services:
+  redis1: &redis
+    image: firedrill/redis
+    entrypoint: [redis-server, --protected-mode, "no", --repl-diskless-sync-delay, "0"]
+    ports: ["127.0.0.1::6379"]
+  redis2: &replica {<<: *redis, command: [--replicaof, redis1, "6379"]}
+  redis3: *replica
+  redis4: *replica
+"#;
+const REDIS_DRILL: &str = "
+name: overhead
+target: {docker: {compose: compose.yaml, ports: {client: 6379}}}
+workload: {client: redis, model: set, rate: 50/s, keys: 2}
+faults: [{at: 3s, for: 1s, inject: {kill: {nodes: redis4}}}]
+checks: [availability: {at_least: 50%}]
+recover: 1s
+";
 
 type Outcome<T> = Result<T, Box<dyn Error>>;
 
@@ -341,12 +364,73 @@ async fn resources(folder: &Path) -> Outcome<()> {
     Ok(())
 }
 
+/// Runs a program in a folder, and returns how long it took.
+fn time_command(folder: &Path, command: &mut Command) -> Outcome<Duration> {
+    let started_at = Instant::now();
+    let output = command.current_dir(folder).output()?;
+    if !output.status.success() {
+        return Err(format!("{command:?}: {}", String::from_utf8_lossy(&output.stderr)).into());
+    }
+    Ok(started_at.elapsed())
+}
+
+/// The Compose that firedrill chooses.
+fn compose() -> Command {
+    if docker(&["compose", "version"]).is_err() {
+        return Command::new("docker-compose");
+    }
+    let mut command = Command::new("docker");
+    command.arg("compose");
+    command
+}
+
+/// Compares a whole drill of four Redis containers, less its load, with `up` and `down` of the same project.
+fn overhead(folder: &Path) -> Outcome<()> {
+    std::fs::write(folder.join("compose.yaml"), REDIS_PROJECT)?;
+    std::fs::write(folder.join("s.yaml"), REDIS_DRILL)?;
+    let project = format!("--project-name=bench-{:08x}", rand::random::<u32>());
+    let mut compose_times = vec![];
+    let mut drill_times = vec![];
+    for _ in 0..PROJECT_ROUNDS {
+        let up = time_command(folder, compose().args([&project, "up", "--detach"]));
+        let down = time_command(folder, compose().args([&project, "down"]));
+        compose_times.push(up? + down?);
+
+        let mut drill = Command::new(firedrill_testkit::binary());
+        let total = time_command(folder, drill.args(["run", "s.yaml", "--json", "r.json"]))?;
+        drill_times.push(total.saturating_sub(load_duration(folder)?));
+    }
+    println!(
+        "four Redis containers: Compose takes {:.0}, a drill without its load {:.0} (medians)",
+        quantile(&mut compose_times, 50),
+        quantile(&mut drill_times, 50),
+    );
+    Ok(())
+}
+
+/// The length of the stage `load` in the run that `r.json` names.
+fn load_duration(folder: &Path) -> Outcome<Duration> {
+    let report: Value = serde_json::from_slice(&std::fs::read(folder.join("r.json"))?)?;
+    let run = report["runs"][0]["folder"].as_str().ok_or("the report names no folder")?;
+    let record = std::fs::read_to_string(folder.join(run).join("run.jsonl"))?;
+    let entries: Vec<Value> = record.lines().map(serde_json::from_str).collect::<Result<_, _>>()?;
+    let start_of = |stage: &str| {
+        let entry = entries.iter().find(|entry| entry["stage"]["name"] == stage);
+        entry.and_then(|entry| entry["stage"]["at"].as_u64()).ok_or(format!("no stage {stage}"))
+    };
+    Ok(Duration::from_nanos(start_of("final-reads")? - start_of("load")?))
+}
+
 fn main() -> Outcome<()> {
     if docker(&["image", "inspect", "debian:bookworm"]).is_err() {
         println!("skipped: no Docker engine with the image debian:bookworm");
         return Ok(());
     }
     let folder = tempfile::tempdir()?;
+    overhead(folder.path())?;
+    if std::env::args().any(|argument| argument == "overhead") {
+        return Ok(());
+    }
     sites(folder.path())?;
     let runtime = tokio::runtime::Runtime::new()?;
     runtime.block_on(async {
