@@ -5,6 +5,7 @@
 # Needs Docker, and the image: scenarios/images/build etcd
 # Run: firedrill run scenarios/etcd/rolling-restart.yaml
 extends: base.yaml
+name: rolling-restart
 description: A rolling restart of all five etcd members under load costs no acknowledged write.
 
 faults:

@@ -67,6 +67,16 @@ fn broken_file_is_reported_whatever_is_selected() {
 }
 
 #[test]
+fn files_must_not_share_a_name_by_accident() {
+    let home = suite();
+    home.write("drills/db/a.yaml", "extends: ../a.yaml");
+    let error = "drills/a.yaml and drills/db/a.yaml both have the name `a`";
+    home.run("run drills --recursive --shard 1/2").expect(2, &[error]);
+    home.write("drills/db/a.yaml", "extends: ../a.yaml\nname: e");
+    assert_eq!(selected(&home, "drills/a.yaml --recursive"), "abcdea");
+}
+
+#[test]
 fn error_in_the_base_is_printed_once() {
     let home = suite();
     home.write("drills/base.yaml", &home.read("drills/base.yaml").replace("keys:", "kees:"));

@@ -93,7 +93,9 @@ fn ctrl_c_and_sigkill_end_all_parallel_drills() {
 #[test]
 fn system_that_twice_fails_to_start_is_not_tried_again() {
     let broken = "target: {local: {command: [sh, -c, 'exit 7']}}";
-    let home = suite(&[("a", broken), ("b", broken), ("c", broken), ("d", "")]);
+    // The client makes no difference to a node that does not start.
+    let other_client = format!("{broken}\nworkload: {{client: {{exec: {{command: [cat]}}}}}}");
+    let home = suite(&[("a", broken), ("b", &other_client), ("c", broken), ("d", "")]);
     home.run("run drills --json r.json").expect(3, &["has twice failed to start"]);
     let has_run: Vec<bool> = runs(&home).iter().map(|run| run["run"].is_string()).collect();
     assert_eq!(has_run, [true, true, false, true]);

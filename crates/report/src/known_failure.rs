@@ -140,7 +140,10 @@ impl RunReport {
         match self.known_failure_state()? {
             KnownFailureState::Applies => Some(format!("known failure: {}", mark.describe())),
             KnownFailureState::Passed => {
-                Some(format!("the drill passed, so its `known_failure` can go: {reason}"))
+                let place =
+                    self.environment.as_ref().map(|name| format!(" for {}", one_line(name)));
+                let place = place.unwrap_or_default();
+                Some(format!("the drill passed, so its `known_failure` can go{place}: {reason}"))
             }
             KnownFailureState::Expired => {
                 let until = one_line(mark.until.as_deref().unwrap_or_default());

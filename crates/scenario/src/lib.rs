@@ -42,6 +42,7 @@ mod workload;
 mod yaml;
 
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -470,10 +471,13 @@ impl Scenario {
 }
 
 /// The names of a scenario's top-level fields.
-fn field_names() -> Vec<String> {
-    let schema = schemars::schema_for!(Scenario);
-    let fields = schema.get("properties").and_then(serde_json::Value::as_object);
-    fields.into_iter().flatten().map(|(name, _)| name.clone()).collect()
+fn field_names() -> &'static [String] {
+    static NAMES: LazyLock<Vec<String>> = LazyLock::new(|| {
+        let schema = schemars::schema_for!(Scenario);
+        let fields = schema.get("properties").and_then(serde_json::Value::as_object);
+        fields.into_iter().flatten().map(|(name, _)| name.clone()).collect()
+    });
+    &NAMES
 }
 
 /// All checks with their summaries and parameters.

@@ -24,6 +24,8 @@ pub struct Outcome {
     pub report: RunReport,
     /// Whether a signal, the stop switch or the end of a window has ended it.
     pub is_stopped: bool,
+    /// Whether its nodes have started.
+    pub had_nodes: bool,
     /// What its process has written to standard output, such as the results of earlier attempts.
     pub output: String,
 }
@@ -54,9 +56,14 @@ pub fn obey_parent(controller: Controller) {
 
 /// In the child: tells the parent when the nodes have started.
 pub fn announce_start() -> Subscriber {
-    Box::new(|event: &Event| {
+    on_start(|| send(&Message::NodesStarted))
+}
+
+/// A subscriber that calls `notify` when the nodes of its drill have started.
+pub fn on_start(notify: impl Fn() + Send + Sync + 'static) -> Subscriber {
+    Box::new(move |event: &Event| {
         if matches!(event.kind, EventKind::NodesReady(_)) {
-            send(&Message::NodesStarted);
+            notify();
         }
     })
 }
@@ -119,7 +126,8 @@ async fn receive<T>(stdout: Option<ChildStdout>, starting: T) -> Option<Outcome>
                 for (case, example) in report.cases.iter_mut().zip(examples) {
                     case.example = example;
                 }
-                return Some(Outcome { report: *report, is_stopped, output });
+                let had_nodes = starting.is_none();
+                return Some(Outcome { report: *report, is_stopped, had_nodes, output });
             }
             None => output += &format!("{line}\n"),
         }

@@ -14,6 +14,8 @@ pub(crate) struct FailedStarts<'a> {
 
 struct Failure<'a> {
     drill: &'a Prepared,
+    /// Whether its nodes had started, so that its client or `initialize` may be the cause.
+    had_nodes: bool,
     reason: String,
     /// The reason without the parts that differ from run to run.
     pattern: String,
@@ -21,12 +23,13 @@ struct Failure<'a> {
 
 impl<'a> FailedStarts<'a> {
     /// Adds the result of a drill. If its load has begun, the earlier failures of its system no longer count.
-    pub fn add(&mut self, drill: &'a Prepared, report: &RunReport) {
+    pub fn add(&mut self, drill: &'a Prepared, report: &RunReport, had_nodes: bool) {
         if report.load_began_s.is_some() {
-            self.failures.retain(|failure| !start_alike(failure.drill, drill));
+            self.failures.retain(|failure| !failure.concerns(drill));
         } else if let (Some(run), Some(reason)) = (&report.run, &report.aborted) {
             self.failures.push(Failure {
                 drill,
+                had_nodes,
                 reason: reason.clone(),
                 pattern: pattern(reason, run),
             });
@@ -35,25 +38,27 @@ impl<'a> FailedStarts<'a> {
 
     /// The reason with which the last two starts of this drill's system have failed, if it is the same.
     pub fn repeated_reason(&self, drill: &Prepared) -> Option<&str> {
-        let mut failures =
-            self.failures.iter().rev().filter(|failure| start_alike(failure.drill, drill));
+        let mut failures = self.failures.iter().rev().filter(|failure| failure.concerns(drill));
         let last = failures.next()?;
         let previous = failures.next()?;
         if last.pattern == previous.pattern { Some(&last.reason) } else { None }
     }
 }
 
-/// Whether two drills create the same system, and do the same with it before their load.
-fn start_alike(a: &Prepared, b: &Prepared) -> bool {
-    let (first, second) = (&a.scenario, &b.scenario);
-    first.target.is_created()
-        && first.target == second.target
-        && files(a) == files(b)
-        && first.setup == second.setup
-        && first.initialize == second.initialize
-        && first.client() == second.client()
-        && a.shaping == b.shaping
-        && first.has_disk_faults() == second.has_disk_faults()
+impl Failure<'_> {
+    /// Whether another drill would take the same steps up to this failure.
+    fn concerns(&self, other: &Prepared) -> bool {
+        let own = &self.drill.scenario;
+        let is_same_system = own.target.is_created()
+            && own.target == other.scenario.target
+            && files(self.drill) == files(other)
+            && own.setup == other.scenario.setup
+            && own.has_disk_faults() == other.scenario.has_disk_faults()
+            && self.drill.shaping == other.shaping;
+        let is_used_alike =
+            own.initialize == other.scenario.initialize && own.client() == other.scenario.client();
+        is_same_system && (is_used_alike || !self.had_nodes)
+    }
 }
 
 fn files(drill: &Prepared) -> Vec<PathBuf> {

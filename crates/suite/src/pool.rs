@@ -13,12 +13,16 @@ use firedrill_runner::Controller;
 
 /// How long [`Pool::wait`] waits at most, which is also the period over which the free capacity is measured.
 const TICK: Duration = Duration::from_secs(1);
+/// A single busy second is usual.
+const BUSY_TICKS: u32 = 5;
 
 /// The running drills, each with a `T` by which the caller knows it.
 pub struct Pool<T> {
     jobs: usize,
     controller: Controller,
     capacity: Capacity,
+    /// How many measurements in a row have found the machine too busy for a further drill.
+    busy_count: u32,
     /// Each drill has a copy until its nodes have started.
     starting: Rc<()>,
     running: FuturesUnordered<LocalBoxFuture<'static, Ended<T>>>,
@@ -39,6 +43,7 @@ impl<T: 'static> Pool<T> {
             jobs: jobs as usize,
             controller,
             capacity: Capacity::default(),
+            busy_count: 0,
             starting: Rc::new(()),
             running: FuturesUnordered::new(),
         }
@@ -59,7 +64,14 @@ impl<T: 'static> Pool<T> {
     pub fn measure_room(&mut self) -> bool {
         let has_capacity = self.capacity.has_room();
         let is_starting = Rc::strong_count(&self.starting) > 1;
-        self.is_empty() || has_capacity && !is_starting && self.len() < self.jobs
+        let has_slot = !is_starting && self.len() < self.jobs;
+        self.busy_count = if has_slot && !has_capacity { self.busy_count + 1 } else { 0 };
+        self.is_empty() || has_slot && has_capacity
+    }
+
+    /// Whether only the load of the machine has kept a further drill waiting, for several seconds.
+    pub fn is_machine_busy(&self) -> bool {
+        self.busy_count >= BUSY_TICKS
     }
 
     /// Adds a process that uses [`child`]. It runs only while the caller waits.

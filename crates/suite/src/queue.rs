@@ -1,5 +1,6 @@
 //! The order of a suite's drills, and their results so far. The caller runs each drill, and reports back.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use crate::failed_starts::FailedStarts;
@@ -13,6 +14,8 @@ pub struct Queue<'a> {
     is_parallel: bool,
     max_fail: Option<u32>,
     failed_starts: FailedStarts<'a>,
+    /// The indices of the drills whose nodes have started.
+    with_nodes: BTreeSet<usize>,
 }
 
 enum State {
@@ -47,6 +50,7 @@ impl<'a> Queue<'a> {
             is_parallel: jobs > 1 && drills.len() > 1,
             max_fail,
             failed_starts: FailedStarts::default(),
+            with_nodes: BTreeSet::new(),
         }
     }
 
@@ -96,6 +100,11 @@ impl<'a> Queue<'a> {
         self.states[index] = State::Running { has_company: has_others };
     }
 
+    /// Records that the nodes of a running drill have started.
+    pub fn confirm_nodes(&mut self, index: usize) {
+        self.with_nodes.insert(index);
+    }
+
     /// Whether this result of a running drill is inconclusive only because other drills kept the machine busy.
     pub fn is_disturbed(&self, index: usize, report: &RunReport) -> bool {
         matches!(self.states[index], State::Running { has_company: true })
@@ -109,7 +118,7 @@ impl<'a> Queue<'a> {
 
     /// Sets the result of a drill.
     pub fn finish(&mut self, index: usize, report: RunReport) {
-        self.failed_starts.add(&self.drills[index], &report);
+        self.failed_starts.add(&self.drills[index], &report, self.with_nodes.contains(&index));
         self.states[index] = State::Done(Box::new(report));
     }
 

@@ -4,7 +4,7 @@
 //! Invariant: a scenario whose labels or environments cannot be read is not left out because of them, so that its
 //! error is reported.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use crate::files::SuiteFile;
@@ -45,6 +45,10 @@ pub enum SelectionError {
     #[error("no scenario matches {filters}; {}", label_hint(known))]
     #[allow(missing_docs)]
     NoMatch { filters: String, known: Vec<String> },
+    /// Two files have the same name, so their results could not be told apart.
+    #[error("{} and {} both have the name `{name}`; give one of them another `name`", .files[0].display(), .files[1].display())]
+    #[allow(missing_docs)]
+    SameName { name: String, files: [PathBuf; 2] },
     /// The folder of the runs cannot be read.
     #[error(transparent)]
     Runs(#[from] firedrill_runner::Error),
@@ -71,6 +75,7 @@ impl Selection<'_> {
     ) -> Result<Selected, SelectionError> {
         let mut candidates: Vec<Candidate> =
             files.into_iter().map(|file| Candidate::read(file, overrides)).collect();
+        self.check_names(&candidates)?;
         let others: Vec<Candidate> =
             candidates.extract_if(.., |candidate| !candidate.has_environment).collect();
         if let Some(name) = &overrides.environment
@@ -101,6 +106,25 @@ impl Selection<'_> {
             .map(|other| other.file)
             .collect();
         Ok(selected)
+    }
+
+    /// Results are known by the names of their scenarios, so the pass of one file could hide the failure of another.
+    /// Written names may be equal as long as nothing looks for earlier or other results.
+    fn check_names(&self, candidates: &[Candidate]) -> Result<(), SelectionError> {
+        let needs_results = self.shard.count > 1 || self.last_failed_in.is_some();
+        let mut by_name: BTreeMap<&String, &Candidate> = BTreeMap::new();
+        for candidate in candidates.iter().filter(|candidate| candidate.outline.is_complete) {
+            let Some(name) = &candidate.outline.name else { continue };
+            let first = *by_name.entry(name).or_insert(candidate);
+            let is_other_file =
+                first.file.canonicalize().ok() != candidate.file.canonicalize().ok();
+            let are_written = first.outline.has_written_name && candidate.outline.has_written_name;
+            if is_other_file && (needs_results || !are_written) {
+                let files = [first.file.clone(), candidate.file.clone()];
+                return Err(SelectionError::SameName { name: name.clone(), files });
+            }
+        }
+        Ok(())
     }
 
     fn matches(&self, Candidate { outline, .. }: &Candidate) -> bool {

@@ -10,6 +10,7 @@
 # If the servers repeat their writes, notes are stored twice, and the drill fails:
 # --set target.local.env.DEFECT=repeated-writes
 extends: base.yaml
+name: answers-lost
 description: No note is lost or stored twice when answers of PostgreSQL are lost.
 
 dependencies:

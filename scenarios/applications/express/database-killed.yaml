@@ -10,6 +10,7 @@
 # Without a handler for errors of the pool, both servers crash, and the drill fails:
 # --set target.local.env.DEFECT=no-pool-handler
 extends: base.yaml
+name: database-killed
 description: The servers outlive a crash of their database.
 
 faults:

@@ -9,6 +9,7 @@
 #
 # If the server stops at once, the drill fails: --set target.local.env.DEFECT=abrupt-stop
 extends: base.yaml
+name: server-restarted
 description: The restart of a server costs no request.
 
 faults:

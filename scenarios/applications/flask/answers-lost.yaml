@@ -9,6 +9,7 @@
 #
 # If redis-py repeats its writes, notes are stored twice, and the drill fails: --set target.local.env.RETRIES=3
 extends: base.yaml
+name: answers-lost
 description: No note is lost or stored twice when answers of Redis are lost.
 
 dependencies:

@@ -10,6 +10,7 @@
 #
 # Without retries, the drill fails: --set target.local.env.RETRIES=0
 extends: base.yaml
+name: primary-killed
 description: Users get no error during a failover.
 
 target: {local: {env: {RETRIES: "30"}}}

@@ -1,5 +1,6 @@
 # yaml-language-server: $schema=../../scenario.schema.json
 extends: base.yaml
+name: primary-killed
 description: A standby replaces the database's primary, and has every message.
 labels: {tier: nightly}
 faults: [{at: 5s, for: 35s, inject: {kill: {nodes: db/leader}}}]

@@ -109,7 +109,12 @@ pub enum Error {
     ComposeGuard(#[from] LaunchError),
     #[error("`{command}`: {source}")]
     RunCompose { command: String, source: io::Error },
-    #[error("`{command}` failed ({status}):\n  {}", last_lines.join("\n  "))]
+    /// Summaries show only the first line of an error, and Compose names the cause in its last one.
+    #[error(
+        "Compose failed: {}\n  `{command}` failed ({status}):\n  {}",
+        last_lines.last().map_or("", |line| line.trim()),
+        last_lines.join("\n  ")
+    )]
     ComposeFailed { command: String, status: ExitStatus, last_lines: Vec<String> },
     #[error(
         "Compose was to {task}, and has printed nothing for {limit:?}; the logs of the containers \

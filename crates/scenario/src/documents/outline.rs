@@ -20,6 +20,8 @@ use crate::yaml::tree::{Ids, Value};
 pub struct Outline {
     /// The scenario's name. `None`: it has no valid one.
     pub name: Option<String>,
+    /// False if the name is only that of the file.
+    pub has_written_name: bool,
     /// `local`, `docker` or `kubernetes`. `None`: unknown.
     pub target: Option<String>,
     /// The user's labels.
@@ -65,6 +67,7 @@ impl Outline {
         let labels = root.field("labels").map(|node| BTreeMap::deserialize(Decoder(node)));
         Outline {
             name: root.field("name").and_then(|node| bounds::name(Decoder(node)).ok()),
+            has_written_name: root.field("name").is_some_and(|node| !node.bytes.is_empty()),
             environments,
             is_complete: errors.is_empty() && !matches!(labels, Some(Err(_))),
             target: ["local", "docker", "kubernetes"].into_iter().find(is_kind).map(String::from),

@@ -24,6 +24,10 @@ pub enum InheritanceError {
     InvalidEnvironment(String),
     #[error("an environment cannot have `{0}`")]
     NotInEnvironment(String),
+    #[error("unknown field `{name}`")]
+    UnknownField { name: String, known: Vec<String> },
+    #[error("cannot remove the environment `{name}`, because this file does not inherit it")]
+    NotInherited { name: String, known: Vec<String> },
     #[error("the scenario has no environment `{name}`")]
     UnknownEnvironment { name: String, known: Vec<String> },
 }
@@ -46,7 +50,12 @@ impl InheritanceError {
             Self::UnknownEnvironment { known, .. } if known.is_empty() => {
                 "add it under `environments`, or omit --environment"
             }
-            Self::UnknownEnvironment { name, known } => return name_hint(name, known),
+            Self::NotInherited { known, .. } if known.is_empty() => {
+                "remove this line; an environment without changes is `{}`"
+            }
+            Self::UnknownEnvironment { name, known }
+            | Self::NotInherited { name, known }
+            | Self::UnknownField { name, known } => return name_hint(name, known),
         };
         Some(help.into())
     }

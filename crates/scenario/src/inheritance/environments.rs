@@ -21,21 +21,22 @@ pub fn names(trees: &[Node]) -> Vec<String> {
 /// The errors in the form of all environments, and in the choice of one.
 pub fn validate(trees: &[Node], chosen: Option<&str>) -> Vec<Located> {
     let mut errors = vec![];
-    for all in trees.iter().filter_map(|tree| tree.field("environments")) {
+    for (distance, tree) in trees.iter().enumerate() {
+        let Some(all) = tree.field("environments") else { continue };
         if !is_mapping_or_null(all) {
             errors.push((all.place, InheritanceError::InvalidEnvironments(all.describe())));
         }
-        for environment in all.entries().iter().map(|entry| &entry.value) {
-            if !is_mapping_or_null(environment) {
-                let error = InheritanceError::InvalidEnvironment(environment.describe());
-                errors.push((environment.place, error));
+        let inherited = names(&trees[distance + 1..]);
+        for entry in all.entries() {
+            // After a typo in a removal, the drill would run where it must not.
+            if entry.value.is_written_null() && !inherited.contains(&entry.key) {
+                let error = InheritanceError::NotInherited {
+                    name: entry.key.clone(),
+                    known: inherited.clone(),
+                };
+                errors.push((entry.place, error));
             }
-            for field in environment.entries() {
-                if FORBIDDEN.contains(&field.key.as_str()) {
-                    errors
-                        .push((field.place, InheritanceError::NotInEnvironment(field.key.clone())));
-                }
-            }
+            errors.extend(validate_fields(&entry.value));
         }
     }
     if let Some(name) = chosen
@@ -44,6 +45,25 @@ pub fn validate(trees: &[Node], chosen: Option<&str>) -> Vec<Located> {
     {
         let error = InheritanceError::UnknownEnvironment { name: name.into(), known: names(trees) };
         errors.push((trees[0].place, error));
+    }
+    errors
+}
+
+/// Checks only the top level of an environment. The rest is checked when the environment is chosen.
+fn validate_fields(environment: &Node) -> Vec<Located> {
+    if !is_mapping_or_null(environment) {
+        let error = InheritanceError::InvalidEnvironment(environment.describe());
+        return vec![(environment.place, error)];
+    }
+    let mut errors = vec![];
+    for field in environment.entries() {
+        let name = field.key.clone();
+        if FORBIDDEN.contains(&name.as_str()) {
+            errors.push((field.place, InheritanceError::NotInEnvironment(name)));
+        } else if !crate::field_names().contains(&name) {
+            let known = crate::field_names().to_vec();
+            errors.push((field.place, InheritanceError::UnknownField { name, known }));
+        }
     }
     errors
 }

@@ -175,6 +175,17 @@ fn missing_environment_is_an_error() {
 }
 
 #[test]
+fn typos_in_environments_are_errors_even_if_none_is_chosen() {
+    for (environments, hint) in
+        [("{stagin: null}", "`staging`"), ("{ci: {worklaod: {}}}", "`workload`")]
+    {
+        let drill = format!("extends: b.yaml\nenvironments: {environments}");
+        let error = first_error(&[("d.yaml", &drill), ("b.yaml", BASE)], None);
+        assert!(error.starts_with("d.yaml:2:") && error.contains(hint), "{error}");
+    }
+}
+
+#[test]
 fn paths_start_at_the_file_that_has_them() {
     let base = "target: {docker: {compose: [../c.yaml, here.yaml]}}\n\
                 workload: {rate: {file: r.csv}, client: {http: {tls: {ca: ca.pem}, login: {json: {key: ca.pem, password: {file: p}}}}}}\n\

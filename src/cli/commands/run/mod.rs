@@ -105,6 +105,9 @@ fn select(args: &RunArgs) -> Result<Vec<PathBuf>, CliError> {
 fn nothing_to_run(args: &RunArgs) -> Result<Exit, CliError> {
     let reason = match args.shard {
         Some(shard) if !args.last_failed => format!("shard {shard} has no drill"),
+        _ if !args.out.exists() => {
+            format!("there is no folder {} with earlier runs", args.out.display())
+        }
         _ => format!("no drill failed in its latest run in {}", args.out.display()),
     };
     terminal::say(&format!("nothing to run: {reason}"));

@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io::{Read, Seek};
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::launch::Launch;
 use super::results::Results;
@@ -18,6 +19,7 @@ use firedrill_report::{RunReport, plain};
 use firedrill_runner::{
     Commands, Controller, Prepared, not_run, not_tried, notify, read_scenario, refused,
 };
+use firedrill_suite::child::on_start;
 use firedrill_suite::{Ended, Pool, Queue, Turn};
 use firedrill_workload::remote::Generators;
 
@@ -51,7 +53,13 @@ impl Suite<'_> {
     pub async fn run(mut self) -> (Vec<RunReport>, Option<CliError>) {
         let mut queue = Queue::new(self.drills, self.args.jobs, self.args.max_fail);
         let mut pool = Pool::new(self.args.jobs, self.controller.clone());
+        let mut has_named_load = self.verbosity.quiet;
         while !queue.is_done() {
+            if pool.is_machine_busy() && !std::mem::replace(&mut has_named_load, true) {
+                terminal::say(
+                    "this machine is too busy for a further drill, so fewer than --jobs run",
+                );
+            }
             if let Some((index, turn)) = queue.next() {
                 let drill = &self.drills[index];
                 match self.prevented(drill).map_or(turn, |report| Turn::Skip(Box::new(report))) {
@@ -101,8 +109,18 @@ impl Suite<'_> {
             generators: self.generators.clone(),
             ..Launch::of_run(self.args, &runner, drill, &self.controller, show, self.logs)
         };
+        let had_nodes = Arc::new(AtomicBool::new(false));
+        let subscribers = || {
+            let had_nodes = had_nodes.clone();
+            vec![on_start(move || had_nodes.store(true, Ordering::Relaxed))]
+        };
         let retries = self.args.retries;
-        match attempts::run(launch, Vec::new, retries, &mut self.commands, self.verbosity).await {
+        let result =
+            attempts::run(launch, subscribers, retries, &mut self.commands, self.verbosity).await;
+        if had_nodes.load(Ordering::Relaxed) {
+            queue.confirm_nodes(index);
+        }
+        match result {
             Ok(report) => self.finish(queue, index, report),
             Err(error) => {
                 let report = not_run(drill, &error.to_string());
@@ -169,6 +187,9 @@ impl Suite<'_> {
             }
         };
         self.print(&outcome.output);
+        if outcome.had_nodes {
+            queue.confirm_nodes(index);
+        }
         let report = outcome.report;
         if report.seed.is_none() {
             // The process could not plan the drill, so it knew neither its name nor its receivers.
