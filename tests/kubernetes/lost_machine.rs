@@ -267,6 +267,31 @@ mod long {
         members.home.run_command(members.as_admin(forwarded)).expect(1, &["not-recovered"]);
     }
 
+    /// The test is about the order of the steps, so the sleep is nearly as long as the grace period.
+    #[test]
+    fn pre_stop_sleep_begins_before_the_grace_period_ends() {
+        let Some(members) = deploy() else { return };
+        let server =
+            web_server("StatefulSet", "db", "", "lifecycle: {preStop: {sleep: {seconds: 13}}}");
+        members.apply(&server.replace("PeriodSeconds: 0", "PeriodSeconds: 15"));
+        members.kubectl("delete pod db-0 db-1");
+        members.kubectl("rollout status statefulset/db --timeout=120s");
+        let kill = "{at: 3s, for: 10m, inject: {kill: {nodes: db-0, silent: true}}}";
+        write_scenario(&members, kill, "{availability: {at_least: 30%}}");
+        let mut drill = members.home.start_command(members.command("run s.yaml"));
+        drill.wait_for("fault 1: injected");
+        members
+            .kubectl("annotate pod db-0 example.com/restart=s3cret cni.projectcalico.org/podIP=1");
+        drill.wait_for("db-0 is not ready");
+        let not_ready_after = time_of(&drill.stderr(), "db-0 is not ready");
+        assert!((13.9..26.9).contains(&not_ready_after), "{}", drill.stderr());
+
+        let output = drill.interrupt();
+        assert!(output.out.contains("example.com/restart;"), "{}", output.out);
+        assert!(!output.out.contains("s3cret") && !output.out.contains("calico"), "{}", output.out);
+        await_restored(&members);
+    }
+
     #[test]
     fn probe_that_no_agent_can_answer_is_listed() {
         let Some(members) = deploy() else { return };

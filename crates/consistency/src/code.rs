@@ -283,6 +283,8 @@ codes! {
         LimitReached "limit-reached",
         /// The load caused no traffic at any node.
         LoadMissedNodes "load-missed-nodes",
+        /// The imitated loss of a machine was milder than the real one, by enough to decide the verdict.
+        LossTooMild "loss-too-mild",
         /// The state of a member cannot be determined.
         MemberStateUnknown "member-state-unknown",
         /// The state of the members was not recorded.

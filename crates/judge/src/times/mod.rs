@@ -4,6 +4,7 @@
 
 pub(crate) mod analysis;
 pub(crate) mod client_delay;
+pub(crate) mod early_detection;
 pub(crate) mod heals;
 pub(crate) mod intervals;
 pub(crate) mod load;

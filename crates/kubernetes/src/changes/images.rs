@@ -17,21 +17,30 @@ use crate::objects::pod_loss::sidecars;
 use crate::objects::{Container, MARK_ANNOTATION, Pod, managers};
 use firedrill_target::restore_kubernetes::DOWN_SUFFIX;
 
-/// Invalidates the images of the pod with this name and uid. With `is_dry_run`, only asks whether the cluster would
-/// allow it.
+/// The images to invalidate.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Extent<'a> {
+    /// None. Only asks whether the cluster would allow it for all.
+    DryRun,
+    /// That of the container with this name.
+    Container(&'a str),
+    All,
+}
+
+/// Invalidates images of the pod with this name and uid.
 pub(crate) async fn invalidate(
     pods: &Api<Pod>,
     (name, uid): (&str, &str),
     run: &str,
-    is_dry_run: bool,
+    extent: Extent<'_>,
 ) -> Result<(), ChangeError> {
     let found = read(pods, name).await?;
     let Some(pod) = found.filter(|pod| pod.metadata.uid.as_deref() == Some(uid)) else {
         return Ok(());
     };
-    let params = PatchParams { dry_run: is_dry_run, ..managers::patch_params() };
+    let params = PatchParams { dry_run: extent == Extent::DryRun, ..managers::patch_params() };
     let mark = json!({"run": run}).to_string();
-    write(pods, name, &params, patch(&pod, DOWN_SUFFIX, Some(mark))).await
+    write(pods, name, &params, patch(&pod, extent, DOWN_SUFFIX, Some(mark))).await
 }
 
 /// Restores the images of a pod that this run keeps down. Returns whether there was such a pod.
@@ -42,7 +51,9 @@ pub(crate) async fn restore(pods: &Api<Pod>, name: &str, run: &str) -> Result<bo
     if owner.map_err(|e| ChangeError::Mark(Subject::Pod(name.into()), e))?.as_deref() != Some(run) {
         return Ok(false);
     }
-    write(pods, name, &managers::patch_params(), patch(&pod, "", None)).await.map(|()| true)
+    write(pods, name, &managers::patch_params(), patch(&pod, Extent::All, "", None))
+        .await
+        .map(|()| true)
 }
 
 /// Uses a list, because a drill's role does not allow `get`.
@@ -64,11 +75,14 @@ async fn write(
     }
 }
 
-/// A patch that gives each running container its original image with this suffix. The API server rejects it if another
+/// A patch that gives running containers their original images with this suffix. The API server rejects it if another
 /// pod has the name by now.
-fn patch(pod: &Pod, suffix: &str, mark: Option<String>) -> Value {
+fn patch(pod: &Pod, extent: Extent, suffix: &str, mark: Option<String>) -> Value {
     let change = |container: &Container| {
-        let image = container.image.trim_end_matches(DOWN_SUFFIX).to_string() + suffix;
+        let image = match extent {
+            Extent::Container(name) if name != container.name => container.image.clone(),
+            _ => container.image.trim_end_matches(DOWN_SUFFIX).to_string() + suffix,
+        };
         json!({"name": container.name, "image": image})
     };
     let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
@@ -100,7 +114,9 @@ mod tests {
                 "containers": [{"name": "app", "image": format!("app:1{suffix}")}],
                 "initContainers": [{"name": "proxy", "image": format!("proxy@sha256:ab{suffix}")}],
             });
-            assert_eq!(patch(&pod, suffix, None)["spec"], expected);
+            assert_eq!(patch(&pod, Extent::All, suffix, None)["spec"], expected);
         }
+        let of_app = patch(&pod, Extent::Container("app"), DOWN_SUFFIX, None);
+        assert_eq!(of_app["spec"]["initContainers"][0]["image"], "proxy@sha256:ab");
     }
 }

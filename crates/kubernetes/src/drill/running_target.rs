@@ -26,7 +26,7 @@ use firedrill_core::condition::{Condition, Life, Power};
 use firedrill_core::wait;
 use firedrill_record::history::cluster::ClusterFact;
 use firedrill_record::inventory::{AddressBook, NodeId};
-use firedrill_target::TargetError;
+use firedrill_target::{ClientNotice, TargetError};
 
 /// The state of a target while its nodes are up.
 #[derive(Debug)]
@@ -253,11 +253,17 @@ impl RunningTarget {
         state: &mut NodeState,
         condition: &Condition,
     ) -> Result<(), TargetError> {
-        if condition.keeps_pod_down() && !condition.is_fenced && !state.is_unreachable {
-            return member.hold(&self.context, state, condition).await;
+        let is_held = condition.keeps_pod_down() && !condition.is_fenced && !state.is_unreachable;
+        let result = if is_held {
+            member.hold(&self.context, state, condition).await
+        } else {
+            member.release(&self.context, state).await
+        };
+        for note in state.notes.drain(..) {
+            self.backends.routing.notices.send(ClientNotice::Note(note));
         }
-        if let Some(remark) = member.boot(&self.context, state).await? {
-            self.backends.routing.notices.send(remark);
+        if is_held || result.is_err() {
+            return result;
         }
         // Once the machines of a zone are off, the cluster itself decides on their pods.
         let is_switched_off = crate::closes_zone(condition)

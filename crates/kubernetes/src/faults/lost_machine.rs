@@ -9,6 +9,9 @@
 //!
 //! A pod that must not be replaced starts in the second row, and skips the third.
 //!
+//! The kubelet answers an invalid image with the container's `preStop` hook. So a container whose hook is a sleep gets
+//! its image that much earlier. When the kubelet wakes up, all containers are dead, and it runs no further hook.
+//!
 //! Invariant: the processes of a silent pod are dead, and their sockets are gone, before its silence ends.
 
 use std::sync::Arc;
@@ -17,7 +20,7 @@ use std::time::Duration;
 use futures::future::{OptionFuture, join_all};
 use tokio::time::{Instant, sleep_until, timeout};
 
-use crate::changes::images;
+use crate::changes::images::{self, Extent};
 use crate::error::{ChangeError, NodeError};
 use crate::faults::confinement::machine_addresses;
 use crate::faults::termination::kill_init_process;
@@ -33,12 +36,14 @@ use firedrill_core::condition::{Condition, Life};
 use firedrill_record::history::NodeEventKind;
 use firedrill_record::history::cluster::{ClusterFact, LostPod};
 use firedrill_record::quantity::Span;
-use firedrill_target::{ClientNotice, TargetError};
+use firedrill_target::TargetError;
 
 /// How long the kubelet may take to start a container, before its back-off counts as the reason.
 const START_TIME: Duration = Duration::from_secs(3);
 /// The longest back-off of a kubelet, and a margin.
 const BACK_OFF_MAX: Duration = Duration::from_secs(310);
+/// How long after the kill of a pod's processes its `preStop` sleep ends. They must not see the SIGTERM that follows.
+const SLEEP_MARGIN: Duration = Duration::from_millis(250);
 
 fn process_agents(state: &NodeState) -> impl Iterator<Item = &Arc<ProcessAgent>> {
     state.process.alive().into_iter().chain(state.sidecar_agents.values())
@@ -61,6 +66,7 @@ impl Member {
             if !has_pod || !is_silent && !condition.stays_down {
                 return self.set_life(context, state, Life::Killed).await;
             }
+            state.lost_pod = Some(state.current.clone());
             if !condition.stays_down
                 && let Err(reason) = self.check_imitation(context, state).await
             {
@@ -68,7 +74,7 @@ impl Member {
                 return self.set_life(context, state, Life::Killed).await;
             }
             self.begin_hold(context, state);
-            self.halt_silent_pod(state).await;
+            self.halt_silent_pod(context, state).await;
         }
         self.advance(context, state).await
     }
@@ -80,7 +86,7 @@ impl Member {
             return Err(NodeError::NoRestart);
         }
         let pods = context.cluster_of(self).pods();
-        let dry_run = images::invalidate(&pods, (pod, uid), &context.options.run, true);
+        let dry_run = images::invalidate(&pods, (pod, uid), &context.options.run, Extent::DryRun);
         dry_run.await.map_err(NodeError::ImageFixed)
     }
 
@@ -167,12 +173,17 @@ impl Member {
         if !state.stays_down {
             self.record_fact(ClusterFact::MachineLost(self.lost_pod(context, &pod)));
         }
+        let noticed_at = since + context.options.grace_period;
+        let sleep_at = pod.loss.pre_stop_sleep.as_ref().map(|sleep| {
+            since + (context.options.grace_period + SLEEP_MARGIN).saturating_sub(sleep.length)
+        });
         state.held = Some(HeldPod {
             name: pod.pod.clone(),
             uid: pod.uid.clone(),
             phase: Phase::Unnoticed,
             since,
-            noticed_at: since + context.options.grace_period,
+            noticed_at,
+            sleep_at,
             toleration: pod.loss.toleration,
             is_ready: pod.ready,
             silent_agent,
@@ -192,17 +203,43 @@ impl Member {
     }
 
     /// Keeps the processes from saving their data or running their timers, unless a probe needs them.
-    async fn halt_silent_pod(&self, state: &mut NodeState) {
+    async fn halt_silent_pod(&self, context: &Context, state: &mut NodeState) {
         if state.stays_down {
             return;
         }
-        if state.current.loss.has_probe_of_application || !self.halt_containers(state, true).await {
+        if state.current.loss.has_probe_of_application {
+            self.note_running(state, "only it can answer its probe with a command, TLS or gRPC");
             return self.record_fact(ClusterFact::KeptRunning);
+        }
+        let joined = self.join_containers(context, state).await;
+        let halted = self.halt_containers(state, true).await;
+        if let Err(reason) = joined.map_err(|error| error.to_string()).and(halted) {
+            self.note_running(state, &reason);
+            self.record_fact(ClusterFact::NotHalted(reason));
         }
         let agents = process_agents(state).cloned().collect();
         if let Some(held) = &mut state.held {
             held.halting_agents = agents;
         }
+    }
+
+    /// Starts an agent in each running container that has none.
+    async fn join_containers(
+        &self,
+        context: &Context,
+        state: &mut NodeState,
+    ) -> Result<(), NodeError> {
+        if state.current.container.running {
+            self.process_agent(context, state).await?;
+        }
+        self.join_sidecars(context, state).await
+    }
+
+    fn note_running(&self, state: &mut NodeState, reason: &str) {
+        state.notes.push(format!(
+            "{} was silent, but not halted, so it could still save its data: {reason}",
+            self.id
+        ));
     }
 
     /// Advances the hold that began at `since`, until it ends.
@@ -217,13 +254,13 @@ impl Member {
                 tracing::warn!("{error}");
                 return state.agents.note(error.to_string());
             }
-            let next_phase_at = match &state.held {
-                Some(held) if !state.stays_down => held.next_phase_at(),
+            let next_step_at = match &state.held {
+                Some(held) if !state.stays_down => held.next_step_at(),
                 _ => None,
             };
             drop(state);
             tokio::select! {
-                Some(()) = OptionFuture::from(next_phase_at.map(sleep_until)) => {}
+                Some(()) = OptionFuture::from(next_step_at.map(sleep_until)) => {}
                 _ = pod.changed() => {}
             }
         }
@@ -237,12 +274,13 @@ impl Member {
 
         if held.phase == Phase::Unnoticed && held.is_ready && !state.current.ready {
             held.is_ready = false;
-            self.record_fact(ClusterFact::NotImitated(format!(
-                "was not ready after {}, and not after {}, because a probe that runs a command or \
-                 uses TLS or gRPC failed without the network, or a container ended",
-                Span::secs((now - held.since).as_secs()),
-                Span(context.options.grace_period)
-            )));
+            self.record_fact(ClusterFact::NotReadyEarly {
+                after: Span(Duration::from_millis((now - held.since).as_millis() as u64)),
+                grace_period: Span(context.options.grace_period),
+            });
+        }
+        if !state.stays_down && held.sleep_at.take_if(|at| *at <= now).is_some() {
+            self.begin_sleep(context, &state.current).await;
         }
         let is_due = held.next_phase_at().is_some_and(|at| at <= now);
         match held.phase {
@@ -265,6 +303,19 @@ impl Member {
                 Ok(())
             }
             _ => Ok(()),
+        }
+    }
+
+    /// Lets the kubelet begin the pod's `preStop` sleep.
+    async fn begin_sleep(&self, context: &Context, PodState { pod, uid, loss, .. }: &PodState) {
+        let Some(sleep) = &loss.pre_stop_sleep else { return };
+        let pods = context.cluster_of(self).pods();
+        let extent = Extent::Container(&sleep.container);
+        if let Err(error) =
+            images::invalidate(&pods, (pod, uid), &context.options.run, extent).await
+        {
+            // The next phase tries again, and reports the failure.
+            tracing::info!("{}", self.failed(error));
         }
     }
 
@@ -305,53 +356,87 @@ impl Member {
         self.causes().expect_termination(&container.id);
         // The kubelet answers the new images with SIGTERM, which the processes must not handle. One that does not stop
         // sees it only just before its SIGKILL.
-        self.halt_containers(state, true).await;
+        let _ = self.halt_containers(state, true).await;
         let pods = context.cluster_of(self).pods();
         if let Err(error) =
-            images::invalidate(&pods, (&pod, &uid), &context.options.run, false).await
+            images::invalidate(&pods, (&pod, &uid), &context.options.run, Extent::All).await
         {
-            self.halt_containers(state, false).await;
+            let _ = self.halt_containers(state, false).await;
             return Err(error);
         }
         state.kill_result = self.kill_containers(context, state).await;
         if let Some(held) = &mut state.held {
             held.phase = Phase::Down;
+            held.sleep_at = None;
         }
+        let killed_at = Instant::now();
 
         // Without an agent, the processes have their grace period. On a timeout, the proof reports them.
         let mut current = self.current.subscribe();
         let is_down =
             |now: &PodState| now.uid != uid || !now.ready && now.running_containers().is_empty();
         let _ = timeout(grace + SETTLE_TIMEOUT, current.wait_for(is_down)).await;
+        if state.current.loss.pre_stop_sleep.is_some() && killed_at.elapsed() > START_TIME {
+            state.notes.push(format!(
+                "the kubelet noticed the end of {} only after {}, because of its `preStop` sleep, \
+                 which a lost machine would not run; outages may include that time",
+                self.id,
+                Span::secs(killed_at.elapsed().as_secs())
+            ));
+        }
         self.refresh(state);
         Ok(())
     }
 
-    /// Stops or continues the processes of all containers that have an agent. Returns whether that has worked.
-    async fn halt_containers(&self, state: &NodeState, is_halted: bool) -> bool {
+    /// Stops or continues the processes of all containers that have an agent. Returns the first failure.
+    async fn halt_containers(&self, state: &NodeState, is_halted: bool) -> Result<(), String> {
         let requests = process_agents(state).map(|agent| agent.request(Order::Halt(is_halted)));
-        join_all(requests).await.iter().all(Result::is_ok)
+        for result in join_all(requests).await {
+            result.map_err(|error| error.to_string())?;
+        }
+        Ok(())
     }
 
-    /// Ends the hold, as the boot of the pod's machine would. Returns a remark if the start took longer than that.
-    pub async fn boot(
+    /// Ends the hold, if there is one, and reports how it has differed from the loss of a machine.
+    pub async fn release(
         &self,
         context: &Context,
         state: &mut NodeState,
-    ) -> Result<Option<ClientNotice>, TargetError> {
+    ) -> Result<(), TargetError> {
+        let Some(lost) = state.lost_pod.take() else { return self.boot(context, state).await };
+        self.review_replacement(context, state, &lost).await;
+        let booted = self.boot(context, state).await;
+        self.review_annotations(state, &lost);
+        booted
+    }
+
+    /// Kills the processes of a pod whose loss the cluster has not noticed. Returns whether that has worked.
+    async fn end_processes(&self, context: &Context, state: &mut NodeState) -> bool {
+        // Invalid images would make the start wait for the `preStop` sleep.
+        if state.held.as_ref().is_some_and(|held| held.sleep_at.is_some()) {
+            self.causes().expect_termination(&state.current.container.id);
+            state.kill_result = self.kill_containers(context, state).await;
+            if matches!(state.kill_result, Some(Ok(()))) {
+                return true;
+            }
+        }
+        self.take_down(context, state).await.is_ok()
+    }
+
+    /// Ends the hold, as the boot of the pod's machine would.
+    async fn boot(&self, context: &Context, state: &mut NodeState) -> Result<(), TargetError> {
         self.release_deleted_pod(state).await;
         state.stays_down = false;
-        let Some(held) = state.held.clone() else { return Ok(None) };
+        let Some(held) = state.held.clone() else { return Ok(()) };
         if held.phase != Phase::Unnoticed && state.current.container.running {
             state.agents.note(format!("the fault ended early: pod {} runs again", held.name));
         }
 
-        let is_down =
-            held.phase != Phase::Unnoticed || self.take_down(context, state).await.is_ok();
+        let is_down = held.phase != Phase::Unnoticed || self.end_processes(context, state).await;
         if !is_down || held.phase == Phase::Evicted {
             self.delete_held_pod(context, state).await?;
             state.life = Life::Running;
-            return Ok(None);
+            return Ok(());
         }
         if let Some(agent) = &held.silent_agent
             && let Err(error) = agent.request(NetworkOrder::DropConnections).await
@@ -370,7 +455,7 @@ impl Member {
 
         let started =
             context.agents.shutdown.run_until_cancelled(self.avoid_back_off(context, state));
-        started.await.unwrap_or(Ok(None))
+        started.await.unwrap_or(Ok(()))
     }
 
     /// The kubelet delays the start of a container that it has restarted in the last ten minutes, but would forget that
@@ -379,7 +464,7 @@ impl Member {
         &self,
         context: &Context,
         state: &mut NodeState,
-    ) -> Result<Option<ClientNotice>, TargetError> {
+    ) -> Result<(), TargetError> {
         let started_at = Instant::now();
         let dead = state.current.clone();
         let has_started = |pod: &PodState| {
@@ -389,17 +474,18 @@ impl Member {
         let _ = timeout(START_TIME, current.wait_for(has_started)).await;
         self.refresh(state);
         if has_started(&state.current) || !state.current.container.is_backing_off() {
-            return Ok(None);
+            return Ok(());
         }
         if dead.ephemeral_volume.is_none() || dead.loss.has_persistent_volume {
-            return self.delete(context, state, Some(0)).await.map(|()| None);
+            return self.delete(context, state, Some(0)).await;
         }
         let _ = timeout(BACK_OFF_MAX, current.wait_for(has_started)).await;
-        Ok(Some(ClientNotice::Note(format!(
+        state.notes.push(format!(
             "the kubelet's back-off delayed the start of {} by {} after a heal, which a boot would \
              not; times from that heal include it",
             self.id,
             Span::secs(started_at.elapsed().as_secs())
-        ))))
+        ));
+        Ok(())
     }
 }

@@ -11,6 +11,7 @@ pub(crate) mod fences;
 pub(crate) mod image_probe;
 pub(crate) mod lifecycle;
 pub(crate) mod lost_machine;
+pub(crate) mod lost_pod_review;
 pub(crate) mod masquerade;
 pub(crate) mod network;
 pub(crate) mod resources;

@@ -16,6 +16,8 @@ pub(crate) struct HeldPod {
     pub since: Instant,
     /// When the cluster would notice the loss of its machine.
     pub noticed_at: Instant,
+    /// When the kubelet has to begin the pod's `preStop` sleep, to be done by then. `None`: it has none, or has begun.
+    pub sleep_at: Option<Instant>,
     /// How long the pod would then stay. `None`: until the heal.
     pub toleration: Option<Duration>,
     /// Whether the pod has been ready at all times since the fault began.
@@ -37,6 +39,11 @@ pub(crate) enum Phase {
 }
 
 impl HeldPod {
+    /// When the next step is due, if there is one.
+    pub fn next_step_at(&self) -> Option<Instant> {
+        self.sleep_at.or(self.next_phase_at())
+    }
+
     /// When the next phase begins, if there is one.
     pub fn next_phase_at(&self) -> Option<Instant> {
         match self.phase {

@@ -92,6 +92,10 @@ pub(crate) struct NodeState {
     pub life: Life,
     /// The pod that a fault keeps down, while it exists.
     pub held: Option<HeldPod>,
+    /// The pod that a fault has silenced or kept down, as it was then. It stays until the heal, even if it is replaced.
+    pub lost_pod: Option<PodState>,
+    /// The notes for the report that the drill has not received yet.
+    pub notes: Vec<String>,
     /// Whether the last condition has forbidden a replacement.
     pub stays_down: bool,
     /// Whether its crash is to come from memory that is filled up to its limit.

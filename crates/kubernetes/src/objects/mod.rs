@@ -6,6 +6,7 @@
 //!
 //! May use no other module of this crate.
 
+pub(crate) mod annotations;
 pub(crate) mod container_status;
 pub(crate) mod crashes;
 pub(crate) mod exit_cause;
@@ -18,6 +19,7 @@ pub(crate) mod pod_limits;
 pub(crate) mod pod_loss;
 pub(crate) mod pod_version;
 pub(crate) mod selection;
+pub(crate) mod volumes;
 
 use std::borrow::Cow;
 
@@ -75,6 +77,7 @@ macro_rules! objects {
 
 resource!(Pod, "", "pods", NamespaceResourceScope);
 resource!(Node, "", "nodes", ClusterResourceScope);
+resource!(PersistentVolume, "", "persistentvolumes", ClusterResourceScope);
 resource!(Event, "", "events", NamespaceResourceScope);
 resource!(ServiceAccount, "", "serviceaccounts", NamespaceResourceScope);
 resource!(Service, "", "services", NamespaceResourceScope);
@@ -149,6 +152,8 @@ objects! {
         env: serde_json::Value,
         #[serde(skip_serializing)]
         env_from: serde_json::Value,
+        #[serde(skip_serializing)]
+        lifecycle: serde_json::Value,
         liveness_probe: Option<Probe>,
         readiness_probe: Option<Probe>,
         ports: Option<Vec<ContainerPort>>,
@@ -276,6 +281,31 @@ objects! {
         effect: String,
         #[serde(skip_serializing_if = "Option::is_none")]
         time_added: Option<String>,
+    }
+
+    PersistentVolume {
+        metadata: ObjectMeta,
+        spec: PersistentVolumeSpec,
+    }
+    PersistentVolumeSpec {
+        node_affinity: VolumeAffinity,
+    }
+    VolumeAffinity {
+        required: NodeSelector,
+    }
+    /// Selects the Kubernetes nodes that match any term.
+    NodeSelector {
+        node_selector_terms: Vec<NodeSelectorTerm>,
+    }
+    /// Selects those that meet all requirements.
+    NodeSelectorTerm {
+        match_expressions: Vec<NodeRequirement>,
+        match_fields: Vec<NodeRequirement>,
+    }
+    NodeRequirement {
+        key: String,
+        operator: String,
+        values: Vec<String>,
     }
 
     ServiceAccount {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
+use crate::objects::annotations;
 use crate::objects::container_status::StatusReason;
 use crate::objects::namespace::NamespaceId;
 use crate::objects::pod_limits::ContainerLimits;
@@ -28,6 +29,8 @@ pub(crate) struct PodState {
     pub uid: String,
     pub namespace: NamespaceId,
     pub labels: BTreeMap<String, String>,
+    /// The names of the annotations that may be a controller's.
+    pub annotations: BTreeSet<String>,
     /// Whether the pod is being deleted or has ended for good. No agent can join it, and another pod may replace it.
     pub terminating: bool,
     /// Whether it is being deleted with a grace period.
@@ -264,6 +267,7 @@ pub(crate) fn read_state(pod: &Pod, container: Option<&str>) -> PodState {
         uid: pod.metadata.uid.clone().unwrap_or_default(),
         namespace: NamespaceId::of(&pod.metadata),
         labels: pod.metadata.labels.clone().unwrap_or_default(),
+        annotations: annotations::foreign_names(pod),
         terminating: is_terminating(pod),
         removal: None,
         grace: spec

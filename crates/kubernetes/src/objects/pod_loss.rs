@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::objects::{Container, Pod, PodSpec, ProbeAction, Toleration};
+use crate::objects::{Container, Pod, PodSpec, ProbeAction, Toleration, Volume};
 use firedrill_record::quantity::Span;
 
 /// The taint of a Kubernetes node whose heartbeats have ended.
@@ -36,6 +36,29 @@ pub(crate) struct LossSettings {
     pub restarts_containers: bool,
     /// Whether a volume of the pod outlasts its deletion.
     pub has_persistent_volume: bool,
+    /// The names of its PersistentVolumeClaims.
+    pub claims: Vec<String>,
+    /// The longest one of its containers.
+    pub pre_stop_sleep: Option<PreStopSleep>,
+}
+
+/// A `preStop` hook in which the kubelet itself sleeps. Unlike a command, it does not end with its container, and the
+/// kubelet reports no change of the pod's containers meanwhile.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct PreStopSleep {
+    pub container: String,
+    pub length: Duration,
+}
+
+impl PreStopSleep {
+    fn read(container: &Container) -> Option<PreStopSleep> {
+        let seconds = container.lifecycle.pointer("/preStop/sleep/seconds")?.as_u64()?;
+        let length = Duration::from_secs(seconds);
+        if length.is_zero() {
+            return None;
+        }
+        Some(PreStopSleep { container: container.name.clone(), length })
+    }
 }
 
 impl LossSettings {
@@ -57,18 +80,24 @@ impl LossSettings {
                     is_https || probe.http_get.is_none() && probe.tcp_socket.is_none();
             }
         }
-        let mut volumes = spec.volumes.iter();
+        let claims: Vec<String> = spec.volumes.iter().filter_map(claim_name).collect();
+        let sleeps = spec.containers.iter().chain(sidecars(spec)).filter_map(PreStopSleep::read);
         LossSettings {
             toleration: toleration(spec),
             plain_probe_ports: &plain_probe_ports - &other_probe_ports,
             other_probe_ports,
             has_probe_of_application,
             restarts_containers: spec.restart_policy != "Never",
-            has_persistent_volume: volumes.any(|volume| {
-                volume.host_path.is_some() || volume.persistent_volume_claim.is_some()
-            }),
+            has_persistent_volume: !claims.is_empty()
+                || spec.volumes.iter().any(|volume| volume.host_path.is_some()),
+            claims,
+            pre_stop_sleep: sleeps.max_by_key(|sleep| sleep.length),
         }
     }
+}
+
+fn claim_name(volume: &Volume) -> Option<String> {
+    Some(volume.persistent_volume_claim.as_ref()?["claimName"].as_str()?.into())
 }
 
 /// The init containers that keep running.
@@ -146,6 +175,18 @@ mod tests {
             let found = settings(json!({"containers": [{"readinessProbe": probe}]}));
             assert_eq!(found.has_probe_of_application, expected);
         }
+    }
+
+    #[test]
+    fn longest_sleep_of_the_kubelet_counts() {
+        let with_hook = |name, hook| json!({"name": name, "lifecycle": {"preStop": hook}});
+        let found = settings(json!({"containers": [
+            with_hook("proxy", json!({"sleep": {"seconds": 5}})),
+            with_hook("app", json!({"sleep": {"seconds": 7}})),
+            with_hook("logs", json!({"exec": {"command": ["sleep", "9"]}})),
+        ]}));
+        let expected = PreStopSleep { container: "app".into(), length: Duration::from_secs(7) };
+        assert_eq!(found.pre_stop_sleep, Some(expected));
     }
 
     #[test]

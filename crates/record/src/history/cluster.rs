@@ -35,6 +35,22 @@ pub enum ClusterFact {
     MachineLost(LostPod),
     /// The processes of the node's silent pod ran until the cluster would have noticed its loss.
     KeptRunning,
+    /// The same, because its agents could not halt them. Contains the reason.
+    NotHalted(String),
+    /// The node's silent pod was not ready before the cluster would have noticed the loss of its machine.
+    NotReadyEarly {
+        /// How long it had been silent.
+        after: Span,
+        /// How long the cluster takes to notice the loss.
+        grace_period: Span,
+    },
+    /// The node's replacement ran on the machine that was meant to be lost, and could not have run on another one.
+    TiedToLostMachine {
+        /// The Kubernetes node.
+        machine: String,
+        /// The claim of the local volume that ties it there.
+        claim: String,
+    },
     /// The fault was milder than the loss of a machine, for this reason.
     NotImitated(String),
     /// A drain has left something on the node's machine. Contains its name, and the reason or the remedy.

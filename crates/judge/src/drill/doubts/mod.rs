@@ -1,4 +1,5 @@
-//! The doubts that checks share: a slow runner or client, time that people have added, and missing witnesses.
+//! The doubts that checks share: a slow runner or client, a lost machine that was noticed too soon, time that people
+//! have added, and missing witnesses.
 //!
 //! A violation fails only if it remains in the best record that firedrill could have made without its own trouble. A
 //! requirement that is met passes only if it has witnesses, and is also met in the worst one. The order of the doubts
@@ -17,6 +18,7 @@ use crate::drill::actions;
 use crate::drill::validity::overload;
 use crate::times::analysis::Analysis;
 use crate::times::client_delay::ClientDelays;
+use crate::times::early_detection::EarlyDetection;
 use crate::times::intervals::{Intervals, length};
 use crate::times::load::Load;
 use crate::times::proxy_errors;
@@ -89,10 +91,27 @@ impl Doubts<'_> {
             return Some((Code::RunnerBusy, text::stood_still(stall)));
         }
 
+        if let Some(early) = self.deciding_early_detection() {
+            return Some((Code::LossTooMild, text::not_ready_early(&early)));
+        }
+
         // Healthy time that people have added improves an average.
         let added =
             actions::needed_time(self.drill, average?, measured, |other| self.evaluate(other))?;
         Some((Code::TooUncertain, text::diluted(added)))
+    }
+
+    /// Returns the pod that was not ready too soon, if the requirement is not met with the missing time.
+    fn deciding_early_detection(&self) -> Option<EarlyDetection<'_>> {
+        let mut all = EarlyDetection::all(self.drill.run);
+        if all.is_empty() || self.check.subject() != Subject::Service {
+            return None;
+        }
+        let load = self.drill.analysis.load.as_ref()?;
+        let mut worst = self.drill.record.clone();
+        all.retain(|early| early.add_missing_time(load, &mut worst));
+        let earliest = all.into_iter().max_by_key(|early| early.missing)?;
+        if self.evaluate(&worst).is_met() { None } else { Some(earliest) }
     }
 
     /// The runner's own errors can lengthen the faulted phase, and so improve its share.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::times::early_detection::EarlyDetection;
 use crate::times::intervals::Intervals;
 use crate::times::saturation::late_heal;
 use firedrill_record::history::calls::ProxyError;
@@ -34,6 +35,15 @@ pub fn diluted(added: Duration) -> String {
     format!(
         "; but not without the {:.0} s by which actions and waits changed the plan",
         added.as_secs_f64()
+    )
+}
+
+pub fn not_ready_early(EarlyDetection { node, missing, .. }: &EarlyDetection) -> String {
+    format!(
+        "; but the outage ended when a probe made {node} not ready, which on a lost machine takes \
+         {:.1} s longer, and the limit does not hold with that time: use `machine-off` with \
+         `node_commands`, or a readiness probe that needs no other host or uses plain HTTP or TCP",
+        missing.as_secs_f64()
     )
 }
 

@@ -1,14 +1,15 @@
-//! Judges what a cluster did with the pods of a fault: drains that are blocked, pods that keep crashing, and outages
-//! that the cluster's own delays explain.
+//! Judges what a cluster did with the pods of a fault: drains that are blocked, pods that keep crashing,
+//! replacements on a lost machine, and outages that the cluster's own delays explain.
 
 #[cfg(test)]
 pub(crate) mod tests;
 mod text;
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use crate::times::analysis::Analysis;
+use crate::times::early_detection::PROPAGATION_TIME;
 use crate::times::load::Load;
 use crate::times::window::Window;
 use crate::{Case, CaseKind, Code, Finding};
@@ -16,10 +17,6 @@ use firedrill_record::history::cluster::{ClusterFact, LostPod};
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{FaultSpan, NodeEventKind, Noticed, Time};
 use firedrill_record::inventory::NodeId;
-
-/// An outage that ends within this time of a step of the cluster has waited for that step. The endpoints of a Service
-/// follow within a second or two.
-const PROPAGATION_TIME: Duration = Duration::from_secs(4);
 
 fn facts<'a>(
     run: &'a Run,
@@ -29,11 +26,13 @@ fn facts<'a>(
     run.cluster.iter().filter(move |one| one.fault == id).map(|one| (&one.node, &one.fact))
 }
 
-/// One case for each fault that has shown a defect of its pods.
+/// One case for each fault that has shown a defect of its pods, or has spared them too much for a verdict.
 pub(crate) fn cases(run: &Run) -> Vec<Case> {
     let case = |window: Window| {
         let fault = window.fault;
-        let finding = facts(run, fault).find_map(|(node, fact)| defect(run, window, node, fact))?;
+        let findings = facts(run, fault).filter_map(|(node, fact)| judge(run, window, node, fact));
+        // The first of the worst ones.
+        let finding = findings.min_by_key(|finding| Reverse(finding.verdict))?;
         Some(Case {
             name: format!("fault {} {}: pods", fault.number(), fault.fault),
             kind: CaseKind::Drill,
@@ -45,7 +44,7 @@ pub(crate) fn cases(run: &Run) -> Vec<Case> {
     Window::all(&run.record).filter_map(case).collect()
 }
 
-fn defect(run: &Run, window: Window, node: &NodeId, fact: &ClusterFact) -> Option<Finding> {
+fn judge(run: &Run, window: Window, node: &NodeId, fact: &ClusterFact) -> Option<Finding> {
     let finding = match fact {
         // A budget does right to refuse while another fault keeps pods down.
         ClusterFact::DrainBlocked(reason) if !is_injected_during_other_fault(run, window) => {
@@ -55,6 +54,9 @@ fn defect(run: &Run, window: Window, node: &NodeId, fact: &ClusterFact) -> Optio
             let mut lines = state.lines();
             let summary = text::crash_loop(node, lines.next().unwrap_or_default());
             Finding::new(Code::CrashLoop, summary).with_evidence(lines.map(String::from))
+        }
+        ClusterFact::TiedToLostMachine { machine, claim } => {
+            Finding::new(Code::LossTooMild, text::tied_to_lost_machine(node, machine, claim))
         }
         _ => return None,
     };
@@ -133,7 +135,11 @@ fn delay(run: &Run, load: &Load, window: Window) -> Option<String> {
 pub(crate) fn not_imitated(run: &Run, checks_data: bool) -> Option<String> {
     run.cluster.iter().find_map(|one| match &one.fact {
         ClusterFact::NotImitated(reason) => Some(text::not_imitated(&one.node, reason)),
+        ClusterFact::NotReadyEarly { after, grace_period } => {
+            Some(text::not_ready_early(&one.node, *after, *grace_period))
+        }
         ClusterFact::KeptRunning if checks_data => Some(text::kept_running(&one.node)),
+        ClusterFact::NotHalted(reason) if checks_data => Some(text::not_halted(&one.node, reason)),
         _ => None,
     })
 }

@@ -34,8 +34,19 @@ fn lost(replicas: usize, toleration: Option<u64>) -> ClusterFact {
     ClusterFact::MachineLost(LostPod::new("Owner web".into(), replicas, Span::secs(14), toleration))
 }
 
+/// Like [`run`], with a probe that makes n1 not ready at 9 s, which is 10 s too soon.
+fn run_with_early_probe(errors_until: u32) -> Run {
+    let fact = ClusterFact::NotReadyEarly { after: Span::secs(4), grace_period: Span::secs(14) };
+    let mut run = run(errors_until, &[lost(3, None), fact]);
+    run.record.nodes[0].at = ms(9e3);
+    run
+}
+
 fn recovery(run: &Run, within: u64) -> Finding {
-    let spec = Spec::Recovery(spec::Recovery::within(Span::secs(within)));
+    check(run, Spec::Recovery(spec::Recovery::within(Span::secs(within))))
+}
+
+fn check(run: &Run, spec: Spec) -> Finding {
     let check = RunCheck::Record(ScopedCheck::new(spec, Scope::All, None));
     judge_all(run, &[check], Budget::default(), &|_| None).cases.pop().unwrap().finding
 }
@@ -44,16 +55,64 @@ pub(crate) fn all() -> Vec<Finding> {
     let facts = [
         ClusterFact::DrainBlocked("the budget db allows no disruption".into()),
         ClusterFact::CrashLoop("it ended with exit code 7\nno config".into()),
+        ClusterFact::TiedToLostMachine { machine: "m1".into(), claim: "data".into() },
     ];
     facts.map(|fact| cases(&run(0, &[fact])).remove(0).finding).into()
 }
 
 #[test]
 fn defects_name_the_pod_and_the_reason() {
-    let [drain, crash] = &all()[..] else { panic!() };
+    let [drain, crash, tied] = &all()[..] else { panic!() };
     insta::assert_snapshot!(drain.summary, @"the cluster still refused to evict n1 after `ready.timeout`: the budget db allows no disruption");
     insta::assert_snapshot!(crash.summary, @"n1 still crashes `ready.timeout` after the last heal: it ended with exit code 7");
     assert_eq!(crash.evidence, ["no config"]);
+    insta::assert_snapshot!(tied.summary, @"the replacement of n1 ran on m1, which was meant to be lost; the local volume of its claim data ties it there, so the real one would stay Pending: use `datacenter-loss` with `how: dark`, or `machine-off` with `node_commands`");
+}
+
+#[test]
+fn outage_that_ends_with_an_early_probe_must_hold_with_the_missing_time() {
+    let run = run_with_early_probe(10);
+    let codes = [3, 10, 14, 16].map(|within| recovery(&run, within).code);
+    assert_eq!(codes, [Code::RecoveryTooSlow, Code::LossTooMild, Code::LossTooMild, Code::Ok]);
+    assert!(
+        recovery(&run, 10).summary.contains("n1 not ready, which on a lost machine takes 10.0 s")
+    );
+    assert!(not_imitated(&run, false).is_some_and(|text| text.contains("not ready after 4s")));
+
+    // 17 of 600 operations have failed, and about 50 would have.
+    let codes = ["99%", "95%", "90%"].map(|share| {
+        let spec = serde_json::json!({"at_least": share});
+        check(&run, Spec::Availability(serde_json::from_value(spec).unwrap())).code
+    });
+    assert_eq!(codes, [Code::AvailabilityTooLow, Code::LossTooMild, Code::Ok]);
+}
+
+#[test]
+fn early_probe_does_not_matter_for_the_systems_own_failover() {
+    for (errors_until, within) in [(0, 1), (8, 4), (17, 13)] {
+        let code = recovery(&run_with_early_probe(errors_until), within).code;
+        assert_eq!(code, Code::Ok, "{errors_until}");
+    }
+}
+
+#[test]
+fn missing_time_ends_with_the_fault() {
+    let mut run = run_with_early_probe(10);
+    run.record.faults[0] = kill(0, ms(5e3), ms(12e3));
+    assert_eq!([7, 10].map(|within| recovery(&run, within).code), [Code::LossTooMild, Code::Ok]);
+}
+
+#[test]
+fn defect_outranks_a_replacement_on_the_lost_machine() {
+    let tied = ClusterFact::TiedToLostMachine { machine: "m1".into(), claim: "data".into() };
+    let run = run(0, &[tied, ClusterFact::CrashLoop("it ended".into())]);
+    assert_eq!(cases(&run)[0].finding.code, Code::CrashLoop);
+}
+
+#[test]
+fn pod_that_could_not_be_halted_has_its_reason() {
+    let run = run(0, &[ClusterFact::NotHalted("a tracer holds process 7".into())]);
+    assert!(not_imitated(&run, true).is_some_and(|text| text.ends_with("holds process 7")));
 }
 
 #[test]

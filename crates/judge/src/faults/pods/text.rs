@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use firedrill_record::history::cluster::LostPod;
 use firedrill_record::inventory::NodeId;
+use firedrill_record::quantity::Span;
 use firedrill_record::shorten;
 
 /// How many pods a sentence names.
@@ -15,6 +16,14 @@ pub fn drain_blocked(node: &NodeId, reason: &str) -> String {
 
 pub fn crash_loop(node: &NodeId, state: &str) -> String {
     format!("{node} still crashes `ready.timeout` after the last heal: {state}")
+}
+
+pub fn tied_to_lost_machine(node: &NodeId, machine: &str, claim: &str) -> String {
+    format!(
+        "the replacement of {node} ran on {machine}, which was meant to be lost; the local volume \
+         of its claim {claim} ties it there, so the real one would stay Pending: use \
+         `datacenter-loss` with `how: dark`, or `machine-off` with `node_commands`"
+    )
 }
 
 /// Continues the summary of a failure.
@@ -46,6 +55,22 @@ pub fn not_imitated(node: &NodeId, reason: &str) -> String {
     format!(
         "the time in which the cluster has not noticed a lost machine, or not replaced its pods: \
          {node} {reason}"
+    )
+}
+
+pub fn not_ready_early(node: &NodeId, after: Span, grace_period: Span) -> String {
+    let reason = format!(
+        "was not ready after {}, and not after {grace_period}, because a probe that runs a command \
+         or uses TLS or gRPC failed without the network, or a container ended",
+        Span::secs(after.0.as_secs())
+    );
+    not_imitated(node, &reason)
+}
+
+pub fn not_halted(node: &NodeId, reason: &str) -> String {
+    format!(
+        "the loss of unsaved data with a machine: {node} could not be halted, and could save it: \
+         {reason}"
     )
 }
 
