@@ -74,7 +74,8 @@ fn running_pod_has_a_slow_disk_and_runs_out_of_memory() {
     members.assert_no_agents();
 }
 
-/// The limit is below the container's request, so that changes, too.
+/// The limit is below the container's request, so that changes, too. The LimitRange refuses the original limit with the
+/// lowered request.
 #[test]
 fn cpu_limit_returns_after_sigkill() {
     let Some(cluster) = cluster() else { return };
@@ -86,6 +87,10 @@ fn cpu_limit_returns_after_sigkill() {
         let is_marked = pod["metadata"]["annotations"].get("firedrill.cpu-limit").is_some();
         (applied("limits"), applied("requests"), is_marked)
     };
+    members.apply(
+        "{apiVersion: v1, kind: LimitRange, metadata: {name: ratio}, spec: {limits: [{type: \
+         Container, maxLimitRequestRatio: {cpu: '20'}}]}}",
+    );
     let before = members.pod("etcd-2");
     members.scenario("  - {at: 1s, for: 5m, inject: {cpu-limit: {nodes: etcd-2, cpus: 0.04}}}\n");
     let mut drill = members.home.start_command(members.command("run s.yaml"));

@@ -30,6 +30,14 @@ struct Millicores {
     request: Option<u32>,
 }
 
+/// What to do if the kubelet reports that it cannot apply a change now.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum IfDeferred {
+    Fail,
+    /// Until [`RESIZE_TIMEOUT`].
+    Wait,
+}
+
 /// The value of the annotation.
 #[derive(Debug, Serialize, Deserialize)]
 struct Mark {
@@ -89,7 +97,7 @@ pub(crate) async fn lower(
     let request = current.request_under(mark.original_millicores.request, limit);
     let params = PatchParams { dry_run: is_dry_run, ..managers::patch_params() };
     annotate(pods, &pod, &params, json!(json!(mark).to_string())).await?;
-    resize(pods, &pod, &params, container, Millicores { limit, request }).await
+    resize(pods, &pod, &params, container, Millicores { limit, request }, IfDeferred::Wait).await
 }
 
 /// Restores a pod whose limit this run has lowered. Returns whether there was such a pod.
@@ -100,17 +108,62 @@ pub(crate) async fn restore(pods: &Api<Pod>, name: &str, run: &str) -> Result<bo
     };
     let original = mark.original_millicores;
     let current = ContainerLimits::read(&pod, &mark.container);
-    let params = managers::patch_params();
     let is_lowered = current.cpu_limit.is_some_and(|limit| mark.lowered_limits.contains(&limit));
-    // The kubelet defers a whole change if its machine has no room for the request. So the limit comes first.
-    if is_lowered && !current.is_guaranteed && current.cpu_request != original.request {
-        let values = Millicores { request: current.cpu_request, ..original };
-        resize(pods, &pod, &params, &mark.container, values).await?;
-    }
     if is_lowered || current.cpu_limit == Some(original.limit) {
-        resize(pods, &pod, &params, &mark.container, original).await?;
+        restore_values(pods, &pod, &mark.container, original).await?;
     }
-    annotate(pods, &pod, &params, Value::Null).await.map(|()| true)
+    annotate(pods, &pod, &managers::patch_params(), Value::Null).await.map(|()| true)
+}
+
+/// Restores the limit and the request at once, because a LimitRange may bound their ratio.
+///
+/// If the machine or a quota has no room for the request, that holds back the limit, too. The limit then returns with a
+/// lower request. The last patch has the original values in any case, so the kubelet applies them once it has room.
+async fn restore_values(
+    pods: &Api<Pod>,
+    pod: &Pod,
+    container: &str,
+    original: Millicores,
+) -> Result<(), ChangeError> {
+    let params = managers::patch_params();
+    if resize(pods, pod, &params, container, original, IfDeferred::Fail).await.is_ok() {
+        return Ok(());
+    }
+    if let Some(values) = with_lowest_request(pods, pod, container, original).await
+        && let Err(error) = resize(pods, pod, &params, container, values, IfDeferred::Wait).await
+    {
+        tracing::info!("cannot restore the CPU limit with a lower request: {error}");
+    }
+    resize(pods, pod, &params, container, original, IfDeferred::Wait).await
+}
+
+/// Finds the lowest request that the cluster admits with the original limit, by dry runs. It is at least the request in
+/// effect. `None`: only the original request is left, or the limit is back already.
+async fn with_lowest_request(
+    pods: &Api<Pod>,
+    pod: &Pod,
+    container: &str,
+    original: Millicores,
+) -> Option<Millicores> {
+    let current = ContainerLimits::read(pod, container);
+    if current.is_guaranteed || current.applied_cpu_limit == Some(original.limit) {
+        return None;
+    }
+    let dry_run = PatchParams { dry_run: true, ..managers::patch_params() };
+    let mut untried = current.applied_cpu_request?..original.request?;
+    let mut request = untried.start;
+    let mut lowest = None;
+    while !untried.is_empty() {
+        let values = Millicores { request: Some(request), ..original };
+        if resize(pods, pod, &dry_run, container, values, IfDeferred::Fail).await.is_ok() {
+            lowest = Some(values);
+            untried.end = request;
+        } else {
+            untried.start = request + 1;
+        }
+        request = untried.start.midpoint(untried.end);
+    }
+    lowest
 }
 
 /// Removes the annotation without restoring the pod.
@@ -140,6 +193,7 @@ async fn resize(
     params: &PatchParams,
     container: &str,
     values: Millicores,
+    if_deferred: IfDeferred,
 ) -> Result<(), ChangeError> {
     let name = pod.name_any();
     let resources = json!({
@@ -170,7 +224,8 @@ async fn resize(
         if limits.applied_cpu_limit == Some(values.limit) && has_request {
             return Ok(());
         }
-        if Instant::now() >= deadline {
+        let gives_up = if_deferred == IfDeferred::Fail && limits.pending_reason.is_some();
+        if gives_up || Instant::now() >= deadline {
             let reason = limits.pending_reason.unwrap_or("it gives no reason".into());
             return Err(ChangeError::ResizePending { pod: name, timeout: RESIZE_TIMEOUT, reason });
         }
