@@ -31,6 +31,7 @@ impl Protocol for ProcessProtocol {
     fn max_duration(order: &Order) -> Duration {
         match order {
             Order::Load { .. } | Order::FillMemory(_) => LOAD_TIMEOUT,
+            Order::CountOomKills => MEASURE_TIMEOUT,
             Order::Measure { .. } | Order::Clock(_) | Order::Halt(_) => MEASURE_TIMEOUT,
             Order::Grounds(_) | Order::Stalls(_) | Order::SuspendTracing => MEASURE_TIMEOUT,
             // The agent executes one order at a time, and the counts are lost if their answer comes too late.
@@ -46,6 +47,17 @@ impl Protocol for ProcessProtocol {
 pub type ProcessAgent = AgentConnection<ProcessProtocol>;
 
 impl ProcessAgent {
+    /// The number of OOM kills on the node's machine since its boot. `None`: the agent cannot tell.
+    pub async fn count_oom_kills(&self) -> Option<u64> {
+        if !self.hello.counts_oom_kills {
+            return None;
+        }
+        match self.request(Order::CountOomKills).await {
+            Ok(Done::OomKills(count)) => count,
+            _ => None,
+        }
+    }
+
     /// Sends an order that kills the node's first process. The agent dies with it, possibly before it answers.
     pub async fn end_node(&self, order: Order) -> Result<(), ControlError> {
         let Err(error) = self.request(order).await else { return Ok(()) };

@@ -50,6 +50,8 @@ pub struct InjectedFaults {
     pub sent: ProcessFaults,
     /// What its tracer and those of earlier agents have reported.
     pub tracing: TracingTotals,
+    /// The machine's number of OOM kills just before an agent last filled the node's memory.
+    pub earlier_oom_kills: Option<u64>,
     /// Earlier faults that are not yet proven to be gone.
     replaced: Replaced<ProcessFaults>,
     /// Whether a new agent must receive all these faults again.

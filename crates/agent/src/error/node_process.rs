@@ -93,8 +93,8 @@ pub(crate) enum DiskError {
          system of limited size there"
     )]
     TooMuchFreeSpace { free: Bytes, at_most: Bytes },
-    #[error("{path}: {cause}")]
-    ReadMounts { path: &'static str, cause: io::Error },
+    #[error("{}: {cause}", path.display())]
+    ReadMounts { path: PathBuf, cause: io::Error },
     #[error("its mount was not found")]
     MountNotFound,
     #[error("{0}")]

@@ -21,6 +21,9 @@ pub struct Hello {
     /// Whether it can follow the node's system calls. Agents of 0.1.3 and earlier cannot.
     #[serde(default)]
     pub traces_calls: bool,
+    /// Whether it knows [`Order::CountOomKills`]. Agents of 0.1.4 and earlier do not.
+    #[serde(default)]
+    pub counts_oom_kills: bool,
 }
 
 /// A command to the agent.
@@ -64,6 +67,8 @@ pub enum Order {
     /// Fills the node's memory, which has this limit, until the kernel kills the node. The agent dies with it, and may
     /// not answer.
     FillMemory(Bytes),
+    /// Requests the number of OOM kills on the machine since its boot.
+    CountOomKills,
     /// Measures the active faults.
     Measure {
         /// Folders whose free space is measured, whether they are kept full or not.
@@ -99,6 +104,8 @@ pub enum Done {
     },
     /// The measurements.
     Measured(Box<Measured>),
+    /// The number of OOM kills, if the kernel reports it.
+    OomKills(Option<u64>),
     /// What the tracer has counted.
     Traced {
         /// The counts since the last request.

@@ -3,7 +3,7 @@
 //! Invariant: a slow order does not delay the expiry of the lease.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -18,7 +18,7 @@ use super::shared_disk;
 use super::skew_renewal::SkewRenewal;
 use super::stress::{Stress, needs_stress_process};
 use super::syscalls::{self, Tracing};
-use super::threads::FIRST_PID;
+use super::threads::{FIRST_PID, first_process_file};
 use super::tracer::{self, StoppedProcesses};
 use crate::AgentError;
 use crate::conversation::{ExitReason, OrderHandler, Responder, SessionOptions, run_session};
@@ -28,8 +28,6 @@ use firedrill_core::runtime;
 
 /// Mount point of the machine's control groups in the agent's container.
 pub const CGROUPS: &str = "/cgroup";
-/// The node's root folder, as seen from its process namespace.
-const NODE_ROOT: &str = "/proc/1/root";
 /// Interval at which full file systems are refilled, and new processes get the clock offset and the tracer.
 const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 /// Interval at which restored limits are checked again.
@@ -40,7 +38,7 @@ const RECHECK_INTERVAL: Duration = Duration::from_millis(50);
 pub async fn serve(options: SessionOptions) -> Result<ExitReason, AgentError> {
     let node = Arc::new(Mutex::new(Node::default()));
     let version = env!("CARGO_PKG_VERSION").into();
-    let hello = Hello { version, traces_calls: syscalls::IS_SUPPORTED };
+    let hello = Hello { version, traces_calls: syscalls::IS_SUPPORTED, counts_oom_kills: true };
     let refreshed = node.clone();
     runtime::spawn(async move {
         loop {
@@ -107,7 +105,7 @@ struct Node {
 impl Default for Node {
     fn default() -> Self {
         Node {
-            filler: DiskFiller::new(Path::new(NODE_ROOT)),
+            filler: DiskFiller::new(&node_root()),
             clock: SkewRenewal::default(),
             tracing: Tracing::default(),
             stress: None,
@@ -134,13 +132,11 @@ impl Node {
                 Ok(Done::Foreseen { set: group.limits_under(&original, &load)?, own: original })
             }
             Order::Grounds(folders) => {
-                let shared = |folder: String| match shared_disk::sharing_reason(
-                    Path::new(NODE_ROOT),
-                    &folder,
-                ) {
-                    Ok(cause) => cause.map(|cause| Ok((folder, cause))),
-                    Err(cause) => Some(Err(OrderError::InspectFolder { folder, cause })),
-                };
+                let shared =
+                    |folder: String| match shared_disk::sharing_reason(&node_root(), &folder) {
+                        Ok(cause) => cause.map(|cause| Ok((folder, cause))),
+                        Err(cause) => Some(Err(OrderError::InspectFolder { folder, cause })),
+                    };
                 folders.into_iter().filter_map(shared).collect::<Result<_, _>>().map(Done::Grounds)
             }
             Order::Load { load, own: original } => {
@@ -159,7 +155,7 @@ impl Node {
             }
             Order::Stalls(stalls) => {
                 let lapses = self.tracing.take_lapses();
-                self.tracing.set_stalls(Path::new(NODE_ROOT), stalls).await?;
+                self.tracing.set_stalls(&node_root(), stalls).await?;
                 Ok(Done::Held { lapses, rooms: BTreeMap::new() })
             }
             Order::TakeTracedCalls => {
@@ -187,6 +183,7 @@ impl Node {
                 filled.map_err(|_| TraceError::Panicked)??;
                 Ok(Done::Beaten)
             }
+            Order::CountOomKills => Ok(Done::OomKills(syscalls::count_oom_kills())),
             Order::Measure { folders } => Ok(Done::Measured(self.measure(&folders).await?.into())),
         }
     }
@@ -291,7 +288,7 @@ impl Node {
     }
 
     async fn restore(&mut self) {
-        let _ = self.tracing.set_stalls(Path::new(NODE_ROOT), BTreeMap::new()).await;
+        let _ = self.tracing.set_stalls(&node_root(), BTreeMap::new()).await;
         // The skew would expire by itself, but no tracer would correct the waits until then.
         let _ = self.set_clock(ClockSkew::NONE).await;
         if let (Some(original), Ok(group)) = (self.original.take(), group()) {
@@ -302,6 +299,11 @@ impl Node {
     }
 }
 
+/// Returns the node's root folder, as seen from its process namespace.
+fn node_root() -> PathBuf {
+    first_process_file("root")
+}
+
 /// Returns the control groups if they are mounted. Without them, the load runs in the agent's own groups, which it
 /// shares with the node's pod.
 fn mounted_group() -> Result<Option<Cgroup>, CgroupError> {
@@ -310,8 +312,8 @@ fn mounted_group() -> Result<Option<Cgroup>, CgroupError> {
 
 /// Returns the control groups of the node's first process.
 fn group() -> Result<Cgroup, CgroupError> {
-    let memberships =
-        std::fs::read_to_string("/proc/1/cgroup").map_err(CgroupError::ReadMemberships)?;
+    let memberships = std::fs::read_to_string(first_process_file("cgroup"))
+        .map_err(CgroupError::ReadMemberships)?;
     Cgroup::find(&memberships, Path::new(CGROUPS), Path::new("/sys/block"))
 }
 

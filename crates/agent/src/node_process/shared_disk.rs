@@ -8,12 +8,11 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{StatVfs, fstatfs, fstatvfs, statvfs};
 
 use super::disk::open_folder;
+use super::threads::first_process_file;
 use crate::error::DiskError;
 
 /// A file that the container engine mounts into each container from its own data.
 const ENGINE_FILE: &str = "/etc/hostname";
-/// The node's mounts, as seen by the node.
-const MOUNTS: &str = "/proc/1/mountinfo";
 /// Type number of overlay file systems (statfs(2)): a container's writable layer.
 const OVERLAY: i64 = 0x794c_7630;
 /// Maximum number of files on an otherwise empty file system: its own inodes, and the parents of the mounted folder.
@@ -35,8 +34,9 @@ pub(super) fn sharing_reason(root: &Path, path: &str) -> Result<Option<String>, 
     if is_overlay || device(opened.metadata()) == device(fs::metadata(ENGINE_FILE)) {
         return Ok((!has_quota).then(|| "it is on the disk with the engine's data".into()));
     }
-    let mounts = fs::read_to_string(MOUNTS)
-        .map_err(|cause| DiskError::ReadMounts { path: MOUNTS, cause })?;
+    let path = first_process_file("mountinfo");
+    let mounts =
+        fs::read_to_string(&path).map_err(|cause| DiskError::ReadMounts { path, cause })?;
     let mount = Mount::containing(&opened, &mounts).ok_or(DiskError::MountNotFound)?;
     if mount.is_whole {
         return Ok(None);

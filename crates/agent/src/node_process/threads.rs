@@ -1,6 +1,7 @@
 //! The processes and threads of the agent's PID namespace, as `/proc` lists them.
 
 use std::fs;
+use std::path::PathBuf;
 
 /// ID of the node's first process.
 pub(super) const FIRST_PID: i32 = 1;
@@ -32,6 +33,20 @@ pub(super) fn of(process: i32) -> Vec<i32> {
     numbers(&format!("/proc/{process}/task"))
 }
 
+/// Returns a thread that stands for a process: its first one, unless that has ended before the others. Such a thread is
+/// a zombie, which cannot be traced, and has no memory, root folder or control group.
+pub(super) fn living_thread(process: i32) -> i32 {
+    if state(process).is_some() {
+        return process;
+    }
+    of(process).into_iter().find(|thread| state(*thread).is_some()).unwrap_or(process)
+}
+
+/// Returns the path of a file in `/proc` that describes the node's first process.
+pub(super) fn first_process_file(name: &str) -> PathBuf {
+    format!("/proc/{}/{name}", living_thread(FIRST_PID)).into()
+}
+
 /// Returns the name of a process.
 pub(super) fn name(process: i32) -> String {
     let name = fs::read(format!("/proc/{process}/comm")).unwrap_or_default();
@@ -58,7 +73,8 @@ pub(super) fn state(thread: i32) -> Option<char> {
 
 /// Returns the state of a thread and its parent process; `None` if it no longer exists.
 fn status(thread: i32) -> Option<(char, i32)> {
-    let stat = fs::read_to_string(format!("/proc/{thread}/stat")).ok()?;
+    let stat = fs::read(format!("/proc/{thread}/stat")).ok()?;
+    let stat = String::from_utf8_lossy(&stat);
     // The name before this may contain any characters.
     let mut rest = stat.rsplit_once(')')?.1.split_whitespace();
     Some((rest.next()?.chars().next()?, rest.next()?.parse().ok()?))

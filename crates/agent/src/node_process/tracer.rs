@@ -83,8 +83,9 @@ fn seize_all(is_selected: &dyn Fn(i32) -> bool) -> Result<BTreeSet<i32>, TraceEr
             let stopped =
                 ptrace::seize(pid, Options::empty()).and_then(|()| ptrace::interrupt(pid));
             match stopped {
-                // The thread ended meanwhile.
                 Err(nix::errno::Errno::ESRCH) => {}
+                // The kernel refuses to trace a zombie, with EPERM.
+                Err(_) if state(thread).is_none() => {}
                 Err(cause) => return Err(TraceError::Stop { pid: thread, cause }),
                 Ok(()) => {}
             }
@@ -115,7 +116,7 @@ pub(super) fn is_foreign(process: i32) -> bool {
 /// Kills a process, as SIGKILL does, even the first of this namespace. With `PTRACE_O_EXITKILL` the kernel kills a
 /// process when its tracer ends.
 pub(super) fn kill(process: i32) -> Result<(), TraceError> {
-    let pid = Pid::from_raw(process);
+    let pid = Pid::from_raw(threads::living_thread(process));
     let tracer = std::thread::spawn(move || ptrace::seize(pid, Options::PTRACE_O_EXITKILL));
     let seized = tracer.join().map_err(|_| TraceError::Panicked)?;
     seized.map_err(|cause| TraceError::Kill { pid: process, cause })
@@ -151,6 +152,40 @@ mod tests {
         assert!(state(pid).is_some_and(|state| state != TRACED));
         child.kill().unwrap();
         child.wait().unwrap();
+    }
+
+    #[test]
+    fn zombie_does_not_prevent_a_stop() {
+        let (mut child, pid) = busy();
+        let (mut zombie, zombie_pid) = busy();
+        zombie.kill().unwrap();
+        while state(zombie_pid).is_some() {
+            std::thread::sleep(POLL_INTERVAL);
+        }
+        let stopped = StoppedProcesses::stop(move |process| [pid, zombie_pid].contains(&process));
+        assert_eq!(stopped.unwrap().measure(), Standstill { threads: 1, stopped: 1 });
+        child.kill().unwrap();
+        child.wait().unwrap();
+        zombie.wait().unwrap();
+    }
+
+    #[test]
+    fn process_whose_first_thread_has_ended_is_stopped_and_killed() {
+        let program = "import ctypes, threading, time\n\
+                       threading.Thread(target=time.sleep, args=[600]).start()\n\
+                       ctypes.CDLL(None).pthread_exit(None)";
+        let Ok(mut child) = Command::new("python3").args(["-c", program]).spawn() else { return };
+        let pid = child.id().cast_signed();
+        while state(pid).is_some() {
+            std::thread::sleep(POLL_INTERVAL);
+        }
+        let process = rustix::process::Pid::from_raw(pid).unwrap();
+        assert_eq!(crate::process::thread_states(process).unwrap().len(), 1);
+        let stopped = StoppedProcesses::stop(move |process| process == pid).unwrap();
+        assert_eq!(stopped.measure(), Standstill { threads: 1, stopped: 1 });
+        drop(stopped);
+        kill(pid).unwrap();
+        assert_eq!(child.wait().unwrap().signal(), Some(9));
     }
 
     #[test]

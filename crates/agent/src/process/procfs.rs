@@ -89,7 +89,9 @@ pub fn thread_states(pid: Pid) -> io::Result<Vec<char>> {
     let mut states = vec![];
     for thread in list(format!("/proc/{pid}/task"))? {
         let stat = Stat::parse(&read(pid, &format!("task/{thread}/stat"))?);
-        states.extend(stat.filter(|stat| !stat.is_dead()).map(|stat| stat.state));
+        // A first thread that has ended before the others stays a zombie until they end.
+        states
+            .extend(stat.map(|stat| stat.state).filter(|state| !matches!(state, 'Z' | 'X' | 'x')));
     }
     Ok(states)
 }

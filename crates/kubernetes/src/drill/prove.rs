@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::drill::running_target::RunningTarget;
 use crate::faults::lifecycle::POLL_INTERVAL;
@@ -22,12 +22,17 @@ use firedrill_agent::network::protocol::{Connect, Done as NetworkDone, Order as 
 use firedrill_agent::node_process::protocol::{Done, Order};
 use firedrill_core::condition::Life;
 use firedrill_record::quantity::Span;
-use firedrill_target::Proof;
+use firedrill_target::{Exit, Proof};
 
 /// How long a running node may take to accept connections before its heal counts as unproven.
 const ACCEPT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a deleted pod's port must not respond before its process counts as ended.
 const REFUSAL_TIMEOUT: Duration = Duration::from_millis(300);
+/// How long a proof waits for a crashed container to run again. The heal waits for the proof, so a wait for the
+/// kubelet's back-off would shorten the times that count from the heal.
+const RESTART_TIMEOUT: Duration = Duration::from_secs(3);
+/// The signal with which the kernel ends a process for lack of memory.
+const SIGKILL: i32 = 9;
 /// A port at which no host listens (RFC 863).
 const DISCARD_PORT: u16 = 9;
 
@@ -132,7 +137,7 @@ async fn prove_life(context: &Context, member: &Member, state: &NodeState) -> Ve
             let remaining = format!("container {} of pod {pod} is still there", before.name);
             let mut findings = vec![if gone { confirmed(text) } else { refuted(remaining) }];
             if gone && state.is_out_of_memory {
-                findings.insert(0, prove_oom_kill(&member.current.borrow()));
+                findings.insert(0, prove_oom_kill(context, member, state).await);
             }
             findings
         }
@@ -175,11 +180,41 @@ async fn prove_life(context: &Context, member: &Member, state: &NodeState) -> Ve
     }
 }
 
-fn prove_oom_kill(PodState { container, .. }: &PodState) -> Measurement {
+/// With systemd's cgroup driver, the runtime may miss an OOM kill, and report `Error` with code 137 as for any SIGKILL.
+/// The kernel's own count then tells them apart.
+async fn prove_oom_kill(context: &Context, member: &Member, state: &NodeState) -> Measurement {
+    let container = member.current.borrow().container.clone();
     if container.was_oom_killed() {
         return confirmed("the cluster reports OOMKilled".into());
     }
+    // The reason of a container that waits or runs again is not that of its end.
+    let exit = container.reason.exit().or(container.last_exit.and_then(|last| last.exit()));
+    if exit == Some(Exit::Signal(SIGKILL))
+        && let Some(before) = state.process.faults.earlier_oom_kills
+        && let Some(after) = count_oom_kills(context, member, &state.affected_pod).await
+    {
+        if after > before {
+            return confirmed(
+                "SIGKILL ended it while its memory was filled, and the kernel counted an OOM kill"
+                    .into(),
+            );
+        }
+        return refuted("SIGKILL ended it, but the kernel counted no OOM kill".into());
+    }
     refuted(format!("the cluster does not report OOMKilled: its container {}", container.reason))
+}
+
+/// Counts the OOM kills on the machine of a crashed pod. Its agent has died with it, so that needs the restarted
+/// container. Delaying the crash until the agent has answered would stall both in the pod's full memory.
+async fn count_oom_kills(context: &Context, member: &Member, crashed: &PodState) -> Option<u64> {
+    let runs_again = |pod: &PodState| crashed.has_ended(pod) && pod.container.running;
+    timeout(RESTART_TIMEOUT, member.current.subscribe().wait_for(runs_again)).await.ok()?.ok()?;
+    let mut state = member.state.lock().await;
+    member.refresh(&mut state);
+    if state.current.uid != crashed.uid {
+        return None;
+    }
+    member.process_agent(context, &mut state).await.ok()?.count_oom_kills().await
 }
 
 /// Checks that a pod is silent if it should be, and that it is down once the cluster would have noticed that.

@@ -280,6 +280,9 @@ impl Member {
             Some(limit) => Order::FillMemory(limit),
             None => return Err(self.failed(UnsupportedFault::NoMemoryLimit)),
         };
+        if state.is_out_of_memory {
+            state.process.faults.earlier_oom_kills = process_agent.count_oom_kills().await;
+        }
         self.causes().expect_termination(&state.current.container.id);
         state.affected_pod = state.current.clone();
         state.process.agent = None;

@@ -179,7 +179,7 @@ impl ClockSkewer {
         let self_pid = fs::read_link(self.proc.join("self")).ok();
         let self_pid = self_pid.and_then(|self_pid| self_pid.to_str()?.parse::<u32>().ok());
         pids.retain(|pid| Some(*pid) != self_pid && (self.is_selected)(*pid));
-        Ok(pids.into_iter().map(|pid| (pid, self.proc.join(pid.to_string()))).collect())
+        Ok(pids.into_iter().map(|pid| (pid, process::folder_of(&self.proc, pid))).collect())
     }
 
     /// Skews one process. Returns true if it was not skewed before, and `None` if it has no vDSO or no longer exists.

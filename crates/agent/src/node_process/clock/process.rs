@@ -87,6 +87,18 @@ pub fn numeric_entries(folder: &Path) -> io::Result<Vec<u32>> {
     Ok(names.filter_map(|name| name.parse().ok()).collect())
 }
 
+/// Returns the folder through which the memory of a process can be opened. If its first thread has ended before the
+/// others, that is the folder of another thread.
+pub fn folder_of(proc: &Path, pid: u32) -> PathBuf {
+    let own = proc.join(pid.to_string());
+    if is_alive(&own) {
+        return own;
+    }
+    let threads = numeric_entries(&own.join("task")).unwrap_or_default();
+    let mut folders = threads.iter().map(|thread| proc.join(thread.to_string()));
+    folders.find(|folder| is_alive(folder)).unwrap_or(own)
+}
+
 /// Returns the name of a process.
 pub fn name(folder: &Path) -> String {
     fs::read_to_string(folder.join("comm")).unwrap_or_default().trim_end().to_string()
@@ -94,14 +106,17 @@ pub fn name(folder: &Path) -> String {
 
 /// Flag of kernel threads in `/proc/PID/stat` (PF_KTHREAD).
 const KERNEL_THREAD: u64 = 0x0020_0000;
+/// Flag of threads that are ending, and of zombies (PF_EXITING).
+const EXITING: u64 = 0x4;
 
 /// Returns true if the process runs a program. Zombies and kernel threads have an entry in `/proc` but no memory.
 pub fn is_alive(folder: &Path) -> bool {
     match fs::read(folder.join("auxv")) {
         Ok(vector) => !vector.is_empty(),
+        // The files of a process without memory belong to root.
         Err(e) if e.kind() == io::ErrorKind::PermissionDenied => {
             let stat = fs::read_to_string(folder.join("stat")).unwrap_or_default();
-            flags(&stat).is_some_and(|flags| flags & KERNEL_THREAD == 0)
+            flags(&stat).is_some_and(|flags| flags & (KERNEL_THREAD | EXITING) == 0)
         }
         Err(_) => false,
     }

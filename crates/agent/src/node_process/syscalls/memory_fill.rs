@@ -28,7 +28,8 @@ pub fn fill_memory(process: i32, limit: Bytes) -> Result<(), TraceError> {
     }
     let agent = std::process::id().cast_signed();
     let processes = threads::foreign_processes(agent).into_iter();
-    let used: u64 = processes.map(|pid| size_in(&format!("/proc/{pid}/status"), "RssAnon:")).sum();
+    let living = processes.map(threads::living_thread);
+    let used: u64 = living.map(|id| size_in(&format!("/proc/{id}/status"), "RssAnon:")).sum();
     let available = size_in("/proc/meminfo", "MemAvailable:");
     if limit.count() > used + available {
         return Err(TraceError::LimitTooHigh { limit, available: Bytes::of(available) });
@@ -36,13 +37,20 @@ pub fn fill_memory(process: i32, limit: Bytes) -> Result<(), TraceError> {
 
     // By default, Docker allows as much swap space as memory.
     let size = limit.count() + limit.count().min(size_in("/proc/meminfo", "SwapFree:")) + EXCESS;
+    let thread = Pid::from_raw(threads::living_thread(process));
     // The kernel detaches a tracer when its thread ends.
-    let tracer = std::thread::spawn(move || allocate(Pid::from_raw(process), size));
+    let tracer = std::thread::spawn(move || allocate(thread, size));
     match tracer.join().map_err(|_| TraceError::Panicked)? {
         Err(Errno::ESRCH) => Ok(()),
         Err(cause) => Err(TraceError::Allocate { pid: process, cause }),
         Ok(()) => Err(TraceError::Survived(Bytes::of(size))),
     }
+}
+
+/// The number of processes that the kernel has killed for lack of memory since the machine's boot.
+pub fn count_oom_kills() -> Option<u64> {
+    let text = fs::read_to_string("/proc/vmstat").ok()?;
+    text.lines().find_map(|line| line.strip_prefix("oom_kill "))?.parse().ok()
 }
 
 /// Lets a thread allocate memory and free it again. Fails with ESRCH if it ends meanwhile.
