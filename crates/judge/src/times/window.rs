@@ -57,6 +57,12 @@ impl<'a> Window<'a> {
             || kind == FaultKind::Crash && self.was_restarted_before_heal()
     }
 
+    /// Whether its injection evicts pods. They go one by one, as budgets and grace periods allow, so each outage in that
+    /// time counts from its own start.
+    pub fn is_gradual(&self) -> bool {
+        matches!(self.fault.kind(), FaultKind::Drain | FaultKind::Evict)
+    }
+
     /// Whether the fault has filled the memory of its nodes so that they ended.
     fn is_oom_kill(&self) -> bool {
         let has_ended = |event: &NodeEvent| {

@@ -17,7 +17,7 @@ use crate::times::outages::{
     Edge, NOTICEABLE, Outage, Outages, OwnedOutage, PartialOutage, Role, Rule, Symptom, gaps,
 };
 use crate::times::window::{Window, last_active};
-use firedrill_record::history::{FaultKind, FaultSpan, Time};
+use firedrill_record::history::{FaultSpan, Time};
 
 /// The service that the clients observed, by the rule of one check.
 pub struct Service<'a> {
@@ -112,17 +112,22 @@ impl<'a> Service<'a> {
         let (period, earlier_heal) = period.past_overlapping_faults(|at, next| self.seen(at, next));
         let origin = period.origin();
         let next = period.first_end();
-        let back = self.observe(origin, next, injection_time)?;
+        // An outage that was over earlier in a gradual injection is one of the later times.
+        let reach = if window.is_gradual() { self.check.window.0 } else { injection_time };
+        let back = self.observe(origin, next, injection_time.min(reach))?;
 
         // A slow stop fails requests long before it is confirmed.
         let began = back.outage.map_or(origin, |owned| owned.outage.start.at);
         let lead = origin.since(began).min(injection_time);
         let at = if lead > self.check.window.0 / 2 { origin - lead } else { origin };
         let mut start = Edge { earliest: origin - injection_time, at, latest: origin };
-        // Evictions take place one by one, as the budgets allow. The time in which the service was up does not count.
-        if matches!(window.fault.kind(), FaultKind::Drain | FaultKind::Evict) {
-            start.earliest = self.last_service(&back, start.earliest, origin);
-            start.latest = origin.min(back.latest);
+        if window.is_gradual() {
+            let issued = start.earliest;
+            start.earliest = self.last_service(&back, issued, origin);
+            if let Some(OwnedOutage { outage, .. }) = back.outage {
+                start.at = outage.start.at.clamp(issued, origin);
+                start.latest = outage.start.latest.clamp(issued, origin);
+            }
         }
         let mut time = self.downtime(window.fault, since, start, &back, next, since);
 

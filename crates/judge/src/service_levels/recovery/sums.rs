@@ -17,15 +17,38 @@ pub fn add_up<'a>(singles: &FaultResult<'a>, outages: &Outages) -> FaultResult<'
             let counts_alone = time.has_role(Role::Planned) || time.has_role(Role::Excused);
             time.since == change && time.has_errors() && !counts_alone
         };
-        let parts = Vec::from_iter(first.into_iter().chain(result.later.extract_if(.., is_added)));
+        let mut parts: Vec<_> =
+            first.into_iter().chain(result.later.extract_if(.., is_added)).collect();
+        parts.sort_by_key(|time| time.start.at);
         let total = if parts.len() >= UNSTABLE { span(&parts, outages) } else { sum(&parts) };
-        match total {
-            Some(total) if first.is_some() => result.first = Ok(total),
-            total => result.later.extend(total),
+        let Some(total) = total else { continue };
+        match result.first {
+            Ok(own) if first.is_some() || is_preceded_by(&own, &total) => {
+                result.first = Ok(replace_first(&own, total));
+            }
+            _ => result.later.push(total),
         }
     }
     result.later.sort_by_key(|time| time.start.at);
     result
+}
+
+/// Whether the service was up at the end of a gradual injection, and had these outages during it.
+fn is_preceded_by(first: &Downtime, total: &Downtime) -> bool {
+    let is_up = first.outage.is_none() && first.most().is_some();
+    let are_of_injection = first.since == Since::Injection && total.since == Since::Injection;
+    is_up && are_of_injection && total.start.at < first.start.at
+}
+
+/// Lets a sum stand for the first time of a fault. It keeps the doubts of that time, and its worst value is no lower.
+fn replace_first<'a>(first: &Downtime<'a>, total: Downtime<'a>) -> Downtime<'a> {
+    let mut doubts = first.doubts;
+    doubts.help = total.doubts.help.or(doubts.help);
+    doubts.partial = total.doubts.partial.or(doubts.partial);
+    if let (Some(own), Some(sum)) = (first.most(), total.most()) {
+        doubts.confirmation += own.saturating_sub(sum);
+    }
+    Downtime { doubts, ..total }
 }
 
 /// Returns the result by the rule of the releases up to 0.1.3, for their baselines. It had no sums and no slowness.

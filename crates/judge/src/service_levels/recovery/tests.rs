@@ -481,3 +481,44 @@ fn range_of_a_partial_outage_follows_the_distance_of_its_errors() {
     assert_eq!(finding(4000).code, Code::Ok);
     assert!((400.0..2000.0).contains(&finding(4000).figures["recovery_resolution_ms"]));
 }
+
+/// A drain takes from 5 s to 20.5 s, under a load of 20/s with two reads a second. All operations fail during
+/// `outages`, in ms.
+fn slow_drain(outages: &[Range<f64>]) -> Record {
+    let mut record = record("register");
+    whole(&mut record, 40_000.0);
+    record.header.workload.rate = Rate::per_second_of(20.0).unwrap();
+    let mut drain = kill(0, ms(5000.0), ms(34_000.0));
+    drain.fault = "drain".into();
+    drain.injected.as_mut().unwrap().effective = ms(20_500.0);
+    record.faults.push(drain);
+    for i in 0..800 {
+        let at = f64::from(i) * 50.0;
+        let call =
+            if i % 11 == 1 { Call::Read { key: 0 } } else { Call::Write { key: 0, value: 1 } };
+        let fails = outages.iter().any(|outage| outage.contains(&at));
+        let outcome = if fails { Outcome::Fail("status 503".into()) } else { done() };
+        add(&mut record, i, call, ms(at), ms(at + 2.0), outcome);
+    }
+    record
+}
+
+#[test]
+fn outages_of_a_slow_drain_count_by_their_own_length() {
+    let early = 5300.0..7700.0;
+    let cases = [
+        (vec![early.clone()], 2400.0, Code::Ok),
+        (vec![early.clone(), 15_000.0..17_000.0], 4400.0, Code::Ok),
+        (vec![early.clone(), 20_000.0..22_000.0], 4400.0, Code::Ok),
+        (vec![early.clone(), 21_000.0..23_000.0], 4900.0, Code::Ok),
+        (vec![early, 12_000.0..21_000.0], 11_400.0, Code::RecoveryTooSlow),
+        (std::iter::once(5300.0..17_300.0).collect(), 12_000.0, Code::RecoveryTooSlow),
+        (std::iter::once(12_000.0..24_000.0).collect(), 12_000.0, Code::RecoveryTooSlow),
+    ];
+    for (outages, length, code) in cases {
+        let finding = judge(&slow_drain(&outages), 10);
+        assert_eq!(finding.code, code, "{outages:?}: {finding:?}");
+        assert!((finding.figures["recovery_ms"] - length).abs() <= 100.0, "{finding:?}");
+        assert!(finding.figures["recovery_resolution_ms"] < 1500.0, "{finding:?}");
+    }
+}

@@ -9,6 +9,7 @@ use super::rule::{NOTICEABLE, QUIET, Rule};
 use super::strays;
 use crate::spec::Since;
 use crate::times::heals::Heals;
+use crate::times::window::Window;
 use firedrill_record::history::{Record, Time};
 
 /// Returns the outages that count, in order. Those before the first fault have no owner, and are left out. `since`:
@@ -51,12 +52,13 @@ pub fn assign(outages: &Outages, heals: &Heals, since: Since) -> Vec<OwnedOutage
 fn owners(record: &Record, heals: &Heals) -> Vec<Owner> {
     let mut owners = vec![];
     for (position, fault) in record.faults.iter().enumerate() {
-        let Some(injected) = &fault.injected else { continue };
+        let Some(window) = Window::of(record, fault) else { continue };
         owners.push(Owner {
             fault: position,
             change: Since::Injection,
-            issued: injected.issued,
-            origin: injected.effective,
+            issued: window.injected.issued,
+            origin: window.injected.effective,
+            is_gradual: window.is_gradual(),
             failback_end: None,
         });
         owners.extend(fault.healed.as_ref().map(|heal| Owner {
@@ -64,6 +66,7 @@ fn owners(record: &Record, heals: &Heals) -> Vec<Owner> {
             change: Since::Heal,
             issued: heal.issued,
             origin: heal.issued,
+            is_gradual: false,
             failback_end: heals.failback_end(fault),
         }));
     }
@@ -91,7 +94,8 @@ fn own(outage: &Outage, owners: &[Owner], window: Duration, since: Since) -> Opt
 
     // A short fault may be healed before the clients notice its outage.
     let injection = earlier.iter().rfind(|owner| owner.change == Since::Injection)?;
-    if begins_by(outage, injection.origin, window) {
+    let is_over_early = injection.is_gradual && outage.end.at + window <= injection.origin;
+    if !is_over_early && begins_by(outage, injection.origin, window) {
         return owned(*injection, Role::Direct);
     }
     let is_direct = match owner.change {
@@ -100,7 +104,7 @@ fn own(outage: &Outage, owners: &[Owner], window: Duration, since: Since) -> Opt
         }
         Since::Heal => since == Since::Heal && begins_by(outage, owner.origin, window),
     };
-    if is_direct {
+    if is_direct && !is_over_early {
         owned(owner, Role::Direct)
     } else if outage.is_wait_below(window / 2) {
         None
@@ -120,7 +124,10 @@ fn join_close(all: &mut Vec<OwnedOutage>, rule: &Rule) {
         let has_own_cause = next.owner != previous.owner && next.owner.issued >= back;
         // A wait is not added to later errors, unless it turns into them.
         let quiet = if previous.outage.is_wait() { rule.window } else { rule.quiet() };
-        let is_close = next.role == Role::Direct || next.outage.start.earliest < back + quiet;
+        // A direct outage counts from its owner, so it includes the earlier ones, unless those count by themselves.
+        let is_counted = previous.owner == next.owner && previous.role == Role::Further;
+        let includes_previous = next.role == Role::Direct && !is_counted;
+        let is_close = includes_previous || next.outage.start.earliest < back + quiet;
         let is_same = is_close && !has_own_cause;
         if is_same {
             previous.outage.join(&next.outage);
