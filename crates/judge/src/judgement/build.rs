@@ -21,6 +21,7 @@ use crate::service_levels::recovery;
 use crate::service_levels::recovery::Context;
 use crate::service_levels::redundancy;
 use crate::times::analysis::Analysis;
+use crate::times::heals::Heals;
 use crate::times::intervals::Intervals;
 use crate::{Budget, Check, Code, Finding, Measurement, Names, Scope, ScopedCheck, Spec, spec};
 use firedrill_record::history::Record;
@@ -72,7 +73,9 @@ impl Spec {
             Spec::Recovery(spec) => {
                 recovery::Recovery(spec).measure(&Analysis::new(record), &Context::default())
             }
-            Spec::Redundancy(spec) => redundancy::Redundancy(spec).measure(record),
+            Spec::Redundancy(spec) => {
+                redundancy::Redundancy(spec).measure(record, &Heals::default())
+            }
             Spec::Availability(spec) => {
                 let analysis = Analysis::new(record);
                 Availability(spec).measure(&analysis, analysis.phases())
@@ -138,6 +141,7 @@ impl Requirement for ScopedCheck {
                     recovery::Recovery(spec.clone()).measure(analysis, &Context::of(run));
                 restores::add_times(run, &spec, measured)
             }
+            Spec::Redundancy(spec) => redundancy::Redundancy(spec).measure(record, &Heals::of(run)),
             Spec::Alert(spec) => alert::Alert(spec).measure(record, self.until_heal),
             spec @ (Spec::LostWrites(_) | Spec::Set) => {
                 let measure = |one: &Record| match spec.measure(one, Names::none(), budget) {

@@ -55,6 +55,21 @@ fn member_that_returns_in_time_passes() {
 }
 
 #[test]
+fn time_in_which_the_heal_waits_for_a_member_counts() {
+    let mut record = drill(&[(4500.0, absent()), (16_000.0, MemberStatus::Full)], 20_000.0);
+    let heal = record.faults[0].healed.as_mut().unwrap();
+    heal.effective = ms(16_200.0);
+    heal.measured = ms(16_300.0);
+    let finding = check(&record);
+    assert_eq!((finding.code, finding.figures["redundancy_ms"]), (Code::RedundancyTooSlow, 8000.0));
+
+    // A rollback is a part of its fault.
+    record.faults[0].fault = "deploy".into();
+    let finding = check(&record);
+    assert_eq!((finding.code, finding.figures["redundancy_ms"]), (Code::Ok, 0.0));
+}
+
+#[test]
 fn witness_must_return_and_outsider_need_not() {
     for (membership, code) in
         [(Membership::Witness, Code::MemberNotRestored), (Membership::Outsider, Code::Ok)]

@@ -233,7 +233,7 @@ fn careful_scenario(dice: &mut Dice, system: &System, model: Model, seed: u64) -
         Check::Recovery { within: after_heal, from_heal: true, fault: None },
         Check::Availability { percent: if is_survivable { 70.0 } else { 25.0 } },
         Check::LostWrites { max: 0 },
-        Check::Redundancy { within: within + system.catch_up },
+        Check::Redundancy { within: after_heal + system.catch_up },
     ];
     if is_survivable {
         let spares_leader = faults.iter().all(|fault| fault.nodes == "follower");

@@ -128,9 +128,9 @@ fn recorded_histories_are_described() {
     recovery--the-heal-disturbs-longer-than-the-fault
         fault 1: kill n1: after the heal, from 7.000 s: outage 2.500 s (2.480 s to 2.520 s), allowed 2s
     redundancy--back-too-late-after-the-second-heal
-        fault 2: isolate n3 (dc3) | n1, n2: all members caught up 2.787 s (2.276 s to 3.297 s) after the heal, allowed 2s; the last was n1, behind: it reports etcdserver: no leader
+        fault 2: isolate n3 (dc3) | n1, n2: all members caught up 2.788 s (2.278 s to 3.299 s) after the heal, allowed 2s; the last was n1, behind: it reports etcdserver: no leader
     redundancy--member-without-its-data-never-joins-again
-        fault 1: kill n3 (dc3): n3 is not back 3.016 s after the heal, allowed 3s: absent (connection lost: Connection reset by peer (os error 104)), not full since 4.322 s, its process died at 5.363 s: exit code 1
+        fault 1: kill n3 (dc3): n3 is not back 3.061 s after the heal, allowed 3s: absent (connection lost: Connection reset by peer (os error 104)), not full since 4.322 s, its process died at 5.363 s: exit code 1
     sessions--answer-before-its-question
         causal does not hold: process 3 read nothing from k0 although it had read k1 = 2 before, which process 2 wrote after it read k0 = 1, during fault 1: kill n1
     sessions--own-write-unseen

@@ -1,9 +1,9 @@
 //! Whether all members are healthy and caught up again in time after each heal, even if clients were served
 //! throughout. A system that has permanently lost a member looks healthy until it loses the next one.
 //!
-//! The time starts at the confirmed heal, or at the last heal if faults overlap. It ends when all members are caught
-//! up and stay so in every poll until the next injection or the last poll. The resolution is the time since the
-//! previous poll.
+//! The time counts from the start of the heal, or of the last heal if faults overlap, because a heal may itself wait
+//! until a member is ready. It ends when all members are caught up and stay so in every poll until the next injection
+//! or the last poll. The resolution is the time since the previous poll.
 //!
 //! If a heal is not proven, only members whose process started after it can fail the check, because the fault may
 //! still affect the others. A member that was not caught up before the first fault was not lost because of the
@@ -15,10 +15,13 @@ use std::time::Duration;
 
 use crate::claims::claim::{self, Evaluation};
 use crate::claims::return_time::{Period, Seen};
+use crate::times::heals::Heals;
 use crate::times::member_status::{MemberOutcome, MemberStatuses};
 use crate::times::window::{first_injection, next_injection};
 use crate::{Code, Measurement, Verdict, spec};
-use firedrill_record::history::{Change, FaultSpan, MemberStatus, NodeEventKind, Record, Time};
+use firedrill_record::history::{
+    Change, FaultKind, FaultSpan, MemberStatus, NodeEventKind, Record, Time,
+};
 use firedrill_record::inventory::NodeId;
 
 /// Compares the time until all members are caught up with the limit.
@@ -73,6 +76,8 @@ struct MissingMember<'a> {
 /// An interval without an active fault.
 #[derive(Clone, Copy)]
 struct QuietInterval {
+    /// From when the time of the members counts. It is not later than `from`.
+    origin: Time,
     from: Time,
     to: Time,
 }
@@ -120,14 +125,14 @@ impl<'a> FaultResult<'a> {
 
 impl Redundancy {
     /// Measures a record.
-    pub fn measure(&self, record: &Record) -> Measurement {
+    pub fn measure(&self, record: &Record, heals: &Heals) -> Measurement {
         if record.faults.is_empty() {
             return Measurement::new(Code::NoFault, text::NO_FAULT);
         }
         let Some(statuses) = MemberStatuses::from_record(record) else {
             return Measurement::new(Code::MembersNotPolled, text::NOT_POLLED);
         };
-        let evaluator = Evaluator { record, statuses, within: self.0.within.0 };
+        let evaluator = Evaluator { record, heals, statuses, within: self.0.within.0 };
         let results: Vec<FaultResult> =
             record.faults.iter().map(|fault| evaluator.check_fault(fault)).collect();
         evaluator.summarize(&results)
@@ -136,6 +141,7 @@ impl Redundancy {
 
 struct Evaluator<'a> {
     record: &'a Record,
+    heals: &'a Heals,
     statuses: MemberStatuses<'a>,
     within: Duration,
 }
@@ -152,7 +158,7 @@ impl<'a> Evaluator<'a> {
         let Some(quiet) = self.quiet(healed.effective) else {
             return result(Code::FaultsOverlap, RedundancyOutcome::Overlapped);
         };
-        let period = Period::among_faults(self.record, quiet.from, self.statuses.until);
+        let period = Period::among_faults(self.record, quiet.origin, self.statuses.until);
         let time = period.time_until_back(self.within, |_, end| self.observe(quiet, end));
         let violation = match &time.detail {
             RedundancyOutcome::NotBack { members, .. } => self.failure_code(healed, members),
@@ -171,7 +177,7 @@ impl<'a> Evaluator<'a> {
         let Some(quiet) = all.find(|quiet| quiet.to >= end) else {
             return Seen::nothing(Code::FaultsOverlap, RedundancyOutcome::Overlapped);
         };
-        let waited = quiet.to.since(quiet.from);
+        let left = quiet.to.since(quiet.from);
         let poll_interval = self.statuses.poll_interval;
         // The last poll before the next fault may be one interval old.
         let before_fault = quiet.to < self.statuses.until;
@@ -180,22 +186,20 @@ impl<'a> Evaluator<'a> {
             ClusterState::Unknown(member, reason) => {
                 Seen::nothing(Code::MemberStateUnknown, RedundancyOutcome::Unknown(member, reason))
             }
-            ClusterState::Back { at, resolution, last } if waited >= poll_interval => {
-                let elapsed = at.since(quiet.from);
+            ClusterState::Back { at, resolution, last } if left >= poll_interval => {
+                let elapsed = at.since(quiet.origin);
                 Seen::back(
                     at - resolution,
                     at,
                     RedundancyOutcome::Back { elapsed, resolution, last },
                 )
             }
-            ClusterState::NotBack(members) if observed_until > quiet.from + self.within => {
+            ClusterState::NotBack(members) if observed_until > quiet.origin + self.within => {
+                let waited = quiet.to.since(quiet.origin);
                 let outcome = RedundancyOutcome::NotBack { members, waited };
                 Seen::not_back(observed_until, Code::TooShort, outcome)
             }
-            _ => Seen::nothing(
-                Code::TooShort,
-                RedundancyOutcome::TooShort { left: waited, before_fault },
-            ),
+            _ => Seen::nothing(Code::TooShort, RedundancyOutcome::TooShort { left, before_fault }),
         }
     }
 
@@ -215,15 +219,28 @@ impl<'a> Evaluator<'a> {
         }
         let next = next_injection(self.record, from);
         let until = self.statuses.until;
-        Some(QuietInterval { from, to: next.map_or(until, |next| next.min(until)) })
+        let origins = self.record.faults.iter().filter_map(|fault| self.origin(fault, from));
+        let origin = origins.max().unwrap_or(from);
+        Some(QuietInterval { origin, from, to: next.map_or(until, |next| next.min(until)) })
+    }
+
+    /// From when the members' time counts after a fault. `None`: its heal was not complete at `by`.
+    fn origin(&self, fault: &FaultSpan, by: Time) -> Option<Time> {
+        let heal = fault.healed.as_ref().filter(|heal| heal.effective <= by)?;
+        // These heals take members down or replace their data, so they are a part of the fault.
+        let is_part_of_fault =
+            matches!(fault.kind(), FaultKind::Deploy | FaultKind::RolloutRestart)
+                || fault.kind().is_restore()
+                || self.heals.failback_end(fault).is_some();
+        Some(if is_part_of_fault || heal.unproven.is_some() { heal.effective } else { heal.issued })
     }
 
     fn cluster_state(&self, quiet: QuietInterval) -> ClusterState<'a> {
         let mut lost = vec![];
         let mut unknown = None;
-        let mut back = (quiet.from, self.statuses.poll_interval, None);
+        let mut back = (quiet.origin, self.statuses.poll_interval, None);
         for member in self.statuses.members() {
-            match self.statuses.outcome(member, quiet.from, quiet.to) {
+            match self.statuses.outcome(member, quiet.origin, quiet.to) {
                 MemberOutcome::Unknown(reason) => unknown = Some((member, reason)),
                 MemberOutcome::NotFull { since, last_status } => {
                     let died = self.death(member, since);

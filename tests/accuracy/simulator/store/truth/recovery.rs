@@ -72,9 +72,11 @@ impl Facts<'_> {
             !self.others(fault).any(|other| other.period().contains(&fault.heal.end))
         });
         let times = last_heals.map(|fault| {
-            let origin = fault.heal.end;
-            let period = self.cluster.degraded.iter().find(|period| period.contains(&origin));
-            period.map_or(0.0, |period| period.end - origin)
+            let healed = self.faults.iter().filter(|other| other.heal.end <= fault.heal.end);
+            let origin = healed.map(|other| other.heal.start).fold(0.0, f64::max);
+            let begun =
+                self.cluster.degraded.iter().filter(|period| period.start <= fault.heal.end);
+            begun.map(|period| period.end - origin).fold(0.0, f64::max)
         });
         let time = times.fold(0.0, f64::max);
         let skips = self.setup.system.has(Defect::SkipsMissedWrites);
