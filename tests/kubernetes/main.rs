@@ -16,6 +16,7 @@ mod image;
 mod killed;
 mod lost_machine;
 mod namespaces;
+mod operators;
 mod own_tests;
 mod ownership;
 mod permissions;

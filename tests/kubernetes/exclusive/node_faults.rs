@@ -33,7 +33,7 @@ fn uid(members: &Members, pod: &str) -> String {
 }
 
 /// Waits until the controller has replaced the pod and the new one is pending. It cannot be scheduled, because its
-/// own Kubernetes node is cordoned and the pod's data is there.
+/// own Kubernetes node is closed and the pod's data is there.
 fn await_pending_replacement(members: &Members, pod: &str, before: &str) {
     eventually("it is made anew, and waits", || {
         let now = members.try_get(&format!("pods/{pod}"))?;
@@ -45,6 +45,13 @@ fn await_pending_replacement(members: &Members, pod: &str, before: &str) {
 
 fn is_cordoned(members: &Members, kube_node: &str) -> bool {
     members.cluster.get(&format!("nodes/{kube_node}"))["spec"]["unschedulable"] == true
+}
+
+/// Whether the Kubernetes node has the taint of a lost zone. It must never be cordoned for that.
+fn is_in_lost_zone(members: &Members, kube_node: &str) -> bool {
+    assert!(!is_cordoned(members, kube_node));
+    let taints = members.cluster.get(&format!("nodes/{kube_node}"))["spec"]["taints"].to_string();
+    taints.contains("firedrill.zone-lost")
 }
 
 #[test]
@@ -66,7 +73,17 @@ fn cordon_drain_and_taint_are_reverted() {
     drill.wait_for("fault 3: injected");
     await_pending_replacement(&members, "etcd-1", &old_uid);
     let tainted = format!("Kubernetes node {first} is cordoned");
-    drill.end().expect(0, &[&tainted, "maintenance=drill:NoSchedule", "as it was", "PASS  pods"]);
+    drill.end().expect(
+        0,
+        &[
+            &tainted,
+            "`drain` (line",
+            "operators may move",
+            "maintenance=drill:NoSchedule",
+            "as it was",
+            "PASS  pods",
+        ],
+    );
     assert_eq!(settings(&members), before);
 
     // A taint that evicts: a pod without a toleration is deleted and replaced.
@@ -97,12 +114,13 @@ fn assert_zone_loss_is_reverted(members: &Members, before: &str) {
     let old_uid = uid(members, "etcd-0");
     let mut drill = members.home.start_command(members.command("run s.yaml -v"));
     drill.wait_for("fault 1: injected");
-    assert!(is_cordoned(members, &kube_node));
+    assert!(is_in_lost_zone(members, &kube_node));
     await_pending_replacement(members, "etcd-0", &old_uid);
-    drill.end().expect(0, &["is cordoned", "PASS  pods"]);
+    let announced = format!("taints all Kubernetes nodes of {zone}");
+    drill.end().expect(0, &[&announced, "is tainted", "PASS  pods"]);
     assert_eq!(settings(members), before);
 
-    // The fault also cordons Kubernetes nodes without members, even if the scenario uses its own names for the zones.
+    // The fault also taints Kubernetes nodes without members, even if the scenario uses its own names for the zones.
     let label = "topology.kubernetes.io/zone";
     let spare = format!(
         "apiVersion: v1\nkind: Node\nmetadata: {{name: spare, labels: {{{label}: {zone}}}}}\n"
@@ -118,11 +136,11 @@ fn assert_zone_loss_is_reverted(members: &Members, before: &str) {
     members.home.write("s.yaml", &text);
     let mut drill = members.home.start_command(members.command("run s.yaml -v"));
     drill.wait_for("fault 1: injected");
-    let closed = [kube_node.as_str(), "spare"].map(|kube_node| is_cordoned(members, kube_node));
+    let closed = [kube_node.as_str(), "spare"].map(|kube_node| is_in_lost_zone(members, kube_node));
     let output = drill.end();
-    let open = !is_cordoned(members, "spare");
+    let open = !is_in_lost_zone(members, "spare");
     members.cluster.kubectl("delete node spare");
-    output.expect(0, &["Kubernetes node spare is cordoned", "PASS  pods"]);
+    output.expect(0, &["Kubernetes node spare is tainted", "PASS  pods"]);
     assert_eq!((closed, open), ([true, true], true));
     assert_eq!(settings(members), before);
 }

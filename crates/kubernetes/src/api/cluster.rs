@@ -119,7 +119,11 @@ impl Cluster {
         self.dynamic_api("v1", "Secret", "secrets")
     }
     pub fn namespaces(&self) -> Api<DynamicObject> {
-        Api::all_with(self.client.clone(), &resource("v1", "Namespace", "namespaces"))
+        self.cluster_api("v1", "Namespace", "namespaces")
+    }
+    /// For objects without a namespace, and without a type in `objects`.
+    pub fn cluster_api(&self, version: &str, kind: &str, plural: &str) -> Api<DynamicObject> {
+        Api::all_with(self.client.clone(), &resource(version, kind, plural))
     }
     /// For objects without a type in `objects`.
     pub fn dynamic_api(&self, version: &str, kind: &str, plural: &str) -> Api<DynamicObject> {

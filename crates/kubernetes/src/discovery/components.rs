@@ -1,14 +1,18 @@
 //! Describes the pods of controllers and of Services, for `firedrill new --from`. Reads no Secret.
 
+use std::collections::BTreeSet;
+
 use kube::ResourceExt;
 use kube::api::{DynamicObject, ListParams};
 use serde_json::{Value, json};
 
 use crate::api::cluster::{self, Cluster, Which};
+use crate::discovery::discover::list_pods;
+use crate::discovery::operators::Operators;
 use crate::error::{Lookup, SetupError};
 use crate::objects::namespace::NamespaceId;
-use crate::objects::selection::PodSelector;
-use firedrill_scenario::draft::Component;
+use crate::objects::selection::{PodSelector, workload};
+use firedrill_scenario::draft::{Component, Operator};
 use firedrill_target::Refused;
 use firedrill_target::restore_kubernetes::Kind;
 
@@ -47,17 +51,41 @@ pub async fn components(
         };
         let is_taken = found.iter().any(|other| other.name == *name);
         let name = if is_taken { format!("{name}-{}", cluster.namespace) } else { name.clone() };
+        let component = component(&name, &spec, &services);
         found.push(Component {
+            operators: operators_of(&cluster, &component).await,
             selection: Some(selection),
             namespace: (cluster.namespace_id() != own.namespace_id())
                 .then(|| cluster.namespace.clone()),
             leader_label: services
                 .iter()
                 .find_map(|(_, service)| leader_label(service, &spec["template"])),
-            ..component(&name, &spec, &services)
+            ..component
         });
     }
     Ok(found)
+}
+
+/// The workloads of the operators of a component's pods, as far as they can be found.
+async fn operators_of(cluster: &Cluster, component: &Component) -> BTreeSet<Operator> {
+    let labels: Vec<String> =
+        component.labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
+    let pods = list_pods(cluster, &labels.join(","), |_| true).await.unwrap_or_default();
+    let mut found = BTreeSet::new();
+    let Some(pod) = pods.first() else { return found };
+    let mut operators = Operators::read(cluster.clone()).await;
+    for sign in operators.signs(pod).await {
+        for pod in operators.pods(&sign).await.unwrap_or_default() {
+            let Some((kind, name)) = workload(&pod) else { continue };
+            let Some(kind) = Kind::ALL.into_iter().find(|one| one.name() == kind) else { continue };
+            found.insert(Operator {
+                name,
+                kind: kind.field(),
+                namespace: pod.namespace().unwrap_or_default(),
+            });
+        }
+    }
+    found
 }
 
 fn failed(lookup: Lookup) -> impl FnOnce(kube::Error) -> SetupError {

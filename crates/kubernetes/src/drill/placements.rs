@@ -19,7 +19,7 @@ use firedrill_target::restore_kubernetes::Kind;
 pub(crate) async fn read(context: &Context, called: Option<&BTreeSet<SocketAddr>>) -> Placements {
     let Context { cluster, options, machine_zones, .. } = context;
     let used = match called {
-        Some(called) => UsedPods::read(cluster, &options.pods, machine_zones, called).await,
+        Some(called) => UsedPods::read(cluster, &options.pods, machine_zones, called, false).await,
         None => UsedPods::default(),
     };
     let of_member = async |member: &Member| {

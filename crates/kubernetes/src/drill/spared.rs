@@ -1,5 +1,5 @@
-//! Finds the pods that the nodes call or name, and that are not nodes. The loss of their zone leaves them running, and
-//! so does the drain of their Kubernetes node.
+//! Finds the pods that are not nodes, but that the nodes call or name, or that are their operators. The loss of their
+//! zone leaves them running, and so does the drain of their Kubernetes node.
 //!
 //! Invariant: it only reads, and needs no permission. A Service whose pods it may not see counts for each zone.
 //!
@@ -17,6 +17,7 @@ use crate::api::cluster::Cluster;
 use crate::clients::routing::SERVICE_LABEL;
 use crate::discovery::discover::list_pods;
 use crate::discovery::host_names::{self, ServiceName};
+use crate::discovery::operators::Operators;
 use crate::discovery::zones::MachineZones;
 use crate::objects::namespace::NamespaceId;
 use crate::objects::pod::{is_terminating, read_state};
@@ -52,13 +53,14 @@ pub(crate) fn permissions() -> Vec<Permission> {
 pub(crate) struct UsedPods(BTreeSet<Used>);
 
 /// A pod, or a Service whose pods are unknown.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Used {
     name: String,
     remedy: String,
     zone: Option<String>,
     machine: Option<String>,
-    is_daemon: bool,
+    /// Whether a drain matters to it. It leaves a DaemonSet alone, and an operator starts elsewhere at once.
+    is_drained: bool,
 }
 
 /// The state of a search.
@@ -72,12 +74,14 @@ struct Search<'a> {
 }
 
 impl UsedPods {
-    /// Searches the cluster. `called` has the addresses of other hosts that the nodes have called.
+    /// Searches the cluster. `called` has the addresses of other hosts that the nodes have called. `loses_zone`: the
+    /// operators count too.
     pub async fn read(
         cluster: &Cluster,
         selection: &PodSelection,
         zones: &MachineZones,
         called: &BTreeSet<SocketAddr>,
+        loses_zone: bool,
     ) -> UsedPods {
         let mut search = Search {
             cluster,
@@ -86,7 +90,7 @@ impl UsedPods {
             pods: BTreeMap::new(),
             found: BTreeSet::new(),
         };
-        if tokio::time::timeout(TIMEOUT, search.run(called)).await.is_err() {
+        if tokio::time::timeout(TIMEOUT, search.run(called, loses_zone)).await.is_err() {
             search.add_unseen("another pod".into(), "the API server did not answer in time".into());
         }
         UsedPods(search.found)
@@ -94,12 +98,12 @@ impl UsedPods {
 
     /// Those that a real drain of this Kubernetes node would or might evict, each with its remedy.
     pub fn evicted_from(&self, machine: &str) -> Vec<String> {
-        let describe = |Used { name, remedy, machine: own, is_daemon, .. }: &Used| match own {
+        let describe = |Used { name, remedy, machine: own, .. }: &Used| match own {
             None => Some(format!("{name} if it runs there ({remedy})")),
-            Some(own) if own == machine && !is_daemon => Some(format!("{name} ({remedy})")),
+            Some(own) if own == machine => Some(format!("{name} ({remedy})")),
             Some(_) => None,
         };
-        self.0.iter().filter_map(describe).collect()
+        self.0.iter().filter(|used| used.is_drained).filter_map(describe).collect()
     }
 
     /// Those that a loss leaves running. `has_commands`: it may switch the Kubernetes nodes of its nodes off. `machine`
@@ -129,7 +133,7 @@ impl UsedPods {
 }
 
 impl Search<'_> {
-    async fn run(&mut self, called: &BTreeSet<SocketAddr>) {
+    async fn run(&mut self, called: &BTreeSet<SocketAddr>, loses_zone: bool) {
         let mut nodes = vec![];
         for namespace in self.selection.namespaces() {
             let pods = self.pods_at(namespace).await.unwrap_or_default();
@@ -138,6 +142,11 @@ impl Search<'_> {
         for pod in &nodes {
             if let Some(zone) = label(pod, &self.selection.zone_label) {
                 self.zones.entry(read_state(pod, None).machine).or_insert(zone);
+            }
+        }
+        if loses_zone {
+            for namespace in self.selection.namespaces() {
+                self.add_operators(namespace, &nodes).await;
             }
         }
         let mut names = self.named_services(&nodes).await;
@@ -161,6 +170,36 @@ impl Search<'_> {
                     Err(_) if service.is_likely => self.add_unseen_service(service),
                     Err(_) => {}
                 }
+            }
+        }
+    }
+
+    /// Adds the operators of the nodes in this namespace. A real loss of their zone would delay the failover.
+    async fn add_operators(&mut self, namespace: &NamespaceId, nodes: &[Pod]) {
+        let mut operators = Operators::read(self.cluster.at(namespace)).await;
+        let mut signs = BTreeSet::new();
+        for pod in nodes.iter().filter(|pod| NamespaceId::of(&pod.metadata) == *namespace) {
+            signs.extend(operators.signs(pod).await);
+        }
+        for sign in signs {
+            let Some(pods) = operators.pods(&sign).await else {
+                self.found.insert(Used {
+                    name: format!("{sign}, whose pods firedrill could not find,"),
+                    remedy: "add its pods to `target.kubernetes.groups`, or give firedrill the \
+                             optional permissions of `manifests rbac`"
+                        .into(),
+                    ..Used::default()
+                });
+                continue;
+            };
+            for pod in &pods {
+                let Some(used) = self.describe_pod(pod, None) else { continue };
+                self.found.insert(Used {
+                    name: format!("{}, an operator of the nodes,", used.name),
+                    remedy: format!("if its other users agree, {}", used.remedy),
+                    is_drained: false,
+                    ..used
+                });
             }
         }
     }
@@ -287,10 +326,15 @@ impl Search<'_> {
 
     /// Adds a pod, unless it is a node. `listed_zone` is that of its endpoint.
     fn add_pod(&mut self, pod: &Pod, listed_zone: Option<&String>) {
+        self.found.extend(self.describe_pod(pod, listed_zone));
+    }
+
+    /// `None`: the pod is a node, or firedrill's own.
+    fn describe_pod(&self, pod: &Pod, listed_zone: Option<&String>) -> Option<Used> {
         let namespace = NamespaceId::of(&pod.metadata);
         let machine = read_state(pod, None).machine;
         if self.is_selected(pod) || is_firedrill_pod(pod, None) {
-            return;
+            return None;
         }
         let zone = label(pod, &self.selection.zone_label);
         let zone = zone.or_else(|| self.zones.get(&machine).or(listed_zone).cloned());
@@ -300,13 +344,13 @@ impl Search<'_> {
             None => self.selection_of_siblings(pod),
         };
         let remedy = self.group_line(&name, &namespace, &field);
-        self.found.insert(Used {
+        Some(Used {
             name: format!("{kind} {name} of namespace {namespace}"),
             remedy,
             zone,
             machine: Some(machine),
-            is_daemon: kind == Kind::DaemonSet.name(),
-        });
+            is_drained: kind != Kind::DaemonSet.name(),
+        })
     }
 
     /// The field that selects the pods of the same owner: by a label that only they have, else by their names.
@@ -343,7 +387,7 @@ impl Search<'_> {
     }
 
     fn add_unseen(&mut self, name: String, remedy: String) {
-        self.found.insert(Used { name, remedy, zone: None, machine: None, is_daemon: false });
+        self.found.insert(Used { name, remedy, zone: None, machine: None, is_drained: true });
     }
 }
 
@@ -361,7 +405,8 @@ fn looks_like_service(
     let common = |all: &BTreeSet<IpAddr>| {
         all.iter().map(|other| (bits(other) ^ bits(&address)).leading_zeros()).max()
     };
-    let is_api_server = [".0.1", "::1"].iter().any(|end| address.to_string().ends_with(end));
+    let is_api_server = [".1", "::1"].iter().any(|end| address.to_string().ends_with(end))
+        && services.first().is_some_and(|lowest| address < *lowest);
     common(services) >= Some(SERVICE_PREFIX_BITS)
         && common(services) > common(pods)
         && !is_api_server
@@ -379,7 +424,7 @@ mod tests {
             remedy: String::new(),
             zone: zone.map(String::from),
             machine: machine.map(String::from),
-            is_daemon: false,
+            is_drained: true,
         };
         let all = UsedPods(
             [
@@ -411,5 +456,9 @@ mod tests {
         let found = ["10.97.0.9", "10.96.0.1", "10.244.2.2", "10.0.3.4", "52.1.2.3"]
             .map(|text| looks_like_service(text.parse().unwrap(), &services, &pods));
         assert_eq!(found, [true, false, false, false, false]);
+        let services = ["198.18.129.7".parse().unwrap()].into();
+        let found = ["198.18.130.1", "198.18.128.1"]
+            .map(|text| looks_like_service(text.parse().unwrap(), &services, &pods));
+        assert_eq!(found, [true, false]);
     }
 }

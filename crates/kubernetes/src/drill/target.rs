@@ -467,7 +467,8 @@ impl Containers for Kubernetes {
             let Ok(target) = self.handle.up() else { return vec![] };
             let Context { cluster, options, members, machine_zones, .. } = &*target.context;
             let machine = |node: &NodeId| Some(members.get(node)?.current.borrow().machine.clone());
-            let used = UsedPods::read(cluster, &options.pods, machine_zones, loss.called).await;
+            let used =
+                UsedPods::read(cluster, &options.pods, machine_zones, loss.called, true).await;
             used.spared(loss, options.commands.off.is_some(), machine)
         })
     }

@@ -18,6 +18,7 @@ pub(crate) mod pod_identity;
 pub(crate) mod pod_limits;
 pub(crate) mod pod_loss;
 pub(crate) mod pod_version;
+pub(crate) mod rbac;
 pub(crate) mod selection;
 pub(crate) mod volumes;
 

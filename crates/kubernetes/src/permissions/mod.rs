@@ -125,6 +125,8 @@ pub(super) struct DrillFacts<'a> {
     pub changed_controllers: BTreeSet<(Kind, String)>,
     /// Whether the drill runs commands in pods.
     pub executes: bool,
+    /// Whether the reports show the nodes' logs.
+    pub shows_logs: bool,
     /// Whether agents can count the nodes' calls, to find out what a drain spares.
     pub has_agent_image: bool,
     /// The permissions for the Service or Ingress that clients use.
@@ -230,6 +232,12 @@ pub(super) fn required_permissions(facts: &DrillFacts) -> Vec<Permission> {
         let purpose = format!("{purpose}: without it, a silent pod is deleted at once");
         permissions.push(Permission::new("patch", "", "pods", &purpose).named(names).advised());
     }
+    if purpose_of(&|condition| condition.keeps_pod_down() && condition.is_silent).is_some() {
+        let purpose = "to tell whether a local volume ties a replacement to a lost machine";
+        permissions.push(Permission::new("get", "", "persistentvolumeclaims", purpose).advised());
+        let volumes = Permission::new("get", "", "persistentvolumes", purpose);
+        permissions.push(Permission { optional: true, cluster_wide: true, ..volumes });
+    }
     if let Some(purpose) = purpose_of(&|condition| condition.life == Life::Evicted) {
         permissions.push(Permission::new("create", "", "pods/eviction", &purpose).named(names));
     }
@@ -302,7 +310,13 @@ pub(super) fn required_permissions(facts: &DrillFacts) -> Vec<Permission> {
         permissions.push(Permission { optional: true, ..permission });
     };
     optional("create", "events", &[], "to tell on the pods that they are drilled");
-    optional("get", "pods/log", names, "to keep the nodes' logs");
+    if facts.shows_logs {
+        let logs = Permission::new("get", "", "pods/log", "for `show_logs`");
+        permissions.push(logs.named(names).advised());
+    } else {
+        let purpose = "to keep the nodes' logs; `show_logs: true` adds it to the printed role";
+        optional("get", "pods/log", names, purpose);
+    }
     permissions.extend(mark_permissions(facts));
     merged(permissions, deploy_permissions(facts))
 }

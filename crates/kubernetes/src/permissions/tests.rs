@@ -21,6 +21,7 @@ fn facts<'a>(selector: &'a PodSelector, faults: &'a [(String, Condition)]) -> Dr
         selectors: vec![selector],
         changed_controllers: selector.controller().into_iter().collect(),
         executes: false,
+        shows_logs: false,
         has_agent_image: false,
         entry_point: vec![],
         names: None,
@@ -154,7 +155,7 @@ fn roles_group_verbs_and_list_pod_names() {
     - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [firedrill-drills], verbs: [get, create, patch, delete]}
     # optional, to send clients only to ready endpoints
     - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch]}
-    # optional, to keep the nodes' logs
+    # optional, to keep the nodes' logs; `show_logs: true` adds it to the printed role
     # - {apiGroups: [""], resources: [pods/log], resourceNames: [etcd-0, etcd-1], verbs: [get]}
     ---
     apiVersion: rbac.authorization.k8s.io/v1
@@ -179,4 +180,14 @@ fn names_stay_strings_in_yaml() {
         let read: serde_json::Value = serde_yaml::from_str(&format!("[{}]", scalar(name))).unwrap();
         assert_eq!(read, serde_json::json!([name]), "{name}");
     }
+}
+
+#[test]
+fn role_grants_logs_only_if_they_are_shown() {
+    let selector = PodSelector::StatefulSet("etcd".into());
+    let grants_logs = |shows_logs| {
+        let all = required_permissions(&DrillFacts { shows_logs, ..facts(&selector, &[]) });
+        all.iter().any(|one| one.subresource == "log" && one.advised)
+    };
+    assert_eq!([false, true].map(grants_logs), [false, true]);
 }

@@ -85,6 +85,7 @@ impl Cluster {
             let kube_node = text_at(kube_node, "/metadata/name");
             self.kubectl(&format!("uncordon {kube_node}"));
             self.try_kubectl(&format!("taint node {kube_node} maintenance- broken- drill-"));
+            self.try_kubectl(&format!("taint node {kube_node} firedrill.zone-lost-"));
             self.kubectl(&format!("annotate node {kube_node} firedrill.held-"));
             self.kubectl(&format!("label node {kube_node} firedrill.run-"));
         }

@@ -3,6 +3,7 @@
 mod clients;
 mod delays;
 mod fences;
+mod outside;
 mod ports;
 mod resources;
 mod settings;
@@ -134,6 +135,12 @@ fn check_plan(
     }
     survey.pending_pod(spec.ready.timeout.0).map_or(Ok(()), Err)?;
     if is_first {
+        let has_commands = spec.node_commands.off.is_some();
+        prepared.notes.extend(outside::on_demand(
+            &prepared.scenario,
+            &prepared.plan.inventory,
+            has_commands,
+        ));
         prepared.notes.extend(check_permissions(&prepared.scenario, spec, survey)?);
     }
     Ok(())
@@ -405,7 +412,9 @@ impl Platform for KubernetesPlatform {
                 )
             })
         });
-        BTreeSet::from_iter(notes.cloned().chain(versions).chain(volumes)).into_iter().collect()
+        let notes: BTreeSet<String> = notes.cloned().chain(versions).chain(volumes).collect();
+        let has_commands = self.spec.node_commands.off.is_some();
+        outside::of_plan(plan, &self.survey, has_commands).into_iter().chain(notes).collect()
     }
 
     fn discarded_storage(&self, node: &NodeId, condition: &Condition) -> Option<String> {

@@ -55,6 +55,10 @@ pub(super) fn needs(scenario: &Scenario, spec: &Kubernetes, ports: &Ports) -> Ne
         controller_groups: scenario.controller_groups().map(|(_, group)| group).collect(),
         uses_zones: scenario.uses_zones(),
         loses_zones: loses_zones(scenario),
+        kills_pods: scenario
+            .all_faults()
+            .any(|(_, fault)| matches!(fault.value, Spec::Kill(_) | Spec::DatacenterLoss(_))),
+        shows_logs: scenario.shows_logs(),
         drains: scenario.all_faults().any(|(_, fault)| matches!(fault.value, Spec::Drain(_))),
         has_agent_image: spec.agent_image.is_some(),
         grace_period: spec.node_monitor_grace_period,

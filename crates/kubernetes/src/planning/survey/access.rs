@@ -11,6 +11,7 @@ use crate::api::access_review::missing_permissions;
 use crate::api::cluster::{self, Cluster};
 use crate::clients::entry_point::EntryPoint;
 use crate::clients::forward;
+use crate::discovery::operators;
 use crate::drill::spared;
 use crate::error::{NodeError, SetupError};
 use crate::faults::service_traffic;
@@ -131,6 +132,7 @@ impl Survey {
             selectors: self.pods.selectors_at(namespace),
             changed_controllers: changed.map(|id| (id.kind, id.name.clone())).collect(),
             executes: self.needs.executes && self.found_at(namespace).next().is_some(),
+            shows_logs: self.needs.shows_logs,
             has_agent_image: self.needs.has_agent_image,
             entry_point: entry_point.flat_map(|entry| entry.permissions()).collect(),
             names: has_names
@@ -143,8 +145,11 @@ impl Survey {
         if has_relays && self.forwarded {
             required = merged(required, permissions::port_forward(self.release, &[]));
         }
-        let mut advised =
-            if self.needs.judges_scaling { autoscalers::permissions(workloads) } else { vec![] };
+        let mut advised = if self.needs.judges_scaling {
+            autoscalers::permissions(workloads.clone())
+        } else {
+            vec![]
+        };
         if has_relays {
             advised.extend(relays::permissions());
         }
@@ -153,6 +158,9 @@ impl Survey {
         }
         if self.needs.loses_zones || self.needs.drains {
             advised.extend(spared::permissions());
+        }
+        if self.needs.loses_zones && self.found_at(namespace).next().is_some() {
+            advised.extend(operators::permissions(workloads));
         }
         let may_evict = required.iter().any(|one| one.subresource == "eviction");
         if self.needs.drains && !may_evict && self.found_at(namespace).next().is_some() {

@@ -14,21 +14,22 @@ use crate::agents::admission::AgentImage;
 use crate::agents::blockers::{deletion_blocker, network_agent_blocker, process_agent_blocker};
 use crate::agents::mesh::mesh_sidecar;
 use crate::agents::shaping_probe;
-use crate::api::cluster::{self, Which};
+use crate::api::cluster::{self, Cluster, Which};
 use crate::clients::entry_point::{EntryPoint, EntryRequest};
 use crate::clients::forward::{self, ClientAccess};
 use crate::discovery::discover::{self, Discovered, FoundNode, ZoneNeed};
+use crate::discovery::operators::{Operators, Sign};
 use crate::drill::placements::placement;
 use crate::drill::spared::UsedPods;
 use crate::error::{
     ChangeError, NodeError, RolloutBlocker, SetupError, ShapingError, UnsupportedFault,
 };
 use crate::faults::cluster::SWITCH_OFF_HELP;
-use crate::objects::Node;
 use crate::objects::namespace::{ControllerId, NamespaceId};
 use crate::objects::pod::PodState;
 use crate::objects::pod_loss::{default_grace_period, replaces_evicted_pod};
 use crate::objects::selection::{PodSelection, renames_pods};
+use crate::objects::{Node, Pod};
 use crate::{needs_network_agent, needs_process_agent, terminates_pod};
 use firedrill_agent::control::is_old_kernel;
 use firedrill_agent::network::protocol::Shaping;
@@ -70,6 +71,8 @@ pub struct Survey {
     endpoints: BTreeSet<IpAddr>,
     /// What else the nodes use, if a fault takes a zone down or drains a Kubernetes node.
     used: UsedPods,
+    /// The nodes that have an operator, if a fault kills pods.
+    operators: BTreeMap<NodeId, Sign>,
     /// Whether the zones come from the Kubernetes nodes, and whether they would if the account might read those.
     machines: bool,
     are_zones_hidden: bool,
@@ -97,6 +100,10 @@ pub struct Needs {
     pub(crate) uses_zones: bool,
     /// Whether a fault takes a whole zone down.
     pub(crate) loses_zones: bool,
+    /// Whether a fault kills pods, and so may keep them down.
+    pub(crate) kills_pods: bool,
+    /// Whether the reports show the nodes' logs.
+    pub(crate) shows_logs: bool,
     /// Whether a fault drains a Kubernetes node.
     pub(crate) drains: bool,
     pub(crate) has_agent_image: bool,
@@ -131,10 +138,15 @@ pub async fn survey(which: &Which, pods: &PodSelection, needs: Needs) -> Result<
         ..
     } = discover::find(&cluster, pods, zone_need).await?;
     let used = if needs.loses_zones || needs.drains {
-        UsedPods::read(&cluster, pods, &machines.clone().unwrap_or_default(), &BTreeSet::new())
-            .await
+        let zones = machines.clone().unwrap_or_default();
+        UsedPods::read(&cluster, pods, &zones, &BTreeSet::new(), needs.loses_zones).await
     } else {
         UsedPods::default()
+    };
+    let operators = if needs.kills_pods {
+        find_operators(&cluster, pods, &nodes).await
+    } else {
+        BTreeMap::new()
     };
     let (entry_point, mut addresses) = match &needs.entry_point {
         Some(request) => request.find(&cluster).await.map(|(found, all)| (Some(found), all))?,
@@ -166,6 +178,7 @@ pub async fn survey(which: &Which, pods: &PodSelection, needs: Needs) -> Result<
         deleted_claims,
         endpoints,
         used,
+        operators,
         machines: machines.is_some(),
         are_zones_hidden,
         forwarded,
@@ -173,6 +186,29 @@ pub async fn survey(which: &Which, pods: &PodSelection, needs: Needs) -> Result<
         needs,
         entry_point,
     })
+}
+
+/// The most certain sign of an operator at each node that has one.
+async fn find_operators(
+    cluster: &Cluster,
+    selection: &PodSelection,
+    nodes: &[FoundNode],
+) -> BTreeMap<NodeId, Sign> {
+    let mut found = BTreeMap::new();
+    for namespace in selection.namespaces() {
+        let node_of = |pod: &Pod| {
+            nodes.iter().find(|node| Some(&node.state.uid) == pod.metadata.uid.as_ref())
+        };
+        let cluster = cluster.at(namespace);
+        let pods = discover::list_pods(&cluster, "", |pod| node_of(pod).is_some()).await;
+        let mut operators = Operators::read(cluster).await;
+        for pod in pods.iter().flatten() {
+            if let Some((node, sign)) = node_of(pod).zip(operators.signs(pod).await.pop_first()) {
+                found.insert(node.node.clone(), sign);
+            }
+        }
+    }
+    found
 }
 
 impl Survey {
@@ -213,6 +249,14 @@ impl Survey {
             return Some(format!(
                 "the pods of {kind} {name} tolerate each taint, so they may start in the lost \
                  zone, and the drill is then inconclusive; {SWITCH_OFF_HELP}"
+            ));
+        }
+        if condition.keeps_pod_down()
+            && let Some(operator) = self.operators.get(node)
+        {
+            return Some(format!(
+                "{operator} manages pods that a fault keeps down with an invalid image; it may \
+                 remember that image, and restart those pods long after the drill"
             ));
         }
         let is_deployed = !condition.version.is_original();

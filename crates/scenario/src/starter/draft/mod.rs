@@ -13,7 +13,7 @@ mod recognize;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use super::api::ApiWorkload;
@@ -65,6 +65,19 @@ pub struct Component {
     pub labels: BTreeMap<String, String>,
     /// Its environment. `None`: the value comes from elsewhere, such as a Kubernetes Secret.
     pub env: BTreeMap<String, Option<String>>,
+    /// The operators that manage its pods.
+    pub operators: BTreeSet<Operator>,
+}
+
+/// The workload of an operator.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Operator {
+    /// Its name.
+    pub name: String,
+    /// The field that selects its pods, such as `deployment`.
+    pub kind: &'static str,
+    /// Its namespace.
+    pub namespace: String,
 }
 
 /// Where the components are defined.
@@ -266,6 +279,20 @@ impl Draft {
         self.text += &format!("    zones: {{{}}}\n", zones.collect::<Vec<_>>().join(", "));
     }
 
+    /// Writes a comment with a group for each operator that is no component.
+    fn suggest_operators(&mut self, all: &[Component]) {
+        let mut operators: BTreeSet<&Operator> =
+            all.iter().flat_map(|one| &one.operators).collect();
+        operators.retain(|operator| all.iter().all(|one| one.name != operator.name));
+        if !operators.is_empty() {
+            self.text += "      # A lost zone may take the operator too. It serves other teams, so ask them first:\n";
+        }
+        for Operator { name, kind, namespace } in operators {
+            let [name, namespace] = [name, namespace].map(|text| quote(text));
+            self.text += &format!("      # {name}: {{namespace: {namespace}, {kind}: {name}}}\n");
+        }
+    }
+
     fn kubernetes_target(&mut self, namespace: &str, all: &[Component]) {
         self.text +=
             "  kubernetes:                   # running pods, in the cluster of KUBECONFIG\n";
@@ -277,6 +304,7 @@ impl Draft {
                 Vec::from_iter(fields.map(|(field, value)| format!("{field}: {}", quote(value))));
             self.text += &format!("      {}: {{{}}}\n", quote(name), fields.join(", "));
         }
+        self.suggest_operators(all);
         if let Some(label) = recognize::zone_label(all) {
             self.text += &format!("    zone_label: {}\n", quote(label));
         }
