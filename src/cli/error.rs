@@ -109,8 +109,8 @@ pub enum UsageError {
     #[error("{0}: no run has figures to compare, because each drill is inconclusive or missing")]
     NoComparableRun(String),
     #[error(
-        "the runs of a set must be alike, but {} has {} `{}` and {} has `{}`; select with \
-         --scenario, or give each set its own folder: firedrill run --out DIR",
+        "the runs of a set must be alike, but {} has {} `{}` and {} has `{}`; name the runs, \
+         or give each set its own folder: firedrill run --out DIR",
         runs[0], difference[0], difference[1], runs[1], difference[2]
     )]
     MixedRuns { runs: [String; 2], difference: Box<[String; 3]> },

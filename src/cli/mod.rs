@@ -20,8 +20,8 @@ pub use self::args::internal as inner_args;
 use self::args::{Cli, Command};
 pub use self::commands::check::subprocess as limited;
 use self::commands::{
-    check, compare, completions, guard, heal, history, list, new, new_from, notify, plan, prune,
-    report, run, schema, store, watchdog,
+    baseline, check, compare, completions, guard, heal, history, list, new, new_from, notify, plan,
+    prune, report, run, schema, store, watchdog,
 };
 pub use self::display::{live, logs};
 pub use self::error::{CliError, UsageError};
@@ -76,7 +76,7 @@ fn dispatch(cli: Cli, logs: &logs::Logs) -> Result<Exit, CliError> {
         Command::Report(args) => report::report(args),
         Command::History(args) => history::history(args),
         Command::Compare(args) => compare::compare(args),
-        Command::Baseline(args) => compare::baseline(args),
+        Command::Baseline(args) => baseline::baseline(args),
         Command::Prune(args) => prune::prune(args),
         #[cfg(feature = "kubernetes")]
         Command::Fetch(args) => history::cluster::fetch(args),

@@ -13,5 +13,6 @@ mod delivery;
 mod explore;
 mod figures;
 mod matrix;
+mod nightly;
 mod simulator;
 mod witnesses;

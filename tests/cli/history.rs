@@ -9,10 +9,14 @@ use serde_json::{Value, json};
 
 /// Writes the folder of a run of `chat` that began on this day of 2020.
 fn write_run(home: &Home, out: &str, day: u32, recovery_ms: f64) -> String {
-    let name = format!("chat-202001{day:02}-030000-abcd");
-    let figures = json!({"comparable": true, "conditions": {"scenario": "chat"},
+    write_run_of("chat", home, out, day, recovery_ms)
+}
+
+fn write_run_of(scenario: &str, home: &Home, out: &str, day: u32, recovery_ms: f64) -> String {
+    let name = format!("{scenario}-202001{day:02}-030000-abcd");
+    let figures = json!({"comparable": true, "conditions": {"scenario": scenario, "target": "local"},
         "values": {"recovery_ms": {"value": recovery_ms, "resolution": 10.0}}});
-    let run = json!({"scenario": "chat", "target": "local", "verdict": "pass", "key_figures": figures,
+    let run = json!({"scenario": scenario, "target": "local", "verdict": "pass", "key_figures": figures,
         "began": format!("2020-01-{day:02}T03:00:00Z")});
     for file in ["scenario.yaml", "plan.json", "overrides.json"] {
         home.write(&format!("{out}/{name}/{file}"), "");
@@ -122,8 +126,74 @@ fn compare_takes_runs_folders_and_baselines() {
     home.write("s.yaml", SHORT);
     home.run("baseline before -o s.yaml").expect(2, &["is not overwritten"]);
     home.run("compare s.yaml after").expect(2, &["expected a run"]);
-    released_runs(&home);
-    home.run("compare before reports").expect(2, &["must be alike", "--scenario"]);
+    let other = format!("{}/report.json", write_run(&home, "after", 20, 900.0));
+    home.write(
+        &other,
+        &home.read(&other).replace("\"conditions\":{", "\"conditions\":{\"workload\":\"x\","),
+    );
+    home.run("compare before after").expect(2, &["must be alike", "workload"]);
+}
+
+#[test]
+fn baseline_and_compare_take_a_suite() {
+    let home = Home::new();
+    for day in 1..=5 {
+        let noise = f64::from(day);
+        write_run(&home, "before", day, 500.0 + noise);
+        write_run(&home, "after", 10 + day, 500.0 + noise);
+        write_run_of("feed", &home, "before", day, 2_000.0 + 400.0 * noise * noise / 5.0);
+        write_run_of("feed", &home, "after", 10 + day, 9_000.0 + noise);
+    }
+    home.run("baseline before -o b.json").expect(
+        0,
+        &[
+            "baseline of 10 runs of 2 drills",
+            "feed: outage is too noisy for 20%",
+            "- regression: {baseline: b.json, recovery: 60%}",
+        ],
+    );
+    let output = home.run("compare b.json after --json").expect(1, &[]);
+    let document: Value = serde_json::from_str(&output.out).unwrap();
+    let result = |at: usize| document["drills"][at]["figures"][0]["result"].as_str().unwrap();
+    assert_eq!([result(0), result(1)], ["no-difference-seen", "worse"]);
+    home.run("compare before after --scenario chat").expect(0, &[]);
+    write_run_of("gone", &home, "after", 20, 1.0);
+    home.run("compare after before")
+        .expect(3, &["drill figure", "better", "gone: only A has runs"]);
+}
+
+#[test]
+fn drill_that_reveals_a_change_tells_of_it_and_keeps_its_verdict() {
+    let home = Home::new();
+    home.write("s.yaml", &SHORT.replace("nodes: one", "nodes: all"));
+    let run = |commit: &str| {
+        let mut command = home.command("run s.yaml --json result.json");
+        command.env("CI_COMMIT_SHA", commit);
+        let output = home.run_command(command).expect(0, &[]);
+        (output, serde_json::from_str::<Value>(&home.read("result.json")).unwrap())
+    };
+    // Earlier runs under the same conditions: five without an error, and then one like this.
+    let (_, first) = run("new");
+    let folder = home.run_folder();
+    for day in 1..=6 {
+        let mut copy = first.clone();
+        let report = &mut copy["runs"][0];
+        report["began"] = json!(format!("2020-01-{day:02}T03:00:00Z"));
+        if day <= 5 {
+            report["key_figures"]["values"]["availability_percent"]["value"] = json!(100.0);
+            report["labels"]["commit"] = json!("old");
+        }
+        let name = format!("reports/short-202001{day:02}-030000-abcd");
+        for file in ["scenario.yaml", "plan.json", "overrides.json"] {
+            home.write(&format!("{name}/{file}"), &fs::read_to_string(folder.join(file)).unwrap());
+        }
+        home.write(&format!("{name}/report.json"), &copy.to_string());
+    }
+    let change = ["availability 100% ->", "since 2020-01-06, commit old -> new"];
+    let (output, result) = run("new");
+    output.expect(0, &["worse than in earlier runs"]).expect(0, &change);
+    assert!(result["runs"][0]["got_worse"].is_array());
+    home.run("history").expect(0, &change);
 }
 
 #[test]

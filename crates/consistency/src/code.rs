@@ -285,6 +285,8 @@ codes! {
         LoadMissedNodes "load-missed-nodes",
         /// The imitated loss of a machine was milder than the real one, by enough to decide the verdict.
         LossTooMild "loss-too-mild",
+        /// A figure is beyond the limit of its baseline, but not by enough to rule out noise.
+        MayBeWorse "may-be-worse",
         /// The state of a member cannot be determined.
         MemberStateUnknown "member-state-unknown",
         /// The state of the members was not recorded.

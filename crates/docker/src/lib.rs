@@ -46,7 +46,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 pub use agents::agent_image::load;
-pub use cleanup::leftover::{PROJECT_PREFIX, project_of, sweep};
+pub use api::PROJECT_PREFIX;
+pub use cleanup::leftover::{project_of, sweep};
 pub use cleanup::restore;
 pub use cleanup::restore::revert;
 pub use clients::ports::PortNumber;

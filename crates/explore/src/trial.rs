@@ -14,7 +14,8 @@ use firedrill_report::{CaseReport, RunReport, Status};
 /// Codes of checks that do not apply to a trial's faults.
 const NOT_APPLICABLE: [Code; 2] = [Code::NoFault, Code::NotInterrupted];
 /// Codes of measurements that the timing of the faults can spoil.
-const IMPRECISE: [Code; 5] = [
+const IMPRECISE: [Code; 6] = [
+    Code::MayBeWorse,
     Code::NoFaultDuringTests,
     Code::TestNotFinished,
     Code::TooShort,

@@ -168,7 +168,7 @@ impl Restore {
         }
         match &self.what {
             What::Machine(name) => format!(
-                "{kubectl} uncordon {name} if its annotation firedrill.held has `closed`, and \
+                "{kubectl} uncordon {name} if its annotation firedrill.held says \"closed\", and \
                  remove the taints that this annotation lists"
             ),
             What::Pod(name) => format!(

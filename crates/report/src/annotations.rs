@@ -4,8 +4,8 @@
 use super::run::{CaseReport, RunReport, Status};
 use super::{plain, suite_names};
 
-/// For each run: an `::error` for each failed case, one `::warning` with the cause if a verdict is missing, and a
-/// `::notice` about its `known_failure`.
+/// For each run: an `::error` for each failed case, one `::warning` with the cause if a verdict is missing, one
+/// if a trend got worse, and a `::notice` about its `known_failure`.
 pub fn render(runs: &[RunReport]) -> String {
     let mut out = String::new();
     for (run, name) in runs.iter().zip(suite_names(runs)) {
@@ -24,6 +24,9 @@ pub fn render(runs: &[RunReport]) -> String {
         if let Some(note) = run.known_failure_note() {
             let line = failed.first().and_then(|case| case.line);
             out += &command("notice", run, line, &name, &note);
+        }
+        if let Some(note) = run.trend_note() {
+            out += &command("warning", run, None, &name, &note);
         }
     }
     out

@@ -48,13 +48,14 @@ impl RunReport {
             }
     }
 
-    /// The case that names firedrill's own trouble, if nothing else prevents a verdict and the target is restored. A
-    /// slow runner can also prevent the steady state, but any other abort is not its trouble.
-    pub fn own_trouble(&self) -> Option<&CaseReport> {
+    /// The case that another attempt may decide: a slow runner, or a figure just beyond its baseline. `None`: something
+    /// else prevents a verdict too, or the target is not restored. A slow runner can also prevent the steady state, but
+    /// no other abort follows from it.
+    pub fn reason_to_repeat(&self) -> Option<&CaseReport> {
         let has = |code| self.cases.iter().find(|case| case.code == code);
         let is_unsteady = has(Code::SteadyStateNotHeld).is_some();
         let follows = |case: &CaseReport| match case.code {
-            Code::RunnerBusy => true,
+            Code::RunnerBusy | Code::MayBeWorse => true,
             Code::Undecided => case.name.starts_with("regression"),
             code => is_unsteady && CONSEQUENCES.contains(&code),
         };
@@ -62,7 +63,7 @@ impl RunReport {
         let is_only_cause = self.verdict == Status::Inconclusive
             && self.left_behind.is_empty()
             && open.all(follows);
-        if is_only_cause { has(Code::RunnerBusy) } else { None }
+        if is_only_cause { has(Code::RunnerBusy).or(has(Code::MayBeWorse)) } else { None }
     }
 
     /// The case to show first: the deciding one, or the early end from which it follows.
@@ -151,9 +152,9 @@ mod tests {
                 report = report.with_case(CaseReport { code: *code, ..case });
             }
             report.left_behind = left_behind.iter().map(ToString::to_string).collect();
-            report.own_trouble().is_some()
+            report.reason_to_repeat().is_some()
         };
-        assert!(is_own(&[Code::RunnerBusy], &[]));
+        assert!(is_own(&[Code::RunnerBusy], &[]) && is_own(&[Code::MayBeWorse], &[]));
         assert!(!is_own(&[], &[]) && !is_own(&[Code::RunnerBusy], &["n1 is paused"]));
         for other in [Code::LostWrite, Code::Aborted, Code::EndedByHeal] {
             assert!(!is_own(&[Code::RunnerBusy, other], &[]), "{other}");

@@ -1,4 +1,5 @@
-//! The parts of a report that put its result into context: its origin, its headlines, and where it was sent.
+//! The parts of a report that put its result into context: its origin, its headlines, where it was sent, and its
+//! mark of a known failure.
 
 use serde::{Deserialize, Serialize};
 
@@ -70,4 +71,32 @@ pub struct Link {
     pub url: String,
     /// What identifies it for later runs: the label, or the page's title.
     pub subject: String,
+}
+
+/// The mark of a scenario, applied to a run.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KnownFailureReport {
+    /// What the mark means for the run.
+    pub state: KnownFailureState,
+    /// The names of the cases that may fail.
+    pub cases: Vec<String>,
+    /// The user's description of the defect.
+    pub reason: String,
+    /// The last day on which the mark holds, in UTC: `2027-03-01`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub until: Option<String>,
+}
+
+/// What a mark means for a run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum KnownFailureState {
+    /// Only marked cases failed, so the run counts as passed.
+    Applies,
+    /// The run passed, so the mark can go.
+    Passed,
+    /// A marked case failed, but the run started after `until`.
+    Expired,
+    /// Another case failed, a verdict is missing, or the target is not restored.
+    DoesNotApply,
 }

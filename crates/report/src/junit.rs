@@ -140,6 +140,7 @@ fn properties(run: &RunReport) -> Vec<(String, String)> {
     add("target", run.target.clone());
     add("environment", run.environment.clone());
     add("known_failure", run.known_failure_note());
+    add("got_worse", run.trend_note());
     add("version", Some(run.version.clone()));
     add("commit", run.origin.as_ref().map(|o| o.commit.clone()).filter(|text| !text.is_empty()));
     add("plan_digest", run.plan_digest.clone());

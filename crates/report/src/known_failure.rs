@@ -6,39 +6,11 @@
 use jiff::Timestamp;
 use jiff::civil::Date;
 use jiff::tz::Offset;
-use serde::{Deserialize, Serialize};
 
+use crate::context::{KnownFailureReport, KnownFailureState};
 use crate::plain::one_line;
 use crate::{CaseReport, RunReport, Status};
 use firedrill_judge::Code;
-
-/// The mark of a scenario, applied to a run.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct KnownFailureReport {
-    /// What the mark means for the run.
-    pub state: KnownFailureState,
-    /// The names of the cases that may fail.
-    pub cases: Vec<String>,
-    /// The user's description of the defect.
-    pub reason: String,
-    /// The last day on which the mark holds, in UTC: `2027-03-01`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub until: Option<String>,
-}
-
-/// What a mark means for a run.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum KnownFailureState {
-    /// Only marked cases failed, so the run counts as passed.
-    Applies,
-    /// The run passed, so the mark can go.
-    Passed,
-    /// A marked case failed, but the run started after `until`.
-    Expired,
-    /// Another case failed, a verdict is missing, or the target is not restored.
-    DoesNotApply,
-}
 
 impl KnownFailureReport {
     /// Whether a run with this start is too late for the mark. In doubt it is.

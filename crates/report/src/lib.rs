@@ -66,9 +66,8 @@ mod fixtures;
 
 pub use blame::BlameReport;
 pub use commands::COMMAND_LINE;
-pub use context::{Headline, Limit, Link, Origin};
+pub use context::{Headline, KnownFailureReport, KnownFailureState, Limit, Link, Origin};
 pub use error::ReportError;
-pub use known_failure::{KnownFailureReport, KnownFailureState};
 pub use layout::{plural, table, wrap};
 pub use plain::plain;
 pub use run::{

@@ -8,9 +8,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::blame::BlameReport;
-use super::context::{Headline, Link, Origin};
+use super::context::{Headline, KnownFailureReport, Link, Origin};
 use super::coverage::Coverage;
-use super::known_failure::KnownFailureReport;
 pub use super::regions::RegionReport;
 pub use super::status::Status;
 use firedrill_consistency::explanation::Explanation;
@@ -59,6 +58,10 @@ pub struct RunReport {
     /// The environment that `--environment` chose.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub environment: Option<String>,
+    /// The Compose project, or the context and the namespace, that the scenario names. Empty: it names none. `None`:
+    /// unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub location: Option<String>,
     /// The version of firedrill that wrote the record.
     pub version: String,
     /// The digest of the plan. Equal plans have equal digests.
@@ -125,6 +128,9 @@ pub struct RunReport {
     /// The figures by which runs are compared.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key_figures: Option<KeyFigures>,
+    /// The figures that have moved to a worse level in the history, if this run is the first to show that.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub got_worse: Vec<String>,
     /// The recovery times behind the key figure.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub recoveries: Vec<RecoveryTime>,
@@ -456,6 +462,7 @@ impl RunReport {
             set: vec![],
             target: None,
             environment: None,
+            location: None,
             version: env!("CARGO_PKG_VERSION").into(),
             plan_digest: None,
             began: None,
@@ -479,6 +486,7 @@ impl RunReport {
             origin: None,
             headlines: vec![],
             key_figures: None,
+            got_worse: vec![],
             recoveries: vec![],
             outages: None,
             regions: vec![],
@@ -550,6 +558,12 @@ impl RunReport {
     pub fn is_unplanned(&self) -> bool {
         let has = |start: &str| self.set.iter().any(|value| value.starts_with(start));
         has("faults=") && has("duration=null") && has("inject_only=true")
+    }
+
+    /// The sentence about [`RunReport::got_worse`]. `None`: nothing did.
+    pub fn trend_note(&self) -> Option<String> {
+        let changes = self.got_worse.join("; ");
+        (!changes.is_empty()).then(|| format!("worse than in earlier runs: {changes}"))
     }
 
     /// The first case that caused the verdict. `None`: the run passed, or nothing was checked.

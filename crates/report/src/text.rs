@@ -293,6 +293,7 @@ fn verdict(run: &RunReport, name: &str, is_full: bool, colour: Colour) -> Vec<St
     let undelivered = run.undelivered.iter();
     let undelivered = undelivered.map(|reason| format!("not notified: {}", one_line(reason)));
     lines.extend(undelivered);
+    lines.extend(run.trend_note().iter().flat_map(|note| wrap("note: ", &one_line(note))));
     let mut text = format!("{}: {}", one_line(name), describe_verdict(run));
     match &run.known_failure {
         Some(mark) if run.is_known_failure() => text += &format!(": {}", mark.describe()),

@@ -40,16 +40,21 @@ pub fn checks(
 /// Reads the baselines of the scenario in this file. A path is relative to the scenario, or else to the current folder.
 pub(crate) fn load(scenario: &mut Scenario, file: &Path) -> Result<(), InvalidScenario> {
     let sources = scenario.sources.clone();
+    let name = scenario.name.clone();
+    let environment = scenario.environment.clone();
     for (_, place, check) in checks(scenario) {
         let next_to = file.with_file_name(&check.baseline);
         let here = Path::new(&check.baseline);
         let path = if !next_to.exists() && here.exists() { here } else { &next_to };
-        let baseline = read(path).map_err(|error| {
+        let mut baseline = read(path).map_err(|error| {
             let help = format!("write it with `firedrill baseline RUN... -o {}`", quote_path(path));
             let error = sources.diagnose(place, error.to_string(), Some(help));
             InvalidScenario::from_diagnostics(file, &[error])
         })?;
+        // The run's copy needs no other drill of a suite.
+        baseline.prefer("scenario", &name);
         check.contents = Some(baseline);
+        check.environment.clone_from(&environment);
     }
     Ok(())
 }
@@ -64,7 +69,10 @@ pub(crate) fn copies(scenario: &Scenario) -> BTreeMap<&String, &Baseline> {
 }
 
 /// Takes the baselines from the copies in a run's folder. A check without its copy is inconclusive.
-pub(crate) fn load_copies(scenario: &mut Scenario, folder: &Path) {
+pub(crate) fn load_copies(scenario: &mut Scenario, folder: &Path, environment: Option<&str>) {
     let copies: BTreeMap<String, Baseline> = crate::optional_file::read_or_warn(&folder.join(FILE));
-    checks(scenario).for_each(|(.., check)| check.contents = copies.get(&check.baseline).cloned());
+    for (.., check) in checks(scenario) {
+        check.contents = copies.get(&check.baseline).cloned();
+        check.environment = environment.map(String::from);
+    }
 }

@@ -10,7 +10,7 @@ use crate::error::Error;
 use crate::optional_file::{read_json, read_or_warn};
 use crate::{baseline, operator};
 use firedrill_core::secret::{files, scrub};
-use firedrill_report::Origin;
+use firedrill_report::{Origin, RunReport, json};
 use firedrill_target::provider::{Prepared, RunPaths};
 
 /// The copy of the scenario.
@@ -19,6 +19,8 @@ pub const SCENARIO_FILE: &str = "scenario.yaml";
 pub const CONFIG_FILE: &str = "firedrill.yaml";
 /// The overrides of the scenario's values.
 pub const OVERRIDES_FILE: &str = "overrides.json";
+/// The result of the run.
+pub const JSON_FILE: &str = "report.json";
 pub(crate) const PLAN_FILE: &str = "plan.json";
 const ORIGIN_FILE: &str = "origin.json";
 /// The time in the name of a run.
@@ -85,6 +87,13 @@ pub(crate) fn create(prepared: &Prepared, out: &Path, binary: &Path) -> Result<R
     write(PLAN_FILE, &serde_json::to_string_pretty(&prepared.plan).map_err(not_json)?)?;
     let data = std::env::temp_dir().join(format!("firedrill-{run}"));
     Ok(RunPaths { run, folder, data, binary: binary.to_path_buf() })
+}
+
+/// The result in a run's folder, if it has an intact one.
+pub fn stored(folder: &Path) -> Option<RunReport> {
+    let document =
+        serde_json::from_slice::<json::Document>(&fs::read(folder.join(JSON_FILE)).ok()?);
+    document.ok()?.runs.pop()
 }
 
 /// The overrides of the run in this folder.

@@ -7,7 +7,7 @@ use crate::error::{Error, InvalidScenario};
 use crate::exchanges::Exchanges;
 use crate::folder::{self, OriginFile, SCENARIO_FILE};
 use crate::prepare::parse_named;
-use crate::{assemble, baseline, config, consent, reports};
+use crate::{assemble, baseline, config, consent};
 use firedrill_consistency::explanation::html::html;
 use firedrill_core::secret::{files, scrub};
 use firedrill_judge::{self as check, Analysis, Budget, CaseKind, Code, RunCheck, Spec};
@@ -199,7 +199,7 @@ pub(crate) fn judge(
 /// Replaces the lines of a merged copy with those that the scenario's checks had in the drill's own result, or with
 /// none. The lines of faults and tests come from the record.
 fn restore_lines(report: &mut RunReport, checks: usize, folder: &Path) {
-    let stored = reports::stored(folder).map(|stored| stored.cases).unwrap_or_default();
+    let stored = folder::stored(folder).map(|stored| stored.cases).unwrap_or_default();
     for case in report.cases.iter_mut().filter(|case| case.kind == CaseKind::Check).take(checks) {
         case.line = stored.iter().find(|old| old.name == case.name).and_then(|old| old.line);
     }
@@ -258,17 +258,18 @@ pub(crate) fn scenario(
         config => config,
     };
     let config = config.map_err(|e| InvalidScenario::new(record, e))?;
+    let environment = OriginFile::read(folder).environment;
     if named.is_some() {
-        let environment = OriginFile::read(folder).environment;
         let mut scenario = parse_named(&path, &text, config.as_ref(), environment.as_deref())
             .map_err(|invalid| InvalidScenario { file: record.display().to_string(), ..invalid })?;
+        scenario.environment = environment;
         baseline::load(&mut scenario, &path)?;
         return Ok(scenario);
     }
     let mut scenario =
         Scenario::configured(&path.display().to_string(), &text, config.as_ref(), &set)
             .map_err(|errors| InvalidScenario::from_diagnostics(record, &errors))?;
-    baseline::load_copies(&mut scenario, folder);
+    baseline::load_copies(&mut scenario, folder, environment.as_deref());
     Ok(scenario)
 }
 

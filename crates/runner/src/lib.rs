@@ -6,7 +6,8 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | `scenario_folders`, `scenario_file`, `prepare`, [`config`], [`secrets`], [`consent`], [`programs`], [`traffic`] | from a file to a planned scenario |
+//! | `scenario_folders`, `scenario_file`, [`config`] | find and read the files |
+//! | `prepare`, [`secrets`], [`consent`], [`programs`], [`traffic`] | from a file to a planned scenario |
 //! | [`assemble`] | converts the scenario into the options of a drill; only this module knows both |
 //! | `run`, [`folder`], [`judge`], [`metrics`] | one run: its folder, its drill, its report |
 //! | [`reports`], [`live`], [`operator`] | the page and the result in a run's folder |
@@ -84,12 +85,10 @@ pub use error::{Error, InvalidScenario, Rejection};
 pub use events::{Subscriber, subscribe};
 pub use firedrill_core::event::{Event, EventKind};
 pub use firedrill_target::provider::Prepared;
-pub use prepare::{
-    Overrides, check_unread_rules, missing_program, read_for_cleanup, read_scenario,
-};
+pub use prepare::{check_unread_rules, missing_program, read_for_cleanup, read_scenario};
 pub use providers::Providers;
 pub use run::{RunOptions, not_run, not_tried};
-pub use scenario_file::read_outline;
+pub use scenario_file::{Overrides, read_outline};
 pub use scenario_folders::{find_scenarios, scenario_files, skipped_subfolders};
 
 /// Prepares and runs drills.

@@ -1,12 +1,19 @@
 //! Finds out who runs a drill, and where, for the audit trail.
 
+use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
 use firedrill_report::Origin;
+use firedrill_scenario::Scenario;
 use firedrill_target::provider::Prepared;
 
 /// The variables in which CI systems and `sudo` name a person.
 const PERSONS: [&str; 4] = ["GITHUB_ACTOR", "GITLAB_USER_LOGIN", "BUILD_USER_ID", "SUDO_USER"];
+
+/// The variables in which GitHub Actions and GitLab name the commit of a job.
+const JOB_COMMITS: [&str; 2] = ["GITHUB_SHA", "CI_COMMIT_SHA"];
+/// The label for that commit.
+pub const COMMIT_LABEL: &str = "commit";
 
 static COMMIT: OnceLock<&str> = OnceLock::new();
 
@@ -36,6 +43,19 @@ pub fn user() -> String {
 /// The name of this machine.
 pub fn host() -> String {
     rustix::system::uname().nodename().to_string_lossy().into_owned()
+}
+
+/// The commit of the CI job, unless the scenario has its own label for it.
+pub fn job_commit(scenario: &Scenario) -> Option<String> {
+    let commit = JOB_COMMITS.into_iter().find_map(variable);
+    commit.filter(|_| !scenario.labels.contains_key(COMMIT_LABEL))
+}
+
+/// The labels of a run of this scenario.
+pub(crate) fn labels(scenario: &Scenario) -> BTreeMap<String, String> {
+    let mut labels = scenario.labels.clone();
+    labels.extend(job_commit(scenario).map(|commit| (COMMIT_LABEL.into(), commit)));
+    labels
 }
 
 pub(crate) fn origin(prepared: &Prepared) -> Origin {

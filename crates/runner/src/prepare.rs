@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use crate::consent::Programs;
 use crate::error::InvalidScenario;
 use crate::programs::is_installed;
-use crate::scenario_file::{input, read_text};
+use crate::scenario_file::{Overrides, input, read_text};
 use crate::{Runner, assemble, baseline, config, decryption, secrets};
 use firedrill_agent::command::quote;
 use firedrill_core::condition::Condition;
@@ -14,30 +14,9 @@ use firedrill_judge::{Scope, Spec};
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::fault::{At, StepKind};
 use firedrill_scenario::plan::neighbours::describe_neighbours;
-use firedrill_scenario::{
-    ClientSpec, ConfigFile, Diagnostic, Input, Outline, Scenario, TargetKind, plan,
-};
+use firedrill_scenario::{ClientSpec, ConfigFile, Diagnostic, Input, Outline, Scenario, plan};
 use firedrill_target::Refused;
 use firedrill_target::provider::{Inspection, Prepared, Request};
-
-/// Replacements for parts of a scenario.
-#[derive(Debug, Clone, Default)]
-pub struct Overrides {
-    /// The target on which the nodes run.
-    pub target: Option<TargetKind>,
-    /// The entry of `environments` to apply.
-    pub environment: Option<String>,
-    /// The seed of the random choices.
-    pub seed: Option<u64>,
-    /// Paths in the scenario, each with its value in YAML.
-    pub set: Vec<(String, String)>,
-    /// The configuration file. `None`: `firedrill.yaml`, if it exists.
-    pub config: Option<PathBuf>,
-    /// The scenario's text, if it is not in a file.
-    pub source: Option<String>,
-    /// Whether the drill is only shown, so that the commands which `new` has left to fill in may be missing.
-    pub is_preview: bool,
-}
 
 impl Runner {
     /// Reads a scenario with its secrets, plans it, and checks the permissions. Blocks.

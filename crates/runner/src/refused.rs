@@ -13,6 +13,8 @@ use firedrill_report::runs::RunSummary;
 const FILE: &str = ".refused-runs.jsonl";
 /// When the file has twice this many lines, the older half is removed.
 const KEPT: usize = 500;
+/// The names of the scenarios that commands make up for a system that their flags select.
+const UNPLANNED_NAMES: [&str; 3] = ["inject", "serve", "nodes"];
 
 /// Adds a refused run. An error is only logged, because the refusal itself is the result.
 pub fn add(out: &Path, report: &RunReport) {
@@ -30,10 +32,11 @@ pub fn add(out: &Path, report: &RunReport) {
     }
 }
 
-/// The refused runs in `out`, the oldest first.
+/// The refused runs in `out`, the oldest first. Leaves out faults by hand, whose refusal skips no drill.
 pub fn list(out: &Path) -> Vec<RunSummary> {
     let text = fs::read_to_string(out.join(FILE)).unwrap_or_default();
-    text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
+    let runs = text.lines().filter_map(|line| serde_json::from_str::<RunSummary>(line).ok());
+    runs.filter(|run| !run.unplanned && !UNPLANNED_NAMES.contains(&run.scenario.as_str())).collect()
 }
 
 #[cfg(test)]
@@ -46,6 +49,7 @@ mod tests {
         for number in 0..=2 * KEPT {
             add(out.path(), &RunReport::aborted("s", "s.yaml", &format!("not run: {number}")));
         }
+        add(out.path(), &RunReport::aborted("inject", "", "not run: by hand"));
         let runs = list(out.path());
         assert_eq!(runs.len(), KEPT + 1);
         assert_eq!(runs[KEPT].reason.as_deref(), Some("not run: 1000"));

@@ -11,6 +11,7 @@ use serde_json::Value;
 use crate::diagnosis;
 use crate::error::Error;
 use crate::folder::{self, OriginFile, PLAN_FILE, replace};
+pub use crate::folder::{JSON_FILE, stored};
 use crate::journal::{self, Runner};
 use crate::judge::{self, CheckOptions};
 use firedrill_judge::{Code, Spec};
@@ -23,9 +24,7 @@ use firedrill_report::{CaseReport, RunReport, Status, changes, json};
 use firedrill_scenario::Scenario;
 use firedrill_target::provider::display_path;
 
-/// The result of the run.
-pub const JSON_FILE: &str = "report.json";
-/// Its page.
+/// The page of the run.
 pub const HTML_FILE: &str = "report.html";
 pub(crate) const TRUNCATED: &str = "The record is truncated: it ends before the drill did.";
 
@@ -40,13 +39,6 @@ pub struct Contents {
     pub warnings: Vec<String>,
     /// Whether the result may replace the one in the folder: the files are intact, and all checks ran.
     pub is_final: bool,
-}
-
-/// The result in a run's folder, if it has an intact one.
-pub fn stored(folder: &Path) -> Option<RunReport> {
-    let document =
-        serde_json::from_slice::<json::Document>(&fs::read(folder.join(JSON_FILE)).ok()?);
-    document.ok()?.runs.pop()
 }
 
 /// The result of the run in this folder, with the paths that it has today. Runs no program of the scenario.

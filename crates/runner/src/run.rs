@@ -144,7 +144,7 @@ impl Runner {
         }
         notes.retain(|note| !report_of_run.notes.contains(note));
         report_of_run.notes.extend(notes);
-        let contents = save(prepared, &paths, report_of_run, run);
+        let contents = save(prepared, &out, &paths, report_of_run, run);
         if notifier.publishes() {
             notifier.page = contents.public_page().ok();
             notifier.recent = runs::recent_links(&out, &prepared.scenario.name);
@@ -269,6 +269,7 @@ impl Runner {
 /// Completes a report, and writes it to the run's folder. An error does not change the verdict.
 fn save(
     prepared: &Prepared,
+    out: &Path,
     paths: &RunPaths,
     report: RunReport,
     run: Option<Run>,
@@ -277,8 +278,10 @@ fn save(
     report.run = Some(paths.run.clone());
     report.began.get_or_insert_with(|| jiff::Timestamp::now().to_string());
     report.environment.clone_from(&prepared.scenario.environment);
+    report.location = Some(runs::location(&prepared.scenario.target));
     if !prepared.is_trial {
         report = judge::apply_known_failure(report, &prepared.scenario);
+        report.got_worse = runs::newly_worse(out, &report);
     }
     report.description.clone_from(&prepared.scenario.description);
     report.origin = folder::origin(&paths.folder);

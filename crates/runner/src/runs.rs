@@ -14,16 +14,17 @@ use serde::{Deserialize, Serialize};
 use crate::error::Error;
 use crate::folder::{self, OVERRIDES_FILE, PLAN_FILE, SCENARIO_FILE};
 use crate::journal::{self, Runner};
-use crate::judge::CheckOptions;
+use crate::judge::{self, CheckOptions};
 use crate::reports::{self, HTML_FILE, JSON_FILE};
 use firedrill_judge::Code;
 use firedrill_record::history::run::find_history;
-use firedrill_report::runs::{RunSummary, by_scenario};
+use firedrill_report::runs::{RunSummary, by_scenario, levels, trends};
 use firedrill_report::{Link, RunReport, Status};
+use firedrill_scenario::Target;
 
 const INDEX_FILE: &str = ".history-index.json";
 /// Changes when a summary gets a new field.
-const INDEX_FORMAT: u32 = 4;
+const INDEX_FORMAT: u32 = 5;
 /// How many earlier runs of a scenario are searched for links, or read for their coverage.
 const RECENT_RUNS: usize = 20;
 
@@ -109,6 +110,24 @@ fn located(summary: RunSummary, folder: &Path) -> RunSummary {
 
 /// Also returns whether the summary stays the same until the run's files change.
 fn summarize(folder: &Path) -> (RunSummary, bool) {
+    let (mut summary, is_lasting) = summarize_result(folder);
+    if summary.location.is_none() {
+        // The reports of earlier releases do not have it.
+        let scenario = judge::scenario(folder, None, folder).ok();
+        summary.location = scenario.map(|scenario| location(&scenario.target));
+    }
+    (summary, is_lasting)
+}
+
+/// The location that separates trends: a Compose project, or a context and a namespace.
+pub(crate) fn location(target: &Target) -> String {
+    match target {
+        Target::Docker(_) | Target::Kubernetes(_) => crate::notify::location(target),
+        Target::Local(_) | Target::External(_) | Target::Sites(_) => String::new(),
+    }
+}
+
+fn summarize_result(folder: &Path) -> (RunSummary, bool) {
     #[derive(Deserialize)]
     struct Document<T> {
         runs: [T; 1],
@@ -131,16 +150,38 @@ fn summarize(folder: &Path) -> (RunSummary, bool) {
     (report.into(), is_intact && report.left_behind.is_empty())
 }
 
-/// The issues and pages of the latest runs of a scenario in `out`, the latest first.
-pub(crate) fn recent_links(out: &Path, scenario: &str) -> Vec<Link> {
+/// The folders in `out` that are named after this scenario, the oldest first.
+fn folders_of(out: &Path, scenario: &str) -> Vec<PathBuf> {
+    let scenario = firedrill_scenario::ascii_name(scenario);
     let names = fs::read_dir(out).into_iter().flatten().flatten().map(|entry| entry.file_name());
-    let is_own = |name: &String| name.rsplitn(4, '-').nth(3) == Some(scenario);
+    let is_own = |name: &String| name.rsplitn(4, '-').nth(3) == Some(&scenario);
     let mut names: Vec<String> =
         names.filter_map(|name| name.into_string().ok()).filter(is_own).collect();
     names.sort();
-    let reports =
-        names.iter().rev().take(RECENT_RUNS).filter_map(|name| reports::stored(&out.join(name)));
+    names.iter().map(|name| out.join(name)).collect()
+}
+
+/// The issues and pages of the latest runs of a scenario in `out`, the latest first.
+pub(crate) fn recent_links(out: &Path, scenario: &str) -> Vec<Link> {
+    let folders = folders_of(out, scenario);
+    let reports = folders.iter().rev().take(RECENT_RUNS).filter_map(|run| reports::stored(run));
     reports.flat_map(|report| report.published).collect()
+}
+
+/// The changes for the worse that a new result reveals in the history of `out`. It is not yet saved there.
+pub(crate) fn newly_worse(out: &Path, report: &RunReport) -> Vec<String> {
+    let latest = RunSummary::from(report);
+    let mut folders = folders_of(out, &report.scenario);
+    // A run without a result would have to be judged first, which can take minutes.
+    folders.retain(|folder| folder.join(JSON_FILE).is_file());
+    if folders.len() + 1 < levels::RUNS_MIN {
+        return vec![];
+    }
+    let mut runs = Vec::from_iter(folders.iter().map(|folder| summary(folder)));
+    runs.retain(|run| run.scenario == latest.scenario && run.target == latest.target);
+    runs.sort_by_cached_key(RunSummary::started_at);
+    runs.push(latest);
+    trends::newly_worse(&runs)
 }
 
 /// Which runs to delete. A run must meet each condition that is set.

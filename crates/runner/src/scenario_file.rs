@@ -3,10 +3,29 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use crate::config;
 use crate::error::InvalidScenario;
-use crate::{Overrides, config};
 use firedrill_record::history::encoding;
-use firedrill_scenario::{Files, Input, Outline};
+use firedrill_scenario::{Files, Input, Outline, TargetKind};
+
+/// Replacements for parts of a scenario.
+#[derive(Debug, Clone, Default)]
+pub struct Overrides {
+    /// The target on which the nodes run.
+    pub target: Option<TargetKind>,
+    /// The entry of `environments` to apply.
+    pub environment: Option<String>,
+    /// The seed of the random choices.
+    pub seed: Option<u64>,
+    /// Paths in the scenario, each with its value in YAML.
+    pub set: Vec<(String, String)>,
+    /// The configuration file. `None`: `firedrill.yaml`, if it exists.
+    pub config: Option<PathBuf>,
+    /// The scenario's text, if it is not in a file.
+    pub source: Option<String>,
+    /// Whether the drill is only shown, so that the commands which `new` has left to fill in may be missing.
+    pub is_preview: bool,
+}
 
 /// The file system of this machine.
 struct Disk;

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use crate::failed_starts::FailedStarts;
+use firedrill_judge::Code;
 use firedrill_report::{RunReport, Status, plural};
 use firedrill_runner::{Prepared, missing_program, not_run, not_tried};
 
@@ -108,7 +109,7 @@ impl<'a> Queue<'a> {
     /// Whether this result of a running drill is inconclusive only because other drills kept the machine busy.
     pub fn is_disturbed(&self, index: usize, report: &RunReport) -> bool {
         matches!(self.states[index], State::Running { has_company: true })
-            && report.own_trouble().is_some()
+            && report.reason_to_repeat().is_some_and(|case| case.code == Code::RunnerBusy)
     }
 
     /// Lets a disturbed drill run again, alone.

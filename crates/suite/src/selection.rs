@@ -46,7 +46,10 @@ pub enum SelectionError {
     #[allow(missing_docs)]
     NoMatch { filters: String, known: Vec<String> },
     /// Two files have the same name, so their results could not be told apart.
-    #[error("{} and {} both have the name `{name}`; give one of them another `name`", .files[0].display(), .files[1].display())]
+    #[error(
+        "{} and {} both have the name `{name}`; give one of them another `name`",
+        .files[0].display(), .files[1].display()
+    )]
     #[allow(missing_docs)]
     SameName { name: String, files: [PathBuf; 2] },
     /// The folder of the runs cannot be read.

@@ -79,7 +79,8 @@ impl Home {
         command.args(arguments.split_whitespace()).current_dir(self.folder.path());
         command.env("FIREDRILL_STATE_DIR", self.path("state"));
         command.env("TMPDIR", self.path("tmp")).stdin(Stdio::null());
-        for name in ["CI", "GITHUB_ACTIONS", "FIREDRILL_LOG", "RUST_LOG", "RUST_BACKTRACE"] {
+        let ci = ["CI", "GITHUB_ACTIONS", "GITHUB_SHA", "CI_COMMIT_SHA"];
+        for name in ci.into_iter().chain(["FIREDRILL_LOG", "RUST_LOG", "RUST_BACKTRACE"]) {
             command.env_remove(name);
         }
         command

@@ -5,7 +5,6 @@ use std::path::PathBuf;
 use clap::Args;
 
 use super::{FilterArgs, Variation, generators, resource, steering};
-use crate::cli::display::output::Outputs;
 use firedrill_core::image_reference::Reference;
 use firedrill_suite::{Selection, Shard};
 
@@ -39,7 +38,8 @@ pub struct RunArgs {
     #[arg(long, value_name = "N", default_value_t = 1)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub repeat: u32,
-    /// Repeat a drill up to N times if it is inconclusive only because firedrill itself was too slow
+    /// Repeat a drill up to N times if it is inconclusive only because firedrill itself was too slow, or because a
+    /// figure is just beyond its baseline
     #[arg(long, value_name = "N", default_value_t = 0)]
     #[arg(value_parser = clap::value_parser!(u32).range(0..=100))]
     pub retries: u32,
@@ -104,11 +104,6 @@ impl RunArgs {
             shard: self.shard.unwrap_or_default(),
             last_failed_in: if self.last_failed { Some(&self.out) } else { None },
         }
-    }
-
-    /// The requested report files.
-    pub(crate) fn outputs(&self) -> Outputs {
-        Outputs::new(self.junit.clone(), self.json.clone()).with_metrics(self.metrics.clone())
     }
 }
 

@@ -1,69 +1,136 @@
-//! `firedrill compare` and `firedrill baseline`, which both work on sets of runs of one scenario.
+//! `firedrill compare`: compares two sets of runs of a drill, or of each drill of a suite.
 
-use std::collections::BTreeSet;
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use super::{history, report};
-use crate::cli::args::runs::{BaselineArgs, CompareArgs};
+use serde::Serialize;
+use serde_json::json;
+
+use super::run_sets::{self, Run, Set};
+use crate::cli::args::runs::CompareArgs;
 use crate::cli::exit::Exit;
-use crate::cli::{CliError, UsageError, terminal};
+use crate::cli::{CliError, terminal};
 use firedrill_judge::key_figures::{KeyFigures, Metric};
-use firedrill_judge::regression::{Baseline, BaselineRun, is_diluted};
-use firedrill_record::history::encoding;
-use firedrill_report::runs::RunSummary;
-use firedrill_report::runs::comparison::{self, Difference};
+use firedrill_judge::regression::is_diluted;
+use firedrill_report::plural;
+use firedrill_report::runs::comparison::{self, Comparison, Difference};
 use firedrill_report::runs::verdicts::Verdicts;
-use firedrill_report::{RunReport, Status, json, plain, plural};
-use firedrill_runner::{baseline, runs};
 
-/// The noise of fewer runs is too uncertain for `regression` to fail reliably.
-const BASELINE_RUNS: usize = 5;
-
-/// Runs under the same conditions, each once.
-struct Set {
-    runs: Vec<(String, KeyFigures, Status)>,
-    /// Remarks on the runs that failed or were left out.
+/// The comparison of one drill.
+#[derive(Serialize)]
+struct Compared {
+    scenario: String,
+    target: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    environment: Option<String>,
+    figures: Vec<Comparison>,
+    verdicts: Verdicts,
     notes: Vec<String>,
-    /// Whether any run was left out.
-    is_partial: bool,
+    #[serde(skip)]
+    name: String,
+    /// The numbers of runs in A and in B.
+    #[serde(skip)]
+    runs: [usize; 2],
+    #[serde(skip)]
+    exit: Exit,
 }
 
 pub fn compare(args: CompareArgs) -> Result<Exit, CliError> {
     let read = |source: &PathBuf| {
-        read_set(std::slice::from_ref(source), &args.runs.out, args.scenario.as_deref())
+        run_sets::read(std::slice::from_ref(source), &args.runs.out, args.scenario.as_deref())
     };
-    let (mut a, mut b) = (read(&args.a)?, read(&args.b)?);
+    let (a, b) = (read(&args.a)?, read(&args.b)?);
+    let is_suite = a.len() > 1 || b.len() > 1;
+    let Pairs { both, only_in_a, only_in_b } = Pairs::new(a, b);
+    let drills = Vec::from_iter(both.into_iter().map(|(a, b)| compare_drill(a, b)));
+    let mut notes = vec![];
+    for (letter, sets) in [("A", &only_in_a), ("B", &only_in_b)] {
+        notes.extend(sets.iter().map(|set| format!("{}: only {letter} has runs", set.name)));
+    }
+    let output = match (args.json, &drills[..]) {
+        (true, [Compared { figures, verdicts, notes, .. }]) if !is_suite => {
+            let document =
+                json!({"format": 1, "figures": figures, "verdicts": verdicts, "notes": notes});
+            format!("{document:#}\n")
+        }
+        (true, _) => format!("{:#}\n", json!({"format": 1, "drills": drills, "notes": notes})),
+        (false, _) => text(&args, &drills, &notes, is_suite),
+    };
+    terminal::data(&output)?;
+    // A drill that B lacks may be its worst.
+    let missing = (!only_in_a.is_empty()).then_some(Exit::Inconclusive);
+    Ok(Exit::merge(drills.iter().map(|drill| drill.exit).chain(missing)))
+}
+
+fn text(args: &CompareArgs, drills: &[Compared], of_suite: &[String], is_suite: bool) -> String {
+    let mut notes = vec![];
+    let mut rows = vec![];
+    for drill in drills {
+        let prefix = if is_suite { format!("{}: ", drill.name) } else { String::new() };
+        notes.extend(drill.notes.iter().map(|note| format!("{prefix}{note}")));
+        rows.push((is_suite.then_some(drill.name.as_str()), drill.figures.as_slice()));
+    }
+    notes.extend_from_slice(of_suite);
+    let names = [&args.a, &args.b].map(|path| path.display().to_string());
+    let side = |at: usize| (names[at].as_str(), drills.iter().map(|drill| drill.runs[at]).sum());
+    comparison::text([side(0), side(1)], &rows, &notes)
+}
+
+/// The sets of both sides, by drill.
+struct Pairs {
+    both: Vec<(Set, Set)>,
+    only_in_a: Vec<Set>,
+    only_in_b: Vec<Set>,
+}
+
+impl Pairs {
+    /// The only sets of two sides are a pair even if their scenarios differ, and the only sets of a scenario even if
+    /// their environments do.
+    fn new(mut a: Vec<Set>, mut b: Vec<Set>) -> Pairs {
+        if a.len() == 1 && b.len() == 1 {
+            return Pairs {
+                both: a.into_iter().zip(b).collect(),
+                only_in_a: vec![],
+                only_in_b: vec![],
+            };
+        }
+        let rules: [fn(&Set, &Set) -> bool; 2] = [
+            |a, b| {
+                a.scenario == b.scenario && a.target == b.target && a.environment == b.environment
+            },
+            |a, b| a.scenario == b.scenario,
+        ];
+        let mut both = vec![];
+        for is_pair in rules {
+            let mut unpaired = vec![];
+            while let Some(set) = a.pop() {
+                let partners = Vec::from_iter((0..b.len()).filter(|at| is_pair(&set, &b[*at])));
+                let has_rival = a.iter().chain(&unpaired).any(|other| is_pair(&set, other));
+                match partners[..] {
+                    [at] if !has_rival => both.push((set, b.remove(at))),
+                    _ => unpaired.insert(0, set),
+                }
+            }
+            a = unpaired;
+        }
+        both.sort_by(|first, second| first.1.name.cmp(&second.1.name));
+        Pairs { both, only_in_a: a, only_in_b: b }
+    }
+}
+
+fn compare_drill(mut a: Set, mut b: Set) -> Compared {
     let mut notes = vec![];
     for (letter, set) in [("A", &a), ("B", &b)] {
         notes.extend(set.notes.iter().map(|note| format!("in {letter}, {note}")));
     }
-    let differences = a.runs.iter().zip(&b.runs).take(1).flat_map(|(a, b)| a.1.differences(&b.1));
-    let differences = Vec::from_iter(differences);
+    let first = a.runs.first().zip(b.runs.first());
+    let differences = first.map(|(a, b)| a.figures.differences(&b.figures)).unwrap_or_default();
     let are_unlike = differences.iter().any(|[name, ..]| *name != "scenario");
     notes.extend(
         differences.iter().map(|[name, a, b]| format!("A has {name} `{a}`, but B has `{b}`")),
     );
-    // A folder of runs may still contain those of the baseline, and the test needs independent sets.
-    let is_shared = |run: &(String, KeyFigures, Status), other: &Set| {
-        let is_close = |metric: &Metric, other: &KeyFigures| {
-            let [a, b] = [&run.1, other].map(|run| run.get(*metric).map_or(-1.0, |f| f.value));
-            (a - b).abs() < 1e-6
-        };
-        other.runs.iter().any(|r| r.0 == run.0 && Metric::ALL.iter().all(|m| is_close(m, &r.1)))
-    };
-    let shared = a.runs.iter().filter(|run| is_shared(run, &b)).count();
-    if shared > 0 {
-        notes.push(format!(
-            "A and B share {}, which only the smaller set keeps",
-            plural(shared, "run")
-        ));
-        let (larger, smaller) =
-            if a.runs.len() > b.runs.len() { (&mut a, &b) } else { (&mut b, &a) };
-        larger.runs.retain(|run| !is_shared(run, smaller));
-    }
-    let [of_a, of_b] = [&a, &b].map(|set| set.runs.iter().map(|run| &run.1).collect::<Vec<_>>());
-    let all = comparison::compare(&of_a, &of_b);
+    notes.extend(separate(&mut a, &mut b));
+    let [of_a, of_b] = [&a, &b].map(|set| Vec::from_iter(set.runs.iter().map(|run| &run.figures)));
+    let figures = comparison::compare(&of_a, &of_b);
     let step = |runs: &[&KeyFigures]| Some(runs.first()?.get(Metric::Availability)?.resolution);
     if step(&of_a).zip(step(&of_b)).is_some_and(|(a, b)| is_diluted(a, b) || is_diluted(b, a)) {
         notes.push("the loads differ in length, which changes the availability".into());
@@ -71,129 +138,38 @@ pub fn compare(args: CompareArgs) -> Result<Exit, CliError> {
     let slower_faults = comparison::slower_faults(&of_a, &of_b);
     notes.extend(slower_faults.clone());
     let [verdicts_a, verdicts_b] =
-        [&a, &b].map(|set| Vec::from_iter(set.runs.iter().map(|run| run.2)));
+        [&a, &b].map(|set| Vec::from_iter(set.runs.iter().map(|run| run.verdict)));
     let verdicts = Verdicts::compare(&verdicts_a, &verdicts_b);
     notes.extend(verdicts.describe());
-    let names = [&args.a, &args.b].map(|path| path.display().to_string());
-    terminal::data(&if args.json {
-        let document = serde_json::json!({
-            "format": 1, "figures": all, "verdicts": verdicts, "notes": notes,
-        });
-        format!("{document:#}\n")
-    } else {
-        comparison::text([(&names[0], of_a.len()), (&names[1], of_b.len())], &all, &notes)
-    })?;
-    let results = all.iter().map(|comparison| comparison.result).chain([verdicts.result]);
     // The runs that B lacks may be its worst.
-    Ok(Exit::merge(results.map(|result| match result {
+    let has_doubt = figures.is_empty() || b.is_partial || are_unlike || !slower_faults.is_empty();
+    let results = figures.iter().map(|comparison| comparison.result).chain([verdicts.result]);
+    let exit = Exit::merge(results.map(|result| match result {
         Difference::Worse => Exit::Fail,
-        _ if all.is_empty() || b.is_partial || are_unlike || !slower_faults.is_empty() => {
-            Exit::Inconclusive
-        }
+        _ if has_doubt => Exit::Inconclusive,
         Difference::TooFewRuns => Exit::Inconclusive,
         Difference::Better | Difference::NoDifferenceSeen => Exit::Pass,
-    })))
+    }));
+    let runs = [a.runs.len(), b.runs.len()];
+    let Set { scenario, target, environment, name, .. } = b;
+    Compared { scenario, target, environment, figures, verdicts, notes, name, runs, exit }
 }
 
-pub fn baseline(args: BaselineArgs) -> Result<Exit, CliError> {
-    let Set { runs, mut notes, .. } =
-        read_set(&args.sources, &args.runs.out, args.scenario.as_deref())?;
-    let runs = Vec::from_iter(runs.into_iter().map(|(run, figures, _)| (run, figures)));
-    let is_down = |figures: &KeyFigures| figures.get(Metric::Recovery).is_some_and(|f| f.at_least);
-    if let Some((run, _)) = runs.iter().find(|(_, figures)| is_down(figures)) {
-        return Err(UsageError::BaselineNotRecovered(run.clone()).into());
-    }
-    let file = &args.output;
-    if fs::metadata(file).is_ok_and(|old| old.len() > 0) && baseline::read(file).is_err() {
-        return Err(UsageError::FileExists(file.clone()).into());
-    }
-    if runs.len() < BASELINE_RUNS {
-        notes.push(format!(
-            "with fewer than {BASELINE_RUNS} runs, the noise is uncertain, and a regression may \
-             be inconclusive instead of failing: use `firedrill run --repeat {BASELINE_RUNS}`"
-        ));
-    }
-    let count = plural(runs.len(), "run");
-    // One line for each run, for short differences in version control.
-    let text = serde_json::to_string(&Baseline::new(runs)).map_err(CliError::failed)?;
-    let text = text.replace("{\"run\":", "\n  {\"run\":") + "\n";
-    let folder = file.parent().map_or(Ok(()), fs::create_dir_all);
-    folder.and_then(|()| fs::write(file, text)).map_err(|source| CliError::write(file, source))?;
-    notes.iter().for_each(|note| terminal::say(&format!("note: {}", plain(note))));
-    terminal::data(&format!("{}: baseline of {count}\n", file.display()))?;
-    Ok(Exit::Pass)
-}
-
-fn read_set(sources: &[PathBuf], out: &Path, scenario: Option<&str>) -> Result<Set, CliError> {
-    let mut all = vec![];
-    for source in sources {
-        all.extend(read_source(source, out)?);
-    }
-    let mut all = history::of_scenario(all, scenario)?;
-    // A copy of a run in another folder is no further evidence.
-    let mut seen = BTreeSet::new();
-    all.retain(|run| {
-        let mut is_new = |name: &String| name.is_empty() || seen.insert(name.clone());
-        is_new(&run.run) && is_new(&run.began)
-    });
-    let figures =
-        |run: &RunSummary| Some((run.run.clone(), run.comparable()?.clone(), run.verdict));
-    let mut runs: Vec<_> = all.iter().filter_map(figures).collect();
-    let varies = KeyFigures::forget_varying_faults(runs.iter_mut().map(|r| &mut r.1).collect());
-    let place = sources
-        .iter()
-        .map(|path| path.display().to_string())
-        .take(3)
-        .collect::<Vec<_>>()
-        .join(", ");
-    let Some((first, conditions, _)) = runs.first() else {
-        return Err(UsageError::NoComparableRun(place).into());
+/// Removes the runs that both sets have from the larger one, and returns a note if there are any. A folder of runs may
+/// still contain those of the baseline, and the test needs independent sets.
+fn separate(a: &mut Set, b: &mut Set) -> Option<String> {
+    let is_same = |a: &Run, b: &Run| {
+        let is_close = |metric: &Metric| {
+            let [a, b] = [a, b].map(|run| run.figures.get(*metric).map_or(-1.0, |f| f.value));
+            (a - b).abs() < 1e-6
+        };
+        a.name == b.name && Metric::ALL.iter().all(is_close)
     };
-    for (other, figures, _) in &runs {
-        if let Some(difference) = conditions.differences(figures).first() {
-            let runs = [first.clone(), other.clone()];
-            let difference = difference.map(String::from);
-            return Err(UsageError::MixedRuns { runs, difference: Box::new(difference) }.into());
-        }
-    }
-    if let Some(pair) = all.windows(2).find(|pair| pair[0].environment != pair[1].environment) {
-        let runs = [pair[0].run.clone(), pair[1].run.clone()];
-        let [a, b] = [&pair[0], &pair[1]].map(|run| run.environment.as_deref().unwrap_or("none"));
-        let difference = Box::new(["environment", a, b].map(String::from));
-        return Err(UsageError::MixedRuns { runs, difference }.into());
-    }
-    let counts = [
-        (all.len() - runs.len(), "left out, because the drill was inconclusive"),
-        (all.iter().filter(|run| run.verdict == Status::Fail).count(), "failed a check"),
-        (if varies { runs.len() } else { 0 }, "differ in their faults, which adds noise"),
-    ];
-    let notes = counts.iter().filter(|(count, _)| *count > 0);
-    Ok(Set {
-        notes: notes.map(|(n, text)| format!("{} {text}", plural(*n, "run"))).collect(),
-        is_partial: all.len() > runs.len(),
-        runs,
+    let (larger, smaller) = if a.runs.len() > b.runs.len() { (a, b) } else { (b, a) };
+    let before = larger.runs.len();
+    larger.runs.retain(|run| !smaller.runs.iter().any(|other| is_same(run, other)));
+    let shared = before - larger.runs.len();
+    (shared > 0).then(|| {
+        format!("A and B share {}, which only the smaller set keeps", plural(shared, "run"))
     })
-}
-
-/// Reads a run, a folder of runs, a JSON report or a baseline.
-fn read_source(source: &Path, out: &Path) -> Result<Vec<RunSummary>, CliError> {
-    if let Some(folder) = report::find_run(source, out) {
-        return Ok(vec![runs::summary(&folder)]);
-    } else if source.is_dir() {
-        return history::list(source);
-    } else if !source.exists() {
-        return Err(UsageError::NoRun { run: source.into(), out: out.into() }.into());
-    }
-    let text =
-        encoding::read(source).map_err(|e| CliError::invalid(CliError::of(source.display(), e)))?;
-    if let Ok(document) = serde_json::from_str::<json::Document>(&text) {
-        return Ok(document.runs.iter().map(RunSummary::from).collect());
-    }
-    let summary = |BaselineRun { run, figures, .. }| {
-        let scenario = figures.conditions.get("scenario").cloned().unwrap_or_default();
-        let key_figures = Some(figures);
-        RunSummary { run, key_figures, ..(&RunReport::skipped(&scenario, "", "")).into() }
-    };
-    let baseline = baseline::read(source).map_err(|_| UsageError::NotRuns(source.into()))?;
-    Ok(baseline.runs.into_iter().map(summary).collect())
 }

@@ -2,6 +2,7 @@
 
 #[cfg(feature = "agents")]
 pub mod agent;
+pub mod baseline;
 pub mod check;
 pub mod compare;
 pub mod completions;
@@ -26,6 +27,7 @@ pub mod plan;
 pub mod prune;
 pub mod report;
 pub mod run;
+mod run_sets;
 pub mod schedule;
 pub mod schema;
 mod scopes;

@@ -6,6 +6,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path, PathBuf};
 
 use crate::cli::args::Verbosity;
+use crate::cli::args::run::RunArgs;
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, terminal};
 use firedrill_core::secret;
@@ -37,9 +38,13 @@ impl Outputs {
         Outputs { junit, json, metrics: None }
     }
 
-    /// Adds a file with the metrics of the latest drills.
-    pub fn with_metrics(self, metrics: Option<PathBuf>) -> Outputs {
-        Outputs { metrics, ..self }
+    /// The files that `run` was asked for.
+    pub fn of_run(args: &RunArgs) -> Outputs {
+        Outputs {
+            junit: args.junit.clone(),
+            json: args.json.clone(),
+            metrics: args.metrics.clone(),
+        }
     }
 
     /// Fails if two options name the same file, other than `/dev/null`.

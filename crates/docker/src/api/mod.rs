@@ -9,3 +9,6 @@ pub(crate) mod mentions;
 pub(crate) mod ssh;
 pub(crate) mod subnet;
 pub(crate) mod used_resources;
+
+/// The name prefix of Compose projects that firedrill creates.
+pub const PROJECT_PREFIX: &str = "firedrill-";

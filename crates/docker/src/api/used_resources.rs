@@ -13,7 +13,7 @@ use bollard::query_parameters::{
     InspectContainerOptions, ListContainersOptionsBuilder, ListImagesOptions, ListNetworksOptions,
 };
 
-use crate::PROJECT_PREFIX;
+use super::PROJECT_PREFIX;
 use crate::api::engine::containers;
 use crate::api::host::Host;
 use crate::api::subnet::overlap;

@@ -7,14 +7,12 @@ use bollard::query_parameters::ListContainersOptionsBuilder;
 use tokio::time::{Instant, sleep};
 
 use crate::agents::agent_image;
+use crate::api::PROJECT_PREFIX;
 use crate::api::engine::{self, force_remove_options, is_already_done, is_not_found};
 use crate::error::Error;
 use firedrill_agent::control::RUN_LABEL;
 use firedrill_target::api;
 use firedrill_target::restore_docker::PROJECT;
-
-/// The name prefix of Compose projects that firedrill creates.
-pub const PROJECT_PREFIX: &str = "firedrill-";
 
 /// The key of the stop switch, and the run label of the container that holds it.
 pub(crate) const HALT: &str = "halt";

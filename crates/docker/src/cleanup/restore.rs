@@ -24,10 +24,11 @@ use crate::agents::agent_image;
 use crate::agents::data_helper;
 use crate::agents::helper_container::Helper;
 use crate::agents::resource_agents::Access;
+use crate::api::PROJECT_PREFIX;
 use crate::api::engine::{self, is_already_done, is_not_found};
 use crate::cleanup::external_changes;
 use crate::cleanup::external_changes::Left;
-use crate::cleanup::leftover::{PROJECT_PREFIX, project_of};
+use crate::cleanup::leftover::project_of;
 use crate::cleanup::mounts;
 use crate::cleanup::removal::{
     HELPER_STOP_SECS, find_labelled, remove_helpers, remove_labelled, stop_all,

@@ -51,6 +51,23 @@ impl Metric {
         if self == Metric::Availability { -1.0 } else { 1.0 }
     }
 
+    /// Turns a value into one that is 0 at best, and grows as it gets worse: for the availability, the failed share. It
+    /// also turns such a cost back into the value.
+    pub fn cost(self, value: f64) -> f64 {
+        if self == Metric::Availability { 100.0 - value } else { value }
+    }
+
+    /// The difference between two runs that never counts as a change, however small the figure is.
+    pub fn allowance(self) -> f64 {
+        match self {
+            Metric::Recovery => 250.0,
+            Metric::Loss => 0.5,
+            Metric::Availability => 0.25,
+            Metric::LatencyP50 => 2.0,
+            Metric::LatencyP99 => 10.0,
+        }
+    }
+
     /// Rounds a value for people, and adds the unit. Only a full availability shows as 100%.
     pub fn format(self, value: f64) -> String {
         let rounded = |value: f64, scale: f64| (value * scale).round() / scale;

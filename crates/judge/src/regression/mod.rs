@@ -1,14 +1,14 @@
 //! The check `regression`: compares the key figures of a run with those of earlier runs.
 //!
-//! A figure fails only if it is beyond the tolerance, the baseline's noise and both resolutions. A noisy baseline would
-//! pass anything by that rule. So a figure that is worse than all typical runs of the baseline by more than the
-//! tolerance does not pass either, and none passes if most runs are far apart: the check is inconclusive. So it is if
-//! an outage may have doubled.
+//! `limit` has the rule for one figure. This file chooses the figures, and adds the doubts that no spread of a baseline
+//! can show.
 //!
 //! May use `claims`.
 
+pub mod noise;
 pub mod statistics;
 
+mod limit;
 #[cfg(test)]
 pub(super) mod tests;
 mod text;
@@ -16,8 +16,9 @@ mod text;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use self::statistics::{median, prediction_limit};
-use crate::claims::claim::{Claim, Evaluation};
+pub use self::limit::ENOUGH_RUNS;
+use self::limit::Limit;
+use crate::claims::claim::Evaluation;
 use crate::claims::figures::{Figure, KeyFigures, Metric};
 use crate::claims::requirement::{Drill, Requirement, Subject};
 use crate::{Code, Finding, Measurement};
@@ -26,15 +27,8 @@ use firedrill_record::quantity::Ratio;
 /// The version of the format of baselines.
 pub const FORMAT: u32 = 1;
 
-/// A run is an outlier if it exceeds the tolerance by this many median absolute deviations. For a normal distribution,
-/// that is four standard deviations.
-const OUTLIER_DEVIATIONS: f64 = 6.0;
-/// A baseline cannot show a regression if its median absolute deviation exceeds this share of its median. Its own runs
-/// then differ by a factor of three.
-const DEVIATION_MAX: f64 = 0.5;
-
-/// Shorter outages are mostly as long as their resolution, and users hardly notice their doubling.
-const NOTICEABLE_OUTAGE_MS: f64 = 1_000.0;
+const DEFAULT_RECOVERY: f64 = 0.2;
+const DEFAULT_LATENCY: f64 = 0.1;
 
 /// The key figures of earlier runs, as `firedrill baseline` writes them.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -43,7 +37,7 @@ pub struct Baseline {
     /// The version of the format.
     #[serde(rename = "firedrill_baseline")]
     pub format: u32,
-    /// The runs.
+    /// The runs, of one drill or of a whole suite.
     pub runs: Vec<BaselineRun>,
 }
 
@@ -53,6 +47,9 @@ pub struct Baseline {
 pub struct BaselineRun {
     /// Its name.
     pub run: String,
+    /// The environment that `--environment` chose.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub environment: Option<String>,
     /// Its figures.
     #[serde(flatten)]
     pub figures: KeyFigures,
@@ -61,8 +58,36 @@ pub struct BaselineRun {
 impl Baseline {
     /// Creates a baseline from the names and the figures of runs.
     pub fn new(runs: impl IntoIterator<Item = (String, KeyFigures)>) -> Baseline {
-        let runs = runs.into_iter().map(|(run, figures)| BaselineRun { run, figures });
-        Baseline { format: FORMAT, runs: runs.collect() }
+        let run = |(run, figures)| BaselineRun { run, environment: None, figures };
+        Baseline { format: FORMAT, runs: runs.into_iter().map(run).collect() }
+    }
+
+    /// Keeps only the runs with this value of a condition, such as `scenario`. Keeps all if none has it.
+    pub fn prefer(&mut self, condition: &str, value: &str) {
+        self.keep_if_any(|run| run.figures.conditions.get(condition).is_some_and(|v| v == value));
+    }
+
+    fn keep_if_any(&mut self, matches: impl Fn(&BaselineRun) -> bool) {
+        if self.runs.iter().any(&matches) {
+            self.runs.retain(matches);
+        }
+    }
+
+    /// The runs that are closest to this drill. Runs without an environment serve for each one.
+    fn of_drill(&self, figures: &KeyFigures, environment: Option<&str>) -> Baseline {
+        let mut own = self.clone();
+        for condition in ["scenario", "target"] {
+            own.prefer(condition, figures.conditions.get(condition).map_or("", String::as_str));
+        }
+        own.keep_if_any(|run| run.environment.as_deref() == environment);
+        own.keep_if_any(|run| run.environment.is_none());
+        own
+    }
+
+    /// The figures of this kind, without times that never ended.
+    fn complete_figures(&self, metric: Metric) -> Vec<Figure> {
+        let all = self.runs.iter().filter_map(|run| run.figures.get(metric));
+        all.filter(|figure| !figure.at_least).collect()
     }
 }
 
@@ -86,6 +111,9 @@ pub struct RegressionCheck {
     /// The contents of the file. `None`: it was not read.
     #[serde(skip)]
     pub contents: Option<Baseline>,
+    /// The environment of the run that is judged.
+    #[serde(skip)]
+    pub environment: Option<String>,
 }
 
 /// The result for one figure.
@@ -102,27 +130,8 @@ enum Outcome {
     NotInBaseline,
     /// This run does not have it.
     NotMeasured,
-    /// `limit` includes the noise and the resolutions. `None`: the noise is unknown.
-    Measured {
-        figure: Figure,
-        median: f64,
-        runs: usize,
-        limit: Option<f64>,
-        evaluation: Evaluation,
-        noise: Noise,
-    },
-}
-
-/// Whether the noise of the baseline prevents a pass.
-#[derive(Clone, Copy)]
-enum Noise {
-    Ordinary,
-    /// Only an outlier with this value is as bad as the figure.
-    Outlier(f64),
-    /// Half of the runs differ from the median by at least this amount.
-    Excessive(f64),
-    /// This percentage of the operations got no answer, which is far more than in the baseline.
-    Unanswered(f64),
+    /// `unanswered`: see [`hidden_slowdown`].
+    Measured { figure: Figure, limit: Limit, evaluation: Evaluation, unanswered: Option<f64> },
 }
 
 impl Comparison {
@@ -159,9 +168,8 @@ impl RegressionCheck {
         let Some(baseline) = self.contents.as_ref().filter(|b| !b.runs.is_empty()) else {
             return Measurement::new(Code::BaselineUnusable, text::not_read(&self.baseline));
         };
-        let mut differences =
-            baseline.runs.iter().flat_map(|run| figures.differences(&run.figures));
-        if let Some(difference) = differences.next() {
+        let baseline = &baseline.of_drill(figures, self.environment.as_deref());
+        if let Some(difference) = self.difference(figures, baseline) {
             return Measurement::new(
                 Code::BaselineUnusable,
                 text::mismatch(&self.baseline, difference),
@@ -182,6 +190,26 @@ impl RegressionCheck {
             .with_evidence([text::EARLIER_RULE.into()])
     }
 
+    /// The first condition in which a run of the baseline differs: its name, its value here, and its value there.
+    fn difference<'a>(
+        &'a self,
+        figures: &'a KeyFigures,
+        baseline: &'a Baseline,
+    ) -> Option<[&'a str; 3]> {
+        let here = self.environment.as_deref();
+        for run in &baseline.runs {
+            let mut differences = figures.differences(&run.figures);
+            differences.sort_by_key(|[name, ..]| *name != "scenario");
+            if let Some(there) = run.environment.as_deref().filter(|there| Some(*there) != here) {
+                differences.push(["environment", here.unwrap_or("none"), there]);
+            }
+            if let Some(first) = differences.first() {
+                return Some(*first);
+            }
+        }
+        None
+    }
+
     fn compare_with(&self, figures: &KeyFigures, baseline: &Baseline) -> Measurement {
         let compare = |(metric, tolerance)| {
             let outcome = compare(metric, tolerance, figures, baseline);
@@ -198,7 +226,8 @@ impl RegressionCheck {
             measured.object = all.first().map(|worst| worst.metric.name().into());
         }
         for comparison in all.iter().filter(|comparison| comparison.fault.is_none()) {
-            if let Outcome::Measured { figure, median, .. } = comparison.outcome {
+            if let Outcome::Measured { figure, limit, .. } = comparison.outcome {
+                let median = comparison.metric.cost(limit.median);
                 let name = comparison.metric.name();
                 measured = measured.with_figure(name, figure.value);
                 measured = measured.with_figure(format!("baseline_{name}"), median);
@@ -210,7 +239,7 @@ impl RegressionCheck {
     fn tolerances(&self, baseline: &Baseline) -> Vec<(Metric, Ratio)> {
         let given = [self.recovery, self.latency, self.availability];
         let is_default = given == [None; 3];
-        let default = [Some(Ratio::new(0.2)), Some(Ratio::new(0.1)), None];
+        let default = [Some(Ratio::new(DEFAULT_RECOVERY)), Some(Ratio::new(DEFAULT_LATENCY)), None];
         let [recovery, latency, availability] = if is_default { default } else { given };
         let all = [
             (Metric::Recovery, recovery),
@@ -235,79 +264,28 @@ fn slower_faults(tolerance: Ratio, figures: &KeyFigures, baseline: &Baseline) ->
         Comparison { metric, fault: Some(position + 1), tolerance, outcome }
     });
     all.filter(|c| {
-        matches!(c.evaluation().code(), Code::Regression | Code::TooUncertain | Code::EndedByHeal)
+        matches!(c.evaluation().code(), Code::Regression | Code::MayBeWorse | Code::EndedByHeal)
     })
     .collect()
 }
 
-/// Works on values for which larger is worse.
 fn compare(metric: Metric, tolerance: Ratio, figures: &KeyFigures, baseline: &Baseline) -> Outcome {
-    let sign = metric.direction();
-    let earlier = baseline.runs.iter().filter_map(|run| run.figures.get(metric));
-    let earlier = earlier.filter(|figure| !figure.at_least);
-    let needed_heal = earlier.clone().any(|figure| figure.ended_by_heal);
-    let (values, resolutions): (Vec<f64>, Vec<f64>) =
-        earlier.map(|figure| (sign * figure.value, figure.resolution)).unzip();
-    let Some((middle, resolution)) = median(&values).zip(median(&resolutions)) else {
+    let earlier = baseline.complete_figures(metric);
+    let Some(limit) = Limit::new(metric, tolerance, &earlier) else {
         return Outcome::NotInBaseline;
     };
     let Some(figure) = figures.get(metric) else { return Outcome::NotMeasured };
-    let value = sign * figure.value;
-    let middle = middle.value;
-    let resolution = resolution.value;
-    let tolerated = |value: f64| match metric {
-        Metric::Availability => value + 100.0 * tolerance.fraction(),
-        _ => value * (1.0 + tolerance.fraction()),
-    };
-    let worst = values.iter().copied().fold(middle, f64::max);
-    // Outliers count against a failure, because the unchanged system has produced them, but never for a pass.
-    let predicted = prediction_limit(&values).map(|limit| limit.max(worst));
-    let limit =
-        predicted.map(|limit| limit.max(tolerated(middle)) + resolution + figure.resolution);
-    let deviations = Vec::from_iter(values.iter().map(|value| (value - middle).abs()));
-    let deviation = median(&deviations).map_or(0.0, |deviation| deviation.value);
-    let fence = tolerated(middle) + resolution + OUTLIER_DEVIATIONS * deviation;
-    let worst_typical =
-        values.iter().copied().filter(|value| *value <= fence).fold(middle, f64::max);
-    // A resolution that is much coarser than the baseline's excuses nothing, and may hide a regression.
-    let margin = resolution + figure.resolution.min(3.0 * resolution - figure.resolution);
-    let cost = if metric == Metric::Availability { 100.0 + middle } else { middle };
-    let is_atypical = value > tolerated(worst_typical) + margin;
-    let noise = if deviation > (DEVIATION_MAX * cost).max(tolerated(middle) - middle) + resolution {
-        Noise::Excessive(deviation)
-    } else if is_atypical && worst > worst_typical {
-        Noise::Outlier(sign * worst)
-    } else {
-        Noise::Ordinary
-    };
-    let noise = hidden_slowdown(metric, figures, baseline).map_or(noise, Noise::Unanswered);
-    // No noise excuses twice the tolerated time.
-    let is_doubled = metric != Metric::Availability && value > 2.0 * tolerated(middle) + margin;
-    // Nor may an outage pass that can be twice the baseline's, within both resolutions or within the noise.
-    let low_run = values.iter().copied().fold(middle, f64::min).max(middle - 2.0 * deviation);
-    let hides_doubling = metric == Metric::Recovery
-        && middle.max(value / 2.0) >= NOTICEABLE_OUTAGE_MS
-        && tolerance.fraction() < 1.0
-        && (value + figure.resolution >= 2.0 * (middle - resolution) || value >= 2.0 * low_run);
-    let is_noisy = matches!(noise, Noise::Excessive(_) | Noise::Unanswered(_));
-    let is_diluted = metric == Metric::Availability && is_diluted(figure.resolution, resolution);
-    let evaluation = Claim::exact(value, limit.unwrap_or(f64::INFINITY))
-        .unbounded(figure.at_least.then_some(Code::TooShort))
-        .unbounded((figure.ended_by_heal && !needed_heal).then_some(Code::EndedByHeal))
-        .unbounded(
-            (is_atypical || is_noisy || is_doubled || hides_doubling).then_some(Code::TooUncertain),
-        )
+    let needs_heal = figure.ended_by_heal && !earlier.iter().any(|figure| figure.ended_by_heal);
+    let unanswered = hidden_slowdown(metric, figures, baseline);
+    let is_diluted =
+        metric == Metric::Availability && is_diluted(figure.resolution, limit.resolution);
+    let evaluation = limit
+        .claim(figure)
+        .unbounded(needs_heal.then_some(Code::EndedByHeal))
+        .unbounded(unanswered.map(|_| Code::TooUncertain))
         .unbounded(is_diluted.then_some(Code::BaselineUnusable))
         .judge(Code::Regression);
-    let limit = limit.map(|limit| sign * limit);
-    Outcome::Measured {
-        figure,
-        median: sign * middle,
-        runs: values.len(),
-        limit,
-        evaluation,
-        noise,
-    }
+    Outcome::Measured { figure, limit, evaluation, unanswered }
 }
 
 /// Returns the percentage of unanswered operations, if the additional ones could reach a percentile of the latency. An

@@ -1,6 +1,6 @@
 //! The sentences of `regression`.
 
-use super::{Comparison, Noise, Outcome};
+use super::{Comparison, ENOUGH_RUNS, Outcome};
 use crate::Code;
 use crate::claims::figures::KeyFigures;
 use crate::describe::count;
@@ -17,8 +17,12 @@ pub(super) fn not_read(file: &str) -> String {
 }
 
 pub(super) fn mismatch(file: &str, [name, here, there]: [&str; 3]) -> String {
+    let difference = match name {
+        "scenario" => format!("the baseline has no run of scenario `{here}`"),
+        _ => format!("this run has {name} `{here}`, but the baseline has `{there}`"),
+    };
     format!(
-        "this run has {name} `{here}`, but the baseline has `{there}`; write a new one with \
+        "{difference}; write a new one with \
          `firedrill baseline RUN... -o {}`",
         shell_quote(file)
     )
@@ -33,9 +37,9 @@ pub(super) fn summary(all: &[Comparison], run: &KeyFigures) -> String {
         return describe(first, run);
     }
     let figures = all.iter().filter_map(|Comparison { metric, outcome, .. }| {
-        let Outcome::Measured { figure, median, .. } = outcome else { return None };
+        let Outcome::Measured { figure, limit, .. } = outcome else { return None };
         let value = metric.format(figure.value);
-        let median = metric.format(*median);
+        let median = metric.format(metric.cost(limit.median));
         Some(format!("{} {value} (baseline {median})", run.label(*metric)))
     });
     format!("none beyond tolerance and noise: {}", figures.collect::<Vec<_>>().join(", "))
@@ -47,7 +51,7 @@ pub(super) fn describe(
 ) -> String {
     let name = run.label(*metric);
     let label = fault.map_or(name.into(), |number| format!("fault {number}: {name}"));
-    let Outcome::Measured { figure, median, runs, limit, evaluation, noise } = outcome else {
+    let Outcome::Measured { figure, limit, evaluation, unanswered } = outcome else {
         return match outcome {
             Outcome::NotInBaseline => format!("the baseline has no figure for {label}"),
             _ => format!("this run has no figure for {label}"),
@@ -55,48 +59,45 @@ pub(super) fn describe(
     };
     let value = metric.format(figure.value);
     let value = if figure.at_least { format!("not complete after {value}") } else { value };
-    let limit = match limit {
-        Some(limit) => {
-            format!("limit {} with {tolerance}, noise and resolution", metric.format(*limit))
+    let format = |cost| metric.format(metric.cost(cost));
+    let remedy = match evaluation.code() {
+        Code::MayBeWorse if metric.cost(figure.value) <= limit.passes => {
+            "; but this run measured it far more coarsely, so it may be worse: repeat the drill, \
+             for example with `--retries 2`"
+                .into()
         }
-        None => format!("tolerance {tolerance}"),
-    };
-    let code = evaluation.code();
-    let remedy = match code {
-        Code::TooUncertain if *runs < 5 => {
-            "; it may be worse, but noise hides that: use five or more runs for the baseline"
+        Code::MayBeWorse if limit.runs < ENOUGH_RUNS => format!(
+            "; it may be worse, but so few runs hide the noise: use {ENOUGH_RUNS} or more for \
+             the baseline"
+        ),
+        Code::MayBeWorse if limit.worst > limit.passes => format!(
+            "; it may be worse, but the baseline has an outlier of {}: repeat the drill, or \
+             write the baseline without that run",
+            format(limit.worst)
+        ),
+        Code::MayBeWorse => {
+            "; it may be worse, or noise: repeat the drill, for example with `--retries 2`".into()
         }
-        Code::TooUncertain => {
-            "; it may be worse, but noise and resolution hide that: repeat the drill, with a \
-             higher rate or on a machine with less other load"
-        }
+        Code::TooUncertain => format!(
+            "; but {:.1}% of the operations timed out or found no worker, far more than in the \
+             baseline: raise the workload's `timeout` to measure them",
+            unanswered.unwrap_or_default()
+        ),
         Code::BaselineUnusable => {
-            "; this load was longer, which dilutes an outage: write a new baseline"
+            "; this load was longer, which dilutes an outage: write a new baseline".into()
         }
         Code::EndedByHeal => {
             "; but this outage lasted until firedrill healed the fault, so it may be far worse: \
              let the fault last longer, and write a new baseline"
+                .into()
         }
-        Code::TooShort => "; the drill ended too early to tell: raise `recover`",
-        _ => "",
+        Code::TooShort => "; the drill ended too early to tell: raise `recover`".into(),
+        _ => String::new(),
     };
-    let remedy = match (code, noise) {
-        (Code::TooUncertain, Noise::Outlier(value)) => format!(
-            "; it is worse than all runs but an outlier of {}: write the baseline without that run",
-            metric.format(*value)
-        ),
-        (Code::TooUncertain, Noise::Excessive(deviation)) => format!(
-            "; half of these runs are {} or more from their median, which would hide a regression: \
-             write a new baseline on a machine with less other load",
-            metric.format(*deviation)
-        ),
-        (Code::TooUncertain, Noise::Unanswered(percent)) => format!(
-            "; but {percent:.1}% of the operations timed out or found no worker, far more than in \
-             the baseline: raise the workload's `timeout` to measure them"
-        ),
-        _ => remedy.into(),
-    };
-    let median = metric.format(*median);
-    let runs = count(*runs, "run");
-    format!("{label} {value}, {limit}; baseline {median} ({runs}){remedy}")
+    format!(
+        "{label} {value}, limit {} with {tolerance} and noise; baseline {} ({}){remedy}",
+        format(limit.passes),
+        format(limit.median),
+        count(limit.runs, "run")
+    )
 }

@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 
-/// The cluster's own roles that allow each change of pods. An account may be bound to one without being able to read it.
+/// The cluster's own roles that allow each change of pods. An account may have one that it cannot read.
 const ROLES_FOR_ALL_CHANGES: [&str; 3] = ["cluster-admin", "admin", "edit"];
 
 /// A service account.

@@ -14,7 +14,8 @@ pub(crate) fn is_local(volume: &PersistentVolume, machine: &str) -> bool {
     let is_of_machine = |term: &NodeSelectorTerm| {
         term.match_expressions.iter().chain(&term.match_fields).any(names_machine)
     };
-    matches!(&volume.spec.node_affinity.required.node_selector_terms[..], [term] if is_of_machine(term))
+    let terms = &volume.spec.node_affinity.required.node_selector_terms;
+    matches!(&terms[..], [term] if is_of_machine(term))
 }
 
 #[cfg(test)]

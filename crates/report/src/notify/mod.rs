@@ -83,6 +83,9 @@ pub struct Notice {
     /// The environment of a result.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub environment: Option<String>,
+    /// The figures that have moved to a worse level, if this result is the first to show that.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub got_worse: Vec<String>,
     /// The duration of the drill in seconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub seconds: Option<f64>,
@@ -136,6 +139,7 @@ impl Notice {
             verdict: None,
             known_failure: None,
             environment: None,
+            got_worse: vec![],
             seconds: None,
             figures: BTreeMap::new(),
             left_behind: vec![],
@@ -170,7 +174,8 @@ impl Notice {
     pub fn scrubbed(mut self) -> Notice {
         let texts = [&mut self.text].into_iter().chain(self.about.labels.values_mut());
         let fault = self.fault.iter_mut().map(|fault| &mut fault.what);
-        for text in texts.chain(fault).chain(&mut self.known_failure).chain(&mut self.left_behind) {
+        let lists = self.left_behind.iter_mut().chain(&mut self.got_worse);
+        for text in texts.chain(fault).chain(&mut self.known_failure).chain(lists) {
             *text = scrub(text).into_owned();
         }
         self
@@ -274,6 +279,7 @@ pub(crate) mod tests {
             verdict: None,
             known_failure: None,
             environment: None,
+            got_worse: vec![],
             seconds: None,
             figures: BTreeMap::new(),
             left_behind: vec![],

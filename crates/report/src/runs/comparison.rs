@@ -90,10 +90,7 @@ pub fn compare_figure(metric: Metric, a: &[&KeyFigures], b: &[&KeyFigures]) -> O
     let interval = shift_interval(&a, &b).map(|shift| [shift.low, shift.high]);
     let (a, b) = (Sample::of(metric, &a), Sample::of(metric, &b));
     // With five runs on each side, one outlier hides any difference from the test.
-    let cost = |sample: Sample| match metric {
-        Metric::Availability => 100.0 - sample.median,
-        _ => sample.median,
-    };
+    let cost = |sample: Sample| metric.cost(sample.median);
     let is_far_worse = |(a, b): (Sample, Sample)| {
         let has_new_loss = metric == Metric::Loss && a.worst == 0.0 && b.worst > 0.0;
         let stays_down = a.worst.is_finite() && b.worst.is_infinite();
@@ -131,17 +128,30 @@ pub fn slower_faults(a: &[&KeyFigures], b: &[&KeyFigures]) -> Vec<String> {
     (0..b.first().map_or(0, |run| run.recovery_by_fault.len())).filter_map(describe).collect()
 }
 
-/// Renders a comparison of two sets, each with its name and its number of runs.
-pub fn text(sets: [(&str, usize); 2], all: &[Comparison], notes: &[String]) -> String {
+/// Renders a comparison of two sets, each with its name and its number of runs. In a suite, each drill has a name.
+pub fn text(
+    sets: [(&str, usize); 2],
+    drills: &[(Option<&str>, &[Comparison])],
+    notes: &[String],
+) -> String {
     let mut out = String::new();
     for (letter, (name, runs)) in ["A", "B"].iter().zip(sets) {
         out += &format!("{letter}  {}: {}\n", one_line(name), plural(runs, "run"));
     }
     let header = ["figure", "A median (worst)", "B median (worst)", "B - A, 99% interval", "B is"];
-    let rows: Vec<_> =
-        [header.map(String::from).to_vec()].into_iter().chain(all.iter().map(row)).collect();
+    let mut rows = vec![header.map(String::from).to_vec()];
+    if drills.iter().any(|(name, _)| name.is_some()) {
+        rows[0].insert(0, "drill".into());
+    }
+    for (name, figures) in drills {
+        for (at, comparison) in figures.iter().enumerate() {
+            let name = name.map(|name| if at == 0 { one_line(name) } else { String::new() });
+            rows.push(name.into_iter().chain(row(comparison)).collect());
+        }
+    }
     out += &format!("\n{}", table(&rows));
-    let hint = all.iter().find(|c| c.result == Difference::TooFewRuns).map(|c| match c {
+    let mut all = drills.iter().flat_map(|(_, figures)| *figures);
+    let hint = all.find(|c| c.result == Difference::TooFewRuns).map(|c| match c {
         Comparison { interval: Some(_), .. } => {
             "some runs are far worse, but the sets overlap: compare more runs"
         }
@@ -257,7 +267,7 @@ mod tests {
         let a = runs([500.0, 98.0, 2.0], true);
         let b = runs([900.0, 99.0, 2.4], false);
         let all = compare(&Vec::from_iter(&a), &Vec::from_iter(&b));
-        insta::assert_snapshot!(text([("old", 5), ("new", 5)], &all, &[]), @r"
+        insta::assert_snapshot!(text([("old", 5), ("new", 5)], &[(None, &all)], &[]), @r"
         A  old: 5 runs
         B  new: 5 runs
 

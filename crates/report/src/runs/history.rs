@@ -1,21 +1,24 @@
 //! The history of runs as text, HTML, JSON and CSV. All functions take the runs in the order of their start.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::comparison::compare_figure;
+use super::comparison::Difference;
 pub use super::options::Options;
+use super::trends::{self, CHART_RUNS, Series, Trend};
 use super::{HEADLINES, RunSummary, by_scenario, coverage};
 use crate::layout::{date, plural, table, wrap};
 use crate::plain::one_line;
 use crate::{ReportError, Status, html};
-use firedrill_judge::key_figures::{KeyFigures, Metric};
+use firedrill_judge::key_figures::Metric;
 
-/// A trend compares this many runs with up to [`EARLIER`] before them.
-const LATEST: usize = 5;
-const EARLIER: usize = 20;
+/// How many of the latest changes of a figure are shown.
+const CHANGES_SHOWN: usize = 3;
+/// How many locations of a scenario have their trends shown, those with the latest runs.
+const SERIES_SHOWN: usize = 5;
 
 /// The JSON document.
 #[derive(Debug, Serialize, Deserialize)]
@@ -50,7 +53,9 @@ struct Overview {
     #[serde(skip_serializing_if = "Option::is_none")]
     without_verdict: Option<Failure>,
     stale: bool,
+    /// Those of the series with the latest run.
     trends: Vec<Trend>,
+    series: Vec<Series>,
 }
 
 #[derive(Debug, Serialize)]
@@ -59,15 +64,32 @@ struct Failure {
     reason: String,
 }
 
-#[derive(Debug, Serialize)]
-struct Trend {
-    figure: &'static str,
-    trend: &'static str,
-    #[serde(skip)]
-    label: &'static str,
-    /// The latest values, from 0 to 1, each with the verdict of its run.
-    #[serde(skip)]
-    bars: Vec<(f64, Status)>,
+impl Overview {
+    /// The trends that have a chart, each with the location of its series if there are several.
+    fn charts(&self) -> Vec<(String, &Trend)> {
+        let has_chart = |trend: &&Trend| trend.bars.len() > 1;
+        let shown = self.series.iter().filter(|series| series.trends.iter().any(|t| has_chart(&t)));
+        let mut charts = vec![];
+        for series in shown.take(SERIES_SHOWN) {
+            let is_named = self.series.len() > 1 && !series.location.is_empty();
+            let place = is_named.then(|| format!(" in {}", one_line(&series.location)));
+            let trends = series.trends.iter().filter(has_chart);
+            charts.extend(trends.map(|trend| (place.clone().unwrap_or_default(), trend)));
+        }
+        charts
+    }
+
+    /// The latest changes of each figure: `worse` or `better`, the location, and the change.
+    fn changes(&self) -> Vec<[String; 3]> {
+        let mut all = vec![];
+        for (place, trend) in self.charts() {
+            for change in &trend.changes[trend.changes.len().saturating_sub(CHANGES_SHOWN)..] {
+                let word = if change.is_worse { Difference::Worse } else { Difference::Better };
+                all.push([word.label().into(), place.clone(), change.text.clone()]);
+            }
+        }
+        all
+    }
 }
 
 fn verdict(run: &RunSummary) -> &'static str {
@@ -93,7 +115,7 @@ fn sign(run: &RunSummary) -> char {
 
 /// The latest runs, for a strip of verdicts.
 fn latest<'a>(runs: &'a [&'a RunSummary]) -> &'a [&'a RunSummary] {
-    &runs[runs.len().saturating_sub(LATEST + EARLIER)..]
+    &runs[runs.len().saturating_sub(CHART_RUNS)..]
 }
 
 /// The run whose result is the current one. A refused or unplanned run does not hide the result before it.
@@ -109,6 +131,7 @@ fn overview(runs: &[&RunSummary], options: &Options) -> Option<Overview> {
     let failure = |run: &&RunSummary| {
         Some(Failure { began: run.began.clone(), reason: one_line(run.reason.as_ref()?) })
     };
+    let series = trends::series(runs);
     Some(Overview {
         scenario: last.scenario.clone(),
         target: last.target.clone(),
@@ -122,36 +145,9 @@ fn overview(runs: &[&RunSummary], options: &Options) -> Option<Overview> {
         stale: last.refused
             || last.unplanned
             || Duration::try_from(age).is_ok_and(|age| age > options.stale),
-        trends: HEADLINES.iter().filter_map(|metric| trend(*metric, runs)).collect(),
+        trends: series.first().map(|latest| latest.trends.clone()).unwrap_or_default(),
+        series,
     })
-}
-
-fn trend(metric: Metric, runs: &[&RunSummary]) -> Option<Trend> {
-    let measured = runs.iter().filter_map(|run| {
-        if run.unplanned {
-            return None;
-        }
-        let figures = run.comparable()?;
-        Some((figures, (figures.get(metric)?.ranked(), run.verdict)))
-    });
-    let (mut runs, mut values): (Vec<&KeyFigures>, Vec<_>) =
-        measured.rev().take(LATEST + EARLIER).unzip();
-    runs.reverse();
-    values.reverse();
-    let (earlier, latest) = runs.split_at(runs.len().saturating_sub(LATEST));
-    let compared = compare_figure(metric, earlier, latest)?;
-    let trend = if earlier.is_empty() { "too few runs" } else { compared.result.label() };
-    let finite = || values.iter().map(|(value, _)| *value).filter(|value| value.is_finite());
-    // The scales start at 0, or end at 100 %, so that noise does not look like a change.
-    let (low, high) = match metric {
-        Metric::Availability => (finite().fold(99.0, f64::min) - 1.0, 100.0),
-        _ => (0.0, finite().fold(1.0, f64::max)),
-    };
-    let bar =
-        |(value, status): &(f64, Status)| (((value - low) / (high - low)).clamp(0.0, 1.0), *status);
-    let label = runs.last()?.label(metric);
-    let bars = values.iter().map(bar).collect();
-    Some(Trend { figure: metric.name(), trend, label, bars })
 }
 
 /// Start, verdict, the figures, and the name. A refused run has its reason in place of a name.
@@ -192,19 +188,23 @@ pub fn text(runs: &[RunSummary], options: &Options) -> String {
         let header = ["began (UTC)", "verdict", "outage", "data loss", "availability", "run"];
         let rows = [header.map(String::from).to_vec()].into_iter();
         out += &table(&rows.chain(runs[hidden..].iter().map(|run| row(run))).collect::<Vec<_>>());
-        let line = |trend: &Trend| {
-            let bars = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
-            let chart = trend.bars.iter().map(|(height, _)| bars[(height * 7.0).round() as usize]);
-            vec![format!("trend of {}", trend.label), chart.collect(), trend.trend.into()]
+        let line = |(place, trend): (String, &Trend)| {
+            let signs = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
+            let bars = &trend.bars[trend.bars.len().saturating_sub(CHART_RUNS)..];
+            let chart = bars.iter().map(|bar| signs[(bar.height * 7.0).round() as usize]);
+            let word = if trend.changes.is_empty() { "" } else { trend.trend };
+            vec![format!("trend of {}{place}", trend.label), chart.collect(), word.into()]
         };
-        let trends = overview.trends.iter().filter(|trend| trend.bars.len() > 1);
         let mut charts: Vec<Vec<String>> = vec![];
         if runs.len() > 1 {
             let signs = latest(&runs).iter().map(|run| sign(run)).collect();
             charts.push(vec!["verdicts".into(), signs]);
         }
-        charts.extend(trends.map(line));
+        charts.extend(overview.charts().into_iter().map(line));
         out += &table(&charts);
+        for [word, place, change] in overview.changes() {
+            out += &(wrap("", &format!("{word}{place}: {change}")).join("\n") + "\n");
+        }
         let reasons =
             [("latest failure", overview.last_failure), ("no verdict", overview.without_verdict)];
         for (label, failure) in reasons {
@@ -216,9 +216,13 @@ pub fn text(runs: &[RunSummary], options: &Options) -> String {
     by_scenario(runs).into_iter().filter_map(render).collect::<Vec<_>>().join("\n")
 }
 
-/// Renders all runs, and the overview of each scenario.
+/// Renders all runs, and an overview for each scenario and target.
 pub fn json(runs: &[RunSummary], options: &Options) -> Result<String, ReportError> {
-    let scenarios = by_scenario(runs).iter().filter_map(|runs| overview(runs, options)).collect();
+    let mut groups = BTreeMap::<_, Vec<_>>::new();
+    for run in runs {
+        groups.entry((&run.scenario, &run.target)).or_default().push(run);
+    }
+    let scenarios = groups.values().filter_map(|runs| overview(runs, options)).collect();
     let coverage = coverage::systems(runs, options);
     let (refused, runs) = runs.iter().cloned().partition(|run| run.refused);
     let document = Document { format: 1, runs, refused, scenarios, coverage };
@@ -260,7 +264,10 @@ pub fn page(
 ) -> Result<String, ReportError> {
     let mut all: Vec<_> =
         by_scenario(runs).into_iter().filter_map(|r| Some((overview(&r, options)?, r))).collect();
-    all.sort_by_key(|(o, _)| (o.last_verdict != "fail", o.last_verdict == "pass", !o.stale));
+    all.sort_by_key(|(o, _)| {
+        let is_worse = o.trends.iter().any(|trend| trend.trend == Difference::Worse.label());
+        (o.last_verdict != "fail", o.last_verdict == "pass", !o.stale, !is_worse)
+    });
     let describe = |(overview, runs): &(Overview, Vec<&RunSummary>)| {
         let entry = |run: &&RunSummary| {
             let path = run.page.as_ref().and_then(|page| link(Path::new(page)));
@@ -271,16 +278,19 @@ pub fn page(
             })
         };
         let values = current(runs).map(RunSummary::figures).unwrap_or_default();
+        let charts = overview.charts();
         let figures = HEADLINES.iter().zip(values).map(|(metric, latest)| {
-            let trend = overview.trends.iter().find(|trend| trend.figure == metric.name());
-            let text = trend.map(|Trend { label, trend, .. }| format!("{label}: {trend}"));
-            let is_worse = trend.is_some_and(|t| t.trend == "worse");
-            let bars = trend.map(|t| &t.bars);
-            serde_json::json!({"latest": latest, "trend": text, "is_worse": is_worse, "bars": bars})
+            let own = charts.iter().filter(|(_, trend)| trend.figure == metric.name());
+            let charts = own.map(|(place, trend)| {
+                let word = trend.changes.last().map(|_| trend.trend);
+                serde_json::json!({"place": place, "word": word, "bars": trend.bars})
+            });
+            serde_json::json!({"latest": latest, "charts": Vec::from_iter(charts)})
         });
         serde_json::json!({
             "overview": overview,
             "count": runs.len(),
+            "changes": overview.changes(),
             "figures": Vec::from_iter(figures),
             "strip": Vec::from_iter(latest(runs).iter().map(entry)),
             "runs": Vec::from_iter(runs.iter().rev().take(options.last).map(entry)),
@@ -330,6 +340,7 @@ mod tests {
         2026-12-23 03:00:00  refused  -       -          -             not run: blackout
         verdicts         ✓✓✓✓✓✓✓✓✓✓✓✗-
         trend of outage  ▃▃▃▃▃▃▃█████   worse
+        worse: outage 500 ms -> 2.01 s since 2026-12-08
         latest failure (2026-12-12 03:00:00): recovery: too slow
 
         other on local: 1 run, last pass 2026-12-23 03:00:00

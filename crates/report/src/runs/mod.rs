@@ -1,12 +1,16 @@
-//! Reports about several runs: their [`history`] and [`coverage`], the [`comparison`] of two sets,
+//! Reports about several runs: their [`history`], [`trends`] and [`coverage`], the [`comparison`] of two sets,
 //! and the figures of [`repetitions`].
 
 pub mod comparison;
 pub mod coverage;
 pub mod history;
+pub mod levels;
 mod options;
 pub mod repetitions;
+pub mod trends;
 pub mod verdicts;
+
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
@@ -29,6 +33,13 @@ pub struct RunSummary {
     /// The environment that `--environment` chose.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub environment: Option<String>,
+    /// The Compose project, or the context and the namespace, that the scenario names. Empty: it names none. `None`:
+    /// unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub location: Option<String>,
+    /// Its labels.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub labels: BTreeMap<String, String>,
     /// The name of the run.
     #[serde(default)]
     pub run: String,
@@ -103,6 +114,8 @@ impl From<&RunReport> for RunSummary {
             verdict: report.verdict,
             is_known_failure: report.is_known_failure(),
             environment: report.environment.clone(),
+            location: report.location.clone(),
+            labels: report.labels.clone(),
             unfinished: false,
             refused: false,
             unplanned: report.is_unplanned(),
@@ -121,7 +134,7 @@ impl From<&RunReport> for RunSummary {
 
 /// Splits runs by scenario, target and environment, in the order of their names. The runs keep their order.
 pub fn by_scenario(runs: &[RunSummary]) -> Vec<Vec<&RunSummary>> {
-    let mut groups = std::collections::BTreeMap::<_, Vec<_>>::new();
+    let mut groups = BTreeMap::<_, Vec<_>>::new();
     for run in runs {
         groups.entry((&run.scenario, &run.target, &run.environment)).or_default().push(run);
     }

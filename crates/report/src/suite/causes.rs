@@ -80,6 +80,7 @@ fn of_run(run: &RunReport) -> Vec<Cause> {
     {
         causes.push(cause(NOTE, Outcome::Skipped, &note));
     }
+    causes.extend(run.trend_note().map(|note| cause(NOTE, Outcome::Skipped, &note)));
     for change in &run.left_behind {
         causes.push(cause(NOT_RESTORED, Outcome::Fail, change));
     }

@@ -269,7 +269,7 @@ pub(crate) fn options_with(
         scenario: scenario.name.clone(),
         file: prepared.file.clone(),
         config: prepared.config(),
-        labels: scenario.labels.clone(),
+        labels: crate::operator::labels(scenario),
         seed: plan.seed,
         plan_digest: plan.digest(),
         target: plan.target.clone(),

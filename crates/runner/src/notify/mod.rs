@@ -112,7 +112,7 @@ impl Notifier {
             run: String::new(),
             scenario: scenario.name.clone(),
             target: plan.target.clone(),
-            labels: scenario.labels.clone(),
+            labels: crate::operator::labels(scenario),
         };
         let endpoints = scenario.notify.iter().map(|spec| Endpoint::of(spec)).collect();
         Notifier {
@@ -213,6 +213,7 @@ pub(crate) fn finished(about: &About, report: &RunReport) -> Notice {
         verdict: Some(report.verdict.name()),
         known_failure: known.map(|mark| mark.reason.clone()),
         environment: report.environment.clone(),
+        got_worse: report.got_worse.clone(),
         seconds: Some(report.seconds),
         figures: report.figures.clone(),
         left_behind: report.left_behind.clone(),
@@ -240,6 +241,9 @@ fn result(report: &RunReport) -> String {
         text += &format!("; aborted: {why}");
     }
     if let Some(note) = note.filter(|_| !report.is_known_failure()) {
+        text += &format!("; {note}");
+    }
+    if let Some(note) = report.trend_note() {
         text += &format!("; {note}");
     }
     if report.left_behind.is_empty() {

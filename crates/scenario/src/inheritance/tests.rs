@@ -1,3 +1,5 @@
+//! Tests of `extends` and `environments`.
+
 use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 

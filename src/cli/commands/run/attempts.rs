@@ -1,4 +1,4 @@
-//! `run --retries`: repeats a drill that has no verdict only through firedrill's own trouble.
+//! `run --retries`: repeats a drill that has no verdict only through a slow runner, or through noise.
 
 use super::launch::Launch;
 use crate::cli::args::Verbosity;
@@ -26,7 +26,7 @@ pub async fn run(
         if !may_repeat {
             return Ok(report);
         }
-        let Some(trouble) = report.own_trouble() else { return Ok(report) };
+        let Some(trouble) = report.reason_to_repeat() else { return Ok(report) };
         let has_begun = report.faults.iter().any(|fault| fault.injected.is_some());
         if has_begun && scenario.has_runbook() && !scenario.target.is_created() {
             terminal::say("not repeating the drill: its runbook has changed a running system");

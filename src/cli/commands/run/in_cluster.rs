@@ -30,7 +30,7 @@ use firedrill_kubernetes::{
 use firedrill_report::json::Document;
 use firedrill_runner::folder::SCENARIO_FILE;
 use firedrill_runner::generators;
-use firedrill_runner::{Commands, InvalidScenario, Prepared, metrics, secrets};
+use firedrill_runner::{Commands, InvalidScenario, Prepared, metrics, operator, secrets};
 use firedrill_scenario::Target;
 use firedrill_target::provider::display_path;
 
@@ -56,7 +56,7 @@ fn run_job(
     verbosity: Verbosity,
     refusal: &mut Option<InvalidScenario>,
 ) -> Result<Exit, CliError> {
-    args.outputs().check_distinct()?;
+    output::Outputs::of_run(args).check_distinct()?;
     let file = match &super::select(args)?[..] {
         [] => return super::nothing_to_run(args),
         [file] => &file.clone(),
@@ -97,6 +97,10 @@ fn run_job(
     drill.arguments.extend(verbosity.arguments());
     drill.arguments.extend(["--repeat".into(), args.repeat.to_string()]);
     drill.arguments.extend((args.retries > 0).then(|| format!("--retries={}", args.retries)));
+    if let Some(commit) = operator::job_commit(&prepared.scenario) {
+        let value = serde_json::Value::from(commit);
+        drill.arguments.push(format!("--set=labels.{}={value}", operator::COMMIT_LABEL));
+    }
     confirm::needs_nobody(&prepared)?;
     let generators = args.load.generators.map(|count| {
         let name = generators::TOKEN_VARIABLE.into();

@@ -111,7 +111,7 @@ fn nothing_to_run(args: &RunArgs) -> Result<Exit, CliError> {
         _ => format!("no drill failed in its latest run in {}", args.out.display()),
     };
     terminal::say(&format!("nothing to run: {reason}"));
-    args.outputs().write(&[], Exit::Pass)?;
+    output::Outputs::of_run(args).write(&[], Exit::Pass)?;
     Ok(Exit::Pass)
 }
 

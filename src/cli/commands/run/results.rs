@@ -17,7 +17,7 @@ pub struct Results {
 impl Results {
     /// Creates the report files without a run, so that a wrong path shows before the long drills.
     pub fn create(args: &RunArgs) -> Result<Results, CliError> {
-        let outputs = args.outputs();
+        let outputs = Outputs::of_run(args);
         outputs.check_distinct()?;
         outputs.write(&[], Exit::Inconclusive)?;
         Ok(Results { outputs, invalid: vec![], no_skip: args.no_skip })

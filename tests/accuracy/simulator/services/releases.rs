@@ -1,15 +1,19 @@
-//! A new release of a service, and a baseline from drills of the earlier one. Its latency varies from run to run.
+//! A new release of a service, and a baseline from drills of the earlier one. Its latency and its outage vary
+//! from run to run.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
-use firedrill::check::RunCheck;
 use firedrill::check::key_figures::KeyFigures;
 use firedrill::check::regression::{Baseline, RegressionCheck};
+use firedrill::check::{RunCheck, Verdict};
 use firedrill::history::run::Run;
+use firedrill_core::condition::{Condition, Life};
+use firedrill_record::inventory::NodeId;
 use serde_json::json;
 
 use super::Schedule;
 use super::platform::{Behavior, Platform};
+use crate::nightly::{gate, with_retries};
 use crate::simulator::dice::Dice;
 use crate::simulator::drill::{self, Drill, Interference};
 use crate::simulator::truth::{Reality, Truth};
@@ -106,4 +110,54 @@ impl Simulation for Setup {
         }
         "twice the latency"
     }
+}
+
+/// A release that needs this long to fail over.
+struct Failover {
+    time: Millis,
+    killed_at: OnceLock<Millis>,
+}
+
+impl Behavior for Failover {
+    fn change(&self, _: &NodeId, condition: &Condition, now: Millis) {
+        if condition.life == Life::Killed {
+            self.killed_at.get_or_init(|| now);
+        }
+    }
+
+    fn serves(&self, now: Millis) -> bool {
+        self.killed_at.get().is_none_or(|killed_at| now > killed_at + self.time)
+    }
+}
+
+fn drill_failover(schedule: &Schedule, time: Millis) -> KeyFigures {
+    let release = Arc::new(Failover { time, killed_at: OnceLock::new() });
+    let start = |options: &mut _| Platform::new(options, release);
+    let Drill { run, checks, .. } = drill::run(&schedule.yaml_of_service(), None, start, |_| ()).0;
+    KeyFigures::measure(&run.record, &checks, &drill::judge(&run, &checks).cases)
+}
+
+#[test]
+fn noisy_failover_passes_and_a_tripled_one_does_not() {
+    const RELEASES: u32 = 60;
+    let mut passed = 0;
+    for seed in 0..RELEASES.into() {
+        let dice = &mut Dice::new(seed);
+        let usual = dice.between(1_000.0, 5_000.0);
+        let noise = dice.between(5.0, 30.0) / 100.0;
+        let rate = dice.between(10.0, 30.0);
+        let faults = vec![(3_500.0, 4.0 * usual)];
+        let schedule = Schedule { seed, rate, faults, recover: 2_000.0, interference: None };
+        let mut unchanged = || {
+            // The sum of three such numbers is about normal, with a standard deviation of 1.
+            let deviation: f64 = (0..3).map(|_| dice.index(201) as f64 / 100.0 - 1.0).sum();
+            drill_failover(&schedule, usual * (noise * deviation).exp())
+        };
+        let gate = gate([(); 5].map(|()| unchanged()));
+        passed += u32::from(with_retries(&gate, unchanged) == Verdict::Pass);
+        let finding = gate.check(&drill_failover(&schedule, 3.0 * usual));
+        assert_ne!(finding.verdict, Verdict::Pass, "seed {seed}: {}", finding.summary);
+    }
+    println!("{passed} of {RELEASES} unchanged releases pass");
+    assert!(100 * passed >= 95 * RELEASES, "{passed} of {RELEASES}");
 }

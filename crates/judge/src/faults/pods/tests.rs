@@ -66,7 +66,12 @@ fn defects_name_the_pod_and_the_reason() {
     insta::assert_snapshot!(drain.summary, @"the cluster still refused to evict n1 after `ready.timeout`: the budget db allows no disruption");
     insta::assert_snapshot!(crash.summary, @"n1 still crashes `ready.timeout` after the last heal: it ended with exit code 7");
     assert_eq!(crash.evidence, ["no config"]);
-    insta::assert_snapshot!(tied.summary, @"the replacement of n1 ran on m1, which was meant to be lost; the local volume of its claim data ties it there, so the real one would stay Pending: use `datacenter-loss` with `how: dark`, or `machine-off` with `node_commands`");
+    assert_eq!(
+        tied.summary,
+        "the replacement of n1 ran on m1, which was meant to be lost; the local volume of its \
+         claim data ties it there, so the real one would stay Pending: use `datacenter-loss` \
+         with `how: dark`, or `machine-off` with `node_commands`"
+    );
 }
 
 #[test]

@@ -285,7 +285,8 @@ impl Draft {
             all.iter().flat_map(|one| &one.operators).collect();
         operators.retain(|operator| all.iter().all(|one| one.name != operator.name));
         if !operators.is_empty() {
-            self.text += "      # A lost zone may take the operator too. It serves other teams, so ask them first:\n";
+            self.text += "      # A lost zone may take the operator too. It serves other teams, \
+                          so ask them first:\n";
         }
         for Operator { name, kind, namespace } in operators {
             let [name, namespace] = [name, namespace].map(|text| quote(text));

@@ -1,0 +1,140 @@
+//! Reads the sets of runs on which `compare` and `baseline` work.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use super::{history, report};
+use crate::cli::{CliError, UsageError};
+use firedrill_judge::key_figures::KeyFigures;
+use firedrill_judge::regression::BaselineRun;
+use firedrill_record::history::encoding;
+use firedrill_report::runs::{RunSummary, by_scenario};
+use firedrill_report::{RunReport, Status, json, plain, plural};
+use firedrill_runner::{baseline, runs};
+
+/// The runs of one drill under the same conditions, each once.
+pub(super) struct Set {
+    pub scenario: String,
+    pub target: String,
+    pub environment: Option<String>,
+    /// Tells the drill from the others of its sources.
+    pub name: String,
+    /// Only those whose figures can be compared.
+    pub runs: Vec<Run>,
+    /// Remarks on the runs that failed or were left out.
+    pub notes: Vec<String>,
+    /// Whether any run was left out.
+    pub is_partial: bool,
+}
+
+/// A run of a set.
+pub(super) struct Run {
+    pub name: String,
+    pub figures: KeyFigures,
+    pub verdict: Status,
+}
+
+/// One set for each scenario, target and environment. At least one of them has runs.
+pub(super) fn read(
+    sources: &[PathBuf],
+    out: &Path,
+    scenario: Option<&str>,
+) -> Result<Vec<Set>, CliError> {
+    let mut all = vec![];
+    for source in sources {
+        all.extend(read_source(source, out)?);
+    }
+    let mut all = history::of_scenario(all, scenario)?;
+    // Faults by hand are no runs of a drill, but may be compared among themselves.
+    if all.iter().any(|run| !run.unplanned) {
+        all.retain(|run| !run.unplanned);
+    }
+    let groups = by_scenario(&all);
+    let mut sets = vec![];
+    for runs in &groups {
+        let mut set = Set::new(runs)?;
+        let namesakes =
+            || groups.iter().map(|all| all[0]).filter(|run| run.scenario == set.scenario);
+        if namesakes().any(|other| other.target != set.target) {
+            set.name += &format!(" on {}", set.target);
+        }
+        if let Some(environment) = set.environment.as_ref().filter(|_| namesakes().count() > 1) {
+            set.name += &format!(" in {environment}");
+        }
+        set.name = plain(&set.name).to_string();
+        sets.push(set);
+    }
+    if sets.iter().all(|set| set.runs.is_empty()) {
+        let names = Vec::from_iter(sources.iter().take(3).map(|path| path.display().to_string()));
+        return Err(UsageError::NoComparableRun(names.join(", ")).into());
+    }
+    Ok(sets)
+}
+
+impl Set {
+    /// `all` is not empty.
+    fn new(all: &[&RunSummary]) -> Result<Set, CliError> {
+        let RunSummary { scenario, target, environment, .. } = all[0].clone();
+        // A copy of a run in another folder is no further evidence.
+        let mut seen = BTreeSet::new();
+        let mut all = all.to_vec();
+        all.retain(|run| {
+            let mut is_new = |name: &String| name.is_empty() || seen.insert(name.clone());
+            is_new(&run.run) && is_new(&run.began)
+        });
+        let comparable = |run: &&RunSummary| {
+            let figures = run.comparable()?.clone();
+            Some(Run { name: run.run.clone(), figures, verdict: run.verdict })
+        };
+        let mut runs = Vec::from_iter(all.iter().filter_map(comparable));
+        let varies = KeyFigures::forget_varying_faults(
+            runs.iter_mut().map(|run| &mut run.figures).collect(),
+        );
+        for pair in runs.windows(2) {
+            if let Some(difference) = pair[0].figures.differences(&pair[1].figures).first() {
+                let runs = [pair[0].name.clone(), pair[1].name.clone()];
+                let difference = Box::new(difference.map(String::from));
+                return Err(UsageError::MixedRuns { runs, difference }.into());
+            }
+        }
+        let counts = [
+            (all.len() - runs.len(), "left out, because the drill was inconclusive"),
+            (all.iter().filter(|run| run.verdict == Status::Fail).count(), "failed a check"),
+            (if varies { runs.len() } else { 0 }, "differ in their faults, which adds noise"),
+        ];
+        let notes = counts.iter().filter(|(count, _)| *count > 0);
+        Ok(Set {
+            name: scenario.clone(),
+            scenario,
+            target,
+            environment,
+            notes: notes.map(|(n, text)| format!("{} {text}", plural(*n, "run"))).collect(),
+            is_partial: all.len() > runs.len(),
+            runs,
+        })
+    }
+}
+
+/// Reads a run, a folder of runs, a JSON report or a baseline.
+fn read_source(source: &Path, out: &Path) -> Result<Vec<RunSummary>, CliError> {
+    if let Some(folder) = report::find_run(source, out) {
+        return Ok(vec![runs::summary(&folder)]);
+    } else if source.is_dir() {
+        return history::list(source);
+    } else if !source.exists() {
+        return Err(UsageError::NoRun { run: source.into(), out: out.into() }.into());
+    }
+    let text =
+        encoding::read(source).map_err(|e| CliError::invalid(CliError::of(source.display(), e)))?;
+    if let Ok(document) = serde_json::from_str::<json::Document>(&text) {
+        return Ok(document.runs.iter().map(RunSummary::from).collect());
+    }
+    let summary = |BaselineRun { run, environment, figures, .. }| {
+        let [scenario, target] = ["scenario", "target"]
+            .map(|name| figures.conditions.get(name).cloned().unwrap_or_default());
+        let empty = RunSummary::from(&RunReport::skipped(&scenario, "", ""));
+        RunSummary { run, target, environment, key_figures: Some(figures), ..empty }
+    };
+    let baseline = baseline::read(source).map_err(|_| UsageError::NotRuns(source.into()))?;
+    Ok(baseline.runs.into_iter().map(summary).collect())
+}
