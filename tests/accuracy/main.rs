@@ -13,6 +13,5 @@ mod delivery;
 mod explore;
 mod figures;
 mod matrix;
-mod nightly;
 mod simulator;
 mod witnesses;

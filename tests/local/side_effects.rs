@@ -164,9 +164,8 @@ fn writes_of_a_pool_lose_their_answers_and_no_connection_is_reset_before() {
     );
     let python = repository().join("target/python/bin/python3");
     let python = format!("target.local.groups.api.command.0={}", python.display());
-    let scenario = home.read("scenarios/applications/flask/answers-lost.yaml");
-    home.write("s.yaml", &scenario);
-    run(&home, "s.yaml", &[&python, "target.local.env.RETRIES=3"]).expect(1, &[]);
+    let scenario = "scenarios/applications/flask/answers-lost.yaml";
+    run(&home, scenario, &[&python, "target.local.env.RETRIES=3"]).expect(1, &[]);
     assert_eq!(case(&home, "set")["code"], "duplicate");
     let record = std::fs::read_to_string(home.runs().pop().unwrap().join("run.jsonl")).unwrap();
     assert!(!record.contains(r#"{"reset":{"to""#), "{record}");

@@ -40,6 +40,9 @@ pub struct RunReport {
     /// The name of the run. `None`: it did not start.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run: Option<String>,
+    /// The runs of the earlier attempts that `--retries` has replaced by this one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub replaces: Vec<String>,
     /// The run's folder, as a path that the reader can open. `None`: there is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub folder: Option<String>,
@@ -456,6 +459,7 @@ impl RunReport {
             known_failure: None,
             not_run: false,
             run: None,
+            replaces: vec![],
             folder: None,
             attachment: None,
             seed: None,

@@ -57,6 +57,8 @@ pub struct RunOptions<'a> {
     pub agents_for: BTreeMap<NodeId, Condition>,
     /// Remarks for the record and the report.
     pub notes: Vec<String>,
+    /// The runs of earlier attempts.
+    pub replaces: Vec<String>,
 }
 
 impl RunOptions<'_> {
@@ -75,6 +77,7 @@ impl RunOptions<'_> {
             tolerated_stall: None,
             agents_for: BTreeMap::new(),
             notes: vec![],
+            replaces: vec![],
         }
     }
 
@@ -120,6 +123,7 @@ impl Runner {
         options.subscribers.push(subscriber);
         let out = options.out.clone();
         let mut notes = options.all_notes();
+        let replaces = options.replaces.clone();
         let stop = commands.stop.clone();
         let is_strict = options.is_strict;
         let end = CancellationToken::new();
@@ -144,6 +148,7 @@ impl Runner {
         }
         notes.retain(|note| !report_of_run.notes.contains(note));
         report_of_run.notes.extend(notes);
+        report_of_run.replaces = replaces;
         let contents = save(prepared, &out, &paths, report_of_run, run);
         if notifier.publishes() {
             notifier.page = contents.public_page().ok();

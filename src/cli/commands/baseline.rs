@@ -58,7 +58,9 @@ pub fn baseline(args: BaselineArgs) -> Result<Exit, CliError> {
     }
     terminal::data(&format!("{}: baseline of {count}\n", file.display()))?;
     if let Some(check) = fitting_check(&noises, file) {
-        terminal::say(&format!("this check fits these runs:\n  - {check}"));
+        terminal::say(&format!(
+            "this check fits these runs, in a scenario next to that file:\n  - {check}"
+        ));
     }
     Ok(Exit::Pass)
 }
@@ -90,8 +92,8 @@ fn too_noisy(all: &[Noise], run: &Run) -> Vec<String> {
 fn fitting_check(noises: &[Vec<Noise>], file: &Path) -> Option<String> {
     let tolerances = fitting_tolerances(noises);
     let fields = Vec::from_iter(tolerances.iter().map(|(name, ratio)| format!("{name}: {ratio}")));
-    let mut path = file.display().to_string();
-    if !path.chars().all(|c| c.is_ascii_alphanumeric() || "./_-".contains(c)) {
+    let mut path = file.file_name()?.display().to_string();
+    if !path.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c)) {
         path = serde_json::Value::from(path).to_string();
     }
     (!fields.is_empty()).then(|| format!("regression: {{baseline: {path}, {}}}", fields.join(", ")))

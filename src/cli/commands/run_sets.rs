@@ -8,7 +8,7 @@ use crate::cli::{CliError, UsageError};
 use firedrill_judge::key_figures::KeyFigures;
 use firedrill_judge::regression::BaselineRun;
 use firedrill_record::history::encoding;
-use firedrill_report::runs::{RunSummary, by_scenario};
+use firedrill_report::runs::{RunSummary, by_scenario, replaced};
 use firedrill_report::{RunReport, Status, json, plain, plural};
 use firedrill_runner::{baseline, runs};
 
@@ -82,9 +82,13 @@ impl Set {
             let mut is_new = |name: &String| name.is_empty() || seen.insert(name.clone());
             is_new(&run.run) && is_new(&run.began)
         });
+        // An attempt that was repeated shows the noise, but its missing verdict says nothing.
+        let replaced = replaced(&all);
+        all.retain(|run| run.comparable().is_some() || !replaced.contains(&run.run));
         let comparable = |run: &&RunSummary| {
             let figures = run.comparable()?.clone();
-            Some(Run { name: run.run.clone(), figures, verdict: run.verdict })
+            let verdict = if replaced.contains(&run.run) { Status::Skipped } else { run.verdict };
+            Some(Run { name: run.run.clone(), figures, verdict })
         };
         let mut runs = Vec::from_iter(all.iter().filter_map(comparable));
         let varies = KeyFigures::forget_varying_faults(

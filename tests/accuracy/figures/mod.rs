@@ -2,6 +2,7 @@
 //! with the same code that drills real systems but in virtual time. Each reported figure must match the known value
 //! within its stated resolution.
 
+pub mod nightly;
 mod probes;
 mod rates;
 mod scripted;

@@ -59,24 +59,25 @@ impl Noise {
 }
 
 /// The tolerances of one check for all of these drills, with the names of their fields. It has only figures that all
-/// drills have. It leaves out a latency that is too noisy for any useful tolerance, but never the recovery.
+/// drills have.
+///
+/// It leaves out a latency that is too noisy for any useful tolerance. Such a recovery stays, because the slowest runs
+/// raise its limit anyway, but it does not widen the tolerance of the other drills.
 pub fn fitting_tolerances(drills: &[Vec<Noise>]) -> Vec<(&'static str, Ratio)> {
-    let widest = |metric| {
-        let mut widest: f64 = 0.0;
-        for drill in drills {
-            let noise = drill.iter().find(|noise| noise.metric == metric)?;
-            widest = widest.max(noise.fitting_tolerance());
-        }
-        Some(widest)
+    let needed = |metric| -> Option<Vec<f64>> {
+        let own = drills.iter().map(|drill| drill.iter().find(|noise| noise.metric == metric));
+        own.map(|noise| noise.map(Noise::fitting_tolerance)).collect()
     };
     let mut fields = vec![];
-    if let Some(recovery) = widest(Metric::Recovery) {
-        fields.push(("recovery", Ratio::new(recovery.min(TOLERANCE_MAX))));
+    if let Some(all) = needed(Metric::Recovery) {
+        let useful = all.into_iter().filter(|tolerance| *tolerance <= TOLERANCE_MAX);
+        fields.push(("recovery", Ratio::new(useful.reduce(f64::max).unwrap_or(TOLERANCE_MAX))));
     }
-    if let Some((p50, p99)) = widest(Metric::LatencyP50).zip(widest(Metric::LatencyP99))
-        && p50.max(p99) <= TOLERANCE_MAX
-    {
-        fields.push(("latency", Ratio::new(p50.max(p99))));
+    if let Some((p50, p99)) = needed(Metric::LatencyP50).zip(needed(Metric::LatencyP99)) {
+        let widest = p50.into_iter().chain(p99).fold(DEFAULT_LATENCY, f64::max);
+        if widest <= TOLERANCE_MAX {
+            fields.push(("latency", Ratio::new(widest)));
+        }
     }
     fields
 }

@@ -191,6 +191,9 @@ fn fitting_check_covers_the_runs_and_leaves_out_a_scattered_latency() {
         fitting([(2_000.0, 8.0), (2_000.0, 10.0), (3_000.0, 54.0)]),
         (2, "recovery: 60%".into())
     );
+    let drills = [[20.0, 20.0, 1_200.0], [2_000.0; 3]]
+        .map(|runs| noise::Noise::of(&check(runs.map(recovery)).contents.unwrap()));
+    assert_eq!(noise::fitting_tolerances(&drills), [("recovery", Ratio::new(0.2))]);
 }
 
 #[test]

@@ -185,8 +185,8 @@ impl Search<'_> {
             let Some(pods) = operators.pods(&sign).await else {
                 self.found.insert(Used {
                     name: format!("{sign}, whose pods firedrill could not find,"),
-                    remedy: "add its pods to `target.kubernetes.groups`, or give firedrill the \
-                             optional permissions of `manifests rbac`"
+                    remedy: "add its pods to `target.kubernetes.groups`, or let firedrill list \
+                             pods, clusterroles and clusterrolebindings in the whole cluster"
                         .into(),
                     ..Used::default()
                 });
@@ -196,7 +196,10 @@ impl Search<'_> {
                 let Some(used) = self.describe_pod(pod, None) else { continue };
                 self.found.insert(Used {
                     name: format!("{}, an operator of the nodes,", used.name),
-                    remedy: format!("if its other users agree, {}", used.remedy),
+                    remedy: format!(
+                        "if its other users agree, {}, and `unused-node` to `accept`",
+                        used.remedy
+                    ),
                     is_drained: false,
                     ..used
                 });

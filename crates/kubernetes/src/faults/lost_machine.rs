@@ -377,6 +377,9 @@ impl Member {
             |now: &PodState| now.uid != uid || !now.ready && now.running_containers().is_empty();
         let _ = timeout(grace + SETTLE_TIMEOUT, current.wait_for(is_down)).await;
         if state.current.loss.pre_stop_sleep.is_some() && killed_at.elapsed() > START_TIME {
+            self.record_fact(ClusterFact::DelayedBySleep(Span::secs(
+                killed_at.elapsed().as_secs(),
+            )));
             state.notes.push(format!(
                 "the kubelet noticed the end of {} only after {}, because of its `preStop` sleep, \
                  which a lost machine would not run; outages may include that time",

@@ -44,6 +44,8 @@ pub enum ClusterFact {
         /// How long the cluster takes to notice the loss.
         grace_period: Span,
     },
+    /// The kubelet ran the `preStop` sleep of the node's dead pod, and was this late to report or to start it.
+    DelayedBySleep(Span),
     /// The node's replacement ran on the machine that was meant to be lost, and could not have run on another one.
     TiedToLostMachine {
         /// The Kubernetes node.

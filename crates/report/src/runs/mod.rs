@@ -10,7 +10,7 @@ pub mod repetitions;
 pub mod trends;
 pub mod verdicts;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -43,6 +43,9 @@ pub struct RunSummary {
     /// The name of the run.
     #[serde(default)]
     pub run: String,
+    /// The runs of the earlier attempts that `--retries` has replaced by this one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub replaces: Vec<String>,
     /// Its folder.
     #[serde(default)]
     pub folder: String,
@@ -116,6 +119,7 @@ impl From<&RunReport> for RunSummary {
             environment: report.environment.clone(),
             location: report.location.clone(),
             labels: report.labels.clone(),
+            replaces: report.replaces.clone(),
             unfinished: false,
             refused: false,
             unplanned: report.is_unplanned(),
@@ -139,6 +143,11 @@ pub fn by_scenario(runs: &[RunSummary]) -> Vec<Vec<&RunSummary>> {
         groups.entry((&run.scenario, &run.target, &run.environment)).or_default().push(run);
     }
     groups.into_values().collect()
+}
+
+/// The names of the attempts that one of these runs has replaced.
+pub fn replaced<'a>(runs: &[&'a RunSummary]) -> BTreeSet<&'a String> {
+    runs.iter().flat_map(|run| &run.replaces).collect()
 }
 
 /// Formats a figure for a table.

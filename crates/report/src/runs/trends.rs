@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::comparison::Difference;
 use super::levels::{self, RUNS_MIN};
-use super::{HEADLINES, RunSummary};
+use super::{HEADLINES, RunSummary, replaced};
 use crate::Status;
 use crate::plain::one_line;
 use firedrill_judge::key_figures::{KeyFigures, Metric};
@@ -88,7 +88,9 @@ pub fn newly_worse(runs: &[RunSummary]) -> Vec<String> {
 /// The series of the runs of one scenario and one target. That of the latest run is first.
 pub(super) fn series(runs: &[&RunSummary]) -> Vec<Series> {
     let mut groups: Vec<(Series, Vec<(&RunSummary, &KeyFigures)>)> = vec![];
-    for run in runs.iter().rev().filter(|run| !run.unplanned) {
+    // The attempts of one bad night are no level.
+    let replaced = replaced(runs);
+    for run in runs.iter().rev().filter(|run| !run.unplanned && !replaced.contains(&run.run)) {
         let Some(figures) = run.comparable() else { continue };
         let location = run.location.clone().unwrap_or_default();
         let own = groups
@@ -236,6 +238,15 @@ mod tests {
         assert_eq!(newly_worse(&all), [expected]);
         assert!(newly_worse(&all[..12]).is_empty());
         all.push(summary(14, 6.4e3));
+        assert!(newly_worse(&all).is_empty());
+    }
+
+    #[test]
+    fn attempts_of_one_drill_count_once() {
+        let mut all = runs(|_| ());
+        all.push(RunSummary { replaces: vec!["r13".into()], ..summary(14, 6.4e3) });
+        assert_eq!(newly_worse(&all).len(), 1);
+        all[13].replaces.push("r12".into());
         assert!(newly_worse(&all).is_empty());
     }
 

@@ -17,8 +17,9 @@ pub async fn run(
     verbosity: Verbosity,
 ) -> Result<RunReport, CliError> {
     let mut notes = vec![];
+    let mut replaces = vec![];
     loop {
-        let attempt = Launch { notes: notes.clone(), ..launch.clone() };
+        let attempt = Launch { notes: notes.clone(), replaces: replaces.clone(), ..launch.clone() };
         let controller = attempt.controller;
         let scenario = &attempt.drill.scenario;
         let (report, ()) = attempt.run(commands, subscribers(), async |_, _| ()).await?;
@@ -35,6 +36,7 @@ pub async fn run(
         terminal::data(&output::text_after_events(&report, verbosity))?;
         let number = notes.len() + 1;
         let run = report.run.as_deref().unwrap_or_default();
+        replaces.extend(report.run.clone());
         notes.push(format!(
             "attempt {number} was inconclusive, and has the run {run}: {}: {}",
             trouble.name, trouble.summary

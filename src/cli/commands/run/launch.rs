@@ -46,6 +46,8 @@ pub struct Launch<'a> {
     pub agents_for: BTreeMap<NodeId, Condition>,
     /// Remarks for the record and the report.
     pub notes: Vec<String>,
+    /// The runs of earlier attempts.
+    pub replaces: Vec<String>,
     pub show: Show,
     pub logs: &'a Logs,
 }
@@ -75,6 +77,7 @@ impl<'a> Launch<'a> {
             is_strict: args.strict,
             agents_for: BTreeMap::new(),
             notes: vec![],
+            replaces: vec![],
             show,
             logs,
         }
@@ -134,6 +137,7 @@ impl<'a> Launch<'a> {
             tolerated_stall: self.permit.tolerate_stalls,
             agents_for: self.agents_for,
             notes: self.notes,
+            replaces: self.replaces,
             ..RunOptions::new(self.out)
         };
         let drill = self.runner.run(self.drill, options, commands);

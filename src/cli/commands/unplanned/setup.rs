@@ -144,6 +144,7 @@ impl Drill<'_> {
             permit: &args.permit,
             metrics: None,
             notes: vec![],
+            replaces: vec![],
             ui: listen,
             prints_token,
             is_open_ended: until.is_some(),

@@ -13,7 +13,7 @@ use serde_json::json;
 
 use super::Schedule;
 use super::platform::{Behavior, Platform};
-use crate::nightly::{gate, with_retries};
+use crate::figures::nightly::{gate, with_retries};
 use crate::simulator::dice::Dice;
 use crate::simulator::drill::{self, Drill, Interference};
 use crate::simulator::truth::{Reality, Truth};

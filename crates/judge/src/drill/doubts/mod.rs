@@ -28,6 +28,7 @@ use crate::times::tracing_cost;
 use crate::times::window::Window;
 use crate::{Code, Finding, Measurement};
 use firedrill_record::history::Record;
+use firedrill_record::history::cluster::ClusterFact;
 
 /// Judges a drill by one check.
 pub fn decide(check: &dyn Requirement, drill: Drill) -> Finding {
@@ -163,7 +164,21 @@ impl Doubts<'_> {
                 return Some((Code::RunnerBusy, text::OVERLOADED.into()));
             }
         }
-        self.own_trouble(|evaluation| !evaluation.is_violation())
+        self.delayed_by_sleep()
+            .or_else(|| self.own_trouble(|evaluation| !evaluation.is_violation()))
+    }
+
+    /// A lost machine runs no `preStop` sleep, so a time that includes one is too long.
+    fn delayed_by_sleep(&self) -> Option<Doubt> {
+        let (node, delay) = self.drill.run.cluster.iter().find_map(|seen| match seen.fact {
+            ClusterFact::DelayedBySleep(delay) => Some((&seen.node, delay)),
+            _ => None,
+        })?;
+        let depends_on_time = matches!(
+            self.check.measure(self.drill).evaluation.code(),
+            Code::RecoveryTooSlow | Code::RedundancyTooSlow | Code::AvailabilityTooLow
+        );
+        depends_on_time.then(|| (Code::TooUncertain, text::delayed_by_sleep(node, delay)))
     }
 
     /// Adds the cause to a doubt of the check itself.

@@ -7,6 +7,8 @@ use crate::times::intervals::Intervals;
 use crate::times::saturation::late_heal;
 use firedrill_record::history::calls::ProxyError;
 use firedrill_record::history::{Record, Time};
+use firedrill_record::inventory::NodeId;
+use firedrill_record::quantity::Span;
 
 const REPEAT: &str = "stop other programs on its machine, and repeat the drill";
 
@@ -35,6 +37,14 @@ pub fn diluted(added: Duration) -> String {
     format!(
         "; but not without the {:.0} s by which actions and waits changed the plan",
         added.as_secs_f64()
+    )
+}
+
+pub fn delayed_by_sleep(node: &NodeId, delay: Span) -> String {
+    format!(
+        "; but the kubelet spent {delay} in the `preStop` sleep of {node}, which a lost machine \
+         would not: use `silent: true`, and let the fault outlast `node_monitor_grace_period`, \
+         which must be longer than that sleep"
     )
 }
 

@@ -187,3 +187,13 @@ fn time_in_which_a_drain_waits_for_a_budget_is_no_outage() {
         assert_eq!(recovery(&run, 5).code, code, "{fault}, {errors_until}");
     }
 }
+
+#[test]
+fn sleep_of_the_kubelet_fails_no_recovery() {
+    let delayed = run(30, &[ClusterFact::DelayedBySleep(Span::secs(15))]);
+    assert_eq!(recovery(&run(30, &[]), 10).code, Code::RecoveryTooSlow);
+    assert_eq!(
+        [10, 35].map(|within| recovery(&delayed, within).code),
+        [Code::TooUncertain, Code::Ok]
+    );
+}

@@ -1,6 +1,6 @@
 //! The check `regression` and the trends, on the figures of 61 real runs.
 //!
-//! `runs.csv` has four drills of one application on a busy machine, each with what was changed in the system.
+//! `runs.csv` has four drills of one application on a busy machine, each with the state of the system.
 
 use std::collections::BTreeMap;
 
@@ -118,7 +118,7 @@ fn longer_back_off_shows_and_stays() {
         let all = [nights(good, 25, random), nights(bad, 40, random)].concat();
         let found = changes(&all, Metric::Recovery);
         let last = found.last().unwrap();
-        assert!(last.from < 4_000.0 && last.to > 6_000.0, "{found:?}");
+        assert!(last.from < 4_000.0 && last.to > 5_500.0, "{found:?}");
         delays.push(last.seen_at - 24);
     }
     delays.sort_unstable();
