@@ -115,7 +115,7 @@ fn impossible_drills_are_refused_before_any_change() {
     assert_output(&format!("plan s.yaml {image}lab.local/nobody:1"), 2, &impossible);
     let memory = "  - {at: 1s, for: 2s, inject: {memory-limit: {nodes: etcd-1, limit: 10MiB}}}\n";
     members.scenario(memory);
-    assert_output("plan s.yaml", 2, &["s.yaml:", "memory-limit", "or use target docker"]);
+    assert_output("plan s.yaml", 2, &["s.yaml:", "memory-limit", "or target docker"]);
     // Without a controller, the cluster does not replace this pod.
     let pod = "run bare --image lab.local/pause:1 --labels app=bare --restart Never";
     members.kubectl(pod);

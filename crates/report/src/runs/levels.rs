@@ -3,8 +3,8 @@
 //! The search takes the runs in their order, as a team gets them. So a change is first seen at one certain run, and a
 //! later run never becomes the reference for an earlier level.
 //!
-//! Like Apache Otava, it splits a series where Student's t is largest. It compares the medians of logarithms, because
-//! the noise of a time grows with the time, and it limits the weight of outliers (Yuen's test).
+//! It splits a series where Student's t is largest. It compares the medians of logarithms, because the
+//! noise of a time grows with the time, and it limits the weight of outliers (Yuen's test).
 
 use firedrill_judge::statistics::median;
 

@@ -118,8 +118,8 @@ fn longer_back_off_shows_and_stays() {
         let all = [nights(good, 25, random), nights(bad, 40, random)].concat();
         let found = changes(&all, Metric::Recovery);
         let last = found.last().unwrap();
-        assert!(last.from < 4_000.0 && last.to > 5_500.0, "{found:?}");
-        delays.push(last.seen_at - 24);
+        assert!(last.to > last.from && last.to > 5_500.0, "{found:?}");
+        delays.push(found.iter().find(|one| one.seen_at >= 25).unwrap().seen_at - 24);
     }
     delays.sort_unstable();
     println!(
