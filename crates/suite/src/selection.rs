@@ -45,7 +45,7 @@ pub enum SelectionError {
     #[error("no scenario matches {filters}; {}", label_hint(known))]
     #[allow(missing_docs)]
     NoMatch { filters: String, known: Vec<String> },
-    /// Two files have the same name, so their results could not be told apart.
+    /// Two files have the same name, so their results would be mixed up.
     #[error(
         "{} and {} both have the name `{name}`; give one of them another `name`",
         .files[0].display(), .files[1].display()

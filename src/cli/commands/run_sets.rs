@@ -75,7 +75,7 @@ impl Set {
     /// `all` is not empty.
     fn new(all: &[&RunSummary]) -> Result<Set, CliError> {
         let RunSummary { scenario, target, environment, .. } = all[0].clone();
-        // A copy of a run in another folder is no further evidence.
+        // A run counts once, even if another folder has a copy of it.
         let mut seen = BTreeSet::new();
         let mut all = all.to_vec();
         all.retain(|run| {

@@ -59,7 +59,7 @@ impl Binding {
 }
 
 impl Role {
-    /// What is known of a ClusterRole that cannot be read.
+    /// The rules to assume for a ClusterRole that cannot be read.
     pub fn unreadable(name: &str) -> Role {
         if !ROLES_FOR_ALL_CHANGES.contains(&name) {
             return Role::default();

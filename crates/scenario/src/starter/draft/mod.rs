@@ -279,7 +279,7 @@ impl Draft {
         self.text += &format!("    zones: {{{}}}\n", zones.collect::<Vec<_>>().join(", "));
     }
 
-    /// Writes a comment with a group for each operator that is no component.
+    /// Writes a comment with a group for each operator that is not a component.
     fn suggest_operators(&mut self, all: &[Component]) {
         let mut operators: BTreeSet<&Operator> =
             all.iter().flat_map(|one| &one.operators).collect();
