@@ -127,8 +127,10 @@ codes! {
         MemberNotRestored "member-not-restored",
         /// A node cannot run on the files that a power loss or failed syncs have left.
         NodeNotStarted "node-not-started",
-        /// A pod that a fault has ended still crashes `ready.timeout` after the last heal.
+        /// A node still crashes `ready.timeout` after the last heal.
         CrashLoop "crash-loop",
+        /// Two groups exchanged data in each second before the faults, and do not after a heal.
+        NotBackToNormal "not-back-to-normal",
         /// A disruption budget still refuses a drain after `ready.timeout`.
         DrainBlocked "drain-blocked",
         /// A migration failed, or a new version did not become ready or did not keep running.

@@ -13,12 +13,14 @@ use crate::status::Status;
 use firedrill_record::history::action::Action;
 use firedrill_record::history::calls::CallObservation;
 use firedrill_record::history::cluster::ClusterObservation;
+use firedrill_record::history::crash_loop::CrashLoop;
 use firedrill_record::history::deliveries;
 use firedrill_record::history::deploys::DeployStep;
 use firedrill_record::history::disks::DiskObservation;
 use firedrill_record::history::file::Invocation;
 use firedrill_record::history::geography::GeographyFact;
 use firedrill_record::history::invariant::InvariantResult;
+use firedrill_record::history::mildness::MildFault;
 use firedrill_record::history::protection::Observation;
 use firedrill_record::history::run::{GroupOperation, GroupRecord, ShortWait, Stage, Step};
 use firedrill_record::history::runbook::RunbookFact;
@@ -183,6 +185,17 @@ pub enum EventKind {
         /// Maximum time that the checks need.
         remaining: Duration,
     },
+    /// The plan is complete, but a part of the system is not back. The drill waits for it.
+    NotBackYet {
+        /// The node that has died, or the link that is missing.
+        what: String,
+        /// The longest time that the drill still waits.
+        remaining: Duration,
+    },
+    /// A node keeps dying after the last heal.
+    CrashLoop(CrashLoop),
+    /// A fault is milder at a node than the real event.
+    MildFault(MildFault),
     /// The drill ends before its plan is complete. Contains the reason.
     Aborting(String),
     /// The load has ended. The drill waits for the subscribers to receive the last messages.

@@ -148,7 +148,10 @@ impl Topology {
 
     /// Whether a fault may affect a replica of this container, which is not a node itself.
     pub fn affects_replica_of(&self, container: &NodeId) -> bool {
-        self.subjects.iter().flat_map(Subject::candidates).any(|node| stem(node) == stem(container))
+        self.subjects
+            .iter()
+            .flat_map(Subject::candidates)
+            .any(|node| node.stem() == container.stem())
     }
 
     /// For each group: its name, its nodes, and the most of them that these selections affect at once. Nodes that are
@@ -215,11 +218,6 @@ fn dependencies(
         })
 }
 
-/// The name without its number.
-fn stem(node: &NodeId) -> &str {
-    node.as_str().trim_end_matches(char::is_numeric).trim_end_matches(['-', '_'])
-}
-
 fn groups(scenario: &Scenario, inventory: &Inventory) -> Groups {
     let mut groups = scenario.members.clone();
     if let Target::Docker(docker) = &scenario.target.value {
@@ -240,7 +238,7 @@ fn groups(scenario: &Scenario, inventory: &Inventory) -> Groups {
     for node in inventory.ids().filter(|node| !groups.values().any(|nodes| nodes.contains(node))) {
         let stem = match scenario.target.value {
             Target::Local(_) => ALL,
-            _ => stem(node),
+            _ => node.stem(),
         };
         others.entry(stem.into()).or_default().push(node.clone());
     }

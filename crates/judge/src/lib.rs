@@ -10,6 +10,7 @@
 //! | `blame` | when a failure arose, and which faults may have caused it |
 //! | `judgement` | lists the checks, runs them, and sums a drill up |
 //! | `faults` | the cases and checks that belong to one family of faults |
+//! | `normal` | whether the groups of nodes work with each other again |
 //! | `scope` | limits a check to a group, or to a kind of operation |
 //! | `drill` | judges the drill itself |
 //! | `monitoring` | the checks of the system's own monitoring |
@@ -43,6 +44,7 @@ mod faults;
 mod fixtures;
 mod judgement;
 mod monitoring;
+pub mod normal;
 pub mod regression;
 mod scope;
 mod service_levels;
@@ -51,7 +53,7 @@ mod times;
 pub mod traffic;
 
 pub use data::{invariant, protection};
-pub use drill::{actions, test_programs};
+pub use drill::{actions, crashes, test_programs};
 pub use faults::calls;
 pub use faults::disks::DISKS_CASE_SUFFIX;
 pub use faults::scaling;

@@ -37,6 +37,7 @@ use tokio::time::Instant;
 use firedrill_core::condition::Condition;
 use firedrill_core::condition::measurement::Measurement;
 use firedrill_record::history::NodeEventKind;
+use firedrill_record::history::mildness::Mildness;
 use firedrill_record::inventory::{AddressBook, Inventory, NodeId};
 
 pub use containers::{Containers, NodeCommand, ZoneLoss, feed_input};
@@ -167,6 +168,14 @@ pub trait Target: Send + Sync {
     /// Measures whether the conditions that were last applied to a node and its peers are in effect at the node.
     /// Called after all nodes of a change have been applied, because a link fault involves both ends.
     fn prove<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Proof>;
+    /// How a condition that has just been applied to a node is milder than the real event.
+    fn mildness<'a>(
+        &'a self,
+        _node: &'a NodeId,
+        _condition: &'a Condition,
+    ) -> BoxFuture<'a, Vec<Mildness>> {
+        async { vec![] }.boxed()
+    }
     /// If a node that firedrill has started has ended by itself or is not ready: how, and the end of its log.
     fn failure<'a>(&'a self, _node: &'a NodeId) -> BoxFuture<'a, Option<String>> {
         async { None }.boxed()

@@ -28,6 +28,12 @@ impl NodeId {
     pub fn new(name: impl AsRef<str>) -> Self {
         NodeId(Arc::new(name.as_ref().into()))
     }
+
+    /// Returns the name without a number at its end: `db` for `db-2`. Replicas have the same one.
+    pub fn stem(&self) -> &str {
+        self.as_str().trim_end_matches(char::is_numeric).trim_end_matches(['-', '_'])
+    }
+
     /// Returns its name among the nodes of all sites, if it is a node of this one.
     #[must_use]
     pub fn qualified(&self, site: &str) -> NodeId {

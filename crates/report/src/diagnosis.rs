@@ -342,6 +342,26 @@ impl Diagnosis {
         lines.truncate(LOG_LINES_MAX);
         lines
     }
+
+    /// The last lines of the dead nodes. A pass also gets the new errors that nodes still repeat at its end.
+    pub(crate) fn last_log_lines(&self, report: &RunReport, run: &Run) -> Vec<String> {
+        let lines_per_node = LOG_LINES_MAX.div_ceil(self.logs.last_words.len().max(1));
+        let mut lines = vec![];
+        for (node, last_words) in &self.logs.last_words {
+            let first = last_words.len().saturating_sub(lines_per_node);
+            lines.extend(last_words[first..].iter().map(|line| format!("{node}: {line}")));
+        }
+        if report.verdict == Status::Pass
+            && let Some(end) = run.record.load.and_then(|load| load.ended)
+        {
+            for pattern in self.logs.repeated_errors(end) {
+                let node = &pattern.first.node;
+                lines.push(format!("{node} still repeats a new error: {}", pattern.shown().1));
+            }
+        }
+        lines.truncate(LOG_LINES_MAX);
+        lines
+    }
 }
 
 impl RunReport {
@@ -354,6 +374,7 @@ impl RunReport {
         }
         let is_shown = shows_logs && self.verdict == Status::Fail;
         self.log_lines = if is_shown { diagnosis.log_lines(run) } else { vec![] };
+        self.last_log_lines = if shows_logs { diagnosis.last_log_lines(self, run) } else { vec![] };
     }
 
     /// Removes what the system has answered and logged.
@@ -363,7 +384,7 @@ impl RunReport {
             case.facts.clear();
             case.example.clear();
         }
-        RunReport { log_lines: vec![], ..self }
+        RunReport { log_lines: vec![], last_log_lines: vec![], ..self }
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use firedrill_judge::{Analysis, analyze};
+use firedrill_judge::{Analysis, analyze, crashes, normal};
 use firedrill_judge::{Case, CaseKind, Finding, Judgement};
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{
@@ -13,8 +13,8 @@ use firedrill_record::inventory::NodeId;
 
 use super::detection_times;
 use super::run::{
-    Applied, CaseReport, EventReport, FaultReport, LatencyMs, NodeReport, OperationKind,
-    Operations, RunReport, WorkloadReport,
+    Applied, CaseReport, DeadNodeReport, EventReport, FaultReport, LatencyMs, NodeReport,
+    OperationKind, Operations, RunReport, WorkloadReport,
 };
 use crate::{BlameReport, Status};
 use firedrill_judge::blame::Blame;
@@ -108,6 +108,10 @@ impl RunReport {
                 crate::causes::first_clause(&firedrill_judge::runbooks::describe_step(step)).0;
             Some(EventReport { at_s: step.to?.as_secs_f64(), what })
         }));
+        let dead_nodes = crashes::dead_nodes(run).into_iter();
+        report.dead_nodes = dead_nodes
+            .map(|dead| DeadNodeReport { name: dead.node.to_string(), is_looping: dead.is_looping })
+            .collect();
         report.events.sort_by(|a, b| a.at_s.total_cmp(&b.at_s));
         report
     }
@@ -138,6 +142,10 @@ impl RunReport {
         let mut report = RunReport::from_run(run, judgement, folder)
             .with_key_figures(run, analysis, checks, judgement)
             .with_not_tested(not_tested::list(run, analysis, checks, judgement), accepted);
+        if report.verdict == Status::Pass {
+            let has_check = checks.iter().any(|check| matches!(check, RunCheck::BackToNormal(..)));
+            report.not_back = normal::not_returned(run, has_check);
+        }
         let mut checks = checks.iter();
         for (case, judged) in report.cases.iter_mut().zip(&judgement.cases) {
             let check = (case.kind == CaseKind::Check).then(|| checks.next()).flatten();

@@ -62,7 +62,14 @@ fn suite(run: &RunReport, name: &str, class: &str) -> TestSuite {
         let hint = explain::find(&entry.code).map(|entry| entry.hint("  ").join("\n") + "\n");
         format!("not tested: {}\n{}", entry.describe(), hint.unwrap_or_default())
     });
-    suite.set_system_out(plain(&(not_tested.collect::<String>() + &text::timeline(run))));
+    let mut output: String = not_tested.collect();
+    for text in crate::sentences::describe_dead_nodes(run).iter().chain(&run.not_back) {
+        output += &format!("not back: {text}\n");
+    }
+    for line in &run.last_log_lines {
+        output += &format!("at the end of the logs: {line}\n");
+    }
+    suite.set_system_out(plain(&(output + &text::timeline(run))));
     suite
 }
 

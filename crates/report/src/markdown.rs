@@ -69,6 +69,9 @@ fn details(run: &RunReport, name: &str) -> String {
         let timeline = code_block(&timeline);
         out += &format!("\n<details><summary>Timeline</summary>\n{timeline}\n</details>\n");
     }
+    for text in crate::sentences::describe_dead_nodes(run).iter().chain(&run.not_back) {
+        out += &format!("\n:warning: **{}**, not back: {}\n", escape_cell(name), escape_cell(text));
+    }
     for entry in &run.not_tested {
         let name = escape_cell(name);
         let text = escape_cell(&entry.describe());

@@ -21,7 +21,7 @@ impl RunReport {
         self.origin.iter_mut().for_each(|origin| clean(&mut origin.system));
         self.coverage.iter_mut().for_each(|coverage| clean(&mut coverage.system));
         self.known_failure.iter_mut().for_each(|mark| clean(&mut mark.reason));
-        self.log_lines.iter_mut().for_each(clean);
+        self.log_lines.iter_mut().chain(&mut self.last_log_lines).for_each(clean);
         self.events.iter_mut().for_each(|event| clean(&mut event.what));
         self.not_tested.iter_mut().for_each(|entry| clean(&mut entry.summary));
         for fault in &mut self.faults {

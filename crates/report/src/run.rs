@@ -155,9 +155,30 @@ pub struct RunReport {
     /// The most telling lines of the nodes' logs, if the run failed and may show them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub log_lines: Vec<String>,
+    /// The nodes that died and stayed dead, or keep dying.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub dead_nodes: Vec<DeadNodeReport>,
+    /// The links between groups that did not return in a pass, and that no check has judged.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub not_back: Vec<String>,
+    /// The last lines of the dead nodes, and in a pass the new errors that nodes still repeat, if it may show them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub last_log_lines: Vec<String>,
+    /// Whether it would have lines of the logs, if its scenario had `show_logs`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub hides_logs: bool,
     /// The parts of the system, and the kinds of failure that the load felt there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub coverage: Option<Coverage>,
+}
+
+/// A node that does not run at the end, although the drill has not ended it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DeadNodeReport {
+    /// Its name.
+    pub name: String,
+    /// Whether it keeps dying. Otherwise nothing has started it again.
+    pub is_looping: bool,
 }
 
 /// What makes runs results of the same drill.
@@ -498,6 +519,10 @@ impl RunReport {
             page: None,
             published: vec![],
             log_lines: vec![],
+            dead_nodes: vec![],
+            not_back: vec![],
+            last_log_lines: vec![],
+            hides_logs: false,
             coverage: None,
         }
     }

@@ -4,9 +4,15 @@ use super::layout::{self, plural};
 use super::plain::one_line;
 use super::run::{CaseReport, RunReport, Status, WorkloadReport};
 use firedrill_judge::{CaseKind, Code};
+use firedrill_record::shorten;
 
 /// How many cases of the programs' own reports a verdict names.
 const SUITE_NAMES_MAX: usize = 3;
+/// How many dead nodes it names.
+const DEAD_NODES_MAX: usize = 3;
+
+/// Why a result has no lines of the logs.
+pub(super) const LOGS_HIDDEN: &str = "not shown for a running system; `show_logs: true` shows them";
 
 pub(super) fn describe_workload(w: &WorkloadReport) -> String {
     format!(
@@ -44,7 +50,25 @@ pub(super) fn describe_verdict(run: &RunReport) -> String {
             _ => format!("all of {} passed", plural(run.cases.len(), "case")),
         });
     }
+    parts.extend(describe_dead_nodes(run));
     parts.join("; ")
+}
+
+/// For example: `worker keeps crashing`, or `api-1, api-2 died and stayed dead`.
+pub(super) fn describe_dead_nodes(run: &RunReport) -> Vec<String> {
+    let mut clauses = vec![];
+    for is_looping in [true, false] {
+        let nodes = run.dead_nodes.iter().filter(|node| node.is_looping == is_looping);
+        let names: Vec<String> = nodes.map(|node| one_line(&node.name)).collect();
+        let state = match (is_looping, names.len()) {
+            (_, 0) => continue,
+            (true, 1) => "keeps crashing",
+            (true, _) => "keep crashing",
+            (false, _) => "died and stayed dead",
+        };
+        clauses.push(format!("{} {state}", shorten::list(names, DEAD_NODES_MAX)));
+    }
+    clauses
 }
 
 /// Counts and names the cases with this status, and adds the cause of a missing verdict. `None`: there are none.

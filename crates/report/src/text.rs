@@ -12,11 +12,12 @@ use super::layout::{self, BAD, BOLD, GOOD, WARNING, plural, seconds, wrap};
 use super::outcome::Outcome;
 use super::plain::one_line;
 use super::run::{CaseReport, FaultReport, RunReport, Status};
-use super::sentences::{describe_verdict, describe_workload};
+use super::sentences::{LOGS_HIDDEN, describe_verdict, describe_workload};
 use super::{explain, operations, suite, suite_names};
 use crate::regions::describe_sides;
 use firedrill_record::history::{FaultKind, LoadClock};
 use firedrill_record::shell::shell_quote;
+use firedrill_record::shorten;
 
 pub use super::layout::Colour;
 
@@ -24,6 +25,9 @@ pub use super::layout::Colour;
 const SCREEN: usize = 25;
 /// How many failed cases of the programs' own reports a summary shows.
 const SUITE_FAILURES_MAX: usize = 5;
+
+/// The characters of a log line that fit two lines of the screen.
+const LOG_LINE_MAX: usize = 125;
 
 /// How much detail to show.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -268,6 +272,15 @@ fn figures(run: &RunReport) -> Vec<String> {
 
 fn verdict(run: &RunReport, name: &str, is_full: bool, colour: Colour) -> Vec<String> {
     let mut lines = vec![];
+    for link in &run.not_back {
+        lines.extend(wrap("not back    ", &one_line(link)));
+    }
+    for line in &run.last_log_lines {
+        lines.extend(wrap("logs        ", &shorten::text(&one_line(line), LOG_LINE_MAX)));
+    }
+    if run.hides_logs {
+        lines.extend(wrap("logs        ", LOGS_HIDDEN));
+    }
     for entry in &run.not_tested {
         if !is_full && let Some(brief) = entry.brief() {
             lines.extend(wrap("not tested  ", &one_line(&brief)));

@@ -4,9 +4,10 @@ use std::path::Path;
 
 use crate::{exchanges, node_logs};
 use firedrill_core::secret;
+use firedrill_record::abilities::Abilities;
 use firedrill_record::history::run::Run;
-use firedrill_report::RunReport;
 use firedrill_report::diagnosis::Diagnosis;
+use firedrill_report::{RunReport, Status};
 use firedrill_scenario::Scenario;
 
 /// Reads them, and adds to the report what the terminal and JUnit show of them.
@@ -30,6 +31,11 @@ pub(crate) fn add(
         let search = diagnosis.search(report, run);
         diagnosis.logs = node_logs::search(folder, run, &search);
     }
-    report.add_diagnosis(run, &diagnosis, scenario.is_some_and(|all| all.shows_logs()));
+    let shows_logs = scenario.as_ref().is_some_and(|all| all.shows_logs());
+    report.add_diagnosis(run, &diagnosis, shows_logs);
+    let is_default = scenario.is_some_and(|all| all.show_logs.is_none());
+    let needs_logs = report.verdict == Status::Fail || !report.dead_nodes.is_empty();
+    let has_logs = Abilities::of(&run.record.header.target).has_containers;
+    report.hides_logs = needs_logs && has_logs && is_default && !shows_logs;
     diagnosis
 }

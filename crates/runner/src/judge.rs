@@ -142,9 +142,7 @@ pub fn recorded_run(path: &Path, options: &CheckOptions) -> Result<RunReport, In
     }
     let mut scenario = scenario(path, options.scenario.as_deref(), folder)?;
     let mut report = judge(&run, folder, Some(&scenario), options);
-    if report.verdict == Status::Fail {
-        crate::diagnosis::add(&mut report, folder, &run, Some(&mut scenario));
-    }
+    crate::diagnosis::add(&mut report, folder, &run, Some(&mut scenario));
     Ok(report)
 }
 

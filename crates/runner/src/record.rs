@@ -85,6 +85,8 @@ impl Recorder {
             EventKind::Size { sample, .. } => self.append(Entry::Size(sample)),
             EventKind::Action(action) => self.append(Entry::Action(action)),
             EventKind::Series(faults) => self.append(Entry::Series(faults)),
+            EventKind::CrashLoop(fact) => self.append(Entry::CrashLoop(fact)),
+            EventKind::MildFault(fact) => self.append(Entry::MildFault(fact)),
             EventKind::Hypothesis { id, text } => self.append(Entry::Hypothesis(id, text)),
             EventKind::Ended(end) => history.end(&end),
             EventKind::NodesReady(_)
@@ -99,6 +101,7 @@ impl Recorder {
             | EventKind::ProbeProgress { .. }
             | EventKind::NotRecoveredYet { .. }
             | EventKind::Observing { .. }
+            | EventKind::NotBackYet { .. }
             | EventKind::Subscribed { .. }
             | EventKind::Draining { .. }
             | EventKind::Aborting(_)

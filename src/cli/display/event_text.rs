@@ -84,6 +84,10 @@ pub fn describe(event: &EventKind, real_traffic: bool) -> Option<(Severity, Stri
                 format!("checks need more samples; the {load} continues for up to {left}"),
             )
         }
+        EventKind::NotBackYet { what, remaining } => {
+            let left = clock(*remaining + Duration::from_secs(1));
+            (Severity::Plain, format!("not back yet: {what}; waiting for up to {left}"))
+        }
         EventKind::Steady(s) if real_traffic => {
             if s.held {
                 (Severity::Plain, "steady state holds: the probes meet their limits".into())

@@ -5,7 +5,7 @@ use firedrill::check::{RunCheck, Spec};
 
 use super::services::{
     application, autoscaler, backups, broker, dependencies, deploys, devices, disks, gateways,
-    monitoring, outages, regions, runbooks, shops,
+    monitoring, outages, regions, runbooks, shops, workers,
 };
 use super::store;
 
@@ -27,6 +27,7 @@ pub enum Defect {
     Runbooks(runbooks::Defect),
     Regions(regions::Defect),
     Shops(shops::Defect),
+    Workers(workers::Defect),
 }
 
 /// Returns the defects that a check exists to find. A new check needs an entry: without one, it does not compile,
@@ -97,6 +98,7 @@ pub fn found_by(check: &RunCheck) -> Vec<Defect> {
         RunCheck::Scaling(..) => autoscaler::DEFECTS.map(Defect::Autoscaler).into(),
         RunCheck::Calls(..) => dependencies::DEFECTS.map(Defect::Dependencies).into(),
         RunCheck::Invariant(..) => vec![Defect::Shops(shops::Defect::ChargesTwice)],
+        RunCheck::BackToNormal(..) => workers::DEFECTS.map(Defect::Workers).into(),
         RunCheck::Regression(..) => vec![Defect::SlowerRelease],
         _ => panic!("{check:?} needs a defect"),
     }

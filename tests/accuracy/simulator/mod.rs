@@ -153,3 +153,4 @@ laws!(runbooks: services::runbooks::Setup, seeds 200);
 laws!(regions: services::regions::Setup, seeds 60);
 #[cfg(feature = "http")]
 laws!(shops: services::shops::Setup, seeds 100);
+laws!(workers: services::workers::Setup, seeds 100);

@@ -27,7 +27,7 @@ pub use node_network::{
     CallCollector, ClusterPaths, NetworkLocation, NetworkNode, NodeAddresses, NodeNetwork,
     ProvenRevisions, Topology, Wiring,
 };
-pub use node_process::{ProcessAgent, ProcessProtocol};
+pub use node_process::{ProcessAgent, ProcessProtocol, check_oom_kill};
 pub use resources::{InjectedFaults, ProcessFaults};
 pub use shaping::{cannot_shape, is_networked, is_shaped, missing_feature, uses_netem};
 pub use traced_calls::TracingTotals;

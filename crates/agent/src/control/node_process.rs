@@ -3,8 +3,11 @@
 use std::time::Duration;
 
 use super::connection::{AgentConnection, Protocol};
+use super::judge::{Measurement, confirmed, refuted};
 use crate::error::ControlError;
-use crate::node_process::protocol::{Done, Hello, Order};
+use crate::node_process::FIRST_PID;
+use crate::node_process::protocol::{Done, Hello, OomKill, Order};
+use firedrill_record::quantity::Bytes;
 
 /// Timeout for a load to start: its memory must be allocated.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(70);
@@ -30,7 +33,9 @@ impl Protocol for ProcessProtocol {
     }
     fn max_duration(order: &Order) -> Duration {
         match order {
-            Order::Load { .. } | Order::FillMemory(_) => LOAD_TIMEOUT,
+            Order::Load { .. } | Order::FillMemory(_) | Order::FillLargestProcess(_) => {
+                LOAD_TIMEOUT
+            }
             Order::CountOomKills => MEASURE_TIMEOUT,
             Order::Measure { .. } | Order::Clock(_) | Order::Halt(_) => MEASURE_TIMEOUT,
             Order::Grounds(_) | Order::Stalls(_) | Order::SuspendTracing => MEASURE_TIMEOUT,
@@ -60,7 +65,44 @@ impl ProcessAgent {
 
     /// Sends an order that kills the node's first process. The agent dies with it, possibly before it answers.
     pub async fn end_node(&self, order: Order) -> Result<(), ControlError> {
-        let Err(error) = self.request(order).await else { return Ok(()) };
-        tokio::time::timeout(DISCONNECT_TIMEOUT, self.gone.cancelled()).await.map_err(|_| error)
+        self.request_at_risk(order).await.map(drop)
+    }
+
+    /// Fills the node's memory, which has this limit. Returns the process that the kernel has killed, if the node has
+    /// outlived it. An agent of 0.1.4 fills the first process, which no node outlives.
+    pub async fn fill_memory(&self, limit: Bytes) -> Result<Option<OomKill>, ControlError> {
+        let order = if self.hello.fills_largest_process {
+            Order::FillLargestProcess(limit)
+        } else {
+            Order::FillMemory(limit)
+        };
+        match self.request_at_risk(order).await? {
+            Some(Done::OomKill(kill)) if kill.process != FIRST_PID => Ok(Some(kill)),
+            _ => Ok(None),
+        }
+    }
+
+    /// Sends an order that may end the node. `None`: the agent has died with it.
+    async fn request_at_risk(&self, order: Order) -> Result<Option<Done>, ControlError> {
+        let error = match self.request(order).await {
+            Ok(done) => return Ok(Some(done)),
+            Err(error) => error,
+        };
+        match tokio::time::timeout(DISCONNECT_TIMEOUT, self.gone.cancelled()).await {
+            Ok(()) => Ok(None),
+            Err(_) => Err(error),
+        }
+    }
+}
+
+/// Checks that a lack of memory has ended a process of a node that kept running.
+pub fn check_oom_kill(OomKill { process, name, is_counted }: &OomKill) -> Measurement {
+    if *is_counted {
+        confirmed(format!(
+            "the kernel counted an OOM kill of the largest process, {name} ({process}); the \
+             container kept running"
+        ))
+    } else {
+        refuted(format!("{name} ({process}) has ended, but the kernel counted no OOM kill"))
     }
 }

@@ -51,6 +51,11 @@ pub fn files_of(limit: Limit) -> &'static [&'static str] {
     }
 }
 
+/// Whether these are the limits of version 1, which does not limit the writes that go through the page cache.
+pub fn spares_buffered_writes(limits: &Limits) -> bool {
+    limits.contains_key(V1_WRITE)
+}
+
 /// The control groups of one process.
 #[derive(Debug, Clone)]
 pub struct Cgroup {

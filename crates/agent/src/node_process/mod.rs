@@ -30,9 +30,10 @@ mod threads;
 mod tracer;
 
 pub use crate::error::CgroupError;
-pub use cgroup::Limits;
 pub(crate) use cgroup::files_of;
+pub use cgroup::{Limits, spares_buffered_writes};
 pub use read_rate::{Reads, run_reader};
 pub use serve::{CGROUPS, restore_limits, serve};
 pub use stress::run_stress;
 pub use syscalls::run_tracer;
+pub(crate) use threads::FIRST_PID;

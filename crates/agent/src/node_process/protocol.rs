@@ -24,6 +24,9 @@ pub struct Hello {
     /// Whether it knows [`Order::CountOomKills`]. Agents of 0.1.4 and earlier do not.
     #[serde(default)]
     pub counts_oom_kills: bool,
+    /// Whether it knows [`Order::FillLargestProcess`]. Agents of 0.1.4 and earlier do not.
+    #[serde(default)]
+    pub fills_largest_process: bool,
 }
 
 /// A command to the agent.
@@ -67,6 +70,9 @@ pub enum Order {
     /// Fills the node's memory, which has this limit, until the kernel kills the node. The agent dies with it, and may
     /// not answer.
     FillMemory(Bytes),
+    /// Like [`Order::FillMemory`], but until the kernel kills the process that uses most memory. The agent answers only
+    /// if the node outlives that process.
+    FillLargestProcess(Bytes),
     /// Requests the number of OOM kills on the machine since its boot.
     CountOomKills,
     /// Measures the active faults.
@@ -106,6 +112,8 @@ pub enum Done {
     Measured(Box<Measured>),
     /// The number of OOM kills, if the kernel reports it.
     OomKills(Option<u64>),
+    /// The kernel has killed a process, and the node still runs.
+    OomKill(OomKill),
     /// What the tracer has counted.
     Traced {
         /// The counts since the last request.
@@ -113,6 +121,17 @@ pub enum Done {
         /// Whether a fault still needs the tracer.
         is_active: bool,
     },
+}
+
+/// A process that ended while its memory was filled.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OomKill {
+    /// Its ID in the node.
+    pub process: i32,
+    /// Its name.
+    pub name: String,
+    /// Whether the kernel has counted an OOM kill in that time.
+    pub is_counted: bool,
 }
 
 /// Measurements of the active faults.

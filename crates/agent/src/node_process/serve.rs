@@ -28,7 +28,7 @@ use firedrill_core::runtime;
 
 /// Mount point of the machine's control groups in the agent's container.
 pub const CGROUPS: &str = "/cgroup";
-/// Interval at which full file systems are refilled, and new processes get the clock offset and the tracer.
+/// Interval at which full file systems are refilled, limits are read, and new processes get the clock offset and the tracer.
 const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 /// Interval at which restored limits are checked again.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(50);
@@ -38,7 +38,12 @@ const RECHECK_INTERVAL: Duration = Duration::from_millis(50);
 pub async fn serve(options: SessionOptions) -> Result<ExitReason, AgentError> {
     let node = Arc::new(Mutex::new(Node::default()));
     let version = env!("CARGO_PKG_VERSION").into();
-    let hello = Hello { version, traces_calls: syscalls::IS_SUPPORTED, counts_oom_kills: true };
+    let hello = Hello {
+        version,
+        traces_calls: syscalls::IS_SUPPORTED,
+        counts_oom_kills: true,
+        fills_largest_process: true,
+    };
     let refreshed = node.clone();
     runtime::spawn(async move {
         loop {
@@ -50,6 +55,7 @@ pub async fn serve(options: SessionOptions) -> Result<ExitReason, AgentError> {
             if !node.clock.is_idle() {
                 node.clock.renew_or_record().await;
             }
+            node.check_limits();
             node.tracing.refresh().await;
         }
     });
@@ -96,8 +102,12 @@ struct Node {
     original: Option<Limits>,
     /// The limits as last read or written. If a file now differs, another program has changed it.
     set: Limits,
+    /// The limits just after the load was applied.
+    applied: Limits,
     /// The values that other programs wrote.
     changed: Limits,
+    /// How another program has lifted a limit of the load, if it has.
+    lifted: Option<String>,
     /// The paused processes.
     stopped: Option<StoppedProcesses>,
 }
@@ -112,7 +122,9 @@ impl Default for Node {
             load: Resources::default(),
             original: None,
             set: Limits::new(),
+            applied: Limits::new(),
             changed: Limits::new(),
+            lifted: None,
             stopped: None,
         }
     }
@@ -183,6 +195,12 @@ impl Node {
                 filled.map_err(|_| TraceError::Panicked)??;
                 Ok(Done::Beaten)
             }
+            Order::FillLargestProcess(limit) => {
+                self.release_threads().await;
+                let filled = spawn_blocking(move || syscalls::fill_largest_process(limit)).await;
+                self.tracing.set_suspended(false).await;
+                Ok(Done::OomKill(filled.map_err(|_| TraceError::Panicked)??))
+            }
             Order::CountOomKills => Ok(Done::OomKills(syscalls::count_oom_kills())),
             Order::Measure { folders } => Ok(Done::Measured(self.measure(&folders).await?.into())),
         }
@@ -230,7 +248,30 @@ impl Node {
         original
     }
 
+    /// Notes if a limit of the load is no longer in effect. `docker update` and a reload of systemd write the node's
+    /// own limits again.
+    fn check_limits(&mut self) {
+        if !self.load.has_limits() || self.lifted.is_some() {
+            return;
+        }
+        let Ok(Some(group)) = mounted_group() else { return };
+        let current = group.limits();
+        let Ok(expected) = group.limits_under(&current, &self.load) else { return };
+        // A limit that the kernel has rejected was never in effect, and the proof reports that.
+        let lifted = current.iter().find(|(file, value)| {
+            expected.get(*file) != Some(*value) && self.applied.get(*file) != Some(*value)
+        });
+        if let Some((file, value)) = lifted {
+            let value = if value.is_empty() { "empty" } else { value };
+            self.lifted = Some(format!(
+                "the fault ended early: another program, such as `docker update` or a reload of \
+                 systemd, lifted its limit ({file} is {value} again)"
+            ));
+        }
+    }
+
     async fn load(&mut self, load: Resources, original: Limits) -> Result<Vec<String>, OrderError> {
+        self.check_limits();
         let group = mounted_group()?;
         let original = match &group {
             Some(group) => self.updated_original(group, original),
@@ -240,6 +281,7 @@ impl Node {
         lapses.extend(self.stress.as_mut().and_then(Stress::early_exit).map(|e| e.to_string()));
         let stress = |load: &Resources| (load.cpu_workers, load.cpu_share, load.memory);
         let same = stress(&self.load) == stress(&load) && lapses.is_empty();
+        lapses.extend(self.lifted.take());
         // Store the load before applying it: if it fails halfway, it must still be measured and restored.
         self.original = Some(original.clone());
         self.load = load.clone();
@@ -256,6 +298,7 @@ impl Node {
         if let (Some(group), Some(limits)) = (&group, &limits) {
             let result = group.set(limits);
             self.set = group.limits(); // the limits as the kernel reports them
+            self.applied = self.set.clone();
             result?;
         }
         if self.stress.is_none() && needs_stress_process(&load) {

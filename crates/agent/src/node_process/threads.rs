@@ -4,7 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 
 /// ID of the node's first process.
-pub(super) const FIRST_PID: i32 = 1;
+pub(crate) const FIRST_PID: i32 = 1;
 
 /// Returns all processes.
 pub(super) fn processes() -> Vec<i32> {

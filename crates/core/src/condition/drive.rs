@@ -36,6 +36,10 @@ pub struct Stall {
 }
 
 impl Stall {
+    /// Returns true if a sync has to wait.
+    pub fn delays(&self) -> bool {
+        self.blocks || self.latency.is_some()
+    }
     /// Returns true if no fault is set.
     pub fn is_healthy(&self) -> bool {
         *self == Stall::default()

@@ -12,6 +12,7 @@ use tokio::time::sleep;
 use crate::nodes::member::{Context, Member, NodeState, POLL_INTERVAL};
 use crate::nodes::ready::{PortState, accepted};
 use crate::nodes::running::{PORT_NAMES, RunningTarget};
+use firedrill_agent::control::check_oom_kill;
 use firedrill_agent::control::judge::{Measurement, confirmed, ms, refuted};
 use firedrill_agent::control::{Agent, NetworkNode, Topology};
 use firedrill_agent::network::probe::Prober;
@@ -127,6 +128,9 @@ impl RunningTarget {
                     .collect()
             }
             Life::Crashed => {
+                if let Some(kill) = &state.outlived {
+                    return vec![check_oom_kill(kill)];
+                }
                 let old = state.crashed.unwrap_or_default();
                 let gone = !observed.running || observed.pid != old;
                 let successor = if observed.running {

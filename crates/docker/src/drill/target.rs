@@ -11,6 +11,7 @@ use tokio::sync::mpsc;
 
 use super::trust::Trust;
 use crate::agents::agent_image;
+use crate::agents::resource_agents::process_faults;
 use crate::api::engine;
 use crate::api::engine::Pin;
 use crate::api::host::Host;
@@ -36,7 +37,9 @@ use firedrill_agent::command::Output;
 use firedrill_agent::control::{Agent, ProcessFaults, missing_feature, uses_netem};
 use firedrill_agent::disks::protocol::TracedCalls;
 use firedrill_agent::network::protocol::Shaping;
+use firedrill_agent::node_process::spares_buffered_writes;
 use firedrill_core::condition::{Condition, Life};
+use firedrill_record::history::mildness::Mildness;
 use firedrill_record::history::scaling::GroupSize;
 use firedrill_record::history::spared::Spared;
 use firedrill_record::history::traffic::Reading;
@@ -376,6 +379,29 @@ impl Target for Docker {
             change.map(|change| Restore::from(self.restore(change))).collect()
         }
         .boxed()
+    }
+
+    fn mildness<'a>(
+        &'a self,
+        node: &'a NodeId,
+        condition: &'a Condition,
+    ) -> BoxFuture<'a, Vec<Mildness>> {
+        Box::pin(async {
+            let mut all = vec![];
+            if process_faults(&self.options, condition).stalls.values().any(|stall| stall.delays())
+            {
+                all.push(Mildness::WritesPassStall);
+            }
+            if condition.load.write_limit.is_some()
+                && let Ok(target) = self.handle.up()
+                && let Ok(member) = target.member(node)
+                && let Some(limits) = &member.state.lock().await.resource_agents.original_limits
+                && spares_buffered_writes(limits)
+            {
+                all.push(Mildness::BufferedWritesPass);
+            }
+            all
+        })
     }
 
     fn failure<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<String>> {

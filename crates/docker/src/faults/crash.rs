@@ -13,7 +13,7 @@ use crate::agents::resource_agents::Access;
 use crate::error::{Error, NodeError};
 use crate::nodes::member::{Context, Member, NodeState, POLL_INTERVAL};
 use firedrill_agent::control::judge::{Measurement, confirmed, refuted};
-use firedrill_agent::node_process::protocol::Order;
+use firedrill_agent::node_process::protocol::OomKill;
 use firedrill_record::quantity::Bytes;
 use firedrill_target::TargetError;
 
@@ -55,11 +55,11 @@ impl Member {
         &self,
         context: &Context,
         state: &mut NodeState,
-    ) -> Result<(), TargetError> {
+    ) -> Result<Option<OomKill>, TargetError> {
         let limit = self.memory_limit(state)?;
         let agent = self.resource_agent(context, state, Access::Memory).await?;
         self.has_oom_kill.store(false, Ordering::Release);
-        agent.end_node(Order::FillMemory(limit)).await.map_err(|e| self.error(e))
+        agent.fill_memory(limit).await.map_err(|e| self.error(e))
     }
 
     /// Checks that a lack of memory has ended the node. A restart resets the container's own flag.
@@ -94,7 +94,11 @@ impl Member {
         state.ready = false;
         if state.is_out_of_memory {
             let filled = self.fill_memory(context, state).await;
-            filled.inspect_err(|_| self.expects_exit.store(false, Ordering::Release))?;
+            state.outlived =
+                filled.inspect_err(|_| self.expects_exit.store(false, Ordering::Release))?;
+            if state.outlived.is_some() {
+                return Ok(()); // its end is still expected until the heal
+            }
         } else {
             let killed = kill(&context.api, self.agent_spec(context), pid).await;
             killed.map_err(|e| self.error(e))?;

@@ -92,6 +92,8 @@ pub(crate) struct NodeState {
     pub counters: Vec<Counter>,
     /// The PID of the process that a crash fault killed.
     pub crashed: Option<i64>,
+    /// The process that an OOM kill has ended, if the container has outlived it.
+    pub outlived: Option<firedrill_agent::node_process::protocol::OomKill>,
     /// The state of the container when the run ended it.
     pub left: Option<Left>,
     left_container: String,
@@ -349,6 +351,10 @@ impl Member {
             _ => Ok(()),
         };
         self.check_response(result)?;
+        let has_same_process = state.crashed == Some(state.observed.pid);
+        if state.outlived.take().is_some() && life.has_process() && has_same_process {
+            self.expects_exit.store(false, Ordering::Release);
+        }
         if life == Life::Crashed {
             self.crash(context, state).await?;
         }

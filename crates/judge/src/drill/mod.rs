@@ -3,6 +3,7 @@
 //! May use `spec`, `times`, `claims`, `service_levels` and `data`.
 
 pub mod actions;
+pub mod crashes;
 pub(crate) mod doubts;
 pub(crate) mod node_deaths;
 pub mod test_programs;

@@ -52,7 +52,11 @@ impl<'a> Window<'a> {
         if self.fault.kind() == FaultKind::Kill && self.record.keeps_pods_down(self.fault.id) {
             return self.was_restarted_before_heal();
         }
-        let kind = if self.is_oom_kill() { FaultKind::Crash } else { self.fault.kind() };
+        let has_ended_nodes = self.is_oom_kill();
+        if self.record.fills_memory(self.fault.id) && !has_ended_nodes {
+            return true; // the kernel has killed one of several processes, and the heal starts none
+        }
+        let kind = if has_ended_nodes { FaultKind::Crash } else { self.fault.kind() };
         ends_by_itself(kind, &self.record.header.target, &self.fault.nodes)
             || kind == FaultKind::Crash && self.was_restarted_before_heal()
     }
@@ -65,10 +69,13 @@ impl<'a> Window<'a> {
 
     /// Whether the fault has filled the memory of its nodes so that they ended.
     fn is_oom_kill(&self) -> bool {
+        // A parent may end some time after the kernel has killed its child.
+        let is_known = self.record.fills_memory(self.fault.id);
+        let until = if is_known { self.end() } else { self.injected.measured };
         let has_ended = |event: &NodeEvent| {
             matches!(event.kind, NodeEventKind::Ended(_))
                 && self.fault.nodes.contains(&event.node)
-                && (self.injected.issued..=self.injected.measured).contains(&event.at)
+                && (self.injected.issued..=until).contains(&event.at)
         };
         self.fault.kind() == FaultKind::MemoryStress && self.record.nodes.iter().any(has_ended)
     }

@@ -16,6 +16,7 @@ use crate::nodes::held_pod::{HeldPod, Phase};
 use crate::nodes::member::{Member, NodeState, SETTLE_TIMEOUT};
 use crate::objects::pod::PodState;
 use firedrill_agent::control::Agent;
+use firedrill_agent::control::check_oom_kill;
 use firedrill_agent::control::judge::{Measurement, confirmed, ms, refuted};
 use firedrill_agent::network::connect::connect;
 use firedrill_agent::network::protocol::{Connect, Done as NetworkDone, Order as NetworkOrder};
@@ -42,7 +43,8 @@ pub(crate) async fn prove(target: &RunningTarget, member: &Member) -> Proof {
     let services = target.network.services();
     let crashed = {
         let state = member.state.lock().await;
-        (state.life == Life::Crashed).then(|| state.affected_pod.clone())
+        (state.life == Life::Crashed && state.outlived.is_none())
+            .then(|| state.affected_pod.clone())
     };
     if let Some(crashed_pod) = crashed {
         member.await_crash(&crashed_pod).await;
@@ -124,6 +126,9 @@ async fn prove_life(context: &Context, member: &Member, state: &NodeState) -> Ve
         }
         Life::Paused => vec![prove_paused(state).await],
         Life::Crashed => {
+            if let Some(kill) = &state.outlived {
+                return vec![check_oom_kill(kill)];
+            }
             let before = &state.affected_pod.container;
             let pod = &state.affected_pod.pod;
             // Not `known.now`, which does not wait for the cluster's report.

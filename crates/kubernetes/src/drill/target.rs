@@ -39,6 +39,7 @@ use firedrill_agent::disks::protocol::TracedCalls;
 use firedrill_core::condition::{Condition, Life};
 use firedrill_core::event::Event;
 use firedrill_record::history::cluster::ClusterFact;
+use firedrill_record::history::mildness::Mildness;
 use firedrill_record::history::scaling::GroupSize;
 use firedrill_record::history::spared::Spared;
 use firedrill_record::history::traffic::Reading;
@@ -367,6 +368,30 @@ impl Target for Kubernetes {
             Ok::<_, TargetError>(crate::drill::prove::prove(&target, target.member(node)?).await)
         };
         proof.map(|proof| proof.unwrap_or_else(Proof::from)).boxed()
+    }
+
+    fn mildness<'a>(
+        &'a self,
+        node: &'a NodeId,
+        condition: &'a Condition,
+    ) -> BoxFuture<'a, Vec<Mildness>> {
+        Box::pin(async {
+            let mut all = vec![];
+            if condition.stalls().values().any(|stall| stall.delays()) {
+                all.push(Mildness::WritesPassStall);
+            }
+            if condition.load.cpu_workers > 0 || condition.load.memory.is_some() {
+                all.push(Mildness::StressOutsideLimits);
+            }
+            if condition.life == Life::Killed
+                && let Ok(target) = self.handle.up()
+                && let Ok(member) = target.member(node)
+                && matches!(member.state.lock().await.kill_result, Some(Err(_)))
+            {
+                all.push(Mildness::SigtermFirst);
+            }
+            all
+        })
     }
 
     fn failure<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<String>> {

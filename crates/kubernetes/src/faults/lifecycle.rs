@@ -52,7 +52,9 @@ impl Member {
         if before == life {
             return Ok(());
         }
-        if before == Life::Crashed {
+        if state.outlived.take().is_some() {
+            self.causes().cancel_termination();
+        } else if before == Life::Crashed {
             // Otherwise, the dead process could count as the running one.
             self.await_crash(&state.affected_pod).await;
             self.refresh(state);

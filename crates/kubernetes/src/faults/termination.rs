@@ -275,19 +275,28 @@ impl Member {
     /// Kills the node's process, or lets it run out of memory. The cluster restarts it.
     pub async fn crash(&self, context: &Context, state: &mut NodeState) -> Result<(), TargetError> {
         let process_agent = self.process_agent(context, state).await.map_err(|e| self.failed(e))?;
-        let order = match state.current.limits.memory_limit {
-            _ if !state.is_out_of_memory => Order::Crash,
-            Some(limit) => Order::FillMemory(limit),
-            None => return Err(self.failed(UnsupportedFault::NoMemoryLimit)),
-        };
+        let limit = state.current.limits.memory_limit.filter(|_| state.is_out_of_memory);
         if state.is_out_of_memory {
+            if limit.is_none() {
+                return Err(self.failed(UnsupportedFault::NoMemoryLimit));
+            }
             state.process.faults.earlier_oom_kills = process_agent.count_oom_kills().await;
         }
         self.causes().expect_termination(&state.current.container.id);
         state.affected_pod = state.current.clone();
-        state.process.agent = None;
+        // The agent is expected to die with the node.
+        let taken_agent = state.process.agent.take();
+        let result = match limit {
+            Some(limit) => process_agent.fill_memory(limit).await,
+            None => process_agent.end_node(Order::Crash).await.map(|()| None),
+        };
+        if let Ok(Some(kill)) = result {
+            state.process.agent = taken_agent;
+            state.outlived = Some(kill);
+            return Ok(());
+        }
         state.process.faults.forget();
-        if let Err(error) = process_agent.end_node(order).await {
+        if let Err(error) = result {
             self.causes().cancel_termination();
             return Err(self.failed(error));
         }

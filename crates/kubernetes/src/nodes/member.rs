@@ -100,6 +100,8 @@ pub(crate) struct NodeState {
     pub stays_down: bool,
     /// Whether its crash is to come from memory that is filled up to its limit.
     pub is_out_of_memory: bool,
+    /// The process that an OOM kill has ended, if the container has outlived it.
+    pub outlived: Option<firedrill_agent::node_process::protocol::OomKill>,
     pub cpu_limit: CpuLimit,
     /// Whether the current pod is on a Kubernetes node that a command has taken away. No agent can work there.
     pub is_unreachable: bool,
@@ -283,7 +285,8 @@ impl Member {
     /// Updates the known state from the watch. Returns true if the node has a new pod or a new process.
     pub fn refresh(&self, state: &mut NodeState) -> bool {
         let mut current = self.current.borrow().clone();
-        if state.life == Life::Crashed && !state.affected_pod.has_ended(&current) {
+        let has_crashed = state.life == Life::Crashed && state.outlived.is_none();
+        if has_crashed && !state.affected_pod.has_ended(&current) {
             current.container.running = false; // the cluster has not reported the crash yet
         }
         let is_new_pod = current.uid != state.current.uid;

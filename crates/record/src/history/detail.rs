@@ -13,6 +13,8 @@ use super::{RateCurve, Record, Sample, SampleValue, Time};
 pub const END_OF_PLAN: &str = "end of the plan";
 /// The name of the samples whose value is the position of a fault that keeps its pods down.
 const KEPT_DOWN: &str = "pods kept down by fault";
+/// The name of the samples whose value is the position of a fault that fills the memory of its nodes.
+const FILLED_MEMORY: &str = "memory filled by fault";
 
 /// The name of the samples whose value is the ID of an operation of a new user.
 const NEW_USER: &str = "operation of a new user";
@@ -132,6 +134,13 @@ impl Sample {
         }
     }
 
+    /// Creates the sample for [`Record::fills_memory`].
+    #[doc(hidden)]
+    pub fn of_filled_memory(fault: u32, at: Time) -> Sample {
+        let value = SampleValue::Number(fault.into());
+        Sample { probe: FILLED_MEMORY.into(), at, returned: at, value }
+    }
+
     /// Creates a sample for [`Record::operations_of_new_users`].
     #[doc(hidden)]
     pub fn of_new_user(operation: u64, at: Time) -> Sample {
@@ -213,7 +222,7 @@ impl Record {
         let details = [Lag, MinLag, Refresh, Age, Diagnosis, Unguarded, Stall];
         let delays = [Sample::SATURATION, Sample::CLIENT_DELAY];
         let rates = [RateCurve::CORNER, RateCurve::FACTOR];
-        let marks = [END_OF_PLAN, KEPT_DOWN, NEW_USER, WATCH];
+        let marks = [END_OF_PLAN, FILLED_MEMORY, KEPT_DOWN, NEW_USER, WATCH];
         self.samples.iter().filter(move |Sample { probe, .. }| {
             delays.iter().chain(&rates).chain(&marks).all(|name| name != probe)
                 && details.iter().all(|detail| detail.probe(probe).is_none())
@@ -231,6 +240,11 @@ impl Record {
     /// once.
     pub fn keeps_pods_down(&self, fault: u32) -> bool {
         self.numbers(KEPT_DOWN).any(|(_, position)| position == f64::from(fault))
+    }
+
+    /// Whether the fault at this position in the plan has `oom: true`. Runs up to 0.1.4 do not show that.
+    pub fn fills_memory(&self, fault: u32) -> bool {
+        self.numbers(FILLED_MEMORY).any(|(_, position)| position == f64::from(fault))
     }
 
     /// Returns the IDs of the operations that opened a connection of their own, with a full handshake.

@@ -6,6 +6,7 @@
 pub mod action;
 pub mod calls;
 pub mod cluster;
+pub mod crash_loop;
 pub mod deliveries;
 pub mod deploys;
 mod detail;
@@ -21,6 +22,7 @@ pub mod geography;
 pub mod invariant;
 mod membership;
 mod message;
+pub mod mildness;
 mod operation;
 mod orchestrator;
 mod packed;

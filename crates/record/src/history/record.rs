@@ -272,6 +272,13 @@ pub enum NodeEventKind {
     },
 }
 
+impl NodeEventKind {
+    /// Whether the process ended by itself with exit code 0. All targets record that with the same words.
+    pub fn is_regular_exit(&self) -> bool {
+        matches!(self, NodeEventKind::Died(cause) if cause.starts_with("exit code 0"))
+    }
+}
+
 /// The state of a member, as the system reports it to a client. Reasons are lower-case fragments for reports, based
 /// on the member's answer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -17,12 +17,14 @@ use serde::{Deserialize, Serialize};
 use super::action::Action;
 use super::calls::{CallObservation, Calls};
 use super::cluster::ClusterObservation;
+use super::crash_loop::CrashLoop;
 use super::deliveries::Subscriptions;
 use super::deploys::DeployStep;
 use super::disks::{DiskFact, DiskObservation};
 use super::file::{self, Beginning, Filter, HistoryError};
 use super::geography::{Geography, GeographyFact};
 use super::invariant::InvariantResult;
+use super::mildness::MildFault;
 use super::protection::{AccessCall, Observation};
 use super::runbook::{RunbookFact, Runbooks};
 use super::scaling::SizeSample;
@@ -97,6 +99,10 @@ pub struct Run {
     pub cluster: Vec<ClusterObservation>,
     /// For each `every`, the positions of its faults in the plan, in order. Runs up to 0.1.3 do not have this.
     pub series: Vec<Vec<u32>>,
+    /// The nodes that kept dying after the last heal. Runs up to 0.1.4 do not have this.
+    pub crash_loops: Vec<CrashLoop>,
+    /// The faults that the target made milder than the real event. Runs up to 0.1.4 do not have this.
+    pub mild_faults: Vec<MildFault>,
 }
 
 /// Why the final reads have waited only briefly for missing writes.
@@ -330,6 +336,10 @@ pub enum Entry {
     Cluster(ClusterObservation),
     /// See [`Run::series`].
     Series(Vec<u32>),
+    /// A node keeps dying.
+    CrashLoop(CrashLoop),
+    /// A fault is milder than the real event.
+    MildFault(MildFault),
 }
 
 impl From<Record> for Run {
@@ -361,6 +371,8 @@ impl From<Record> for Run {
             tests: vec![],
             cluster: vec![],
             series: vec![],
+            crash_loops: vec![],
+            mild_faults: vec![],
         }
     }
 }
@@ -434,6 +446,8 @@ impl Run {
             Entry::Test(program) => program.add_to(&mut self.tests),
             Entry::Cluster(observation) => self.cluster.push(observation),
             Entry::Series(faults) => self.series.push(faults),
+            Entry::CrashLoop(fact) => self.crash_loops.push(fact),
+            Entry::MildFault(fact) => self.mild_faults.push(fact),
             Entry::Note(note) => self.notes.push(note),
             Entry::Group(group) => self.groups.push(group),
             Entry::GroupMember { group, event } => {

@@ -1,9 +1,10 @@
-//! What each code means for users, its usual causes, and the next step. The Markdown files in this folder are the only
-//! source: `firedrill explain`, the reports and `docs/codes.md` are made from them.
+//! What each code means for users, its usual causes, and the next step. `firedrill explain`, the reports and
+//! `docs/codes.md` are made from the Markdown files in this folder, and from the table of [`NotTestedCode`].
 
 use serde::Serialize;
 
 use crate::layout::{table, wrap};
+use firedrill_judge::not_tested::NotTestedCode;
 
 /// The files, each with the result that its codes have.
 const SOURCES: [(&str, &str); 3] = [
@@ -46,7 +47,11 @@ fn parse(result: &'static str, section: &'static str) -> Option<Entry> {
     let (causes, next) = rest.split_once("\nNext:")?;
     let join = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
     let code = code.trim();
-    let meaning = meaning.trim();
+    let untested = NotTestedCode::ALL.iter().find(|one| one.name() == code);
+    let meaning = match untested {
+        Some(untested) if meaning.trim().is_empty() => untested.meaning(),
+        _ => meaning.trim(),
+    };
     Some(Entry { code, result, meaning, causes: join(causes), next: join(next) })
 }
 
@@ -79,16 +84,13 @@ pub fn list() -> String {
 mod tests {
     use super::*;
     use crate::Status;
-    use firedrill_judge::not_tested::NotTestedCode;
     use firedrill_judge::{Code, Verdict};
 
     #[test]
     fn each_code_has_one_entry() {
         let codes = Code::all().filter(|code| code.verdict() != Verdict::Pass);
         let codes = codes.map(|code| (code.name().into(), Status::from(code.verdict()).name()));
-        let schema = serde_json::to_value(schemars::schema_for!(NotTestedCode)).unwrap();
-        let names = schema["oneOf"].as_array().unwrap().iter();
-        let not_tested = names.map(|one| (one["const"].as_str().unwrap().into(), "not tested"));
+        let not_tested = NotTestedCode::ALL.iter().map(|code| (code.name().into(), "not tested"));
         let mut expected: Vec<(String, &str)> = codes.chain(not_tested).collect();
         let mut found = Vec::from_iter(entries().map(|entry| (entry.code.into(), entry.result)));
         expected.sort();

@@ -151,6 +151,8 @@ pub(super) fn summary(page: Page, limit: usize) -> Value {
         },
         "sentence": sentence(report),
         "log_lines": failed.map(|(run, found)| found.log_lines(run)),
+        "dead_nodes": crate::sentences::describe_dead_nodes(report).join("; "),
+        "last_log_lines": diagnosed.map(|(run, found)| found.last_log_lines(report, run)),
         "cases": listed.iter().map(describe).collect::<Vec<_>>(),
         "routine": routine.iter().map(|case| [&case.name, &case.summary]).collect::<Vec<_>>(),
         "following": following.iter().map(|case| [&case.name, &case.summary]).collect::<Vec<_>>(),

@@ -11,14 +11,16 @@ mod tests;
 mod wanted;
 
 use std::cmp::Reverse;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Range;
+use std::time::Duration;
 
 use aho_corasick::{AhoCorasick, MatchKind};
 
 use crate::{BlameReport, plain};
 use entries::Entry;
 use firedrill_core::transcript::mask;
+use firedrill_judge::crashes;
 use firedrill_record::history::run::{Run, Stage};
 use firedrill_record::history::{self, Time};
 use firedrill_record::shorten;
@@ -38,6 +40,12 @@ const LINE_READ: usize = 8_192;
 const LINE_KEPT: usize = 300;
 /// How many lines of a stack trace are kept.
 const TRACE_MAX: usize = 40;
+/// How many of a dead node's last lines are kept, and how long after its death the platform may date one.
+const LAST_WORDS: usize = 3;
+const LAST_WORDS_DELAY: Duration = Duration::from_millis(60);
+/// An error is repeated if it has this many entries in at least this time. A burst at a heal is shorter.
+const REPETITIONS_MIN: u32 = 3;
+const REPETITION_TIME_MIN: Duration = Duration::from_secs(2);
 
 /// The seconds before and after the time of a failure in which a line may be about it, unless another fault is
 /// in effect.
@@ -80,6 +88,26 @@ pub(crate) struct NewPattern {
     weight: u8,
     /// Whether a failure is about its node.
     is_concerned: bool,
+    /// Its entries from the last heal to the end of the load.
+    after_heal: Option<Repetitions>,
+}
+
+/// The entries of a pattern in some time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Repetitions {
+    first: Time,
+    last: Time,
+    count: u32,
+}
+
+impl Repetitions {
+    /// Whether they have kept their pace until this time.
+    fn continue_until(self, end: Time) -> bool {
+        let length = self.last.since(self.first);
+        self.count >= REPETITIONS_MIN
+            && length >= REPETITION_TIME_MIN
+            && end <= self.last + 2 * length / (self.count - 1)
+    }
 }
 
 impl NewPattern {
@@ -108,6 +136,8 @@ pub struct Logs {
     pub(crate) sample: Vec<Excerpt>,
     /// For each node, how many entries the sample lacks.
     pub(crate) omitted: Vec<(String, usize)>,
+    /// The last lines of each node that has died and does not run, up to its last death.
+    pub(crate) last_words: BTreeMap<String, Vec<String>>,
     /// Whether some lines have only the time of the next injection or heal.
     pub has_coarse_times: bool,
 }
@@ -120,6 +150,10 @@ pub struct Search {
     steady_state: Range<Time>,
     /// When the drill's cleanup began. Later lines are ignored.
     end: Time,
+    /// From the end of the last heal to that of the load.
+    after_heal: Range<Time>,
+    /// The last death of each node that does not run at the end.
+    deaths: BTreeMap<String, Time>,
     /// The starts of the injections and heals, in order.
     changes: Vec<Time>,
     texts: Vec<Wanted>,
@@ -160,8 +194,14 @@ impl Search {
         let searcher = AhoCorasick::builder()
             .match_kind(MatchKind::LeftmostLongest)
             .build(texts.iter().map(|one| &one.text));
+        let heals = record.faults.iter().filter_map(|fault| fault.healed.as_ref());
+        let last_heal = heals.map(|heal| heal.effective).max();
+        let load_end = record.load.and_then(|load| load.ended);
+        let dead_nodes = crashes::dead_nodes(run).into_iter();
         Search {
             steady_state: load..injection,
+            after_heal: last_heal.unwrap_or(Time(u64::MAX))..load_end.unwrap_or_default(),
+            deaths: dead_nodes.map(|dead| (dead.node.to_string(), dead.died_at)).collect(),
             end: end.unwrap_or(Time(u64::MAX)),
             changes,
             searcher: if texts.is_empty() { None } else { searcher.ok() },
@@ -259,6 +299,9 @@ impl Logs {
             }
         }
         self.patterns.extend(node_patterns.new_patterns);
+        if let Some(died_at) = search.deaths.get(node) {
+            self.last_words.insert(node.into(), last_words(lines, *died_at, search));
+        }
         if omitted > 0 {
             self.omitted.push((node.into(), omitted));
         }
@@ -286,6 +329,17 @@ impl Logs {
             });
         }
         self.sample.sort_by_key(|excerpt| excerpt.at);
+    }
+
+    /// The new errors that nodes still repeat at this time, each once. A dead node has its last words instead.
+    pub(crate) fn repeated_errors(&self, end: Time) -> Vec<&NewPattern> {
+        let mut hashes = BTreeSet::new();
+        self.patterns
+            .iter()
+            .filter(|new| new.first.severity == Some(Severity::Error))
+            .filter(|new| new.after_heal.is_some_and(|entries| entries.continue_until(end)))
+            .filter(|new| !self.last_words.contains_key(&new.first.node) && hashes.insert(new.hash))
+            .collect()
     }
 
     /// The new patterns that may explain a failure, the most telling first.
@@ -330,6 +384,20 @@ impl Logs {
             new.first.severity == Some(Severity::Error) && !new.title.contains("WARN")
         }
     }
+}
+
+/// The last lines with a text that a node has written before its death.
+fn last_words(lines: &[Line], died_at: Time, search: &Search) -> Vec<String> {
+    let mut last: Vec<String> = lines
+        .iter()
+        .rev()
+        .filter(|line| line.at <= died_at + LAST_WORDS_DELAY && !line.text.trim_ascii().is_empty())
+        .take(LAST_WORDS)
+        .map(|line| pattern::without_timestamp(search.shown(line.text).trim_start()).to_string())
+        .collect();
+    last.reverse();
+    last.dedup();
+    last
 }
 
 /// Chooses the entries of one log for the sample: in each slice of time the first ones, and the first new ones.

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use super::entries::Entry;
 use super::pattern::{self, Severity};
-use super::{LINE_READ, NewPattern, Search};
+use super::{LINE_READ, NewPattern, Repetitions, Search};
 
 /// How many different patterns of a node are known, and how many new ones are kept of each severity.
 const KNOWN_MAX: usize = 100_000;
@@ -60,6 +60,12 @@ impl<'a> NodePatterns<'a> {
         let position = self.position_of_new(entry)?;
         let new = &mut self.new_patterns[position];
         new.count += 1;
+        if self.search.after_heal.contains(&at) {
+            let entries =
+                new.after_heal.get_or_insert(Repetitions { first: at, last: at, count: 0 });
+            entries.last = at;
+            entries.count += 1;
+        }
         let is_first_with_value = has_value && !new.has_value;
         let is_first_in_focus = new.in_focus.is_none() && self.search.is_in_focus(at);
         if is_first_with_value || is_first_in_focus {
@@ -109,6 +115,7 @@ impl<'a> NodePatterns<'a> {
             has_value: false,
             is_from_start,
             in_focus: None,
+            after_heal: None,
             weight: pattern::weight(&message),
             is_concerned: self.search.concerned.contains(self.node),
         });

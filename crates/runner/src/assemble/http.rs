@@ -124,6 +124,7 @@ impl Converter<'_> {
             has_labels: false,
             has_traces: false,
             has_new_users: client.connections != Some(scenario::Connections::Keep),
+            has_new_logins: client.new_logins.as_ref().is_some_and(|is_set| is_set.value),
             dns_cache: workload.dns_cache.map(|time| time.0).unwrap_or_default(),
             prepare: steps(&client.prepare)?,
             cleanup: steps(&client.cleanup)?,

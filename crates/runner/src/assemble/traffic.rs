@@ -10,9 +10,10 @@ use firedrill_core::condition::Condition;
 use firedrill_core::model::Model;
 use firedrill_core::secret::Secret;
 use firedrill_http::client::Access;
+use firedrill_judge::RunCheck;
 use firedrill_record::history::traffic::RequiredGroups;
 use firedrill_record::history::{Call, Step};
-use firedrill_scenario::{ClientSpec, HttpClient, split_url};
+use firedrill_scenario::{ClientSpec, HttpClient, Scenario, split_url};
 use firedrill_target::provider::Prepared;
 
 /// How long the server at the `url` may take to answer the first request.
@@ -53,8 +54,22 @@ pub(super) fn options(prepared: &Prepared) -> Options {
         has_node_fault,
         is_trial: prepared.is_trial,
         required: required_groups(prepared),
+        limit_of_links: limit_of_links(&prepared.scenario),
         ..Options::default()
     }
+}
+
+/// The longest limit of a check `back-to-normal`. The traffic that tests cause ends with them, so a drill with tests
+/// does not wait for it.
+fn limit_of_links(scenario: &Scenario) -> Option<Duration> {
+    if !scenario.tests.is_empty() {
+        return None;
+    }
+    let limits = scenario.checks.iter().filter_map(|check| match &check.value {
+        RunCheck::BackToNormal(check, _) => Some(check.within.0),
+        _ => None,
+    });
+    limits.max()
 }
 
 /// The groups of `reaches` that a fault may affect.

@@ -13,6 +13,7 @@ use super::subscribers::Audience;
 use super::tail::HANGING;
 use super::timeline::Timeline;
 use super::traffic::TrafficRecorder;
+use super::whole_system::{Missing, WholeSystem};
 use firedrill_core::event::EventKind;
 use firedrill_judge::OutageWatch;
 use firedrill_record::history::{END_OF_PLAN, Sample, SampleValue, Time};
@@ -27,6 +28,7 @@ pub(super) struct Extension<'a> {
     pub probes: &'a Probes<'a>,
     pub sizes: &'a Sizes<'a>,
     pub traffic: &'a TrafficRecorder<'a>,
+    pub whole_system: &'a WholeSystem<'a>,
     pub state: State,
 }
 
@@ -40,6 +42,8 @@ pub(super) struct State {
     observed_at: Time,
     /// Whether the load continues for the watches.
     is_watching: bool,
+    /// The part of the system that the drill has last reported to wait for.
+    missing: Option<String>,
 }
 
 impl State {
@@ -55,6 +59,7 @@ impl Extension<'_> {
         self.waits_for_recovery(timeline)
             || self.waits_for_next_outage(timeline)
             || self.waits_for_samples(timeline)
+            || self.waits_for_whole_system(timeline)
     }
 
     /// Notes the outages of the load, before the monitor forgets their operations.
@@ -107,12 +112,32 @@ impl Extension<'_> {
 
     /// Ends the plan at this time, unless it has ended. The load continues for the time that is `left`.
     fn end_plan(&self, timeline: &mut Timeline, at: Time, left: Duration) {
-        if timeline.end_plan(at) {
+        if self.record_end_of_plan(timeline, at) {
+            self.context.emit(EventKind::Observing { remaining: left });
+        }
+    }
+
+    /// Returns whether the plan has not ended before.
+    fn record_end_of_plan(&self, timeline: &mut Timeline, at: Time) -> bool {
+        let is_new = timeline.end_plan(at);
+        if is_new {
             let probe = END_OF_PLAN.into();
             let end = Sample { probe, at, returned: at, value: SampleValue::Holds };
             self.context.emit(EventKind::Sample(end));
-            self.context.emit(EventKind::Observing { remaining: left });
         }
+        is_new
+    }
+
+    /// Whether a node may still be in a crash loop, or a link is missing. A worker may crash only while it has jobs.
+    fn waits_for_whole_system(&mut self, timeline: &mut Timeline) -> bool {
+        let Some(Missing { what, remaining }) = self.whole_system.missing(timeline) else {
+            return false;
+        };
+        self.record_end_of_plan(timeline, self.context.now());
+        if self.state.missing.replace(what.clone()).as_ref() != Some(&what) {
+            self.context.emit(EventKind::NotBackYet { what, remaining });
+        }
+        true
     }
 
     /// Whether the system has not recovered yet, or the subscribers are not back.

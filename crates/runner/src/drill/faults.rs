@@ -20,6 +20,7 @@ use super::timeline::Timeline;
 use super::traffic::TrafficRecorder;
 use crate::error::{Abort, GroupError};
 use firedrill_core::event::EventKind;
+use firedrill_record::history::Sample;
 use firedrill_record::history::runbook::Phase;
 use firedrill_record::history::{Change, FaultKind, FaultSpan};
 use firedrill_record::inventory::{Inventory, NodeId};
@@ -133,6 +134,7 @@ impl Faults<'_> {
             }
         };
         self.runbooks.note_injection(&fault, &effect, &change);
+        self.observers.traffic.record_mildness(id, &effect.conditions).await;
         CompletedChange { id, kind: Kind::Injection(reconciler.observed(effect), change), result }
     }
 
@@ -146,6 +148,9 @@ impl Faults<'_> {
             self.observers.traffic.record_spared(zone, &effect.conditions).await;
         }
         self.observers.traffic.record_shortcomings(id, &effect.conditions);
+        if effect.conditions.values().any(|condition| condition.is_out_of_memory) {
+            self.context.emit(EventKind::Sample(Sample::of_filled_memory(id, self.context.now())));
+        }
         if fault.has_default_how {
             self.observers.traffic.record_default_loss(id, &effect.conditions);
         }

@@ -26,6 +26,7 @@ use crate::error::{Abort, GroupError};
 use firedrill_core::event::EventKind;
 use firedrill_core::{runtime, wait};
 use firedrill_record::history::geography::GeographyFact;
+use firedrill_record::history::run::GroupRecord;
 use firedrill_record::history::{MemberStatus, NodeEvent, NodeEventKind};
 use firedrill_record::inventory::{AddressBook, Inventory, NodeId};
 use firedrill_record::inventory::{EntryPoint, Region};
@@ -75,6 +76,14 @@ pub struct Group {
     pub redundancy: Option<Duration>,
     /// Whether a check compares its replicas.
     pub convergence: bool,
+}
+
+impl Group {
+    /// Describes it for the record.
+    pub(super) fn record(&self) -> GroupRecord {
+        let client = self.client.as_ref().map(|client| client.name.into());
+        GroupRecord::new(self.name.clone(), self.nodes.clone(), client)
+    }
 }
 
 /// The client of a group.

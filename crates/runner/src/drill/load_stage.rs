@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures::future::join;
 use tokio_util::sync::CancellationToken;
 
 use super::admission::Admission;
@@ -33,6 +34,7 @@ use super::steady_state::SteadyGate;
 use super::test_programs::TestPrograms;
 use super::timeline::Timeline;
 use super::traffic::TrafficRecorder;
+use super::whole_system::WholeSystem;
 use super::{Options, Safety};
 use crate::control::Commands;
 use crate::error::Abort;
@@ -41,6 +43,7 @@ use firedrill_record::history::geography::GeographyFact;
 use firedrill_record::history::run::Stage;
 use firedrill_record::history::{LoadSpan, Time};
 use firedrill_record::inventory::Inventory;
+use firedrill_scenario::{Ready, Scenario};
 use firedrill_target::Target;
 use firedrill_workload::Sink;
 use firedrill_workload::engine::Summary;
@@ -94,10 +97,12 @@ pub(super) async fn run(
     let faults = stage.faults(inventory, disks, runbooks, &load, &rate);
     let schedule = async {
         let mut timeline = Timeline::new(&options.plan, start);
-        let result = stage.follow_plan(&mut timeline, &faults, &readiness, commands).await;
+        let whole_system = stage.whole_system(inventory);
+        let waits = (&readiness, &whole_system);
+        let result = stage.follow_plan(&mut timeline, &faults, waits, commands).await;
         stage.end_load(&timeline, &readiness);
         *healed = timeline.last_heal();
-        stage.review_faults(&timeline, &faults, result).await
+        stage.review_faults(&timeline, &faults, &whole_system, result).await
     };
     let (result, ()) = tokio::join!(biased; schedule, stage.observe(&faults.runbooks));
 
@@ -216,12 +221,26 @@ impl<'a> LoadStage<'a> {
         }
     }
 
+    fn whole_system(&'a self, inventory: &'a Inventory) -> WholeSystem<'a> {
+        let DrillParts { context, options, nodes, .. } = *self.drill;
+        let scenario = options.admission.as_ref().map(|prepared| &prepared.scenario);
+        WholeSystem {
+            context,
+            nodes,
+            traffic: &self.traffic,
+            groups: options.groups.all.iter().map(|group| group.record()).collect(),
+            inventory,
+            ready_timeout: scenario.map_or(Ready::default().timeout.0, Scenario::ready_timeout),
+            lost_links: Default::default(),
+        }
+    }
+
     /// Runs the schedule. A tryout only waits for the steady state.
     async fn follow_plan(
         &self,
         timeline: &mut Timeline,
         faults: &Faults<'_>,
-        readiness: &Readiness<'_>,
+        (readiness, whole_system): (&Readiness<'_>, &WholeSystem<'_>),
         commands: &mut Commands,
     ) -> Result<(), Abort> {
         let LoadStage { drill, probes, sizes, traffic, tests, .. } = self;
@@ -248,7 +267,16 @@ impl<'a> LoadStage<'a> {
             wait: Default::default(),
             preflight: Preflight::new(context, options.protection.as_ref()),
             stalls,
-            extension: Extension { context, readiness, audience, probes, sizes, traffic, state },
+            extension: Extension {
+                context,
+                readiness,
+                audience,
+                probes,
+                sizes,
+                traffic,
+                whole_system,
+                state,
+            },
             health,
             tests,
             pause: Default::default(),
@@ -272,6 +300,7 @@ impl<'a> LoadStage<'a> {
         &self,
         timeline: &Timeline,
         faults: &Faults<'_>,
+        whole_system: &WholeSystem<'_>,
         result: Result<(), Abort>,
     ) -> Result<(), Abort> {
         let context = self.drill.context;
@@ -279,7 +308,9 @@ impl<'a> LoadStage<'a> {
         context.stop.hard.run_until_cancelled(Box::pin(faults.runbooks.note_end())).await;
         if !matches!(result, Err(Abort::Interrupted)) {
             let spans = timeline.all_spans();
-            context.stop.soft.run_until_cancelled(Box::pin(faults.pods.review(&spans))).await;
+            let reviews =
+                join(faults.pods.review(&spans), whole_system.record_crash_loops(timeline));
+            context.stop.soft.run_until_cancelled(Box::pin(reviews)).await;
         }
         if result.is_ok() && timeline.last_heal().is_some() {
             context.unless_stopped(self.primaries.count_at_end(&faults.runbooks)).await?;

@@ -76,6 +76,7 @@ pub(crate) mod test_programs;
 mod timeline;
 pub mod traffic;
 pub(crate) mod tryout;
+mod whole_system;
 
 use std::path::PathBuf;
 use std::sync::Arc;

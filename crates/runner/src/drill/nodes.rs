@@ -35,6 +35,8 @@ pub(super) struct NodeStates {
     pub replaced: Mutex<BTreeMap<NodeId, Replacement>>,
     /// How often the process of each node has ended.
     pub exits: Mutex<BTreeMap<NodeId, u32>>,
+    /// The events of all nodes, as recorded.
+    pub events: Mutex<Vec<NodeEvent>>,
     /// Why a site is gone that no command of the scenario may have switched off.
     pub lost_site: Mutex<Option<String>>,
 }
@@ -151,7 +153,9 @@ impl NodeStates {
         {
             context.emit(by.event(at, DeployFact::Deleted { node: node.clone() }));
         }
-        context.bus.emit_at(at, EventKind::Node(NodeEvent { at, node, kind }));
+        let event = NodeEvent { at, node, kind };
+        self.events.lock().push(event.clone());
+        context.bus.emit_at(at, EventKind::Node(event));
     }
 
     /// Whether the command of a custom fault may have ended the node.

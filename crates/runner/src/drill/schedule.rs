@@ -287,6 +287,15 @@ impl Schedule<'_> {
                 steady.postpone(timeline, &mut self.wait, id, why)?;
                 break;
             }
+            // It also waits for the links, because its restart of a deaf worker would hide that defect.
+            if is_due
+                && readiness.options.steady.before_each
+                && timeline.active().next().is_none()
+                && let Some(missing) = self.extension.whole_system.missing_link(timeline)
+            {
+                steady.delay(timeline, &mut self.wait, id, missing.what);
+                break;
+            }
 
             if !is_due {
                 timeline.reschedule(id);

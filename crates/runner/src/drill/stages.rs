@@ -25,7 +25,7 @@ use super::context::Context;
 use super::decryption;
 use super::entries::Entries;
 use super::final_reads::FinalReads;
-use super::groups::{Group, Systems, markers};
+use super::groups::{Systems, markers};
 use super::health::Health;
 use super::hooks::Hooks;
 use super::invariants;
@@ -49,7 +49,7 @@ use firedrill_core::event::{EventKind, Start};
 use firedrill_core::wait;
 use firedrill_record::history::file::HistoryError;
 use firedrill_record::history::geography::GeographyFact;
-use firedrill_record::history::run::{GroupRecord, Stage};
+use firedrill_record::history::run::Stage;
 use firedrill_record::history::{End, Time};
 use firedrill_record::inventory::Inventory;
 use firedrill_scenario::Scenario;
@@ -507,17 +507,13 @@ fn start_record(
     subscribers: Vec<Subscriber>,
 ) -> Result<Arc<Bus>, HistoryError> {
     let Options { record, plan, groups, .. } = options;
-    let group_record = |group: &Arc<Group>| {
-        let client = group.client.as_ref().map(|client| client.name.into());
-        GroupRecord::new(group.name.clone(), group.nodes.clone(), client)
-    };
     let start = Start {
         header: record.header.clone(),
         load: plan.certain_load(),
         ends_with_tests: plan.open_end.is_some(),
         faults: plan.certain_faults().iter().map(planned_span).collect(),
         notes: record.notes.clone(),
-        groups: groups.all.iter().map(group_record).collect(),
+        groups: groups.all.iter().map(|group| group.record()).collect(),
         requests: record.requests.clone(),
     };
     let bus = Arc::new(Bus::new(clock, Recorder::create(&record.folder, &start)?, subscribers));

@@ -58,6 +58,14 @@ impl SteadyGate<'_> {
         Ok(())
     }
 
+    /// Delays a fault for something that has a time limit of its own.
+    pub fn delay(&self, timeline: &mut Timeline, state: &mut Wait, id: u32, why: String) {
+        if state.announced.replace(id) != Some(id) {
+            self.context.emit(EventKind::Postponed { id, why });
+        }
+        timeline.shift(TICK);
+    }
+
     /// Whether the first fault may be injected. If there is no steady state yet, or a guard objects, all faults are
     /// postponed. Afterwards the plan's time starts again, as if the load had just begun. `Err`: the maximum waiting
     /// time has passed.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
@@ -13,6 +13,7 @@ use super::context::Context;
 use firedrill_core::condition::{Condition, Life, Links, Peer, Port};
 use firedrill_core::event::EventKind;
 use firedrill_judge::traffic::{Share, unreached_warnings};
+use firedrill_record::history::mildness::MildFault;
 use firedrill_record::history::run::Run;
 use firedrill_record::history::traffic::{
     FaultScope, FaultedLink, Party, Reading, RequiredGroups, Traffic, TrafficObservation,
@@ -55,6 +56,8 @@ pub struct Options {
     pub required: Option<RequiredGroups>,
     /// The nodes for whose return to the load a check waits, each with its limit after the last heal.
     pub awaited: Vec<(NodeId, Duration)>,
+    /// The limit of the check `back-to-normal`, if the load waits for the links between groups.
+    pub limit_of_links: Option<Duration>,
     /// See [`crate::RunOptions::agents_for`].
     pub agents_for: BTreeMap<NodeId, Condition>,
 }
@@ -138,6 +141,15 @@ impl<'a> TrafficRecorder<'a> {
         let mut cut = conditions.iter().filter(|(_, condition)| condition.links.stops_packets());
         if cut.any(|(node, _)| network.has_old_agent(node)) {
             self.record(TrafficObservation::OldAgent(fault));
+        }
+    }
+
+    /// Records how the target makes the rest of a fault milder than the real event.
+    pub async fn record_mildness(&self, fault: u32, conditions: &BTreeMap<NodeId, Condition>) {
+        for (node, condition) in conditions {
+            for how in self.target.mildness(node, condition).await {
+                self.context.emit(EventKind::MildFault(MildFault::new(fault, node.clone(), how)));
+            }
         }
     }
 
@@ -232,10 +244,20 @@ impl<'a> TrafficRecorder<'a> {
     }
 
     fn record(&self, observation: TrafficObservation) {
-        if !self.options.awaited.is_empty() {
+        if !self.options.awaited.is_empty() || self.options.limit_of_links.is_some() {
             self.so_far.lock().add(observation.clone());
         }
         self.context.emit(EventKind::Traffic(observation));
+    }
+
+    /// See [`Options::limit_of_links`].
+    pub fn limit_of_links(&self) -> Option<Duration> {
+        self.options.limit_of_links
+    }
+
+    /// The traffic so far. It is empty unless a check waits for it.
+    pub fn so_far(&self) -> MutexGuard<'_, Traffic> {
+        self.so_far.lock()
     }
 
     /// How much longer the load may have to continue, until the awaited nodes carry their shares of it again.

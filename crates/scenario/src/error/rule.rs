@@ -118,6 +118,8 @@ pub enum RuleError {
     UnknownHttpPort { port: String, known: Vec<String> },
     #[error("`path` has no effect with `requests`")]
     PathWithRequests { path: String },
+    #[error("`new_logins` needs a `login`, and another model than `messages`")]
+    NewLoginsWithoutLogin,
     #[error("`login` has no `weight`: each worker logs in once")]
     LoginWithWeight,
     #[error("invalid address of the nodes in `url`")]

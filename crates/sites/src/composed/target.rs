@@ -15,6 +15,7 @@ use super::layout::{Layout, Split, cuts_clients};
 use super::site::{self, RunningSite};
 use firedrill_core::condition::{Condition, Life};
 use firedrill_core::runtime;
+use firedrill_record::history::mildness::Mildness;
 use firedrill_record::inventory::{AddressBook, Inventory, Node, NodeId};
 use firedrill_target::provider::RunPaths;
 use firedrill_target::{
@@ -436,6 +437,17 @@ impl Target for Sites {
 
     fn prove<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Proof> {
         self.prove_at(node).map(|proof| proof.unwrap_or_else(Proof::from)).boxed()
+    }
+
+    fn mildness<'a>(
+        &'a self,
+        node: &'a NodeId,
+        condition: &'a Condition,
+    ) -> BoxFuture<'a, Vec<Mildness>> {
+        Box::pin(async {
+            let Ok((site, name)) = self.find(node) else { return vec![] };
+            site.unless_gone(site.target.mildness(&name, condition)).await.unwrap_or_default()
+        })
     }
 
     fn failure<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<String>> {

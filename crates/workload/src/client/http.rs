@@ -159,6 +159,8 @@ struct Service {
     users: Option<Users>,
     has_traces: bool,
     has_new_users: bool,
+    /// When the next new user may log in. `None`: new users have the logins of their workers.
+    next_login: Option<Mutex<tokio::time::Instant>>,
     /// Whether some request uses TLS.
     uses_tls: bool,
     /// See [`Subscriptions::acknowledged`].
@@ -212,6 +214,7 @@ impl Http {
             messaging,
             http2,
             has_new_users,
+            has_new_logins,
             dns_cache,
         } = api;
         let port = match &routing {
@@ -293,6 +296,7 @@ impl Http {
             login,
             users,
             has_traces,
+            next_login: has_new_logins.then(|| Mutex::new(tokio::time::Instant::now())),
             has_new_users,
             uses_tls,
             acknowledged: Mutex::default(),
@@ -354,6 +358,7 @@ impl Http {
             service: Arc::clone(service),
             position: balancer.next_position(),
             balancer: Arc::clone(balancer),
+            own_session: None,
             idle: is_reused.then(|| Arc::clone(&self.idle)),
         }
     }

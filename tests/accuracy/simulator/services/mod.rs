@@ -1,6 +1,6 @@
 //! Systems around a simple service: an application, a message broker, monitoring, an autoscaler, backups, disks,
-//! dependencies, deploys, devices, gateways, outages, regions, releases, runbooks, shops, and test suites. They share
-//! their platform. Most also share their faults, which never overlap.
+//! dependencies, deploys, devices, gateways, outages, regions, releases, runbooks, shops, test suites, and workers.
+//! They share their platform. Most also share their faults, which never overlap.
 
 pub mod application;
 pub mod autoscaler;
@@ -19,6 +19,7 @@ pub mod releases;
 pub mod runbooks;
 pub mod shops;
 mod suites;
+pub mod workers;
 
 use firedrill::history::run::Run;
 

@@ -12,6 +12,7 @@ use firedrill::condition::{Condition, Life};
 use firedrill::drill::Options;
 use firedrill::history::calls::CallFact;
 use firedrill::history::scaling::GroupSize;
+use firedrill::history::NodeEventKind;
 use firedrill::history::traffic::Reading;
 use firedrill::history::{Call, Key, Outcome, Process, Reply};
 use firedrill::inventory::{Inventory, NodeId};
@@ -93,6 +94,11 @@ pub trait Behavior: Send + Sync {
 
     /// Its traffic since the previous call.
     fn traffic(&self, _now: Millis) -> Option<Reading> {
+        None
+    }
+
+    /// The events of its nodes since the previous call. `None`: it never has any.
+    fn node_events(&self, _now: Millis) -> Option<Vec<(NodeId, NodeEventKind)>> {
         None
     }
 
@@ -196,7 +202,17 @@ impl Target for Platform {
     }
 
     fn notices(&self) -> mpsc::UnboundedReceiver<Notice> {
-        mpsc::unbounded_channel().1
+        let (sender, receiver) = mpsc::unbounded_channel();
+        let platform = self.clone();
+        tokio::spawn(async move {
+            while let Some(events) = platform.behavior.node_events(platform.now()) {
+                for (node, kind) in events {
+                    let _ = sender.send(Notice { at: Instant::now(), node, kind, exit: None });
+                }
+                sleep(duration(50.0)).await;
+            }
+        });
+        receiver
     }
 
     fn apply<'a>(

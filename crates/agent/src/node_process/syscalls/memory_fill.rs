@@ -1,11 +1,13 @@
-//! Fills the memory of a container until the kernel kills it.
+//! Fills the memory of a container until the kernel kills one of its processes.
 //!
-//! The agent has its own control group, and no container of a pod can join another one's. So the agent makes the
-//! container's first process allocate the memory, in place of its next system call.
+//! The agent has its own control group, and no container of a pod can join another one's. So the agent makes a process
+//! of the container allocate the memory, in place of its next system call.
 //!
 //! Invariant: it allocates no more than the container's limit and the swap space that may belong to it.
 
 use std::fs;
+use std::path::Path;
+use std::time::Duration;
 
 use nix::errno::Errno;
 use nix::libc;
@@ -15,11 +17,51 @@ use nix::unistd::Pid;
 
 use super::call::{self, Call, IS_SUPPORTED};
 use crate::error::TraceError;
+use crate::node_process::protocol::OomKill;
 use crate::node_process::threads;
 use firedrill_record::quantity::Bytes;
 
 /// How much it allocates beyond the limit, so that a container without any other memory exceeds that, too.
 const EXCESS: u64 = 16 << 20;
+
+/// How long a parent may take to end after its child, and still count as having died with it.
+const PARENT_EXIT_TIME: Duration = Duration::from_millis(500);
+/// The files with the OOM kills of a container's control group as it sees them, in versions 2 and 1.
+const GROUP_COUNTERS: [&str; 2] =
+    ["root/sys/fs/cgroup/memory.events", "root/sys/fs/cgroup/memory/memory.oom_control"];
+
+/// Fills the process that the kernel would choose: the one that uses most memory. Returns only if the container
+/// outlives it, because the agent ends with the container.
+pub fn fill_largest_process(limit: Bytes) -> Result<OomKill, TraceError> {
+    let agent = std::process::id().cast_signed();
+    let largest = threads::foreign_processes(agent).into_iter().max_by_key(|process| {
+        let status = format!("/proc/{}/status", threads::living_thread(*process));
+        size_in(&status, "VmRSS:") + size_in(&status, "VmSwap:")
+    });
+    let process = largest.unwrap_or(threads::FIRST_PID);
+    let name = threads::name(process);
+    let kills_before = count_own_oom_kills();
+    fill_memory(process, limit)?;
+    std::thread::sleep(PARENT_EXIT_TIME);
+    Ok(OomKill { process, name, is_counted: count_own_oom_kills() > kills_before })
+}
+
+/// The number of OOM kills in the container's control group. If the container does not see its own group, that of the
+/// machine.
+fn count_own_oom_kills() -> Option<u64> {
+    // The root group of version 1 has this file, too, but does not count the kills in the groups below it.
+    let sees_root_group = threads::first_process_file("root/sys/fs/cgroup/memory/release_agent");
+    if sees_root_group.exists() {
+        return count_oom_kills();
+    }
+    let mut files = GROUP_COUNTERS.into_iter().map(threads::first_process_file);
+    files.find_map(|file| oom_kills_in(&file)).or_else(count_oom_kills)
+}
+
+fn oom_kills_in(file: &Path) -> Option<u64> {
+    let text = fs::read_to_string(file).ok()?;
+    text.lines().find_map(|line| line.strip_prefix("oom_kill "))?.parse().ok()
+}
 
 /// Lets a process allocate more than `limit`. Blocks until the process has ended; fails if it survives.
 pub fn fill_memory(process: i32, limit: Bytes) -> Result<(), TraceError> {
@@ -49,8 +91,7 @@ pub fn fill_memory(process: i32, limit: Bytes) -> Result<(), TraceError> {
 
 /// The number of processes that the kernel has killed for lack of memory since the machine's boot.
 pub fn count_oom_kills() -> Option<u64> {
-    let text = fs::read_to_string("/proc/vmstat").ok()?;
-    text.lines().find_map(|line| line.strip_prefix("oom_kill "))?.parse().ok()
+    oom_kills_in(Path::new("/proc/vmstat"))
 }
 
 /// Lets a thread allocate memory and free it again. Fails with ESRCH if it ends meanwhile.

@@ -64,7 +64,29 @@ fn judge(run: &Run, program: &TestProgram) -> Finding {
     let tested = faults.filter(|faults| !faults.is_empty()).count();
     let mut finding = judge_exit(run, program);
     finding.summary += &text::own_report(program, tested);
+    let spared = spared_cases(run, program);
+    if !spared.is_empty() && !is_mostly_spared(run, program) {
+        finding.summary += &text::spared_cases(&spared);
+    }
     finding
+}
+
+/// The passed cases that have met no fault, of a program that asks for faults.
+fn spared_cases<'a>(run: &Run, program: &'a TestProgram) -> Vec<&'a SuiteCase> {
+    if program.fault_requests.is_none_or(|count| count == 0) {
+        return vec![];
+    }
+    program
+        .cases
+        .iter()
+        .filter(|case| case.result == SuiteResult::Passed)
+        .filter(|case| faults_of_case(run, case).is_some_and(|faults| faults.is_empty()))
+        .collect()
+}
+
+fn is_mostly_spared(run: &Run, program: &TestProgram) -> bool {
+    let all = program.cases.iter().filter(|case| case.result != SuiteResult::Skipped).count();
+    2 * spared_cases(run, program).len() > all
 }
 
 fn judge_exit(run: &Run, program: &TestProgram) -> Finding {
@@ -173,6 +195,11 @@ pub(crate) fn not_tested(run: &Run) -> Option<String> {
             found.push(sentence(&programs));
         }
     }
+    for program in &run.tests {
+        if usage_of(run, program).is_some() && is_mostly_spared(run, program) {
+            found.push(text::mostly_spared(program, &spared_cases(run, program)));
+        }
+    }
     (!found.is_empty()).then(|| found.join("; "))
 }
 
@@ -195,6 +222,29 @@ pub(crate) mod tests {
         [TestOutcome::Exited(0), TestOutcome::Exited(1), missing, TestOutcome::Running]
             .map(finding)
             .into()
+    }
+
+    #[test]
+    fn cases_without_a_fault_are_named_or_listed() {
+        let with_spared = |count: usize| {
+            let mut run = Run::from(record("requests"));
+            run.record.faults.push(crate::fixtures::kill(0, ms(5e3), ms(6e3)));
+            let mut program = TestProgram::default();
+            program.outcome = TestOutcome::Exited(0);
+            program.to = ms(9e3);
+            program.fault_requests = Some(3);
+            for (index, name) in ["a", "b", "c"].into_iter().enumerate() {
+                let mut case = SuiteCase::default();
+                case.name = name.into();
+                case.time = Some([ms(1e3), ms(if index < count { 2e3 } else { 7e3 })]);
+                program.cases.push(case);
+            }
+            run.tests.push(program);
+            (cases(&run).remove(0).finding.summary, not_tested(&run))
+        };
+        let (summary, entry) = with_spared(1);
+        assert!(summary.ends_with("; without one: a") && entry.is_none(), "{summary}");
+        assert!(with_spared(2).1.unwrap().starts_with("most cases of test "));
     }
 
     #[test]

@@ -105,6 +105,22 @@ pub(super) fn without_fault(programs: &[&TestProgram]) -> String {
     format!("no fault was in effect during {}", labels(programs))
 }
 
+fn case_names(cases: &[&SuiteCase]) -> String {
+    firedrill_record::shorten::list(cases.iter().map(|case| &case.name), 3)
+}
+
+pub(super) fn spared_cases(cases: &[&SuiteCase]) -> String {
+    format!("; without one: {}", case_names(cases))
+}
+
+pub(super) fn mostly_spared(program: &TestProgram, cases: &[&SuiteCase]) -> String {
+    format!(
+        "most cases of {} met no fault: {}; let the faults come more often",
+        program.label(),
+        case_names(cases)
+    )
+}
+
 pub(super) fn without_use(programs: &[&TestProgram]) -> String {
     format!("the nodes got no traffic during the faults of {}", labels(programs))
 }

@@ -1,8 +1,11 @@
 //! The sentences about the validity of a drill.
 
+use std::time::Duration;
+
 use super::{LATE_START, Overload, Phase, PhaseCounts};
 use crate::describe;
 use firedrill_record::history::{End, NodeEvent, Record, Steady};
+use firedrill_record::inventory::NodeId;
 
 pub const NOT_MEASURED_WITHOUT_FAULT: &str = "not measured, since the plan has no fault";
 
@@ -57,6 +60,15 @@ pub fn left_behind(end: &End) -> impl Iterator<Item = String> {
 pub fn death(record: &Record, event: &NodeEvent, cause: &str) -> String {
     let place = describe::place(record, event.at);
     format!("node {} died ({cause}) at {}, {place}", event.node, event.at)
+}
+
+/// Describes a crash loop that has lasted for this time after the last heal.
+pub fn crash_loop(node: &NodeId, deaths: usize, cause: &str, time: Duration) -> String {
+    format!(
+        "{node} keeps crashing: it died {deaths} times in the {} s after the last heal, last with \
+         {cause}",
+        time.as_secs()
+    )
 }
 
 /// Says that a check judges the node deaths.
@@ -121,7 +133,7 @@ pub fn unsent_peak([sent, planned]: [usize; 2]) -> String {
 }
 
 /// Says that the load ended before this planned rate, which was due after this time.
-pub fn ended_before_peak(after: std::time::Duration, rate: f64) -> String {
+pub fn ended_before_peak(after: Duration, rate: f64) -> String {
     format!(
         "the peak of the rate was never sent: the load ended before the {rate:.0}/s that were due \
          after {:.1} s; raise `duration`, or leave it out",

@@ -11,7 +11,8 @@ use firedrill_record::inventory::NodeId;
 const FILES_MAX: usize = 10;
 
 pub const NO_SYNCS: &str = "the nodes made no sync during the fault, so it did not affect them; \
-                            let it last longer, or use `power-loss` to test nodes that never sync";
+                            does the load write to them? If so, let the fault last longer, or use \
+                            `power-loss` to test nodes that never sync";
 
 pub const ONLY_ASYNC_IO: &str = "the nodes made no sync that the fault can reach, and used \
                                  io_uring or AIO; turn that kind of I/O off for the drill";

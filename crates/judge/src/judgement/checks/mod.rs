@@ -11,6 +11,7 @@ use crate::data::protection::ProtectionCheck;
 use crate::delivery::MessageCheck;
 use crate::faults::calls::CallsCheck;
 use crate::faults::scaling::ScalingCheck;
+use crate::normal::BackToNormalCheck;
 use crate::regression::RegressionCheck;
 use crate::scope::{Scope, ScopedCheck};
 use crate::spec::Spec;
@@ -80,6 +81,8 @@ checks! {
     Calls(CallsCheck),
     /// Your own command succeeds before the load, and again after the load and all heals.
     Invariant(InvariantCheck),
+    /// Groups that exchanged data in each second before the faults do so again after a heal.
+    BackToNormal(BackToNormalCheck),
 }
 
 impl RunCheck {

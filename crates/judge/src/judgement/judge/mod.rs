@@ -10,7 +10,7 @@ use crate::claims::requirement::{Drill, Subject};
 use crate::data::protection::{ProtectionCheck, restores};
 use crate::drill::actions;
 use crate::drill::doubts::decide;
-use crate::drill::{test_programs, validity};
+use crate::drill::{crashes, test_programs, validity};
 use crate::faults::deploys;
 use crate::faults::disks;
 use crate::faults::pods;
@@ -146,7 +146,8 @@ fn cases_of_drill(
     ];
     cases.extend(regions::link_cases(run).chain(runbooks::cases(run)));
     cases.extend(deploys::cases(run, has_checks, has_deaths_check));
-    cases.push(drill_case("nodes", validity::nodes(record, has_deaths_check)));
+    let nodes = crashes::judge(run).unwrap_or_else(|| validity::nodes(record, has_deaths_check));
+    cases.push(drill_case("nodes", nodes));
     if record.header.workload.has_clients() {
         cases.push(drill_case("enough work", validity::work(analysis)));
     }

@@ -1,20 +1,13 @@
 //! The users of a messaging service that the subscribers have not stood for.
 
-use super::{NotTestedCode, Passed, text};
+use super::pass::Pass;
+use super::text;
 use crate::RunCheck;
 use crate::delivery::resuming::faults_without_backlog;
 use crate::delivery::{DeliveryGuarantee, MessageCheck};
 use firedrill_record::history::deliveries::{Role, Subscriber, SubscriberEvent};
-use firedrill_record::history::run::Run;
 
-pub(super) fn not_tested(run: &Run, passed: &[Passed]) -> [(NotTestedCode, Option<String>); 2] {
-    [
-        (NotTestedCode::OfflineUsers, offline_users(run, passed)),
-        (NotTestedCode::EventSource, event_source(run)),
-    ]
-}
-
-fn offline_users(run: &Run, passed: &[Passed]) -> Option<String> {
+pub(super) fn offline_users(Pass { run, passed, .. }: &Pass) -> Option<String> {
     let guarantees = passed.iter().filter_map(|(check, _)| match check {
         RunCheck::Messages(MessageCheck::Delivery(check), _) => Some(check.guarantee),
         _ => None,
@@ -40,7 +33,7 @@ fn offline_users(run: &Run, passed: &[Passed]) -> Option<String> {
     Some(format!("users who are offline during a fault: {reason}"))
 }
 
-fn event_source(run: &Run) -> Option<String> {
+pub(super) fn event_source(Pass { run, .. }: &Pass) -> Option<String> {
     let rejection = |one: &Subscriber| {
         one.events.iter().find_map(|(_, event)| match event {
             SubscriberEvent::Rejected(status) => Some(*status),

@@ -2,10 +2,13 @@
 
 use super::*;
 use crate::fixtures::{add, done, kill, ms, record, unknown, whole};
-use crate::{Finding, Scope};
-use firedrill_record::history::Call;
-use firedrill_record::history::run::NodeChange;
-use firedrill_record::history::spared::Spared;
+use crate::{Case, CaseKind, Code, Finding, Scope, ScopedCheck, Spec};
+use firedrill_record::history::mildness::{MildFault, Mildness};
+use firedrill_record::history::protection::Observation;
+use firedrill_record::history::run::{NodeChange, NodeState};
+use firedrill_record::history::spared::{self, Spared};
+use firedrill_record::history::traffic::{Party, Reading, Route, TrafficSample, Volume};
+use firedrill_record::history::{Call, FaultSpan};
 
 /// A run of 10 s with this number of operations, and these faults from 5 s to 6 s.
 fn run(operations: u32, faults: &[&str]) -> Run {
@@ -156,4 +159,40 @@ fn cut_by_an_old_agent_is_not_tested() {
     assert!(codes(&run, &["recovery: {within: 1s}"]).is_empty());
     run.traffic.by_old_agents.insert(0);
     assert_eq!(codes(&run, &["recovery: {within: 1s}"]), ["old-agent"]);
+}
+
+#[test]
+fn each_mildness_has_an_entry() {
+    for (how, code) in [
+        (Mildness::WritesPassStall, "stalled-writes"),
+        (Mildness::BufferedWritesPass, "unfelt-limit"),
+        (Mildness::StressOutsideLimits, "unfelt-limit"),
+        (Mildness::SigtermFirst, "gentle-kill"),
+    ] {
+        let mut run = run(100, &[]);
+        run.mild_faults.push(MildFault::new(0, "n1".into(), how));
+        assert_eq!(codes(&run, &["set"]), [code]);
+    }
+}
+
+#[test]
+fn skewed_node_needs_calls_during_its_fault() {
+    let called_until = |end: u32| {
+        let mut run = run(200, &["clock-skew"]);
+        run.record.header.workload.client = "http".into();
+        let state = Some(NodeState::Degraded);
+        run.changes.push(NodeChange::new(0, "auth".into(), state, String::new()));
+        for second in 0..10 {
+            let mut reading = Reading::default();
+            if second < end {
+                let route = Route::new(Party::Node("api".into()), Party::Node("auth".into()), 80);
+                reading.flows.push((route, Volume::new(0, 20, 99, 99)));
+            }
+            let from = f64::from(second) * 1e3;
+            run.traffic.samples.push(TrafficSample::new(ms(from), ms(from + 1e3), reading));
+        }
+        entries(&run, &["recovery: {within: 1s}"], Code::Ok)
+    };
+    assert_eq!(called_until(10), []);
+    assert!(called_until(1)[0].summary.ends_with("set `new_logins: true`"));
 }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use super::Shortfall;
 use crate::describe::{self, count as count_of};
 use crate::traffic::text::{self, names};
 use firedrill_record::history::FaultSpan;
@@ -19,6 +18,17 @@ pub const OFFLINE_SUBSCRIBERS_REFUSED: &str = "the further subscribers received 
                                                system accept their numbers in `{subscriber}`";
 pub const NO_CURSOR: &str = "the subscribers have no cursor or session to resume with; set \
                              `receive.cursor`, or `offline: {}` if the server remembers them";
+
+/// A limit that was judged from too few operations.
+pub struct Shortfall<'a> {
+    /// The name of the check.
+    pub check: &'a str,
+    /// `p999` or `99.99%`.
+    pub limit: String,
+    pub operations: u64,
+    /// The number of operations of which the limit allows one to miss it.
+    pub required: u64,
+}
 
 pub fn no_backlog(all: &[&FaultSpan]) -> String {
     format!("no message waited for one at the start of {}", faults(all))
@@ -139,6 +149,48 @@ pub fn old_agent(all: &[&FaultSpan]) -> String {
         "a network that fails like a real one: an agent of 0.1.2 or earlier applied {}, and its \
          cuts end connections early; build the agent's image again",
         faults(all)
+    )
+}
+
+pub fn stalled_writes(nodes: BTreeSet<&NodeId>) -> String {
+    format!(
+        "writes that wait for a stalled disk: the fault held back only the syncs of {}; in a \
+         project that firedrill starts, writes wait too",
+        names(nodes)
+    )
+}
+
+pub fn gentle_kill(nodes: BTreeSet<&NodeId>) -> String {
+    format!(
+        "an end without warning: {} got SIGTERM before SIGKILL, and had time to save data; set \
+         `agent_image`",
+        names(nodes)
+    )
+}
+
+pub fn buffered_writes(nodes: BTreeSet<&NodeId>) -> String {
+    format!(
+        "slow writes: with cgroup v1, the limit of {} spared all writes through the page cache; \
+         `disk-stall` with `latency` tests that",
+        names(nodes)
+    )
+}
+
+pub fn stress_outside_limits(nodes: BTreeSet<&NodeId>) -> String {
+    format!(
+        "a shortage within the limits of {}: the stress ran in a container of its own; \
+         `cpu-limit` and `oom: true` test that",
+        names(nodes)
+    )
+}
+
+/// `may_serve_logins`: whether the load used one of them only at its start.
+pub fn idle_during_fault(nodes: BTreeSet<&NodeId>, may_serve_logins: bool) -> String {
+    let advice =
+        if may_serve_logins { "; if users log in there, set `new_logins: true`" } else { "" };
+    format!(
+        "a fault of a node in use: {} got little or none of the load during the fault{advice}",
+        names(nodes)
     )
 }
 

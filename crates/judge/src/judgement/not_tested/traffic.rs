@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
-use super::{NotTestedCode, text};
-use crate::Analysis;
+use super::pass::Pass;
+use super::text;
 use crate::delivery::untested_nodes;
 use crate::times::window::{Window, first_injection};
 use crate::traffic::{NetworkFault, Reach, Share, busy_at_times, reach, steady};
-use firedrill_record::history::run::{NodeState, Run};
+use firedrill_record::history::run::{NodeChange, NodeState, Run};
 use firedrill_record::history::traffic::Route;
-use firedrill_record::history::{FaultSpan, NodeEventKind, Stage, Time};
+use firedrill_record::history::{FaultKind, FaultSpan, NodeEventKind, Stage, Time};
 use firedrill_record::inventory::NodeId;
 
 /// A load balancer may need this long to use a node again. That is the default interval of the health checks of
@@ -21,20 +21,24 @@ const RETURN_TIME: Duration = Duration::from_secs(2);
 /// load from health checks.
 const RECENT: Duration = Duration::from_secs(4);
 
-pub(super) fn not_tested(run: &Run, analysis: &Analysis) -> [(NotTestedCode, Option<String>); 4] {
-    let faults = |is_selected: fn(&NetworkFault) -> bool| {
-        let measured = NetworkFault::all(run).filter(|fault| fault.unmeasured().is_empty());
-        let all = Vec::from_iter(measured.filter(is_selected).map(|fault| fault.span()));
-        Some(all).filter(|all| !all.is_empty())
-    };
-    let idle = faults(|fault| fault.is_idle() && !fault.was_noticed());
-    let unasked = faults(|fault| !fault.scope.dns.is_empty() && fault.failed_queries() == 0);
-    [
-        (NotTestedCode::IdleLink, idle.as_deref().map(text::idle_links)),
-        (NotTestedCode::NoDnsQueries, unasked.as_deref().map(text::no_dns_queries)),
-        (NotTestedCode::UnusedNode, unused_nodes(run)),
-        (NotTestedCode::UnmeasuredTraffic, unmeasured(run, analysis)),
-    ]
+/// The measured network faults that have this property. `None`: there are none.
+fn network_faults(run: &Run, is_selected: fn(&NetworkFault) -> bool) -> Option<Vec<&FaultSpan>> {
+    let all: Vec<_> = NetworkFault::all(run)
+        .filter(|fault| fault.unmeasured().is_empty() && is_selected(fault))
+        .map(|fault| fault.span())
+        .collect();
+    if all.is_empty() { None } else { Some(all) }
+}
+
+pub(super) fn idle_link(Pass { run, .. }: &Pass) -> Option<String> {
+    let idle = network_faults(run, |fault| fault.is_idle() && !fault.was_noticed())?;
+    Some(text::idle_links(&idle))
+}
+
+pub(super) fn no_dns_queries(Pass { run, .. }: &Pass) -> Option<String> {
+    let unasked =
+        network_faults(run, |fault| !fault.scope.dns.is_empty() && fault.failed_queries() == 0)?;
+    Some(text::no_dns_queries(&unasked))
 }
 
 /// Whether the load may have felt a fault at this node: the node and the fault's links were in use, or not measured.
@@ -54,7 +58,7 @@ fn answered(run: &Run, node: &NodeId, time: Range<Time>) -> bool {
     all.any(|o| o.stage == Stage::Load && o.outcome.is_ok() && o.node.as_ref() == Some(node))
 }
 
-fn unmeasured(run: &Run, analysis: &Analysis) -> Option<String> {
+pub(super) fn unmeasured(Pass { run, analysis, .. }: &Pass) -> Option<String> {
     if reach(run, analysis) == Reach::Unknown {
         let steady = steady(run);
         let nodes = run.record.header.inventory.ids().filter(|node| !steady.measures(node));
@@ -72,8 +76,57 @@ fn unmeasured(run: &Run, analysis: &Analysis) -> Option<String> {
     Some(text::unmeasured(question, nodes))
 }
 
+pub(super) fn unused_nodes(Pass { run, .. }: &Pass) -> Option<String> {
+    let parts = [unused_around_stops(run), unused_while_degraded(run)];
+    parts.into_iter().flatten().reduce(|first, second| format!("{first}; {second}"))
+}
+
+/// The nodes that had at most health checks during each fault of their clocks or their resources.
+fn unused_while_degraded(run: &Run) -> Option<String> {
+    let mut unused = BTreeSet::new();
+    let mut used = BTreeSet::new();
+    for window in Window::all(&run.record).filter(|window| acts_within_node(window.fault.kind())) {
+        let time = window.time();
+        let during = run.traffic.around(time.start, time.end);
+        let busy = busy_at_times(run, during);
+        let changes = run.changes.iter().filter(|change| change.fault == window.fault.id);
+        for NodeChange { node, .. } in changes.filter(|one| one.state == Some(NodeState::Degraded))
+        {
+            let talks = busy.iter().any(|route| route.peer_of(node).is_some());
+            if !during.measures(node) || talks || answered(run, node, time.clone()) {
+                used.insert(node);
+            } else {
+                unused.insert(node);
+            }
+        }
+    }
+    let unused = &unused - &used;
+    if unused.is_empty() {
+        return None;
+    }
+    let was_called = |route: &&Route| route.server.node().is_some_and(|node| unused.contains(node));
+    let may_serve_logins =
+        run.record.header.workload.client == "http" && steady(run).flows().keys().any(was_called);
+    Some(text::idle_during_fault(unused, may_serve_logins))
+}
+
+/// Whether a node feels a fault only in the work that it does. Faults of links and of syncs have their own witnesses.
+fn acts_within_node(kind: FaultKind) -> bool {
+    matches!(
+        kind,
+        FaultKind::ClockSkew
+            | FaultKind::CpuStress
+            | FaultKind::CpuLimit
+            | FaultKind::MemoryStress
+            | FaultKind::MemoryLimit
+            | FaultKind::ProcessLimit
+            | FaultKind::IoThrottle
+            | FaultKind::DiskFull
+    )
+}
+
 /// The nodes that had at most health checks whenever a fault stopped them, and those that served only before it.
-fn unused_nodes(run: &Run) -> Option<String> {
+fn unused_around_stops(run: &Run) -> Option<String> {
     let mut before = BTreeSet::new();
     let mut after = BTreeSet::from_iter(untested_nodes(run));
     let mut used = BTreeSet::new();

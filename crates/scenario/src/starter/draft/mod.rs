@@ -389,6 +389,20 @@ impl Draft {
         )
     }
 
+    /// Writes that check, if there are groups whose traffic is measured.
+    fn back_to_normal<'a>(
+        &mut self,
+        groups: impl Iterator<Item = &'a DraftGroup<'a>>,
+        within: &str,
+    ) {
+        let measured = groups.filter(|group| group.components.iter().all(|one| one.accepts_agent));
+        if measured.count() >= 2 {
+            self.text += &format!(
+                "  - back-to-normal: {{within: {within}}}         # workers and consumers work again, too\n"
+            );
+        }
+    }
+
     fn faults_and_checks(&mut self, groups: &[DraftGroup], entry: &DraftGroup, has_data: bool) {
         self.text += FAULTS_HEAD;
         let mut groups =
@@ -421,6 +435,7 @@ impl Draft {
         if has_data {
             self.text += "  - lost-writes\n";
         }
+        self.back_to_normal(groups.iter().map(|(_, group)| *group), "60s");
         let mut components = groups.iter().flat_map(|(_, group)| &group.components);
         if components.any(|one| !["", "no"].contains(&one.restart.as_str())) {
             self.text += "  # Programs may exit while another one is down, and are then \

@@ -176,6 +176,7 @@ impl Draft {
             blast_radius: {nodes: 1}\n\n# See `firedrill list checks`.\nchecks:\n  \
             - recovery: {within: 90s, from: heal}   # without `from`: during the fault\n  \
             - lost-writes\n";
+        self.back_to_normal(all.iter(), "2m");
         if has_leader {
             self.text += "  - redundancy: {within: 2m}\n";
         }

@@ -53,6 +53,10 @@ pub struct HttpClient {
     /// a status 401 or a redirect to the login. Each worker keeps its own cookies, and the values that it captures.
     #[serde(default, skip_serializing_if = "Login::is_empty")]
     pub login: Login<HttpRequest>,
+    /// Whether about one new user per second logs in, so that faults of the login show. Default: `false`, because logins
+    /// are costly and often limited.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub new_logins: Option<At<bool>>,
     /// The number of users. Each worker and subscriber is one of them, and `{user}` is its number from 0. 1 to 10000.
     /// Default with `conversations: direct`: `keys` recipients and 50 senders.
     #[serde(
@@ -280,6 +284,11 @@ impl HttpClient {
                 self.url_error(literal_text(url).unwrap_or_default())
                     .map(|error| (url.place, error)),
             );
+        }
+        if let Some(At { value: true, place }) = self.new_logins
+            && (self.login.is_empty() || self.publish.is_some())
+        {
+            errors.push((place, RuleError::NewLoginsWithoutLogin));
         }
         for login in self.login.steps.iter().filter(|login| login.weight.is_some()) {
             errors.push((login.place, RuleError::LoginWithWeight));

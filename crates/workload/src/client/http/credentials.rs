@@ -126,8 +126,15 @@ impl User {
         let connection = Connection::new(&service, Arc::new(session));
         let balancer = Arc::clone(&self.balancer);
         let position = std::mem::replace(&mut self.position, balancer.next_position());
-        let mut stranger =
-            User { connection, next_request: None, service, balancer, position, idle: None };
+        let mut stranger = User {
+            connection,
+            next_request: None,
+            service,
+            balancer,
+            position,
+            own_session: None,
+            idle: None,
+        };
         match stranger.request(data, request, 0, &arguments).await {
             Ok(answer) => Ok(!request.request.is_negative(answer.status)),
             Err(failure) if failure.is_refused() => Ok(false),

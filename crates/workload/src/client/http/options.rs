@@ -50,6 +50,8 @@ pub struct Api {
     pub http2: Option<bool>,
     /// Whether the engine may make an operation that of a [new user](crate::client::Client::arrive).
     pub has_new_users: bool,
+    /// Whether about one new user per second logs in.
+    pub has_new_logins: bool,
     /// How long each user keeps the addresses of a name.
     pub dns_cache: Duration,
 }

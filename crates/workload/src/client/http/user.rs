@@ -25,6 +25,9 @@ use firedrill_record::history::{Call, Outcome, Reply};
 use firedrill_record::inventory::EntryPoint;
 use firedrill_record::inventory::NodeId;
 
+/// The least time between the logins of two new users. They arrive about every 350 ms, so each third one logs in.
+const LOGIN_INTERVAL: Duration = Duration::from_millis(850);
+
 /// The client of one process.
 pub(super) struct User {
     pub(super) connection: Connection,
@@ -33,6 +36,8 @@ pub(super) struct User {
     pub(super) service: Arc<Service>,
     pub(super) balancer: Arc<Balancer>,
     pub(super) position: Position,
+    /// Its session, while a new user with another one has its place.
+    pub(super) own_session: Option<Arc<Session>>,
     /// Where to leave the session for the next client.
     pub(super) idle: Option<Arc<Mutex<Vec<Arc<Session>>>>>,
 }
@@ -64,6 +69,28 @@ impl User {
         if current.user != user {
             self.connection =
                 Connection::new(&self.service, Arc::new(current.for_other_user(user)));
+        }
+    }
+
+    /// Gives the next operation a session that has not logged in, if that is due. Returns whether it has done so.
+    fn begin_new_session(&mut self) -> bool {
+        let Some(next_login) = &self.service.next_login else { return false };
+        let mut next_login = next_login.lock();
+        if Instant::now() < *next_login {
+            return false;
+        }
+        *next_login = Instant::now() + LOGIN_INTERVAL;
+        let session = &mut self.connection.session;
+        let new = Arc::new(session.for_other_user(session.user));
+        self.own_session = Some(std::mem::replace(session, new));
+        true
+    }
+
+    /// Ends the operation of a new user.
+    fn end_new_user(&mut self) {
+        self.connection.transport.set_new_user(false);
+        if let Some(own) = self.own_session.take() {
+            self.connection.session = own;
         }
     }
 
@@ -215,6 +242,7 @@ impl User {
 /// The next client continues the session, because a user does not log in again after a time-out.
 impl Drop for User {
     fn drop(&mut self) {
+        self.end_new_user();
         if let Some(idle) = &self.idle {
             idle.lock().push(Arc::clone(&self.connection.session));
         }
@@ -225,7 +253,7 @@ impl Client for User {
     fn invoke<'a>(&'a mut self, call: &'a Call) -> BoxFuture<'a, Outcome> {
         Box::pin(async move {
             let outcome = self.carry_out(call).await;
-            self.connection.transport.set_new_user(false);
+            self.end_new_user();
             outcome
         })
     }
@@ -243,7 +271,8 @@ impl Client for User {
 
     fn arrive(&mut self) -> bool {
         let is_like_the_others = self.balancer.renews_always() && !self.service.uses_tls;
-        let is_new_user = self.service.has_new_users && !is_like_the_others;
+        let logs_in = self.begin_new_session();
+        let is_new_user = logs_in || self.service.has_new_users && !is_like_the_others;
         self.connection.transport.set_new_user(is_new_user);
         is_new_user
     }

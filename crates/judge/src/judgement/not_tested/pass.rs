@@ -1,0 +1,61 @@
+//! A run that has passed, with the results of its checks.
+
+use crate::data::protection::ProtectionCheck;
+use crate::delivery::{DeliveryGuarantee, MessageCheck};
+use crate::times::analysis::Analysis;
+use crate::{Case, CaseKind, Code, Judgement, RunCheck, Spec, spec};
+use firedrill_record::history::run::Run;
+
+/// What the entries are found in.
+pub(super) struct Pass<'a> {
+    pub run: &'a Run,
+    pub analysis: &'a Analysis<'a>,
+    /// The checks that applied, each with its result.
+    pub passed: Vec<(&'a RunCheck, &'a Case)>,
+    /// Whether one of them fails if the system forgets an acknowledged write.
+    pub checks_durability: bool,
+}
+
+impl<'a> Pass<'a> {
+    /// `judgement` is the result of these `checks`.
+    pub fn new(
+        run: &'a Run,
+        analysis: &'a Analysis<'a>,
+        checks: &'a [RunCheck],
+        judgement: &'a Judgement,
+    ) -> Pass<'a> {
+        let cases = judgement.cases.iter().filter(|case| case.kind == CaseKind::Check);
+        let passed: Vec<_> = checks
+            .iter()
+            .zip(cases)
+            .filter(|(_, case)| case.finding.code != Code::NotApplicable)
+            .collect();
+        let checks_durability = passed.iter().any(|(check, _)| needs_durability(check));
+        Pass { run, analysis, passed, checks_durability }
+    }
+}
+
+/// Whether a check fails if the system forgets an acknowledged write.
+fn needs_durability(check: &RunCheck) -> bool {
+    match check {
+        RunCheck::Record(check) => matches!(
+            check.spec,
+            Spec::Linearizable
+                | Spec::Counter
+                | Spec::Set
+                | Spec::QueueOf(spec::Queue {
+                    delivery: spec::Delivery::ExactlyOnce | spec::Delivery::AtLeastOnce
+                })
+                | Spec::Log
+                | Spec::Bank
+                | Spec::Sessions(_)
+                | Spec::ListAppend
+                | Spec::LostWrites(_)
+        ),
+        RunCheck::Messages(MessageCheck::Delivery(check), _) => {
+            check.guarantee != DeliveryGuarantee::AtMostOnce
+        }
+        RunCheck::Protection(check, _) => !matches!(check, ProtectionCheck::NoPlaintext(_)),
+        _ => false,
+    }
+}

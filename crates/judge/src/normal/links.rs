@@ -1,0 +1,255 @@
+//! The links between groups in the steady state, and whether they return after a heal. The runner waits by the same
+//! rule by which the check judges.
+//!
+//! A link joins two groups, whichever of their nodes use it and whichever side connects. Between single nodes, each new
+//! leader and each back-off of a proxy would look like a loss.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use firedrill_record::history::run::GroupRecord;
+use firedrill_record::history::traffic::{Period, Route, Traffic, TrafficSample};
+use firedrill_record::history::{Change, Time};
+use firedrill_record::inventory::{Inventory, NodeId};
+
+/// A link is in use if it has data in this many samples in a row. A heartbeat or a single login does not reach that.
+const SAMPLES_IN_USE: usize = 3;
+/// How many samples before the first fault are the steady state, at most.
+const STEADY_SAMPLES: usize = 10;
+/// A link that was back is missing again after this many samples without data.
+const SILENT_SAMPLES: usize = 5;
+/// A shorter sample was cut off by a step of the drill, and may be empty by chance.
+const SAMPLE_MIN: Duration = Duration::from_millis(500);
+
+/// The traffic between two groups.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct GroupLink {
+    /// The group that connected in the steady state.
+    pub caller: String,
+    /// The group that listened.
+    pub server: String,
+    port: u16,
+    /// Whether it had data in each second. Otherwise it had only an open connection.
+    pub is_steady: bool,
+    /// Whether it was dying down before the first fault, as while a cache fills.
+    pub is_fading: bool,
+}
+
+/// The state of a link after a heal.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LinkState {
+    /// It came back between these times.
+    Back(Time, Time),
+    /// It was not in use between these times, and is not known to be back.
+    Missing(Time, Time),
+    /// No agent can see it.
+    Unmeasured,
+}
+
+/// The links of a system before its first fault.
+#[derive(Debug, Clone, Default)]
+pub struct NormalTraffic {
+    /// The group of each node.
+    groups: BTreeMap<NodeId, String>,
+    /// The nodes whose traffic was measured then.
+    measured: BTreeSet<NodeId>,
+    /// The links.
+    pub links: Vec<GroupLink>,
+}
+
+impl NormalTraffic {
+    /// Finds the links in the samples before the first fault.
+    pub fn learn(
+        groups: &[GroupRecord],
+        inventory: &Inventory,
+        traffic: &Traffic,
+        first_fault: Time,
+    ) -> NormalTraffic {
+        let before = traffic.within(Time::ZERO, first_fault);
+        let mut normal = NormalTraffic {
+            groups: group_of_each_node(groups, inventory),
+            measured: inventory.ids().filter(|node| before.measures(node)).cloned().collect(),
+            links: vec![],
+        };
+        let samples = steady_samples(before);
+        if samples.len() < SAMPLES_IN_USE {
+            return normal;
+        }
+        for route in samples.iter().flat_map(|sample| routes(sample)) {
+            let Some((caller, server)) = normal.ends(route) else { continue };
+            let mut link = GroupLink {
+                caller: caller.into(),
+                server: server.into(),
+                port: route.port,
+                is_steady: false,
+                is_fading: false,
+            };
+            if normal.links.iter().any(|known| normal.is_on(known, route)) {
+                continue;
+            }
+            let counts: Vec<u64> = samples.iter().map(|one| normal.messages(&link, one)).collect();
+            link.is_steady = !counts.contains(&0);
+            link.is_fading = is_fading(&counts);
+            if link.is_steady || samples.iter().any(|one| normal.has_quiet(&link, one)) {
+                normal.links.push(link);
+            }
+        }
+        normal
+    }
+
+    /// The members of a group.
+    pub fn members<'a>(&'a self, group: &'a str) -> impl Iterator<Item = &'a NodeId> {
+        self.groups.iter().filter(move |(_, name)| *name == group).map(|(node, _)| node)
+    }
+
+    /// Whether each end of a link has a node that is not among these.
+    pub fn has_both_ends(&self, link: &GroupLink, absent: &BTreeSet<NodeId>) -> bool {
+        [&link.caller, &link.server]
+            .into_iter()
+            .all(|group| self.members(group).any(|node| !absent.contains(node)))
+    }
+
+    /// The state of a steady link from a heal to `end`.
+    pub fn state(
+        &self,
+        link: &GroupLink,
+        traffic: &Traffic,
+        heal: &Change,
+        end: Time,
+    ) -> LinkState {
+        let samples = whole_samples(traffic.within(heal.issued, end));
+        let is_used: Vec<bool> = samples.iter().map(|sample| self.is_used(link, sample)).collect();
+        let latest = &samples[samples.len().saturating_sub(SILENT_SAMPLES)..];
+        let is_silent = latest.len() == SILENT_SAMPLES
+            && !is_used[samples.len() - SILENT_SAMPLES..].contains(&true);
+        let blind = latest.iter().filter(|sample| !self.can_see(link, sample)).count();
+        if is_silent && 2 * blind > SILENT_SAMPLES {
+            return LinkState::Unmeasured;
+        }
+
+        // The end of the last sample without data before a position.
+        let unused_until = |position: usize| {
+            let last = is_used[..position].iter().rposition(|is_used| !is_used);
+            last.map_or(heal.issued, |index| samples[index].to)
+        };
+        // The heal may still break the link, so only data after its end show a return.
+        let first_use = is_used
+            .windows(SAMPLES_IN_USE)
+            .zip(&samples)
+            .position(|(row, first)| first.to > heal.effective && !row.contains(&false));
+        let Some(first_use) = first_use else {
+            return LinkState::Missing(heal.issued, unused_until(samples.len()));
+        };
+        if is_silent {
+            let last_use = is_used.iter().rposition(|is_used| *is_used).unwrap_or_default();
+            return LinkState::Missing(samples[last_use].to, unused_until(samples.len()));
+        }
+        let from = unused_until(first_use);
+        let first = samples.iter().find(|sample| sample.to > from);
+        LinkState::Back(from, first.map_or(from, |sample| sample.to))
+    }
+
+    /// Whether a link that had only an open connection has one again, or had data, from a heal to `end`. `broken_at`:
+    /// when a fault last ended its server. A connection that has been quiet since then is dead.
+    pub(super) fn is_connected(
+        &self,
+        link: &GroupLink,
+        after_heal: Period,
+        broken_at: Option<Time>,
+    ) -> bool {
+        let Some(last) = after_heal.0.last() else { return true };
+        let is_alive = |quiet_ms: u64| {
+            broken_at.is_none_or(|at| Duration::from_millis(quiet_ms) < last.to.since(at))
+        };
+        let mut quiet = last.reading.quiet.iter();
+        let mut flows = after_heal.0.iter().flat_map(|sample| &sample.reading.flows);
+        after_heal.0.len() < SILENT_SAMPLES
+            || !self.can_see(link, last)
+            || quiet.any(|(route, one)| self.is_on(link, route) && is_alive(one.longest_ms))
+            || flows.any(|(route, volume)| volume.messages > 0 && self.stands_for(link, route))
+    }
+
+    /// The groups of the caller and the server, if they are two.
+    fn ends(&self, route: &Route) -> Option<(&str, &str)> {
+        let caller = self.groups.get(route.caller.node()?)?;
+        let server = self.groups.get(route.server.node()?)?;
+        (caller != server).then_some((caller, server))
+    }
+
+    fn is_on(&self, link: &GroupLink, route: &Route) -> bool {
+        let (caller, server) = (link.caller.as_str(), link.server.as_str());
+        self.ends(route).is_some_and(|ends| ends == (caller, server) || ends == (server, caller))
+    }
+
+    /// Whether a route is on a link, or replaces it: after a failover, the caller uses the same port of a group with
+    /// which it had no steady link.
+    fn stands_for(&self, link: &GroupLink, route: &Route) -> bool {
+        let is_replacement = route.port == link.port
+            && self.ends(route).is_some_and(|(caller, _)| caller == link.caller)
+            && !self.links.iter().any(|other| other.is_steady && self.is_on(other, route));
+        is_replacement || self.is_on(link, route)
+    }
+
+    fn messages(&self, link: &GroupLink, sample: &TrafficSample) -> u64 {
+        let flows = sample.reading.flows.iter().filter(|(route, _)| self.is_on(link, route));
+        flows.map(|(_, volume)| volume.messages).sum()
+    }
+
+    fn is_used(&self, link: &GroupLink, sample: &TrafficSample) -> bool {
+        let mut flows = sample.reading.flows.iter();
+        flows.any(|(route, volume)| volume.messages > 0 && self.stands_for(link, route))
+    }
+
+    fn has_quiet(&self, link: &GroupLink, sample: &TrafficSample) -> bool {
+        sample.reading.quiet.iter().any(|(route, _)| self.is_on(link, route))
+    }
+
+    /// Whether a sample would have the data of a link. A caller may know only the address of a Service, so the servers
+    /// have to be measured, if they were in the steady state.
+    fn can_see(&self, link: &GroupLink, sample: &TrafficSample) -> bool {
+        let had_servers = self.members(&link.server).any(|node| self.measured.contains(node));
+        let group = if had_servers { &link.server } else { &link.caller };
+        self.members(group).all(|node| !sample.reading.unmeasured.contains(node))
+    }
+}
+
+/// A node belongs to its largest group. Nodes that are alone there form a group if their names differ only in a number
+/// at the end, because replicas are often Compose services of their own.
+fn group_of_each_node(groups: &[GroupRecord], inventory: &Inventory) -> BTreeMap<NodeId, String> {
+    let name_for = |node: &NodeId| {
+        let own = groups.iter().filter(|group| group.nodes.contains(node));
+        let has_namesake =
+            inventory.ids().any(|other| other != node && other.stem() == node.stem());
+        match own.max_by_key(|group| group.nodes.len()) {
+            Some(group) if group.nodes.len() > 1 || !has_namesake => group.name.clone(),
+            _ if has_namesake => node.stem().to_string(),
+            _ => node.to_string(),
+        }
+    };
+    inventory.ids().map(|node| (node.clone(), name_for(node))).collect()
+}
+
+fn whole_samples(period: Period<'_>) -> Vec<&TrafficSample> {
+    period.0.iter().filter(|sample| sample.to.since(sample.from) >= SAMPLE_MIN).collect()
+}
+
+/// The latest samples of the time before the first fault. Work may need the first second to reach a worker.
+fn steady_samples(before: Period<'_>) -> Vec<&TrafficSample> {
+    let mut samples = whole_samples(before);
+    let first = samples.len().saturating_sub(STEADY_SAMPLES);
+    let is_first_needed = samples.len() <= SAMPLES_IN_USE;
+    samples.split_off(if is_first_needed { 0 } else { first.max(1) })
+}
+
+/// The routes with data or with an open connection.
+fn routes(sample: &TrafficSample) -> impl Iterator<Item = &Route> {
+    let flows = sample.reading.flows.iter().map(|(route, _)| route);
+    flows.chain(sample.reading.quiet.iter().map(|(route, _)| route))
+}
+
+/// Whether these counts fall throughout, to less than half.
+fn is_fading(counts: &[u64]) -> bool {
+    let has_halved =
+        counts.first().zip(counts.last()).is_some_and(|(first, last)| 2 * last < *first);
+    has_halved && counts.windows(3).all(|row| row[2] < row[0])
+}

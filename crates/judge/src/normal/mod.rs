@@ -1,0 +1,278 @@
+//! Whether the groups of nodes work with each other again after the faults. The clients see only one path, so a deaf
+//! worker or a dead consumer can hide behind a healthy API.
+//!
+//! The check judges each time without a fault, and not only the last one: a later fault that restarts a deaf worker
+//! would cure it.
+
+mod links;
+#[cfg(test)]
+mod tests;
+mod text;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+use crate::claims::claim::{Claim, Evaluation, combine};
+use crate::claims::requirement::{Drill, Requirement};
+use crate::drill::crashes::last_changes;
+use crate::times::window::{Window, first_injection, last_active, next_injection};
+use crate::{Code, Measurement};
+use firedrill_record::history::deploys::DeployFact;
+use firedrill_record::history::run::{NodeState, Run};
+use firedrill_record::history::runbook::Phase;
+use firedrill_record::history::{Change, FaultSpan, NodeEvent, NodeEventKind, Time};
+use firedrill_record::inventory::NodeId;
+use firedrill_record::quantity::Span;
+
+pub use links::{GroupLink, LinkState, NormalTraffic};
+pub use text::missing as describe_missing;
+
+/// A program may end because of a fault for this long after the heal, when it notices its dead connection.
+const AFTERMATH: Duration = Duration::from_secs(5);
+/// A link that has been missing for this long is worth naming, even without a limit.
+const NOTABLE_ABSENCE: Duration = Duration::from_secs(5);
+
+/// The parameters of `back-to-normal`.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct BackToNormalCheck {
+    /// How long after the start of a heal two groups may need to exchange data again.
+    pub within: Span,
+}
+
+/// The nodes that do right not to run at a time: the drill has ended them, or they are jobs that have ended regularly
+/// while no fault could be the reason.
+pub fn retired_nodes(events: &[NodeEvent], faults: &[&FaultSpan], at: Time) -> BTreeSet<NodeId> {
+    let is_near_fault = |at: Time| {
+        faults.iter().any(|fault| {
+            fault.injected.as_ref().is_some_and(|change| change.issued <= at)
+                && fault.healed.as_ref().is_none_or(|heal| at <= heal.effective + AFTERMATH)
+        })
+    };
+    last_changes(events, at)
+        .into_values()
+        .filter(|event| {
+            matches!(event.kind, NodeEventKind::Ended(_))
+                || event.kind.is_regular_exit() && !is_near_fault(event.at)
+        })
+        .map(|event| event.node.clone())
+        .collect()
+}
+
+/// A time without a fault.
+#[derive(Clone, Copy)]
+struct Calm<'a> {
+    /// The fault with whose heal it begins.
+    fault: &'a FaultSpan,
+    heal: &'a Change,
+    end: Time,
+    /// Whether it lasts until the end of the load.
+    is_last: bool,
+}
+
+/// The state of a steady link in a time without a fault.
+struct Observation<'a> {
+    link: &'a GroupLink,
+    calm: Calm<'a>,
+    state: LinkState,
+    /// Whether it has to return. Otherwise the drill has changed the system, or the link was ending anyway.
+    is_required: bool,
+}
+
+fn learn(run: &Run) -> NormalTraffic {
+    let Some(first_fault) = first_injection(&run.record) else { return NormalTraffic::default() };
+    NormalTraffic::learn(&run.groups, &run.record.header.inventory, &run.traffic, first_fault)
+}
+
+fn calm_times(run: &Run) -> Vec<Calm<'_>> {
+    let record = &run.record;
+    let Some(load_end) = record.load.and_then(|load| load.ended) else { return vec![] };
+    // The traffic that tests cause ends with them.
+    let tests_end = run.tests.iter().map(|program| program.to).max();
+    let mut all = vec![];
+    for Window { fault, .. } in Window::all(record) {
+        let Some(heal) = &fault.healed else { continue };
+        if last_active(record, heal.issued).is_some() {
+            continue;
+        }
+        let next = next_injection(record, heal.issued);
+        let end = next.into_iter().chain(tests_end).fold(load_end, Time::min);
+        all.push(Calm { fault, heal, end, is_last: end == load_end });
+    }
+    all
+}
+
+/// The nodes whose links may have changed for good by a time: those that a deploy has given another version, and those
+/// that a runbook has taken out of service.
+fn replaced_nodes(run: &Run, at: Time) -> BTreeSet<NodeId> {
+    let mut nodes = BTreeSet::new();
+    for step in run.deploys.iter().filter(|step| step.to <= at) {
+        if let DeployFact::Replaced { node, is_same, .. } = &step.fact {
+            if step.is_rollback || *is_same {
+                nodes.remove(node);
+            } else {
+                nodes.insert(node.clone());
+            }
+        }
+    }
+    for Window { fault, .. } in Window::all(&run.record) {
+        let steps = run.runbooks.steps.iter().filter(|step| step.fault == fault.id);
+        let done = steps.filter(|step| step.from.is_some_and(|from| from <= at));
+        match done.map(|step| step.phase).max() {
+            Some(Phase::Failover) => nodes.extend(fault.nodes.iter().cloned()),
+            // The record does not say which zone a switchover has left.
+            Some(Phase::Switchover) => nodes.extend(run.record.header.inventory.ids().cloned()),
+            _ => {}
+        }
+    }
+    nodes
+}
+
+fn retired_at(run: &Run, at: Time) -> BTreeSet<NodeId> {
+    let faults: Vec<&FaultSpan> = run.record.faults.iter().collect();
+    retired_nodes(&run.record.nodes, &faults, at)
+}
+
+/// The state of each steady link in each time without a fault, if both of its groups should run then.
+fn observe<'a>(run: &'a Run, normal: &'a NormalTraffic) -> Vec<Observation<'a>> {
+    let mut all = vec![];
+    for calm in calm_times(run) {
+        let retired = retired_at(run, calm.end);
+        let changed = &retired | &replaced_nodes(run, calm.end);
+        for link in &normal.links {
+            if link.is_steady && normal.has_both_ends(link, &retired) {
+                let state = normal.state(link, &run.traffic, calm.heal, calm.end);
+                let is_required = !link.is_fading && normal.has_both_ends(link, &changed);
+                all.push(Observation { link, calm, state, is_required });
+            }
+        }
+    }
+    all
+}
+
+impl Observation<'_> {
+    /// For how long it has been missing at the end of its time.
+    fn absence(&self) -> Option<Duration> {
+        match self.state {
+            LinkState::Missing(from, to) => Some(to.since(from)),
+            _ => None,
+        }
+    }
+
+    /// `None`: it shows nothing, because it is not measured, or the next fault came before the limit.
+    fn evaluate(&self, limit: Duration) -> Option<Evaluation> {
+        let claim = match self.state {
+            _ if !self.is_required => return None,
+            LinkState::Back(from, to) => {
+                let origin = self.calm.heal.issued;
+                Claim::new(from.since(origin), Some(to.since(origin)), limit)
+            }
+            LinkState::Missing(from, to) if self.calm.is_last || to.since(from) > limit => {
+                Claim::at_least(to.since(from), limit, Code::TooShort)
+            }
+            LinkState::Missing(..) | LinkState::Unmeasured => return None,
+        };
+        Some(claim.judge(Code::NotBackToNormal))
+    }
+}
+
+impl Requirement for BackToNormalCheck {
+    fn name(&self) -> &'static str {
+        "back-to-normal"
+    }
+
+    fn needs_fault(&self) -> bool {
+        true
+    }
+
+    fn measure(&self, Drill { run, .. }: Drill) -> Measurement {
+        if calm_times(run).is_empty() {
+            return Measurement::new(Code::FaultNotHealed, text::NO_HEAL);
+        }
+        let normal = learn(run);
+        let observations = observe(run, &normal);
+        let judged: Vec<(&Observation, Evaluation)> = observations
+            .iter()
+            .filter_map(|one| Some((one, one.evaluate(self.within.0)?)))
+            .collect();
+        let (evaluation, worst) = combine(&judged, |(_, evaluation)| *evaluation);
+        let Some((worst, _)) = worst else {
+            let returns: Vec<&Observation> = judged.iter().map(|(one, _)| *one).collect();
+            return Measurement::new(evaluation, text::all_back(&returns, self.within));
+        };
+        let others = judged
+            .iter()
+            .filter(|(one, evaluation)| evaluation.is_violation() && one.link != worst.link)
+            .map(|(one, _)| text::not_back(one, self.within));
+        Measurement::new(evaluation, text::not_back(worst, self.within))
+            .about(worst.link.caller.clone())
+            .during(Some(worst.calm.fault))
+            .with_evidence(others)
+    }
+}
+
+/// What the check `back-to-normal` could not see in a run that has passed it.
+pub(crate) fn not_tested(run: &Run) -> Option<String> {
+    let normal = learn(run);
+    if !normal.links.iter().any(|link| link.is_steady) {
+        return Some(text::NO_LINK.into());
+    }
+    let observations = observe(run, &normal);
+    let mut required = observations.iter().filter(|one| one.is_required);
+    if let Some(blind) = required.clone().find(|one| one.state == LinkState::Unmeasured) {
+        return Some(text::unmeasured(blind));
+    }
+    // Without a restart, a later return is the system's own.
+    let cut_short = required.find(|one| {
+        let is_last_seen = !observations.iter().any(|later| {
+            later.link == one.link
+                && later.calm.end > one.calm.end
+                && matches!(later.state, LinkState::Back(..))
+        });
+        let is_restarted = [&one.link.caller, &one.link.server]
+            .into_iter()
+            .any(|group| last_end(run, &normal, group).is_some_and(|at| at >= one.calm.end));
+        one.absence() >= Some(NOTABLE_ABSENCE) && (is_last_seen || is_restarted)
+    })?;
+    Some(text::cut_short(cut_short))
+}
+
+/// When a fault last ended a node of a group.
+fn last_end(run: &Run, normal: &NormalTraffic, group: &str) -> Option<Time> {
+    let ends_member = |window: &Window| {
+        run.changes.iter().any(|change| {
+            change.fault == window.fault.id
+                && change.state == Some(NodeState::Down)
+                && normal.members(group).any(|node| *node == change.node)
+        })
+    };
+    Window::all(&run.record).filter(ends_member).map(|window| window.injected.issued).max()
+}
+
+/// One sentence for each link that has not returned after the last heal, and that no check has judged.
+/// `has_check`: whether the scenario has `back-to-normal`.
+pub fn not_returned(run: &Run, has_check: bool) -> Vec<String> {
+    let normal = learn(run);
+    let Some(calm) = calm_times(run).into_iter().find(|calm| calm.is_last) else { return vec![] };
+    let mut sentences = vec![];
+    for one in observe(run, &normal) {
+        let is_judged = has_check && one.is_required;
+        if one.calm.is_last && !is_judged && one.absence() >= Some(NOTABLE_ABSENCE) {
+            sentences.push(text::not_returned(&one, one.is_required));
+        }
+    }
+    let retired = retired_at(run, calm.end);
+    let after_heal = run.traffic.within(calm.heal.issued, calm.end);
+    for link in normal.links.iter().filter(|link| !link.is_steady) {
+        let broken_at = last_end(run, &normal, &link.server);
+        if normal.has_both_ends(link, &retired) && !normal.is_connected(link, after_heal, broken_at)
+        {
+            sentences.push(text::not_connected(link));
+        }
+    }
+    sentences
+}

@@ -1,0 +1,154 @@
+//! Tests of the links between groups, with a fault from 5 s to 10 s.
+
+use std::ops::Range;
+
+use super::*;
+use crate::drill::doubts::decide;
+use crate::fixtures::{kill, ms, record, whole};
+use crate::{Analysis, Finding};
+use firedrill_record::history::run::NodeChange;
+use firedrill_record::history::traffic::{Party, Quiet, Reading, Route, TrafficSample, Volume};
+use firedrill_record::inventory::{Inventory, Node};
+
+fn at(second: u32) -> Time {
+    ms(f64::from(second) * 1e3)
+}
+
+fn route(caller: &str, server: &str) -> Route {
+    Route::new(Party::Node(caller.into()), Party::Node(server.into()), 6379)
+}
+
+/// A run of 40 s in which each of these routes has data in its seconds.
+fn run(routes: &[(&str, &str, Range<u32>)]) -> Run {
+    let mut record = record("set");
+    whole(&mut record, 40e3);
+    let names = ["worker", "db-1", "db-2", "spare"];
+    let node =
+        |name: &str| Node { id: name.into(), zone: "dc1".into(), endpoints: Default::default() };
+    record.header.inventory = Inventory::new(names.map(node).into());
+    let mut run = Run::from(record);
+    add_kill(&mut run, "db-1", 5..10);
+    for second in 0..40 {
+        let mut reading = Reading::default();
+        for (caller, server, _) in routes.iter().filter(|(.., time)| time.contains(&second)) {
+            reading.flows.push((route(caller, server), Volume::new(0, 4, 40, 40)));
+        }
+        run.traffic.samples.push(TrafficSample::new(at(second), at(second + 1), reading));
+    }
+    run
+}
+
+fn add_kill(run: &mut Run, node: &str, time: Range<u32>) {
+    let id = run.record.faults.len() as u32;
+    run.record.faults.push(kill(id, at(time.start), at(time.end)));
+    run.changes.push(NodeChange::new(id, node.into(), Some(NodeState::Down), String::new()));
+}
+
+fn judge(run: &Run, within: u64) -> Finding {
+    let check = BackToNormalCheck { within: Span::secs(within) };
+    decide(&check, Drill::of(run, &Analysis::new(&run.record)))
+}
+
+fn deaf() -> Run {
+    run(&[("worker", "db-1", 0..5)])
+}
+
+#[test]
+fn link_has_to_return_within_the_limit() {
+    let late = run(&[("worker", "db-1", 0..5), ("worker", "db-1", 25..40)]);
+    assert_eq!([14, 16].map(|within| judge(&late, within).code), [Code::NotBackToNormal, Code::Ok]);
+    assert_eq!(
+        judge(&deaf(), 20).summary,
+        "worker and db exchanged data in each second before the faults, but not in the 30 s after \
+         the heal of fault 1 (kill n1); limit 20s"
+    );
+    assert_eq!(judge(&deaf(), 60).code, Code::TooShort);
+}
+
+#[test]
+fn link_may_move_to_another_member_or_to_a_spare() {
+    for server in ["db-2", "spare"] {
+        let moved = run(&[("worker", "db-1", 0..5), ("worker", server, 8..40)]);
+        assert_eq!(judge(&moved, 5).code, Code::Ok, "{server}");
+    }
+    let other_link = run(&[("worker", "db-1", 0..5), ("worker", "spare", 0..40)]);
+    assert_eq!(judge(&other_link, 5).code, Code::NotBackToNormal);
+}
+
+#[test]
+fn heartbeats_and_a_brief_return_are_not_normal() {
+    let mut routes = vec![("worker", "db-1", 0..5)];
+    routes.extend((5..20).map(|beat| ("worker", "db-1", 2 * beat..2 * beat + 1)));
+    assert_eq!(judge(&run(&routes), 20).code, Code::NotBackToNormal);
+    let brief = run(&[("worker", "db-1", 0..5), ("worker", "db-1", 11..15)]);
+    assert_eq!(judge(&brief, 20).code, Code::NotBackToNormal);
+}
+
+#[test]
+fn later_restart_does_not_hide_a_deaf_worker() {
+    let mut run = run(&[("worker", "db-1", 0..5), ("worker", "db-1", 32..40)]);
+    add_kill(&mut run, "worker", 30..31);
+    let finding = judge(&run, 15);
+    assert_eq!((finding.code, finding.fault), (Code::NotBackToNormal, Some(0)));
+    assert_eq!(judge(&run, 60).code, Code::Ok);
+    assert!(not_tested(&run).unwrap().contains("still missing 20 s after fault 1"));
+}
+
+#[test]
+fn only_a_regular_end_or_the_drill_excuses_a_group() {
+    let code = |second, kind| {
+        let mut run = deaf();
+        run.record.nodes.push(NodeEvent { at: at(second), node: "worker".into(), kind });
+        judge(&run, 20).code
+    };
+    let died = |cause: &str| NodeEventKind::Died(cause.into());
+    assert_eq!(code(6, NodeEventKind::Ended("fenced".into())), Code::Ok);
+    assert_eq!(code(20, died("exit code 0")), Code::Ok);
+    assert_eq!(code(6, died("exit code 0")), Code::NotBackToNormal);
+    assert_eq!(code(20, died("exit code 1")), Code::NotBackToNormal);
+}
+
+#[test]
+fn link_that_was_dying_down_is_only_named() {
+    let mut run = deaf();
+    for (sample, messages) in run.traffic.samples.iter_mut().zip([32, 22, 14, 10, 6]) {
+        sample.reading.flows[0].1.messages = messages;
+    }
+    assert_eq!(judge(&run, 20).code, Code::Ok);
+    assert_eq!(not_returned(&run, true).len(), 1);
+}
+
+#[test]
+fn missing_and_unmeasured_links_are_not_tested() {
+    let idle = run(&[("worker", "db-1", 0..2)]);
+    assert_eq!(judge(&idle, 20).code, Code::Ok);
+    assert_eq!(not_tested(&idle).unwrap(), text::NO_LINK);
+
+    let mut blind = deaf();
+    for sample in &mut blind.traffic.samples[10..] {
+        sample.reading.unmeasured.insert("db-1".into());
+    }
+    assert_eq!(judge(&blind, 20).code, Code::Ok);
+    assert!(not_tested(&blind).unwrap().contains("not measured after fault 1"));
+    assert_eq!(not_tested(&run(&[("worker", "db-1", 0..40)])), None);
+}
+
+#[test]
+fn pass_names_what_no_check_has_judged() {
+    assert_eq!([false, true].map(|has_check| not_returned(&deaf(), has_check).len()), [1, 0]);
+
+    let with_connection = |opened_at: u32| {
+        let mut run = run(&[]);
+        for (sample, second) in run.traffic.samples.iter_mut().zip(1..) {
+            let mut quiet = Quiet::default();
+            quiet.add(at(second).since(at(if second > opened_at { opened_at } else { 0 })));
+            sample.reading.quiet.push((route("worker", "db-1"), quiet));
+        }
+        not_returned(&run, true)
+    };
+    assert_eq!(with_connection(12), [""; 0]);
+    assert_eq!(
+        with_connection(0),
+        ["worker had an open connection to db before the faults, and has none"]
+    );
+}
