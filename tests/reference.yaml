@@ -449,3 +449,12 @@ own-tests/pgbench-without-standby:
   drills:
     healthy: {}
     synchronous: {env: {SYNCHRONOUS: "*"}, fails: [test-failed]}
+
+# Small stacks under the drills that `new` writes.
+
+stacks/worker/first-drill:
+  place: docker
+  images: [redis, web]
+  drills:                   # the worker's log has its exit
+    healthy: {}
+    no-reconnect: {env: {DEFECT: no-reconnect}, fails: [not-back-to-normal]}

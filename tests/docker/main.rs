@@ -41,5 +41,6 @@ mod steering;
 mod suite;
 mod system_calls;
 mod traffic;
+mod whole_system;
 mod wire;
 mod witnesses;

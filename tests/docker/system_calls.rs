@@ -184,3 +184,20 @@ fn oom_kill_needs_a_limit_and_is_expected() {
     drill.end().expect(0, &["PASS"]);
     assert_eq!(SingleNode::inspect(&service.name, ".State.Running"), "true");
 }
+
+#[test]
+fn stall_of_a_running_container_lists_the_writes_as_not_tested() {
+    let Some(service) = Service::start("", "") else { return };
+    service.write_scenario("thread/tmp", "2s", "disk-stall: {nodes: all}");
+    service.home.run("run s.yaml --yes").expect(0, &["explain stalled-writes"]);
+}
+
+#[test]
+fn limit_that_an_update_lifts_is_a_lapse() {
+    let Some(service) = Service::start("--cpus 1", "") else { return };
+    service.write_scenario("calls/0", "4s", "cpu-limit: {nodes: all, cpus: 0.5}");
+    let mut drill = service.home.start("run s.yaml --yes");
+    drill.wait_for("fault 1: injected");
+    docker(&format!("update --cpus 1 {}", service.name));
+    drill.end().expect(3, &["lifted its limit"]);
+}

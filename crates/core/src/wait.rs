@@ -83,7 +83,15 @@ pub fn advice(limit: &Duration) -> String {
 
 /// The message about a wait that has failed after a node's death. More time would not help.
 pub fn after_death(node: impl Display, failure: &str, error: impl Display) -> String {
-    let error = error.to_string();
-    let error = error.split(ADVICE).next().unwrap_or_default();
-    format!("node {node} has died: {}\n  after that, {error}", failure.trim_end())
+    format!("node {node} has died: {}\n  after that, {}", failure.trim_end(), without_advice(error))
+}
+
+/// The same for a node that keeps dying. Each line of its `log` starts with a line break.
+pub fn after_crash_loop(node: impl Display, log: &str, error: impl Display) -> String {
+    let error = without_advice(error);
+    format!("node {node} keeps crashing; the end of its log:{log}\n  after that, {error}")
+}
+
+fn without_advice(error: impl Display) -> String {
+    error.to_string().split(ADVICE).next().unwrap_or_default().into()
 }

@@ -327,7 +327,12 @@ impl Diagnosis {
         }
         let mut lines = Vec::from_iter(printed.into_iter().take(OUTPUT_LINES_MAX));
 
-        let mut logged = Vec::from_iter(self.logs.most_telling().take(LOG_LINES_MAX));
+        let is_among_last_words = |one: &TellingPattern| {
+            let last_words = self.logs.last_words.get(&one.pattern.first.node);
+            last_words.is_some_and(|lines| lines.iter().any(|line| line == one.pattern.shown().1))
+        };
+        let telling = self.logs.most_telling().filter(|one| !is_among_last_words(one));
+        let mut logged: Vec<_> = telling.take(LOG_LINES_MAX).collect();
         logged.sort_by_key(|one| (!one.pattern.has_value, one.pattern.shown().0));
         for TellingPattern { pattern, nodes, times } in logged {
             let times = if times > 1 && !pattern.has_value {

@@ -58,6 +58,25 @@ fn login_captures_a_new_token_after_a_401() {
     assert!(server.requests_to("/login").len() > 8);
 }
 
+#[test]
+fn new_logins_show_that_fresh_tokens_are_refused() {
+    let started_at = Mutex::new(None);
+    let server = MockServer::start(move |request| {
+        if request.path != "/login" {
+            let is_valid = request.header("authorization") == Some("valid-token");
+            return Response::status(if is_valid { 200 } else { 403 });
+        }
+        let first = *started_at.lock().unwrap().get_or_insert_with(Instant::now);
+        let is_late = first.elapsed() > Duration::from_millis(500);
+        Response::json(json!({"token": if is_late { "future-token" } else { "valid-token" }}))
+    });
+    let options = "headers: {Authorization: '{token}'}, requests: [{get: /a}], new_logins: true, \
+        login: {post: /login, capture: {token: $.token}}";
+    drill(&server, "requests", options, "[{availability: {at_least: 100%}}]")
+        .1
+        .expect(1, &["status 403"]);
+}
+
 mod long {
     use super::*;
 

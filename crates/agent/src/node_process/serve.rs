@@ -28,7 +28,8 @@ use firedrill_core::runtime;
 
 /// Mount point of the machine's control groups in the agent's container.
 pub const CGROUPS: &str = "/cgroup";
-/// Interval at which full file systems are refilled, limits are read, and new processes get the clock offset and the tracer.
+/// Interval at which full file systems are refilled, limits are read, and new processes get the clock offset and the
+/// tracer.
 const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 /// Interval at which restored limits are checked again.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(50);

@@ -26,6 +26,7 @@ use crate::discovery::discover;
 use crate::discovery::discover::DiscoveredNode;
 use crate::faults::disks::{self, Drives};
 use crate::nodes::bypass::Bypasses;
+use crate::nodes::crash_loop;
 use crate::nodes::events;
 use crate::nodes::logs;
 use crate::nodes::member::{Context, Member, NodeState};
@@ -176,10 +177,10 @@ impl Docker {
             let named = if cold.is_empty() { &[] } else { &warm[..] };
             started = up(&[&["--detach", "--no-recreate"], named].concat()).await;
         }
-        if started.is_err() {
+        if let Err(error) = started {
             logs::save_unstarted(api, options).await;
+            return Err(crash_loop::explain(api, options, error.into()).await);
         }
-        started?;
         Ok(image)
     }
 

@@ -5,6 +5,7 @@
 pub(crate) mod added;
 pub(crate) mod bypass;
 pub(crate) mod container_files;
+pub(crate) mod crash_loop;
 mod endpoints;
 pub(crate) mod events;
 pub(crate) mod execute;

@@ -23,6 +23,7 @@ use crate::cleanup::restore::What;
 use crate::clients::ports::{self, Ports};
 use crate::error::NodeError;
 use crate::nodes::bypass::{Bypasses, Exposure};
+use crate::nodes::crash_loop;
 use crate::nodes::member::{Context, Member, NodeState};
 use firedrill_agent::control::Wiring;
 use firedrill_agent::network::protocol::{Done, Order};
@@ -98,7 +99,9 @@ impl RunningTarget {
             Ok::<_, TargetError>(())
         });
         if let Err(error) = try_join_all(ready).await {
-            return Err(self.explain_by_death(error).await);
+            let Context { api, options, .. } = &self.context;
+            let error = self.explain_by_death(error).await;
+            return Err(crash_loop::explain(api, options, error).await);
         }
         self.ensure_client().await;
         self.find_hidden_host().await;
@@ -117,7 +120,8 @@ impl RunningTarget {
             let has_crashed = member.refresh(&self.context, &mut state).await.is_ok()
                 && !state.is_found_stopped
                 && state.observed.exit_code != 0
-                && (!state.observed.running || state.observed.restarting);
+                && !state.observed.running
+                && !state.observed.restarting;
             if !has_crashed {
                 continue;
             }

@@ -77,7 +77,9 @@ impl Crashes {
         let (Some(first), Some(last)) = (self.times.first(), self.times.last()) else {
             return Stability::NoLoop;
         };
-        let deadline = *first + timeout;
+        // A long back-off may leave no time for enough deaths.
+        let has_enough = self.times.len() >= DEATHS_MIN;
+        let deadline = if has_enough { *first + timeout } else { *last + timeout };
         let open_until = match self.running_since {
             Some(started_at) => started_at + STABLE_TIME,
             None if self.is_supervised => deadline,
@@ -88,7 +90,7 @@ impl Crashes {
         let is_stable = self.running_since.is_some() && now >= open_until;
         if now < open_until && !is_late {
             Stability::Open(open_until.max(deadline))
-        } else if is_stable || self.times.len() < DEATHS_MIN {
+        } else if is_stable || !has_enough {
             Stability::NoLoop
         } else {
             Stability::Loop
@@ -159,13 +161,20 @@ pub fn dead_nodes(run: &Run) -> Vec<DeadNode<'_>> {
     let events = &run.record.nodes;
     let Some(load_end) = run.record.load.and_then(|load| load.ended) else { return vec![] };
     let end = run.crash_loops.iter().map(|one| one.until).fold(load_end, Time::max);
+    // The drill does not wait for a node that keeps dying before the first fault, but ends.
+    let has_ended_early = Window::all(&run.record).next().is_none()
+        && run.record.end.as_ref().is_some_and(|end| end.aborted.is_some());
+    let crashes = Crashes::since(events, Time::ZERO);
     let mut all = vec![];
     for (node, last_change) in last_changes(events, end) {
         let last_death = events.iter().rfind(|event| {
             event.node == *node && event.at <= end && matches!(event.kind, NodeEventKind::Died(_))
         });
         let Some(last_death) = last_death else { continue };
-        let is_looping = run.crash_loops.iter().any(|one| one.node == *node);
+        let has_early_loop = has_ended_early
+            && last_change == last_death
+            && crashes.get(node).is_some_and(|crashes| crashes.times.len() > 1);
+        let is_looping = has_early_loop || run.crash_loops.iter().any(|one| one.node == *node);
         let may_restart = was_restarted(events, node) && end < last_death.at + STABLE_TIME;
         let is_restarted_later = events.iter().any(|event| {
             event.node == *node && event.at > end && event.kind == NodeEventKind::Started
@@ -222,6 +231,12 @@ mod tests {
     }
 
     #[test]
+    fn long_back_off_does_not_hide_a_loop() {
+        assert_eq!(stability(&[11, 25], &[24], 45), Stability::Open(at(55)));
+        assert_eq!(stability(&[11, 25, 52], &[24, 51], 52), Stability::Loop);
+    }
+
+    #[test]
     fn earlier_rare_and_regular_ends_are_no_loop() {
         assert_eq!(stability(&[5, 7, 9], &[6, 8], 11), Stability::NoLoop);
         assert_eq!(stability(&[11, 23, 35], &[12, 24], 99), Stability::NoLoop);
@@ -251,6 +266,15 @@ mod tests {
         let finding = judge(&run).unwrap();
         assert_eq!(finding.code, Code::CrashLoop);
         assert!(finding.summary.starts_with("n1 keeps crashing: it died 3 times"), "{finding:?}");
+        assert!(dead_nodes(&run)[0].is_looping);
+    }
+
+    #[test]
+    fn loop_that_prevents_the_first_fault_is_named() {
+        let mut run = run(&[47, 49], &[48]);
+        run.record.faults.clear();
+        assert_eq!(dead_nodes(&run), []);
+        run.record.end.as_mut().unwrap().aborted = Some("no steady state".into());
         assert!(dead_nodes(&run)[0].is_looping);
     }
 

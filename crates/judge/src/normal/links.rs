@@ -7,9 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crate::drill::crashes::last_changes;
 use firedrill_record::history::run::GroupRecord;
 use firedrill_record::history::traffic::{Period, Route, Traffic, TrafficSample};
-use firedrill_record::history::{Change, Time};
+use firedrill_record::history::{Change, FaultSpan, NodeEvent, NodeEventKind, Time};
 use firedrill_record::inventory::{Inventory, NodeId};
 
 /// A link is in use if it has data in this many samples in a row. A heartbeat or a single login does not reach that.
@@ -107,6 +108,50 @@ impl NormalTraffic {
         [&link.caller, &link.server]
             .into_iter()
             .all(|group| self.members(group).any(|node| !absent.contains(node)))
+    }
+
+    /// The nodes that do right not to run at a time: the drill has ended them, or they are jobs that have ended with
+    /// exit code 0.
+    pub fn retired_nodes(
+        &self,
+        events: &[NodeEvent],
+        faults: &[&FaultSpan],
+        traffic: &Traffic,
+        at: Time,
+    ) -> BTreeSet<NodeId> {
+        last_changes(events, at)
+            .into_values()
+            .filter(|event| match event.kind {
+                NodeEventKind::Ended(_) => true,
+                _ => event.kind.is_regular_exit() && !self.has_given_up(event, faults, traffic),
+            })
+            .map(|event| event.node.clone())
+            .collect()
+    }
+
+    /// Whether a node has ended without having worked since a fault of a peer. Celery and Node.js then exit with 0.
+    fn has_given_up(&self, exit: &NodeEvent, faults: &[&FaultSpan], traffic: &Traffic) -> bool {
+        let Some(group) = self.groups.get(&exit.node) else { return false };
+        self.links.iter().filter(|link| link.is_steady).any(|link| {
+            let peer = match (&link.caller, &link.server) {
+                (own, peer) | (peer, own) if own == group => peer,
+                _ => return false,
+            };
+            let last_fault = faults
+                .iter()
+                .filter(|fault| self.members(peer).any(|node| fault.nodes.contains(node)))
+                .filter_map(|fault| Some((fault.injected.as_ref()?.issued, &fault.healed)))
+                .filter(|(injected_at, _)| *injected_at <= exit.at)
+                .max_by_key(|(injected_at, _)| *injected_at);
+            match last_fault {
+                None => false,
+                Some((_, None)) => true,
+                Some((_, Some(heal))) => {
+                    let state = self.state(link, traffic, heal, exit.at);
+                    matches!(state, LinkState::Missing(from, _) if from == heal.issued)
+                }
+            }
+        })
     }
 
     /// The state of a steady link from a heal to `end`.

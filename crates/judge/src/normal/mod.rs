@@ -6,7 +6,7 @@
 
 mod links;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod text;
 
 use std::collections::BTreeSet;
@@ -17,21 +17,18 @@ use serde::Deserialize;
 
 use crate::claims::claim::{Claim, Evaluation, combine};
 use crate::claims::requirement::{Drill, Requirement};
-use crate::drill::crashes::last_changes;
 use crate::times::window::{Window, first_injection, last_active, next_injection};
 use crate::{Code, Measurement};
 use firedrill_record::history::deploys::DeployFact;
 use firedrill_record::history::run::{NodeState, Run};
 use firedrill_record::history::runbook::Phase;
-use firedrill_record::history::{Change, FaultSpan, NodeEvent, NodeEventKind, Time};
+use firedrill_record::history::{Change, FaultSpan, Time};
 use firedrill_record::inventory::NodeId;
 use firedrill_record::quantity::Span;
 
 pub use links::{GroupLink, LinkState, NormalTraffic};
 pub use text::missing as describe_missing;
 
-/// A program may end because of a fault for this long after the heal, when it notices its dead connection.
-const AFTERMATH: Duration = Duration::from_secs(5);
 /// A link that has been missing for this long is worth naming, even without a limit.
 const NOTABLE_ABSENCE: Duration = Duration::from_secs(5);
 
@@ -42,25 +39,6 @@ const NOTABLE_ABSENCE: Duration = Duration::from_secs(5);
 pub struct BackToNormalCheck {
     /// How long after the start of a heal two groups may need to exchange data again.
     pub within: Span,
-}
-
-/// The nodes that do right not to run at a time: the drill has ended them, or they are jobs that have ended regularly
-/// while no fault could be the reason.
-pub fn retired_nodes(events: &[NodeEvent], faults: &[&FaultSpan], at: Time) -> BTreeSet<NodeId> {
-    let is_near_fault = |at: Time| {
-        faults.iter().any(|fault| {
-            fault.injected.as_ref().is_some_and(|change| change.issued <= at)
-                && fault.healed.as_ref().is_none_or(|heal| at <= heal.effective + AFTERMATH)
-        })
-    };
-    last_changes(events, at)
-        .into_values()
-        .filter(|event| {
-            matches!(event.kind, NodeEventKind::Ended(_))
-                || event.kind.is_regular_exit() && !is_near_fault(event.at)
-        })
-        .map(|event| event.node.clone())
-        .collect()
 }
 
 /// A time without a fault.
@@ -132,16 +110,16 @@ fn replaced_nodes(run: &Run, at: Time) -> BTreeSet<NodeId> {
     nodes
 }
 
-fn retired_at(run: &Run, at: Time) -> BTreeSet<NodeId> {
+fn retired_at(run: &Run, normal: &NormalTraffic, at: Time) -> BTreeSet<NodeId> {
     let faults: Vec<&FaultSpan> = run.record.faults.iter().collect();
-    retired_nodes(&run.record.nodes, &faults, at)
+    normal.retired_nodes(&run.record.nodes, &faults, &run.traffic, at)
 }
 
 /// The state of each steady link in each time without a fault, if both of its groups should run then.
 fn observe<'a>(run: &'a Run, normal: &'a NormalTraffic) -> Vec<Observation<'a>> {
     let mut all = vec![];
     for calm in calm_times(run) {
-        let retired = retired_at(run, calm.end);
+        let retired = retired_at(run, normal, calm.end);
         let changed = &retired | &replaced_nodes(run, calm.end);
         for link in &normal.links {
             if link.is_steady && normal.has_both_ends(link, &retired) {
@@ -265,7 +243,7 @@ pub fn not_returned(run: &Run, has_check: bool) -> Vec<String> {
             sentences.push(text::not_returned(&one, one.is_required));
         }
     }
-    let retired = retired_at(run, calm.end);
+    let retired = retired_at(run, &normal, calm.end);
     let after_heal = run.traffic.within(calm.heal.issued, calm.end);
     for link in normal.links.iter().filter(|link| !link.is_steady) {
         let broken_at = last_end(run, &normal, &link.server);

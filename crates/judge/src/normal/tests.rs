@@ -8,6 +8,7 @@ use crate::fixtures::{kill, ms, record, whole};
 use crate::{Analysis, Finding};
 use firedrill_record::history::run::NodeChange;
 use firedrill_record::history::traffic::{Party, Quiet, Reading, Route, TrafficSample, Volume};
+use firedrill_record::history::{NodeEvent, NodeEventKind};
 use firedrill_record::inventory::{Inventory, Node};
 
 fn at(second: u32) -> Time {
@@ -40,7 +41,8 @@ fn run(routes: &[(&str, &str, Range<u32>)]) -> Run {
 
 fn add_kill(run: &mut Run, node: &str, time: Range<u32>) {
     let id = run.record.faults.len() as u32;
-    run.record.faults.push(kill(id, at(time.start), at(time.end)));
+    let fault = kill(id, at(time.start), at(time.end));
+    run.record.faults.push(FaultSpan { nodes: vec![node.into()], ..fault });
     run.changes.push(NodeChange::new(id, node.into(), Some(NodeState::Down), String::new()));
 }
 
@@ -53,6 +55,10 @@ fn deaf() -> Run {
     run(&[("worker", "db-1", 0..5)])
 }
 
+pub(crate) fn all() -> Vec<Finding> {
+    vec![judge(&deaf(), 20)]
+}
+
 #[test]
 fn link_has_to_return_within_the_limit() {
     let late = run(&[("worker", "db-1", 0..5), ("worker", "db-1", 25..40)]);
@@ -60,7 +66,7 @@ fn link_has_to_return_within_the_limit() {
     assert_eq!(
         judge(&deaf(), 20).summary,
         "worker and db exchanged data in each second before the faults, but not in the 30 s after \
-         the heal of fault 1 (kill n1); limit 20s"
+         the heal of fault 1: kill n1; limit 20s"
     );
     assert_eq!(judge(&deaf(), 60).code, Code::TooShort);
 }
@@ -96,16 +102,16 @@ fn later_restart_does_not_hide_a_deaf_worker() {
 
 #[test]
 fn only_a_regular_end_or_the_drill_excuses_a_group() {
-    let code = |second, kind| {
-        let mut run = deaf();
-        run.record.nodes.push(NodeEvent { at: at(second), node: "worker".into(), kind });
-        judge(&run, 20).code
+    let code = |mut run: Run, kind| {
+        run.record.nodes.push(NodeEvent { at: at(20), node: "worker".into(), kind });
+        judge(&run, 15).code
     };
     let died = |cause: &str| NodeEventKind::Died(cause.into());
-    assert_eq!(code(6, NodeEventKind::Ended("fenced".into())), Code::Ok);
-    assert_eq!(code(20, died("exit code 0")), Code::Ok);
-    assert_eq!(code(6, died("exit code 0")), Code::NotBackToNormal);
-    assert_eq!(code(20, died("exit code 1")), Code::NotBackToNormal);
+    let job = || run(&[("worker", "db-1", 0..5), ("worker", "db-1", 11..20)]);
+    assert_eq!(code(deaf(), NodeEventKind::Ended("fenced".into())), Code::Ok);
+    assert_eq!(code(job(), died("exit code 0")), Code::Ok);
+    assert_eq!(code(deaf(), died("exit code 0")), Code::NotBackToNormal);
+    assert_eq!(code(job(), died("exit code 1")), Code::NotBackToNormal);
 }
 
 #[test]

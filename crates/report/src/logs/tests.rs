@@ -45,6 +45,18 @@ fn numbers_ids_and_dates_make_no_new_pattern() {
 }
 
 #[test]
+fn only_an_error_that_keeps_its_pace_is_still_repeated() {
+    let is_repeated = |first: u64, last: u64, count| {
+        let [first, last, end] = [first, last, 40].map(|second| Time(second * 1_000_000_000));
+        Repetitions { first, last, count }.continue_until(end)
+    };
+    assert!(is_repeated(20, 35, 4));
+    assert!(!is_repeated(20, 30, 11), "it has stopped");
+    assert!(!is_repeated(39, 40, 50), "a burst");
+    assert!(!is_repeated(20, 39, 2));
+}
+
+#[test]
 fn json_lines_are_grouped_by_level_and_message() {
     let logs = logs(
         &[

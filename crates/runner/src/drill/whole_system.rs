@@ -56,11 +56,11 @@ impl WholeSystem<'_> {
             faults.iter().filter_map(|fault| Some(fault.injected.as_ref()?.issued)).min()?;
         let heal = last_heal(timeline)?;
         let now = self.context.now();
-        let mut retired = normal::retired_nodes(&self.nodes.events.lock(), &faults, now);
-        retired.extend(self.nodes.kept_down());
-
         let traffic = self.traffic.so_far();
         let normal = NormalTraffic::learn(&self.groups, self.inventory, &traffic, first_fault);
+        let mut retired = normal.retired_nodes(&self.nodes.events.lock(), &faults, &traffic, now);
+        retired.extend(self.nodes.kept_down());
+
         let mut lost_links = self.lost_links.lock();
         for link in normal.links.iter().filter(|link| link.is_steady && !link.is_fading) {
             if lost_links.contains(link) || !normal.has_both_ends(link, &retired) {

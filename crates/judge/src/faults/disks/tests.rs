@@ -84,7 +84,7 @@ fn each_kind_of_facts_has_its_verdict() {
     data-elsewhere: n1 writes to /srv/wal, which the fault does not reach; let it keep its data in `{data}`, or in a volume of its own
     node-not-started: n1 cannot run on its own files: it ended (exit code 1)
     ok: the fault met 3 syncs of the nodes
-    no-syncs: the nodes made no sync during the fault, so it did not affect them; let it last longer, or use `power-loss` to test nodes that never sync
+    no-syncs: the nodes made no sync during the fault, so it did not affect them; does the load write to them? If so, let the fault last longer, or use `power-loss` to test nodes that never sync
     syncs-not-held: data kept reaching the disks while firedrill held back syncs, as with io_uring or AIO, so a sync that follows its answer would go unnoticed; cut the power during a `disk-stall`, which holds back these syncs, too
     ok: flipped a bit at byte 17 of 900 in 1.blk, and n1 runs again
     ok: flipped a bit at byte 17 of 900 in 1.blk, and n1 refuses to run

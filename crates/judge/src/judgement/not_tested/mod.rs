@@ -117,7 +117,7 @@ codes! {
     IdleLink "idle-link" => traffic::idle_link,
     /// The drill did not show what happens when a name lookup fails.
     NoDnsQueries "no-dns-queries" => traffic::no_dns_queries,
-    /// The drill did not show the loss or the return of a node that users depend on.
+    /// The drill did not show a fault or the return of a node that users depend on.
     UnusedNode "unused-node" => traffic::unused_nodes,
     /// The drill did not show that the system's traffic met the fault.
     UnmeasuredTraffic "unmeasured-traffic" => traffic::unmeasured,

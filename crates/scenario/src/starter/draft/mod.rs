@@ -397,9 +397,8 @@ impl Draft {
     ) {
         let measured = groups.filter(|group| group.components.iter().all(|one| one.accepts_agent));
         if measured.count() >= 2 {
-            self.text += &format!(
-                "  - back-to-normal: {{within: {within}}}         # workers and consumers work again, too\n"
-            );
+            self.text += &format!("  - back-to-normal: {{within: {within}}}");
+            self.text += "         # workers and consumers work again, too\n";
         }
     }
 

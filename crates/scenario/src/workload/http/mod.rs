@@ -53,8 +53,8 @@ pub struct HttpClient {
     /// a status 401 or a redirect to the login. Each worker keeps its own cookies, and the values that it captures.
     #[serde(default, skip_serializing_if = "Login::is_empty")]
     pub login: Login<HttpRequest>,
-    /// Whether about one new user per second logs in, so that faults of the login show. Default: `false`, because logins
-    /// are costly and often limited.
+    /// Whether about one new user per second logs in, so that faults of the login show. Default: `false`, because
+    /// logins are costly and often limited.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub new_logins: Option<At<bool>>,
     /// The number of users. Each worker and subscriber is one of them, and `{user}` is its number from 0. 1 to 10000.

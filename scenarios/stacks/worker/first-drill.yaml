@@ -3,7 +3,8 @@
 #   firedrill plan FILE     shows which faults the drill would inject, where and when
 #   firedrill try FILE      sends each request without a fault, and shows its answer
 #   firedrill run FILE      runs the drill, checks the results, and writes a report
-name: drill
+name: first-drill
+description: A Celery worker reconnects to its broker. The drill is as `firedrill new` writes it.
 
 target:
   docker:
