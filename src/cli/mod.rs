@@ -85,6 +85,9 @@ fn dispatch(cli: Cli, logs: &logs::Logs) -> Result<Exit, CliError> {
         Command::Schema(args) => schema::schema(&args),
         Command::List(args) => list::list(args),
         Command::New(args) if !args.from.is_empty() => new_from::new_from(&args),
+        Command::New(args) if new::is_folder(&args.file) => {
+            Err(UsageError::Expected("a file; a suite in a folder needs --from").into())
+        }
         Command::New(args) if args.api.is_some() => commands::new_api::new_external(&args),
         Command::New(args) => new::new(args),
         #[cfg(feature = "docker")]

@@ -21,6 +21,13 @@ services:
     expose: [8000]
 "#;
 
+/// A scenario of `new` without its silent kills and its `recover`, and with shorter faults.
+fn shortened(text: &str) -> String {
+    let is_kept = |line: &&str| !line.contains("silent: true}") && !line.starts_with("recover:");
+    let text: String = text.split_inclusive('\n').filter(is_kept).collect();
+    text.replace("at: 15s", "at: 12s").replace("for: 3s", "for: 1s")
+}
+
 #[test]
 fn written_scenario_does_not_pass_without_its_database() {
     if !engine() {
@@ -30,7 +37,7 @@ fn written_scenario_does_not_pass_without_its_database() {
     let second = "cache2: {<<: *redis, labels: {dc: dc2, tier: cache}}";
     home.write("compose.yaml", &COMPOSE.replace(second, "base: {image: 'debian:bookworm'}"));
     home.run("new s.yaml --from compose.yaml").expect(0, &[]);
-    let text = home.read("s.yaml").replace("at: 30s", "at: 12s").replace("for: 5s", "for: 1s");
+    let text = shortened(&home.read("s.yaml"));
     home.write("s.yaml", &text.replace("ports: {client: {web: 8000}}", ""));
     home.run("plan s.yaml").expect(2, &["no node has the port `client`", "{SERVICE: PORT}"]);
     home.write("s.yaml", &format!("{text}recover: 3s\n"));
@@ -88,7 +95,7 @@ mod long {
         let text = text.replace("[cache1, cache2]", "{selector: [tier=cache]}");
         // The web server has only files.
         let text = text.replace("reaches: [cache]", "reaches: []");
-        let text = text.replace("at: 30s", "at: 12s").replace("for: 5s", "for: 1s");
+        let text = shortened(&text);
         let initialize = "initialize:
   - {in: cache2, run: [redis-cli, -e, -a, s3cret-1, replicaof, cache1, '6379']}
   - {in: cache2, run: [sh, -c, 'redis-cli -a s3cret-1 role | grep connected'], retry: true}

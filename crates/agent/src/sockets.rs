@@ -2,7 +2,8 @@
 
 use std::fs;
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, SocketAddr, SocketAddrV4};
+use std::os::fd::OwnedFd;
 use std::time::Duration;
 
 use rustix::net::netlink::{SOCK_DIAG, SocketAddrNetlink};
@@ -17,6 +18,8 @@ use firedrill_record::history::traffic::Quiet;
 const BY_FAMILY: u16 = 20;
 const ERROR: u16 = 2;
 const DONE: u16 = 3;
+/// The flags of a request for one socket, and of one for all that match.
+const SINGLE_REQUEST: u16 = 1;
 const DUMP_REQUEST: u16 = 0x301;
 const TCP: u8 = 6;
 /// The lengths of `nlmsghdr` and `inet_diag_msg`.
@@ -98,6 +101,32 @@ pub fn established_from(port: u16) -> io::Result<Vec<Socket>> {
     list(ESTABLISHED, &[attribute, compare(2, port, 12)].concat())
 }
 
+/// The number of segments that one end of a connection has received, also those without data.
+pub fn received_segments(local: SocketAddrV4, remote: SocketAddrV4) -> io::Result<u32> {
+    let mut request = vec![AddressFamily::INET.as_raw() as u8, TCP, 1 << (INFO - 1), 0];
+    request.extend(OPEN.to_ne_bytes());
+    request.extend(local.port().to_be_bytes());
+    request.extend(remote.port().to_be_bytes());
+    for address in [local, remote] {
+        request.extend(address.ip().octets());
+        request.extend([0; 12]);
+    }
+    // Any interface, and no cookie.
+    request.extend([0; 4]);
+    request.extend([0xff; 8]);
+
+    let netlink = send_request(&request, SINGLE_REQUEST)?;
+    let mut answer = [0; 1024];
+    let (length, _) = recv(&netlink, &mut answer, RecvFlags::DONTWAIT)?;
+    let is_socket = bytes(&answer, 4).map(u16::from_ne_bytes) == Some(BY_FAMILY);
+    let info = answer.get(HEADER + FIXED..length).and_then(|all| attribute(all, INFO));
+    // `tcp_info` has `segs_in` at 140.
+    match info.and_then(|info| bytes(info, 140)) {
+        Some(count) if is_socket => Ok(u32::from_ne_bytes(count)),
+        _ => Err(io::ErrorKind::NotFound.into()),
+    }
+}
+
 /// A step of the kernel's filter: a test, and the distance to the next step if it holds and if it does not. A jump to
 /// the end accepts the socket, and one beyond it rejects it.
 fn step(test: u8, holds: u8, fails: u16) -> Vec<u8> {
@@ -155,15 +184,21 @@ fn list(states: u32, filter: &[u8]) -> io::Result<Vec<Socket>> {
     Ok(all)
 }
 
-fn dump<T>(body: &[u8], parse: impl Fn(&[u8]) -> Option<T>) -> io::Result<Vec<T>> {
+/// Sends a request to the kernel, and returns the socket that has its answer.
+fn send_request(body: &[u8], request_flags: u16) -> io::Result<OwnedFd> {
     let family = AddressFamily::NETLINK;
     let flags = SocketFlags::CLOEXEC;
     let netlink =
         with_reserve(|| Ok(socket_with(family, SocketType::DGRAM, flags, Some(SOCK_DIAG))?))?;
     let mut request = ((HEADER + body.len()) as u32).to_ne_bytes().to_vec();
-    request.extend(BY_FAMILY.to_ne_bytes().into_iter().chain(DUMP_REQUEST.to_ne_bytes()));
+    request.extend(BY_FAMILY.to_ne_bytes().into_iter().chain(request_flags.to_ne_bytes()));
     request.extend([0; 8].iter().chain(body));
     sendto(&netlink, &request, SendFlags::empty(), &SocketAddrNetlink::new(0, 0))?;
+    Ok(netlink)
+}
+
+fn dump<T>(body: &[u8], parse: impl Fn(&[u8]) -> Option<T>) -> io::Result<Vec<T>> {
+    let netlink = send_request(body, DUMP_REQUEST)?;
     let mut all = vec![];
     let mut buffer = vec![0; 64 << 10];
     loop {

@@ -131,6 +131,8 @@ codes! {
         CrashLoop "crash-loop",
         /// Two groups exchanged data in each second before the faults, and do not after a heal.
         NotBackToNormal "not-back-to-normal",
+        /// The faults have logged more users out than allowed.
+        ForcedLogins "too-many-forced-logins",
         /// A disruption budget still refuses a drain after `ready.timeout`.
         DrainBlocked "drain-blocked",
         /// A migration failed, or a new version did not become ready or did not keep running.

@@ -20,6 +20,7 @@ use firedrill_record::history::disks::DiskObservation;
 use firedrill_record::history::file::Invocation;
 use firedrill_record::history::geography::GeographyFact;
 use firedrill_record::history::invariant::InvariantResult;
+use firedrill_record::history::logins::Logins;
 use firedrill_record::history::mildness::MildFault;
 use firedrill_record::history::protection::Observation;
 use firedrill_record::history::run::{GroupOperation, GroupRecord, ShortWait, Stage, Step};
@@ -196,6 +197,8 @@ pub enum EventKind {
     CrashLoop(CrashLoop),
     /// A fault is milder at a node than the real event.
     MildFault(MildFault),
+    /// The logins and logouts of the whole load.
+    Logins(Logins),
     /// The drill ends before its plan is complete. Contains the reason.
     Aborting(String),
     /// The load has ended. The drill waits for the subscribers to receive the last messages.

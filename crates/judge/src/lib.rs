@@ -11,6 +11,7 @@
 //! | `judgement` | lists the checks, runs them, and sums a drill up |
 //! | `faults` | the cases and checks that belong to one family of faults |
 //! | `normal` | whether the groups of nodes work with each other again |
+//! | `logins` | whether the faults have logged users out |
 //! | `scope` | limits a check to a group, or to a kind of operation |
 //! | `drill` | judges the drill itself |
 //! | `monitoring` | the checks of the system's own monitoring |
@@ -43,6 +44,7 @@ mod faults;
 #[path = "../../consistency/src/fixtures.rs"]
 mod fixtures;
 mod judgement;
+pub mod logins;
 mod monitoring;
 pub mod normal;
 pub mod regression;

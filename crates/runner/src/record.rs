@@ -87,6 +87,7 @@ impl Recorder {
             EventKind::Series(faults) => self.append(Entry::Series(faults)),
             EventKind::CrashLoop(fact) => self.append(Entry::CrashLoop(fact)),
             EventKind::MildFault(fact) => self.append(Entry::MildFault(fact)),
+            EventKind::Logins(logins) => self.append(Entry::Logins(logins)),
             EventKind::Hypothesis { id, text } => self.append(Entry::Hypothesis(id, text)),
             EventKind::Ended(end) => history.end(&end),
             EventKind::NodesReady(_)

@@ -210,6 +210,9 @@ pub struct Scenario {
     /// The requirements to check after the drill.
     #[serde(default)]
     pub checks: Vec<At<RunCheck>>,
+    /// Add the check that finds lost data in the workload's model, unless `checks` has one of its kind: `lost-writes`,
+    /// `bank` or `delivery`. Default: false.
+    pub check_data: Option<At<bool>>,
     /// Where each check has its `group` or `of`.
     #[serde(skip)]
     pub scope_places: Vec<fault::Place>,
@@ -362,6 +365,7 @@ impl Scenario {
                 scenario.calendar = calendar.unwrap_or_default();
                 scenario.set_check_options(options);
                 scenario.set_invariants(invariants)?;
+                scenario.add_data_check();
                 scenario.workload.iter_mut().for_each(Workload::apply_conversations);
                 documents::config::rebase(&mut scenario);
                 scenario.inherit_group_settings();

@@ -466,7 +466,7 @@ pub enum Catalogue {
 /// Arguments of `new`.
 #[derive(Debug, Clone, Args)]
 pub struct NewArgs {
-    /// Write the scenario to FILE; an existing file is never overwritten
+    /// Write the scenario to FILE, or with --from, a suite to a folder such as drills/; no file is overwritten
     #[arg(default_value = "scenario.yaml")]
     pub file: PathBuf,
     /// Write a scenario for this target, and for docker and kubernetes also the system that it drills

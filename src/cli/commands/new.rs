@@ -12,6 +12,11 @@ use firedrill_record::shell::quote_path;
 use firedrill_scenario::draft::{CHECK, Draft, Product};
 use firedrill_scenario::{self as scenario, Language};
 
+/// Whether the argument of `new` names a folder.
+pub fn is_folder(path: &Path) -> bool {
+    path.as_os_str().as_encoded_bytes().ends_with(b"/") || path.is_dir()
+}
+
 pub fn new(args: NewArgs) -> Result<Exit, CliError> {
     if let Some(kind) = args.client {
         let product = match kind {
@@ -78,10 +83,8 @@ fn new_client(file: &Path, language: Language) -> Result<Exit, CliError> {
 fn write_package(scenario: &Path, package: &[(&str, &str)]) -> Result<(), CliError> {
     for (name, text) in package {
         let path = scenario.with_file_name(name);
-        if !path.exists()
-            && let Some(folder) = path.parent()
-        {
-            fs::create_dir_all(folder).map_err(|source| CliError::write(folder, source))?;
+        if !path.exists() {
+            create_folder_of(&path)?;
             write_new(&path, text)?;
         }
     }
@@ -90,13 +93,21 @@ fn write_package(scenario: &Path, package: &[(&str, &str)]) -> Result<(), CliErr
 
 /// Writes a scenario with its files, and says what to do next.
 pub(super) fn write_draft(file: &Path, draft: &Draft, advice: &[String]) -> Result<Exit, CliError> {
-    for (name, _) in draft.files.iter().chain(&draft.password_files) {
+    for (name, _) in draft.files.iter().chain(&draft.password_files).chain(&draft.drills) {
         let path = file.with_file_name(name);
         if path.symlink_metadata().is_ok() {
             return Err(UsageError::FileExists(path).into());
         }
     }
+    if !draft.drills.is_empty() {
+        create_folder_of(file)?;
+    }
     write_new(file, &draft.text)?;
+    for (name, text) in &draft.drills {
+        let path = file.with_file_name(name);
+        create_folder_of(&path)?;
+        write_new(&path, text)?;
+    }
     write_package(file, draft.package)?;
     for (name, text) in &draft.files {
         let path = file.with_file_name(name);
@@ -123,12 +134,29 @@ pub(super) fn write_draft(file: &Path, draft: &Draft, advice: &[String]) -> Resu
     if draft.text.contains(CHECK) && !advice.iter().any(|line| line.contains(CHECK)) {
         terminal::say(&format!("look at the lines with `{CHECK}`, where firedrill had to guess"));
     }
-    let path = quote_path(file);
-    terminal::say(&format!(
-        "wrote {path}; to see its plan, run `firedrill plan {path}`, and to test its \
-         requests, `firedrill try {path}`"
-    ));
+    terminal::say(&next_steps(file, draft));
     Ok(Exit::Pass)
+}
+
+fn next_steps(file: &Path, draft: &Draft) -> String {
+    let path = quote_path(file);
+    match file.parent() {
+        Some(folder) if !draft.drills.is_empty() => format!(
+            "wrote {path} and {} drills; describe your workload in that file, test it with \
+             `firedrill try {path}`, and then run `firedrill run {}`",
+            draft.drills.len(),
+            quote_path(folder)
+        ),
+        _ => format!(
+            "wrote {path}; to see its plan, run `firedrill plan {path}`, and to test its \
+             requests, `firedrill try {path}`"
+        ),
+    }
+}
+
+fn create_folder_of(file: &Path) -> Result<(), CliError> {
+    let Some(folder) = file.parent() else { return Ok(()) };
+    fs::create_dir_all(folder).map_err(|source| CliError::write(folder, source))
 }
 
 pub(super) fn write_new(path: &Path, text: &str) -> Result<(), CliError> {

@@ -1,20 +1,25 @@
-//! `firedrill new --from`: reads an existing system, and writes a scenario for it. Never overwrites a file.
+//! `firedrill new --from`: reads an existing system, and writes a scenario or a suite for it. Never overwrites a file.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::new::write_draft;
+use super::new::{is_folder, write_draft};
 use crate::cli::args::NewArgs;
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, UsageError};
-use firedrill_scenario::draft::{Component, Draft, Origin};
+use firedrill_scenario::draft::{Component, Draft, Form, Origin};
 use firedrill_target::restore_kubernetes::Kind;
 
 pub fn new_from(args: &NewArgs) -> Result<Exit, CliError> {
     let api = super::new_api::workload(args)?;
+    let (form, file) = if is_folder(&args.file) {
+        (Form::Suite, args.file.join("base.yaml"))
+    } else {
+        (Form::Drill, args.file.clone())
+    };
     let objects: Vec<_> = args.from.iter().filter_map(|source| object(source)).collect();
     let (origin, components) = match (objects.len(), &args.namespace) {
-        (0, None) => from_compose(&args.from, &args.file)?,
+        (0, None) => from_compose(&args.from, &file, form)?,
         (count, namespace) if count == args.from.len() => {
             let named = objects.iter().map(|(namespace, ..)| namespace.clone());
             let first = Option::<Vec<_>>::from_iter(named).and_then(|all| all.into_iter().next());
@@ -27,9 +32,9 @@ pub fn new_from(args: &NewArgs) -> Result<Exit, CliError> {
             return Err(UsageError::Expected(expected).into());
         }
     };
-    let draft = Draft::new(&args.file, &origin, &components, api.as_ref());
+    let draft = Draft::new(&file, form, &origin, &components, api.as_ref());
     let advice = api.map(|api| api.advice).unwrap_or_default();
-    write_draft(&args.file, &draft.map_err(CliError::invalid)?, &advice)
+    write_draft(&file, &draft.map_err(CliError::invalid)?, &advice)
 }
 
 /// An object of a cluster: its namespace if it is named, its kind (`None`: a Service), and its name.
@@ -59,7 +64,11 @@ fn object(source: &Path) -> Option<Object> {
     (!is_file).then(|| (namespace, kind, name.into()))
 }
 
-fn from_compose(files: &[PathBuf], scenario: &Path) -> Result<(Origin, Vec<Component>), CliError> {
+fn from_compose(
+    files: &[PathBuf],
+    scenario: &Path,
+    form: Form,
+) -> Result<(Origin, Vec<Component>), CliError> {
     let mut files = files.to_vec();
     // `docker compose up` merges this file, too.
     if let [file] = &files[..] {
@@ -73,6 +82,9 @@ fn from_compose(files: &[PathBuf], scenario: &Path) -> Result<(Origin, Vec<Compo
     let components = firedrill_docker::components(&files);
     let components = components.map_err(CliError::invalid)?;
     let folder = scenario.parent().filter(|folder| *folder != "").unwrap_or(Path::new("."));
+    if form == Form::Suite {
+        fs::create_dir_all(folder).map_err(|source| CliError::write(folder, source))?;
+    }
     let relative = |file: &PathBuf| {
         let folder = fs::canonicalize(folder)?;
         let file = fs::canonicalize(file)?;

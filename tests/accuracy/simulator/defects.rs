@@ -5,7 +5,7 @@ use firedrill::check::{RunCheck, Spec};
 
 use super::services::{
     application, autoscaler, backups, broker, dependencies, deploys, devices, disks, gateways,
-    monitoring, outages, regions, runbooks, shops, workers,
+    monitoring, outages, regions, runbooks, sessions, shops, workers,
 };
 use super::store;
 
@@ -28,6 +28,7 @@ pub enum Defect {
     Regions(regions::Defect),
     Shops(shops::Defect),
     Workers(workers::Defect),
+    Sessions(sessions::Defect),
 }
 
 /// Returns the defects that a check exists to find. A new check needs an entry: without one, it does not compile,
@@ -99,6 +100,7 @@ pub fn found_by(check: &RunCheck) -> Vec<Defect> {
         RunCheck::Calls(..) => dependencies::DEFECTS.map(Defect::Dependencies).into(),
         RunCheck::Invariant(..) => vec![Defect::Shops(shops::Defect::ChargesTwice)],
         RunCheck::BackToNormal(..) => workers::DEFECTS.map(Defect::Workers).into(),
+        RunCheck::ForcedLogins(..) => vec![Defect::Sessions(sessions::Defect::InMemory)],
         RunCheck::Regression(..) => vec![Defect::SlowerRelease],
         _ => panic!("{check:?} needs a defect"),
     }

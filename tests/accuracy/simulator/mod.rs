@@ -154,3 +154,4 @@ laws!(regions: services::regions::Setup, seeds 60);
 #[cfg(feature = "http")]
 laws!(shops: services::shops::Setup, seeds 100);
 laws!(workers: services::workers::Setup, seeds 100);
+laws!(sessions: services::sessions::Setup, seeds 100);

@@ -13,9 +13,10 @@ use socket2::{Domain, SockFilter, SockRef, Socket, Type};
 use tokio::io::{AsyncReadExt, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
+use firedrill_agent::sockets;
 use firedrill_core::runtime;
 
 const BACKLOG: i32 = 4096;
@@ -23,6 +24,8 @@ const BACKLOG: i32 = 4096;
 const DROP_ALL: [SockFilter; 1] = [SockFilter::new(0x06, 0, 0, 0)];
 /// The pause after an error of the listener, such as a lack of file descriptors.
 const RETRY: Duration = Duration::from_millis(50);
+/// How often a connection that has outlived its machine is asked whether a keepalive has arrived.
+const KEEPALIVE_POLL: Duration = Duration::from_millis(250);
 
 /// What clients find at a relay.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -127,16 +130,35 @@ async fn forward(client: &mut TcpStream, mode: Mode) -> io::Result<()> {
     copied.map(drop).inspect_err(|_| reset_on_close(&server))
 }
 
-/// Returns when the silence has ended, and the client has sent something since it began. A machine that has booted
-/// answers that with a reset.
+/// Returns when the silence has ended, and the client has sent data or a keepalive since then. A machine that has
+/// booted answers both with a reset.
 async fn stay_silent(client: &mut TcpStream, mode: &mut watch::Receiver<Mode>) {
     set_filter(&SockRef::from(&*client), true);
     // The node had received these bytes.
     let mut buffer = vec![0; 4096];
     while client.try_read(&mut buffer).is_ok_and(|count| count > 0) {}
-    if mode.wait_for(|mode| *mode != Mode::Silent).await.is_ok() {
-        set_filter(&SockRef::from(&*client), false);
-        let _ = client.read(&mut buffer).await; // an error also ends the connection
+    if mode.wait_for(|mode| *mode != Mode::Silent).await.is_err() {
+        return;
+    }
+
+    // The kernel answers a keepalive by itself, so only its count of segments shows one.
+    let segments = received_segments(client);
+    set_filter(&SockRef::from(&*client), false);
+    loop {
+        let has_read = timeout(KEEPALIVE_POLL, client.read(&mut buffer)).await.is_ok();
+        if has_read || received_segments(client) != segments {
+            return;
+        }
+    }
+}
+
+/// `None`: the kernel does not count them.
+fn received_segments(stream: &TcpStream) -> Option<u32> {
+    match (stream.local_addr(), stream.peer_addr()) {
+        (Ok(SocketAddr::V4(local)), Ok(SocketAddr::V4(remote))) => {
+            sockets::received_segments(local, remote).ok()
+        }
+        _ => None,
     }
 }
 
@@ -154,8 +176,8 @@ fn reset_on_close(stream: &TcpStream) {
 
 #[cfg(test)]
 mod tests {
+    use socket2::TcpKeepalive;
     use tokio::io::AsyncWriteExt;
-    use tokio::time::timeout;
 
     use super::*;
 
@@ -179,6 +201,7 @@ mod tests {
         relay.set(open.clone()).unwrap();
         let [mut idle, server] = connect(&relay, &node).await;
         let [mut impatient, mut other] = connect(&relay, &node).await;
+        let [mut subscriber, _publisher] = connect(&relay, &node).await;
 
         relay.set(Mode::Silent).unwrap();
         drop(server);
@@ -205,5 +228,11 @@ mod tests {
         assert!(timeout(MOMENT, idle.read_u8()).await.is_err(), "a boot sends nothing");
         idle.write_u8(1).await.unwrap();
         assert_eq!(idle.read_u8().await.unwrap_err().kind(), io::ErrorKind::ConnectionReset);
+
+        let keepalive = TcpKeepalive::new().with_time(Duration::from_secs(1));
+        SockRef::from(&subscriber).set_tcp_keepalive(&keepalive).unwrap();
+        let end = timeout(Duration::from_secs(30), subscriber.read_u8()).await;
+        let error = end.expect("a keepalive gets a reset").unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::ConnectionReset);
     }
 }

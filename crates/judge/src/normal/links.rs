@@ -260,7 +260,10 @@ impl NormalTraffic {
 
 /// A node belongs to its largest group. Nodes that are alone there form a group if their names differ only in a number
 /// at the end, because replicas are often Compose services of their own.
-fn group_of_each_node(groups: &[GroupRecord], inventory: &Inventory) -> BTreeMap<NodeId, String> {
+pub(crate) fn group_of_each_node(
+    groups: &[GroupRecord],
+    inventory: &Inventory,
+) -> BTreeMap<NodeId, String> {
     let name_for = |node: &NodeId| {
         let own = groups.iter().filter(|group| group.nodes.contains(node));
         let has_namesake =

@@ -17,15 +17,17 @@ use serde::Deserialize;
 
 use crate::claims::claim::{Claim, Evaluation, combine};
 use crate::claims::requirement::{Drill, Requirement};
+use crate::drill::crashes::last_changes;
 use crate::times::window::{Window, first_injection, last_active, next_injection};
 use crate::{Code, Measurement};
 use firedrill_record::history::deploys::DeployFact;
 use firedrill_record::history::run::{NodeState, Run};
 use firedrill_record::history::runbook::Phase;
-use firedrill_record::history::{Change, FaultSpan, Time};
+use firedrill_record::history::{Change, FaultSpan, NodeEvent, NodeEventKind, Time};
 use firedrill_record::inventory::NodeId;
 use firedrill_record::quantity::Span;
 
+pub(crate) use links::group_of_each_node;
 pub use links::{GroupLink, LinkState, NormalTraffic};
 pub use text::missing as describe_missing;
 
@@ -37,7 +39,7 @@ const NOTABLE_ABSENCE: Duration = Duration::from_secs(5);
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct BackToNormalCheck {
-    /// How long after the start of a heal two groups may need to exchange data again.
+    /// How long after the start of a heal two groups may need to exchange data again, and a dead node to run.
     pub within: Span,
 }
 
@@ -158,6 +160,32 @@ impl Observation<'_> {
     }
 }
 
+/// The nodes that have crashed and are still dead at `end`, each with the time since which they should have run.
+pub fn dead_nodes<'a>(
+    events: &'a [NodeEvent],
+    heal: &Change,
+    end: Time,
+) -> impl Iterator<Item = (&'a NodeId, Time)> + use<'a> {
+    let healed_at = heal.issued;
+    last_changes(events, end)
+        .into_values()
+        .filter(|event| matches!(event.kind, NodeEventKind::Died(_)))
+        .filter(|event| !event.kind.is_regular_exit())
+        .map(move |event| (&event.node, event.at.max(healed_at)))
+}
+
+/// The failure for the first node that stayed dead for longer than the limit. It needs no link, so it also finds a
+/// worker that only polls now and then.
+fn measure_dead_node(run: &Run, limit: Span) -> Option<Measurement> {
+    calm_times(run).into_iter().find_map(|calm| {
+        let (node, since) = dead_nodes(&run.record.nodes, calm.heal, calm.end)
+            .find(|(_, since)| calm.end.since(*since) > limit.0)?;
+        let summary = text::stayed_dead(node, calm.end.since(since), calm.fault, limit);
+        let failure = Measurement::new(Code::NotBackToNormal, summary);
+        Some(failure.about(node.to_string()).during(Some(calm.fault)))
+    })
+}
+
 impl Requirement for BackToNormalCheck {
     fn name(&self) -> &'static str {
         "back-to-normal"
@@ -170,6 +198,9 @@ impl Requirement for BackToNormalCheck {
     fn measure(&self, Drill { run, .. }: Drill) -> Measurement {
         if calm_times(run).is_empty() {
             return Measurement::new(Code::FaultNotHealed, text::NO_HEAL);
+        }
+        if let Some(failure) = measure_dead_node(run, self.within) {
+            return failure;
         }
         let normal = learn(run);
         let observations = observe(run, &normal);

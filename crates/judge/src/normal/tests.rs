@@ -8,7 +8,6 @@ use crate::fixtures::{kill, ms, record, whole};
 use crate::{Analysis, Finding};
 use firedrill_record::history::run::NodeChange;
 use firedrill_record::history::traffic::{Party, Quiet, Reading, Route, TrafficSample, Volume};
-use firedrill_record::history::{NodeEvent, NodeEventKind};
 use firedrill_record::inventory::{Inventory, Node};
 
 fn at(second: u32) -> Time {
@@ -65,8 +64,8 @@ fn link_has_to_return_within_the_limit() {
     assert_eq!([14, 16].map(|within| judge(&late, within).code), [Code::NotBackToNormal, Code::Ok]);
     assert_eq!(
         judge(&deaf(), 20).summary,
-        "worker and db exchanged data in each second before the faults, but not in the 30 s after \
-         the heal of fault 1: kill n1; limit 20s"
+        "worker and db exchanged data in each second before the faults, but not steadily in the 30 \
+         s after the heal of fault 1: kill n1; limit 20s"
     );
     assert_eq!(judge(&deaf(), 60).code, Code::TooShort);
 }
@@ -157,4 +156,17 @@ fn pass_names_what_no_check_has_judged() {
         with_connection(0),
         ["worker had an open connection to db before the faults, and has none"]
     );
+}
+
+#[test]
+fn dead_node_fails_without_a_link() {
+    let event = |second, kind| NodeEvent { at: at(second), node: "worker".into(), kind };
+    let mut quiet = run(&[]);
+    quiet.record.nodes.push(event(7, NodeEventKind::Died("exit code 1".into())));
+    assert_eq!(
+        judge(&quiet, 20).summary,
+        "worker died, and stayed dead for 30 s after the heal of fault 1: kill n1; limit 20s"
+    );
+    quiet.record.nodes.push(event(12, NodeEventKind::Started));
+    assert_eq!(judge(&quiet, 20).code, Code::Ok);
 }

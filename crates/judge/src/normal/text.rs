@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use super::{GroupLink, LinkState, Observation};
 use crate::describe;
+use firedrill_record::history::FaultSpan;
+use firedrill_record::inventory::NodeId;
 use firedrill_record::quantity::Span;
 
 pub const NO_HEAL: &str = "no fault was healed before the end of the load";
@@ -54,11 +56,19 @@ pub(super) fn not_back(one: &Observation, limit: Span) -> String {
         }
         _ => {
             let time = seconds(one.absence().unwrap_or_default());
-            format!("but not in the {time} after the heal of {fault}")
+            format!("but not steadily in the {time} after the heal of {fault}")
         }
     };
     let link = ends(one.link);
     format!("{link} exchanged data in each second before the faults, {state}; limit {limit}")
+}
+
+pub(super) fn stayed_dead(node: &NodeId, time: Duration, fault: &FaultSpan, limit: Span) -> String {
+    format!(
+        "{node} died, and stayed dead for {} after the heal of {}; limit {limit}",
+        seconds(time),
+        describe::fault(fault)
+    )
 }
 
 pub(super) fn unmeasured(one: &Observation) -> String {

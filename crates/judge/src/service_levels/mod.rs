@@ -11,3 +11,4 @@ pub(crate) mod recovery;
 pub(crate) mod redundancy;
 #[cfg(test)]
 pub(crate) mod redundancy_tests;
+pub(crate) mod timeouts;

@@ -245,6 +245,11 @@ fn component(name: &str, spec: &Value, services: &[(String, Value)]) -> Componen
         command: words.collect::<Vec<_>>().join(" "),
         replicas: spec["replicas"].as_u64().and_then(|n| n.try_into().ok()).unwrap_or(1),
         ports: ports.filter_map(|port| port.as_u64()?.try_into().ok()).collect(),
+        sidecar_ports: items(pod, "containers")
+            .filter(|other| other["name"] != container["name"])
+            .flat_map(|other| items(other, "ports"))
+            .filter_map(|port| port["containerPort"].as_u64()?.try_into().ok())
+            .collect(),
         is_published: false,
         services: services
             .iter()

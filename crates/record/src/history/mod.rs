@@ -20,6 +20,7 @@ pub mod file;
 pub mod foreign;
 pub mod geography;
 pub mod invariant;
+pub mod logins;
 mod membership;
 mod message;
 pub mod mildness;

@@ -24,6 +24,7 @@ use super::disks::{DiskFact, DiskObservation};
 use super::file::{self, Beginning, Filter, HistoryError};
 use super::geography::{Geography, GeographyFact};
 use super::invariant::InvariantResult;
+use super::logins::Logins;
 use super::mildness::MildFault;
 use super::protection::{AccessCall, Observation};
 use super::runbook::{RunbookFact, Runbooks};
@@ -103,6 +104,8 @@ pub struct Run {
     pub crash_loops: Vec<CrashLoop>,
     /// The faults that the target made milder than the real event. Runs up to 0.1.4 do not have this.
     pub mild_faults: Vec<MildFault>,
+    /// `None`: the users do not log in, or the run is from 0.1.4 or earlier.
+    pub logins: Option<Logins>,
 }
 
 /// Why the final reads have waited only briefly for missing writes.
@@ -340,6 +343,8 @@ pub enum Entry {
     CrashLoop(CrashLoop),
     /// A fault is milder than the real event.
     MildFault(MildFault),
+    /// See [`Run::logins`].
+    Logins(Logins),
 }
 
 impl From<Record> for Run {
@@ -373,6 +378,7 @@ impl From<Record> for Run {
             series: vec![],
             crash_loops: vec![],
             mild_faults: vec![],
+            logins: None,
         }
     }
 }
@@ -448,6 +454,7 @@ impl Run {
             Entry::Series(faults) => self.series.push(faults),
             Entry::CrashLoop(fact) => self.crash_loops.push(fact),
             Entry::MildFault(fact) => self.mild_faults.push(fact),
+            Entry::Logins(logins) => self.logins = Some(logins),
             Entry::Note(note) => self.notes.push(note),
             Entry::Group(group) => self.groups.push(group),
             Entry::GroupMember { group, event } => {

@@ -15,8 +15,9 @@ use super::timeline::Timeline;
 use super::traffic::TrafficRecorder;
 use super::whole_system::{Missing, WholeSystem};
 use firedrill_core::event::EventKind;
-use firedrill_judge::OutageWatch;
+use firedrill_judge::{OutageWatch, logins};
 use firedrill_record::history::{END_OF_PLAN, Sample, SampleValue, Time};
+use firedrill_workload::client::Driver;
 
 /// The time that a check `recovery` allows after the plan, in multiples of its limit. The fifth outage fails it.
 const WATCH_LIMITS: u32 = 6;
@@ -29,6 +30,8 @@ pub(super) struct Extension<'a> {
     pub sizes: &'a Sizes<'a>,
     pub traffic: &'a TrafficRecorder<'a>,
     pub whole_system: &'a WholeSystem<'a>,
+    /// The driver of the workload.
+    pub driver: &'a dyn Driver,
     pub state: State,
 }
 
@@ -60,6 +63,7 @@ impl Extension<'_> {
             || self.waits_for_next_outage(timeline)
             || self.waits_for_samples(timeline)
             || self.waits_for_whole_system(timeline)
+            || self.waits_for_expiry(timeline)
     }
 
     /// Notes the outages of the load, before the monitor forgets their operations.
@@ -137,6 +141,17 @@ impl Extension<'_> {
         if self.state.missing.replace(what.clone()).as_ref() != Some(&what) {
             self.context.emit(EventKind::NotBackYet { what, remaining });
         }
+        true
+    }
+
+    /// Whether users were logged out, and it is still unknown whether their sessions would have expired anyway.
+    fn waits_for_expiry(&self, timeline: &mut Timeline) -> bool {
+        let now = self.context.now();
+        let Some(logins) = self.driver.logins(now) else { return false };
+        let Some(left) = logins::time_to_decide(&logins, &timeline.spans_to_recover(), now) else {
+            return false;
+        };
+        self.end_plan(timeline, now, left);
         true
     }
 

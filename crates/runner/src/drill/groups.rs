@@ -41,6 +41,8 @@ pub(crate) use placeholders::fill_addresses;
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 /// How often to query the leader.
 pub(super) const LEADER_PERIOD: Duration = Duration::from_millis(500);
+/// How long a server may need to create its users after its start.
+const LOGIN_GRACE: Duration = Duration::from_secs(5);
 /// The pause between two attempts.
 const PAUSE: Duration = Duration::from_millis(250);
 
@@ -275,12 +277,27 @@ impl System {
                     Err(refusal @ GroupError::RoleRefused(_)) => return Err(refusal),
                     Err(error) => error,
                 };
+                if wait::is_tryout() {
+                    self.test_login().await?;
+                }
                 wait::report(&last);
                 sleep(PAUSE).await;
             }
         };
         let result = timeout(limit, attempts).await;
         result.map_err(|_| GroupError::NotReady { limit, last: last.into() })?
+    }
+
+    /// Fails if a server refuses the client's login, and still does so a little later.
+    async fn test_login(&self) -> Result<(), GroupError> {
+        if self.driver.refused_login().await.is_none() {
+            return Ok(());
+        }
+        sleep(LOGIN_GRACE).await;
+        match self.driver.refused_login().await {
+            Some(error) => Err(error.into()),
+            None => Ok(()),
+        }
     }
 
     /// Returns what the client reports about the members, if none of them is healthy.

@@ -114,6 +114,9 @@ pub(super) async fn run(
     for node in driver.avoided_nodes() {
         context.emit(EventKind::Geography(GeographyFact::Avoided(node)));
     }
+    if let Some(logins) = driver.logins(context.now()) {
+        context.emit(EventKind::Logins(logins));
+    }
     result.and(summary)
 }
 
@@ -275,6 +278,7 @@ impl<'a> LoadStage<'a> {
                 sizes,
                 traffic,
                 whole_system,
+                driver,
                 state,
             },
             health,

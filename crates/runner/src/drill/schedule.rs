@@ -291,7 +291,7 @@ impl Schedule<'_> {
             if is_due
                 && readiness.options.steady.before_each
                 && timeline.active().next().is_none()
-                && let Some(missing) = self.extension.whole_system.missing_link(timeline)
+                && let Some(missing) = self.extension.whole_system.missing_for_check(timeline)
             {
                 steady.delay(timeline, &mut self.wait, id, missing.what);
                 break;

@@ -397,7 +397,8 @@ impl Drill {
     /// Waits until the systems answer, and tests that an exec client reaches the nodes.
     async fn prepare_clients(&self, systems: &Systems) -> Result<(), Abort> {
         let timeout = self.scenario().map(Scenario::ready_timeout).unwrap_or_default();
-        wait::with_ready_timeout(timeout, systems.prepare()).await?;
+        let prepared = wait::with_tryout(self.is_tryout, systems.prepare());
+        wait::with_ready_timeout(timeout, prepared).await?;
         self.reach().program(systems.workload.driver.as_ref()).await
     }
 

@@ -45,11 +45,26 @@ pub(super) struct WholeSystem<'a> {
 impl WholeSystem<'_> {
     /// A node that has died since the last heal and may still come to rest, or else a missing link.
     pub fn missing(&self, timeline: &Timeline) -> Option<Missing> {
-        self.unsettled_node(timeline).or_else(|| self.missing_link(timeline))
+        self.unsettled_node(timeline).or_else(|| self.missing_for_check(timeline))
+    }
+
+    /// A node or a link that the check `back-to-normal` still waits for.
+    pub fn missing_for_check(&self, timeline: &Timeline) -> Option<Missing> {
+        self.dead_node(timeline).or_else(|| self.missing_link(timeline))
+    }
+
+    fn dead_node(&self, timeline: &Timeline) -> Option<Missing> {
+        // A little longer than the limit, so that the record shows that it was missed.
+        let wait = self.traffic.limit_of_links()? + TICK;
+        let now = self.context.now();
+        let events = self.nodes.events.lock();
+        let (node, since) = normal::dead_nodes(&events, last_heal(timeline)?, now)
+            .find(|(_, since)| now < *since + wait)?;
+        Some(Missing { what: format!("{node} is dead"), remaining: (since + wait).since(now) })
     }
 
     /// A link that has not returned since the last heal, and still has time for that.
-    pub fn missing_link(&self, timeline: &Timeline) -> Option<Missing> {
+    fn missing_link(&self, timeline: &Timeline) -> Option<Missing> {
         let limit = self.traffic.limit_of_links()?;
         let faults = timeline.spans_to_recover();
         let first_fault =

@@ -1,9 +1,12 @@
 //! The fields `group`, `of`, `region`, `timeouts`, `wait` and `until` of checks. The released parameters of checks
 //! can get no new field, so these are taken out of the tree before it is decoded.
 
+use serde_json::json;
+
 use crate::Scenario;
 use crate::fault::{At, Place};
 use crate::yaml::tree::{Entry, Node, Value};
+use firedrill_core::model::Model;
 use firedrill_judge::{REGIONAL, RunCheck, SCOPED, Scope, Timeouts};
 use firedrill_record::quantity::Span;
 
@@ -36,6 +39,31 @@ impl Scenario {
             }
         }
     }
+
+    /// Applies `check_data`.
+    pub(crate) fn add_data_check(&mut self) {
+        let Some(At { value: true, place }) = self.check_data else { return };
+        let Some(value) = self.workload.as_ref().and_then(|load| data_check(load.model)) else {
+            return;
+        };
+        if self.checks.iter().all(|check| check.name() != value.name()) {
+            self.checks.push(At { value, place });
+            self.scope_places.push(place);
+        }
+    }
+}
+
+/// The mildest check that finds lost data. `None`: the model has no data.
+fn data_check(model: Model) -> Option<RunCheck> {
+    let check = match model {
+        Model::Requests | Model::Access => return None,
+        Model::Bank => json!("bank"),
+        Model::Messages => json!({"delivery": {
+            "guarantee": "at-least-once", "order": "none", "within": "60s", "from": "heal"
+        }}),
+        _ => json!({"lost-writes": {}}),
+    };
+    serde_json::from_value(check).ok()
 }
 
 /// Removes these fields from the checks in a scenario's tree, and returns them for each check. Adds the place of each

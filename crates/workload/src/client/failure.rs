@@ -22,6 +22,8 @@ pub(super) struct Failure {
 pub(super) enum Cause {
     /// The server is not ready, or not reachable.
     Server,
+    /// The server does not know the path. Some answer so until their application has started.
+    Path,
     /// The server rejected the login or another setting, or the user lacks a permission.
     Settings,
     /// The client's TLS options do not fit the server.
@@ -64,7 +66,8 @@ pub(super) async fn retry<F: Future<Output = Result<(), Failure>>>(
     let mut rejected_since: Option<Instant> = None;
     loop {
         let Err(Failure { error, cause }) = attempt().await else { return Ok(()) };
-        if cause == Cause::Settings {
+        let is_late = started_at.elapsed() >= limit;
+        if cause == Cause::Settings || cause == Cause::Path && wait::is_tryout() {
             rejected_since.get_or_insert_with(Instant::now);
         } else {
             rejected_since = None;
@@ -73,7 +76,10 @@ pub(super) async fn retry<F: Future<Output = Result<(), Failure>>>(
         {
             return Err(error);
         }
-        if started_at.elapsed() >= limit {
+        if is_late && cause == Cause::Path {
+            return Err(error);
+        }
+        if is_late {
             return Err(Error::NotReady { state, limit, last: error.into() });
         }
         wait::report(error);
@@ -105,6 +111,9 @@ mod tests {
         assert_eq!(retry_with(&[Cause::Settings]).await, (Err("no".into()), SETUP_GRACE));
         let late = Err("etcd was not ready within 30s: no; if it only needs more time, set the target's `ready.timeout` above 30s".to_string());
         assert_eq!(retry_with(&[Cause::Server]).await, (late, Duration::from_secs(30)));
+        let wrong_path = |is_tryout| wait::with_tryout(is_tryout, retry_with(&[Cause::Path]));
+        assert_eq!(wrong_path(true).await, (Err("no".into()), SETUP_GRACE));
+        assert_eq!(wrong_path(false).await, (Err("no".into()), Duration::from_secs(30)));
         let longer = Duration::from_secs(90);
         assert_eq!(wait::with_ready_timeout(longer, retry_with(&[Cause::Server])).await.1, longer);
         let (_, elapsed) = retry_with(&[Cause::Settings, Cause::Server, Cause::Settings]).await;

@@ -28,6 +28,7 @@ mod frames;
 mod history;
 mod landing;
 mod lines;
+mod logins;
 mod lookup;
 mod messages;
 mod next_page;
@@ -74,7 +75,8 @@ use crate::error::{Error, HttpError, MessagingError};
 use balancer::Balancer;
 use connection::Connection;
 use firedrill_core::secret::Secret;
-use firedrill_record::history::{Key, Message, Process};
+use firedrill_record::history::logins::Logins;
+use firedrill_record::history::{Key, Message, Process, Time};
 use firedrill_record::inventory::{AddressBook, Endpoints, NodeId};
 use firedrill_record::inventory::{EntryPoint, Region};
 use operations::Data;
@@ -156,6 +158,7 @@ struct Service {
     variables: Variables,
     is_always_http2: bool,
     login: Vec<Step>,
+    logins: Mutex<logins::LoginLog>,
     users: Option<Users>,
     has_traces: bool,
     has_new_users: bool,
@@ -294,6 +297,7 @@ impl Http {
             variables,
             is_always_http2: http2 == Some(true),
             login,
+            logins: Mutex::default(),
             users,
             has_traces,
             next_login: has_new_logins.then(|| Mutex::new(tokio::time::Instant::now())),
@@ -560,6 +564,13 @@ impl Driver for Http {
         let mut all = self.avoided.lock().clone();
         all.extend(own.map(|at| self.service.nodes[at].clone()));
         all.into_iter().collect()
+    }
+
+    fn logins(&self, now: Time) -> Option<Logins> {
+        if self.service.login.is_empty() {
+            return None;
+        }
+        Some(self.service.logins.lock().for_record(now))
     }
 
     fn notes(&self) -> Vec<String> {

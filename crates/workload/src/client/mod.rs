@@ -76,8 +76,11 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 
 use crate::error::{Error, MessagingError};
+use firedrill_record::history::logins::Logins;
 use firedrill_record::history::protection::AccessCall;
-use firedrill_record::history::{Call, Key, MemberStatus, Members, Message, Outcome, Process};
+use firedrill_record::history::{
+    Call, Key, MemberStatus, Members, Message, Outcome, Process, Time,
+};
 use firedrill_record::inventory::{AddressBook, NodeId};
 use subscriber::{History, Server, Subscriber};
 
@@ -147,6 +150,17 @@ pub trait Driver: Send + Sync {
     /// The nodes that its balancer has avoided because they answered with errors.
     fn avoided_nodes(&self) -> Vec<NodeId> {
         vec![]
+    }
+
+    /// The logins of its users, and the sessions that the system has ended. `now` is the drill's current time. `None`:
+    /// its users do not log in.
+    fn logins(&self, _now: Time) -> Option<Logins> {
+        None
+    }
+
+    /// Logs in to each server without changing anything, and returns why one refuses that.
+    fn refused_login(&self) -> BoxFuture<'_, Option<ClientError>> {
+        Box::pin(async { None })
     }
 
     /// Retires the publisher of this acknowledged message, if a new one is needed. Returns whether it did.

@@ -66,6 +66,12 @@ pub enum HttpError {
     AtGuest { guest: String, error: Box<Error> },
     #[error("{0}; `headers` or `login` identifies the client")]
     Unauthorized(Box<Error>),
+    #[error(
+        "{error}; the server answers, so the path `{}` seems to be wrong; write one that it serves \
+         in the client's `requests`",
+        if .path.is_empty() { "/" } else { .path }
+    )]
+    WrongPath { path: String, error: Box<Error> },
     #[error("{error}; clients connect directly, and not through the proxy in {variable}")]
     ProxyIgnored { variable: &'static str, error: Box<Error> },
     #[error(transparent)]

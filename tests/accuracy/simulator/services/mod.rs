@@ -1,6 +1,6 @@
 //! Systems around a simple service: an application, a message broker, monitoring, an autoscaler, backups, disks,
-//! dependencies, deploys, devices, gateways, outages, regions, releases, runbooks, shops, test suites, and workers.
-//! They share their platform. Most also share their faults, which never overlap.
+//! dependencies, deploys, devices, gateways, outages, regions, releases, runbooks, sessions, shops, test suites, and
+//! workers. They share their platform. Most also share their faults, which never overlap.
 
 pub mod application;
 pub mod autoscaler;
@@ -17,6 +17,7 @@ mod platform;
 pub mod regions;
 pub mod releases;
 pub mod runbooks;
+pub mod sessions;
 pub mod shops;
 mod suites;
 pub mod workers;

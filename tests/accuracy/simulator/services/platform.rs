@@ -12,9 +12,10 @@ use firedrill::condition::{Condition, Life};
 use firedrill::drill::Options;
 use firedrill::history::NodeEventKind;
 use firedrill::history::calls::CallFact;
+use firedrill::history::logins::Logins;
 use firedrill::history::scaling::GroupSize;
 use firedrill::history::traffic::Reading;
-use firedrill::history::{Call, Key, Outcome, Process, Reply};
+use firedrill::history::{Call, Key, Outcome, Process, Reply, Time};
 use firedrill::inventory::{Inventory, NodeId};
 use firedrill::scenario::Variable;
 use firedrill::target::disks::Disks;
@@ -99,6 +100,11 @@ pub trait Behavior: Send + Sync {
 
     /// The events of its nodes since the previous call. `None`: it never has any.
     fn node_events(&self, _now: Millis) -> Option<Vec<(NodeId, NodeEventKind)>> {
+        None
+    }
+
+    /// The logins of its users so far. `None`: they have none.
+    fn logins(&self, _now: Millis) -> Option<Logins> {
         None
     }
 
@@ -410,6 +416,10 @@ impl Client for Platform {
 }
 
 impl Driver for Platform {
+    fn logins(&self, _: Time) -> Option<Logins> {
+        self.behavior.logins(self.now())
+    }
+
     fn client(&self, process: Process) -> Result<Box<dyn Client>, ClientError> {
         Ok(Box::new(Platform {
             home: process as usize % self.inventory.nodes().len(),

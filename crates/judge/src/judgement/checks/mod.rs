@@ -11,6 +11,7 @@ use crate::data::protection::ProtectionCheck;
 use crate::delivery::MessageCheck;
 use crate::faults::calls::CallsCheck;
 use crate::faults::scaling::ScalingCheck;
+use crate::logins::ForcedLoginsCheck;
 use crate::normal::BackToNormalCheck;
 use crate::regression::RegressionCheck;
 use crate::scope::{Scope, ScopedCheck};
@@ -83,6 +84,8 @@ checks! {
     Invariant(InvariantCheck),
     /// Groups that exchanged data in each second before the faults do so again after a heal.
     BackToNormal(BackToNormalCheck),
+    /// The faults log no more users out than this.
+    ForcedLogins(ForcedLoginsCheck),
 }
 
 impl RunCheck {

@@ -20,6 +20,7 @@ use crate::judgement::injection;
 use crate::judgement::key_figures::{KeyFigures, recovery_rule};
 use crate::judgement::recoveries::analyzed_recoveries;
 use crate::monitoring::guards;
+use crate::service_levels::timeouts::explain_timeouts;
 use crate::{
     Analysis, Budget, Case, CaseKind, Code, Finding, Judgement, RunCheck, Spec, Verdict, traffic,
 };
@@ -113,6 +114,7 @@ fn judge(
             let mut finding = regions::decide(written, drill);
             if check.subject() == Subject::Service && finding.verdict == Verdict::Fail {
                 pods::explain_delay(run, analysis, &mut finding);
+                explain_timeouts(analysis, &mut finding);
             }
             finding
         };

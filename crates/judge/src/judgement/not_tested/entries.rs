@@ -251,3 +251,10 @@ fn backups(run: &Run) -> impl Iterator<Item = (Time, u64)> {
         _ => None,
     })
 }
+
+pub(super) fn forced_logins(Pass { run, passed, .. }: &Pass) -> Option<String> {
+    if passed.iter().any(|(check, _)| matches!(check, RunCheck::ForcedLogins(..))) {
+        return None;
+    }
+    crate::logins::not_tested(run)
+}

@@ -5,6 +5,7 @@
 
 pub(crate) mod caches;
 mod entries;
+mod failover;
 mod messages;
 mod mild_faults;
 mod pass;
@@ -123,6 +124,10 @@ codes! {
     UnmeasuredTraffic "unmeasured-traffic" => traffic::unmeasured,
     /// The drill did not show that the nodes behind the clients' path work again.
     UnseenLink "unseen-link" => entries::unseen_link,
+    /// The drill did not show that a spare member takes over from a lost one.
+    Failover "failover" => failover::excused_outage,
+    /// The drill did not count it as an error that users had to log in again.
+    ForcedLogins "forced-logins" => entries::forced_logins,
     /// The drill did not show that messages for offline users survive the fault.
     OfflineUsers "offline-users" => messages::offline_users,
     /// The drill did not show that browsers reconnect as its subscribers did.

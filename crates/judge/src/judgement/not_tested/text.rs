@@ -1,6 +1,6 @@
 //! The sentences about what a run has not tested.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::describe::{self, count as count_of};
 use crate::traffic::text::{self, names};
@@ -266,5 +266,19 @@ pub fn moved_names(names: &[String]) -> Option<String> {
     Some(format!(
         "the address of {names} changed, and the clients followed at once; real users would have \
          followed later, by up to the time for which their resolvers keep it (`dns_cache`)"
+    ))
+}
+
+/// `excused`: the groups, each with a fault whose outage lasted until its heal.
+pub fn failover(excused: &BTreeMap<&str, &FaultSpan>) -> Option<String> {
+    let first = excused.values().min_by_key(|fault| fault.id)?;
+    let groups: Vec<&str> = excused.keys().copied().collect();
+    Some(format!(
+        "the failover of {}: the outage lasted until the heal of {}, although the group had a \
+         spare; give that fault `for: 70s`, and add `recovery: {{within: 60s, fault: {}}}` with \
+         your limit",
+        groups.join(", "),
+        describe::fault(first),
+        first.number()
     ))
 }

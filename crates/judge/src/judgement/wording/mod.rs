@@ -76,6 +76,7 @@ fn every_code_has_a_snapshot() {
     all.extend(crate::data::invariant::tests::all());
     all.extend(crate::regression::tests::all());
     all.extend(crate::normal::tests::all());
+    all.extend(crate::logins::tests::all());
     all.extend(offline::all());
     all.extend(crate::faults::scaling::tests::all());
     all.extend(crate::traffic::tests::all());

@@ -66,8 +66,24 @@ const KINDS: [Kind; 4] = [
 const TOOLS: &str = "exporter commander sentinel haproxy nginx pgbouncer pgpool pgcat proxysql \
     proxy router backup";
 /// Words in the names of programs that are no database servers.
-pub(super) const OTHER_PROGRAMS: &str = "python python3 py node js npm ruby bundle java php \
+const OTHER_PROGRAMS: &str = "python python3 py js npm ruby bundle java php \
     gunicorn uvicorn flask celery sleep tail psql cli dump";
+
+/// The variables for the login in the official image, and in those of Bitnami, Patroni and Spilo.
+const POSTGRES_USERS: &[&str] =
+    &["POSTGRES_USER", "POSTGRESQL_USERNAME", "PATRONI_SUPERUSER_USERNAME", "PGUSER_SUPERUSER"];
+const POSTGRES_PASSWORDS: &[&str] = &[
+    "POSTGRES_PASSWORD",
+    "POSTGRESQL_PASSWORD",
+    "PATRONI_SUPERUSER_PASSWORD",
+    "PGPASSWORD_SUPERUSER",
+    "PGPASSWORD",
+];
+
+/// Whether a program is known to be no server of data. The script `start-node.sh` is not Node.js.
+pub(super) fn is_other_program(program: &str) -> bool {
+    has_word(program, OTHER_PROGRAMS) || is_listed(program, "node nodejs")
+}
 
 /// Whether clients of a database use this port.
 pub(super) fn is_database_port(port: u16) -> bool {
@@ -77,7 +93,10 @@ pub(super) fn is_database_port(port: u16) -> bool {
 impl Component {
     /// Whether it is a proxy or a tool for a database.
     pub(super) fn is_database_tool(&self) -> bool {
-        self.is(TOOLS) || words(&self.command).any(|word| word == "--sentinel")
+        // A StatefulSet of Redis with Sentinel in each pod is often named after both.
+        let is_redis = is_listed(self.image_name(), "redis valkey") && self.ports.contains(&6379);
+        self.is(TOOLS) && !(is_redis && self.is("sentinel"))
+            || words(&self.command).any(|word| word == "--sentinel")
     }
 
     /// Whether it runs the image of a database as it is, whatever its port.
@@ -87,7 +106,7 @@ impl Component {
 
     fn database_kind(&self, all: &[Component]) -> Option<(&'static Kind, u16)> {
         let program = self.program().unwrap_or_default();
-        if self.is_database_tool() || has_word(program, OTHER_PROGRAMS) {
+        if self.is_database_tool() || is_other_program(program) {
             return None;
         }
         let variable = self.variable(&["PGPORT", "MYSQL_TCP_PORT"]).and_then(|(_, value)| value);
@@ -125,10 +144,10 @@ impl Component {
         let (fields, passwords): (_, &[_]) = match client {
             "postgres" => (
                 [
-                    field("user", &["POSTGRES_USER", "POSTGRESQL_USERNAME"]),
+                    field("user", POSTGRES_USERS),
                     field("database", &["POSTGRES_DB", "POSTGRESQL_DATABASE"]),
                 ],
-                &["POSTGRES_PASSWORD", "POSTGRESQL_PASSWORD", "PATRONI_SUPERUSER_PASSWORD"],
+                POSTGRES_PASSWORDS,
             ),
             "mysql" if self.env.keys().any(|name| name.ends_with("_RANDOM_ROOT_PASSWORD")) => (
                 [

@@ -101,10 +101,15 @@ mod tests {
             replicas: 1,
             ..Component::default()
         };
-        let text =
-            Draft::new("a".as_ref(), &Origin::Compose(vec!["c.yaml".into()]), &[api, users], None)
-                .unwrap()
-                .text;
+        let text = Draft::new(
+            "a".as_ref(),
+            crate::draft::Form::Drill,
+            &Origin::Compose(vec!["c.yaml".into()]),
+            &[api, users],
+            None,
+        )
+        .unwrap()
+        .text;
         let expected = "# dependencies:\n#   sms-example-com: {host: sms.example.com, port: 443}\n#   users: {group: users, port: 81}\n\n";
         assert!(text.contains(expected), "{text}");
     }

@@ -66,6 +66,23 @@ pub(super) fn of_group(group: &DraftGroup, all: &[DraftGroup]) -> String {
     text
 }
 
+/// The comment for a cluster of SQL servers whose password is unknown. Without it, no fault can find the leader.
+pub(super) fn of_login(group: &DraftGroup) -> String {
+    let Some(database) = &group.database else { return String::new() };
+    let is_open = group.has(|one| {
+        one.env.keys().any(|name| name.contains("EMPTY_") || name == "POSTGRES_HOST_AUTH_METHOD")
+    });
+    let is_sql = ["postgres", "mysql"].contains(&database.client);
+    if !is_sql || !group.is_cluster() || database.password.is_some() || is_open {
+        return String::new();
+    }
+    format!(
+        "  {CHECK}: found no password. If it needs one, write `client: {{{}: {{user: NAME, \
+         password: {{env: DB_PASSWORD}}}}}}`.\n",
+        database.client
+    )
+}
+
 impl Component {
     /// Whether a port is a usual one of HTTP, or its health check or another component sends HTTP there.
     fn shows_http(&self, port: u16, all: &[&Component]) -> bool {

@@ -1,15 +1,21 @@
-//! Writes a first scenario for an existing system, for `firedrill new --from`. Pure: a target describes the system.
+//! Writes a first scenario or a suite for an existing system, for `firedrill new --from`. Pure: a target describes the
+//! system.
 //!
 //! Invariant: the scenario contains no password, only references to them.
 
+mod brokers;
 mod database;
 mod dependencies;
 mod doubts;
 mod evidence;
+mod first_drill;
+mod first_request;
 mod jobs;
 mod products;
 mod program;
 mod recognize;
+mod spares;
+mod suite;
 #[cfg(test)]
 mod tests;
 
@@ -18,8 +24,9 @@ use std::path::Path;
 
 use super::api::ApiWorkload;
 use super::{name_of, quote};
+use brokers::Broker;
 use database::Password;
-use recognize::{DraftGroup, Importance};
+use recognize::DraftGroup;
 
 pub use doubts::CHECK;
 pub use products::Product;
@@ -43,6 +50,8 @@ pub struct Component {
     pub replicas: u32,
     /// The TCP ports that it declares.
     pub ports: Vec<u16>,
+    /// The TCP ports of the other containers in its pods.
+    pub sidecar_ports: Vec<u16>,
     /// Whether it publishes a port on the host.
     pub is_published: bool,
     /// Whether an agent can run in its network without further settings.
@@ -94,6 +103,8 @@ pub enum Origin {
 pub struct Draft {
     /// The text of the scenario.
     pub text: String,
+    /// The drills that extend it, each with its path from the scenario's folder. Empty unless it is a suite's base.
+    pub drills: Vec<(String, String)>,
     /// The files next to the scenario from which it reads passwords, each with its content.
     pub password_files: Vec<(String, String)>,
     /// The environment variables from which it reads passwords.
@@ -127,36 +138,100 @@ fn stem_of(file: &Path) -> String {
     file.file_stem().unwrap_or_default().to_string_lossy().into()
 }
 
-/// How many groups get a fault. Each takes 25 s.
-const FAULTS_MAX: usize = 6;
-
 fn list<'a>(texts: impl IntoIterator<Item = &'a String>) -> String {
     format!("[{}]", Vec::from_iter(texts.into_iter().map(|text| quote(text))).join(", "))
 }
 
-const HEAD: &str = "\
-# A first drill of this system: the groups that matter most each lose one member.
-#
-#   firedrill plan FILE     shows which faults the drill would inject, where and when
-#   firedrill try FILE      sends each request without a fault, and shows its answer
-#   firedrill run FILE      runs the drill, checks the results, and writes a report
-";
+/// What to write.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Form {
+    /// One gentle drill of all groups.
+    Drill,
+    /// A base, and short drills for each group.
+    Suite,
+}
 
-const FAULTS_HEAD: &str = "
-# Your own tests can run under the faults, too:
-# tests: [{run: [pytest], repeat: true}]
+/// What the workload talks to.
+#[derive(Clone, Copy)]
+enum Load {
+    /// HTTP, at this port.
+    Http(u16),
+    /// A database, with a built-in client.
+    Database,
+    /// A broker, with a built-in client.
+    Broker(Broker),
+    /// Another server, with a client program.
+    Program,
+}
 
-# See `firedrill list faults`. With `silent: true`, a node dies like a machine, and closes no \
-connection.
-faults:
-";
+/// The groups of a system, and the one that gets the load.
+struct Layout<'a> {
+    groups: &'a [DraftGroup<'a>],
+    entry: &'a DraftGroup<'a>,
+    load: Load,
+    is_compose: bool,
+}
+
+impl<'a> Layout<'a> {
+    /// `None`: no group has a port for clients.
+    fn find(groups: &'a [DraftGroup<'a>], is_compose: bool) -> Option<Layout<'a>> {
+        if let Some(&(entry, port)) = recognize::entry_points(groups).first() {
+            return Some(Layout { groups, entry, load: Load::Http(port), is_compose });
+        }
+        // The database of a chat server is not what its users connect to.
+        let has_chat = groups.iter().any(|group| group.has(|one| one.chat_port().is_some()));
+        if !has_chat && let Some(entry) = groups.iter().find(|group| group.database.is_some()) {
+            return Some(Layout { groups, entry, load: Load::Database, is_compose });
+        }
+        let entry = recognize::program_group(groups)?;
+        let load = entry.components.first()?.broker().map_or(Load::Program, Load::Broker);
+        Some(Layout { groups, entry, load, is_compose })
+    }
+
+    /// The groups, those whose loss matters most first.
+    fn by_importance(&self) -> Vec<&'a DraftGroup<'a>> {
+        let mut groups: Vec<&DraftGroup> = self.groups.iter().collect();
+        groups.sort_by_key(|group| group.importance(self.entry));
+        groups
+    }
+
+    /// Whether the drill can find the leader of a group.
+    fn knows_leader(&self, group: &DraftGroup) -> bool {
+        let has_program = matches!(self.load, Load::Program) && group.name == self.entry.name;
+        group.is_cluster()
+            || group.leader_label().is_some()
+            || has_program && group.program_finds_leader()
+    }
+
+    /// The member of a group that a fault hits, as a scenario names it.
+    fn victim(&self, group: &DraftGroup) -> String {
+        let member = if self.knows_leader(group) { "leader" } else { "one" };
+        quote(&format!("{}/{member}", group.name))
+    }
+
+    fn has_restart_policy(&self) -> bool {
+        let restarts = |one: &Component| !["", "no"].contains(&one.restart.as_str());
+        self.groups.iter().any(|group| group.has(restarts))
+    }
+
+    /// The line of the check `back-to-normal`. Empty unless the traffic of two groups is measured.
+    fn back_to_normal(&self, within: &str) -> String {
+        if self.groups.iter().filter(|group| group.accepts_agents()).count() < 2 {
+            return String::new();
+        }
+        format!(
+            "  - back-to-normal: {{within: {within}}}         # workers and consumers work again, too\n"
+        )
+    }
+}
 
 const HTTP_WORKLOAD: &str = r#"  model: requests
   client:
     http:
+      # CHECK: this path is a guess, SOURCE.
       # Replace it with a request that uses the whole system. Its status must be 2xx.
       requests: [{get: PATH}]
-  # To ask whether acknowledged writes are lost, use `new --api`, or these lines and `lost-writes`:
+  # To ask whether acknowledged writes are lost, use `new --api`, or these linesFURTHER:
   # model: set
   # client:
   #   http:
@@ -166,9 +241,10 @@ const HTTP_WORKLOAD: &str = r#"  model: requests
 "#;
 
 impl Draft {
-    /// Writes the scenario. `file` is its path. `api` replaces the first request.
+    /// Writes the scenario. `file` is its path, or that of the suite's base. `api` replaces the first request.
     pub fn new(
         file: &Path,
+        form: Form,
         origin: &Origin,
         components: &[Component],
         api: Option<&ApiWorkload>,
@@ -178,67 +254,99 @@ impl Draft {
         let (jobs, services): (Vec<_>, Vec<_>) =
             components.iter().cloned().partition(|one| is_compose && one.may_end(components));
         let groups = recognize::groups(&services, is_compose);
-
-        let entries = recognize::entry_points(&groups);
-        let http = entries.first().copied();
-        let databases = || groups.iter().filter(|group| group.database.is_some());
-        // The database of a chat server is not what its users connect to.
-        let has_chat = services.iter().any(|one| one.chat_port().is_some());
-        let with_client = http.map(|(group, _)| group).or(databases().find(|_| !has_chat));
-        let Some(entry) = with_client.or_else(|| recognize::program_group(&groups)) else {
-            return Err(NoEntryPoint::NoPorts(
-                components.iter().map(|one| one.name.clone()).collect(),
-            ));
+        let Some(layout) = Layout::find(&groups, is_compose) else {
+            let names = components.iter().map(|one| one.name.clone());
+            return Err(NoEntryPoint::NoPorts(names.collect()));
         };
-        if api.is_some() && http.is_none() {
+        if api.is_some() && !matches!(layout.load, Load::Http(_)) {
             return Err(NoEntryPoint::NoApi);
         }
+
         let stem = &stem_of(file);
-        let name = name_of(stem);
-        let mut draft = Draft { text: format!("{HEAD}name: {name}\n\n"), ..Draft::default() };
-        if with_client.is_none() {
-            draft.program_workload(file, entry, &groups);
+        let text = match form {
+            Form::Drill => format!("{}name: {}\n\n", first_drill::HEAD, name_of(stem)),
+            Form::Suite => suite::HEAD.into(),
+        };
+        let mut draft = Draft { text, ..Draft::default() };
+        if matches!(layout.load, Load::Program) {
+            draft.program_workload(file, layout.entry, &groups);
         }
         draft.text += "target:\n";
         match origin {
             Origin::Compose(files) => draft.compose_target(files, &groups, &services, &jobs),
             Origin::Namespace(namespace) => draft.kubernetes_target(namespace, components),
         }
-        if with_client.is_none() {
-            draft.program_drill(entry, &groups);
-            return Ok(draft);
+        match layout.load {
+            Load::Http(port) => {
+                draft.http_port(&layout, port);
+                draft.groups_and_rate(&groups, stem);
+                draft.http_workload(&layout, port, form, api);
+            }
+            Load::Database => {
+                let clients = draft.groups_and_rate(&groups, stem);
+                draft.database_workload(&layout, &clients);
+            }
+            Load::Broker(broker) => {
+                draft.broker_port(layout.entry, broker);
+                draft.groups_and_rate(&groups, stem);
+                draft.broker_workload(&layout, broker, stem);
+            }
+            Load::Program => draft.program_ports(layout.entry),
         }
-        if let Some((group, port)) = http {
-            draft.text += "    # The port to which the users connect.\n";
-            draft.text += &doubts::of_http(&entries, &groups);
-            draft.text += &format!("    ports: {{client: {{{}: {port}}}}}\n", quote(&group.name));
-            draft.service(group, port);
+        match (form, layout.load) {
+            (Form::Suite, _) => draft.suite(&layout, file),
+            (Form::Drill, Load::Program) => draft.program_drill(&layout),
+            (Form::Drill, _) => draft.first_drill(&layout, api.is_some()),
         }
-        let clients: Vec<_> = databases().map(|group| (group, draft.client(group, stem))).collect();
-        draft.group_settings(&groups, &clients);
-        draft.text += &dependencies::suggest(&groups);
-        draft.text += "\n# The load. See `firedrill list clients`.\nworkload:\n  rate: 20/s\n";
-        if http.is_none()
-            && let Some((_, (_, client))) = clients.first()
-        {
-            draft.text += &doubts::of_group(entry, &groups);
-            let group = quote(&entry.name);
-            draft.text += &format!("  group: {group}\n  model: set\n  client: {client}\n");
-        } else {
-            draft.reaches(&groups, entry);
-            let host = recognize::routed_host(components, entry);
-            let headers = host
-                .map(|host| format!(", headers: {{Host: {}}}", quote(host)))
-                .unwrap_or_default();
-            let path = http.and_then(|(group, port)| group.components.first()?.health_path(port));
-            draft.text += &match api {
-                Some(api) => api.text(&[], host),
-                None => HTTP_WORKLOAD.replace("PATH", &(path.map_or("/".into(), quote) + &headers)),
-            };
-        }
-
-        draft.faults_and_checks(&groups, entry, http.is_none() || api.is_some());
         Ok(draft)
+    }
+
+    fn http_port(&mut self, layout: &Layout, port: u16) {
+        self.text += "    # The port to which the users connect.\n";
+        self.text += &doubts::of_http(&recognize::entry_points(layout.groups), layout.groups);
+        self.text += &format!("    ports: {{client: {{{}: {port}}}}}\n", quote(&layout.entry.name));
+        self.service(layout.entry, port);
+    }
+
+    /// Writes the section `groups`, and begins the workload. Returns the clients of the databases.
+    fn groups_and_rate<'a>(
+        &mut self,
+        groups: &'a [DraftGroup],
+        stem: &str,
+    ) -> Vec<GroupClient<'a>> {
+        let clients: Vec<_> = groups.iter().filter_map(|group| self.client(group, stem)).collect();
+        self.group_settings(groups, &clients);
+        self.text += &dependencies::suggest(groups);
+        self.text += "\n# The load. See `firedrill list clients`.\nworkload:\n  rate: 20/s\n";
+        clients
+    }
+
+    fn database_workload(&mut self, layout: &Layout, clients: &[GroupClient]) {
+        self.text += &doubts::of_group(layout.entry, layout.groups);
+        if let Some(GroupClient { group, client, .. }) = clients.first() {
+            self.text += &format!("  group: {}\n  model: set\n  client: {client}\n", quote(group));
+        }
+    }
+
+    fn http_workload(&mut self, layout: &Layout, port: u16, form: Form, api: Option<&ApiWorkload>) {
+        let Layout { groups, entry, .. } = *layout;
+        self.text += "  timeout: 10s                  # how long the clients of your users wait\n";
+        self.reaches(groups, entry);
+        let host = recognize::routed_host(groups, entry);
+        if let Some(api) = api {
+            self.text += &api.text(&[], host);
+            return;
+        }
+        let guess = first_request::guess(entry, port, groups);
+        let mut request = quote(&guess.path);
+        if let Some(host) = host {
+            request += &format!(", headers: {{Host: {}}}", quote(host));
+        }
+        let further = if form == Form::Drill { " and `lost-writes`" } else { "" };
+        self.text += &HTTP_WORKLOAD
+            .replace("FURTHER", further)
+            .replace("SOURCE", guess.source)
+            .replace("PATH", &request);
     }
 
     fn compose_target(
@@ -330,18 +438,22 @@ impl Draft {
     }
 
     /// Writes the section `groups`. `clients` has the port and the client of each database.
-    fn group_settings(&mut self, groups: &[DraftGroup], clients: &[(&DraftGroup, (u16, String))]) {
-        let line = |group: &DraftGroup| {
-            let client = clients.iter().find(|(other, _)| other.name == group.name);
-            let client =
-                client.map(|(_, (port, client))| format!("port: {port}, client: {client}"));
-            let leader =
-                group.leader_label().map(|text| format!("leader: {{label: {}}}", quote(text)));
-            let fields = Vec::from_iter(client.into_iter().chain(leader)).join(", ");
-            (!fields.is_empty()).then(|| format!("  {}: {{{fields}}}\n", quote(&group.name)))
-        };
-        let lines = String::from_iter(groups.iter().filter_map(line));
-        let comments = String::from_iter(groups.iter().filter_map(program::group_comment));
+    fn group_settings(&mut self, groups: &[DraftGroup], clients: &[GroupClient]) {
+        let mut lines = String::new();
+        for group in groups {
+            let mut fields = vec![];
+            if let Some(own) = clients.iter().find(|client| client.group == group.name) {
+                fields.push(format!("port: {}, client: {}", own.port, own.client));
+            }
+            if let Some(label) = group.leader_label() {
+                fields.push(format!("leader: {{label: {}}}", quote(label)));
+            }
+            if !fields.is_empty() {
+                lines += &doubts::of_login(group);
+                lines += &format!("  {}: {{{}}}\n", quote(&group.name), fields.join(", "));
+            }
+        }
+        let comments: String = groups.iter().filter_map(program::group_comment).collect();
         if lines.is_empty() && comments.is_empty() {
             return;
         }
@@ -374,76 +486,31 @@ impl Draft {
         }
     }
 
-    /// The port and the client of a database.
-    fn client(&mut self, group: &DraftGroup, stem: &str) -> (u16, String) {
-        let Some(database) = &group.database else { return Default::default() };
-        let fields =
-            database.fields.iter().map(|(name, value)| format!("{name}: {}", quote(value)));
-        let password = database.password.clone().map(|one| self.reference(one, stem, &group.name));
-        let password = password.map(|reference| format!("password: {reference}"));
-        let name = database.client;
-        let fields = Vec::from_iter(fields.chain(password)).join(", ");
-        (
-            database.port,
-            if fields.is_empty() { name.into() } else { format!("{{{name}: {{{fields}}}}}") },
-        )
-    }
-
-    /// Writes that check, if there are groups whose traffic is measured.
-    fn back_to_normal<'a>(
-        &mut self,
-        groups: impl Iterator<Item = &'a DraftGroup<'a>>,
-        within: &str,
-    ) {
-        let measured = groups.filter(|group| group.components.iter().all(|one| one.accepts_agent));
-        if measured.count() >= 2 {
-            self.text += &format!("  - back-to-normal: {{within: {within}}}");
-            self.text += "         # workers and consumers work again, too\n";
-        }
-    }
-
-    fn faults_and_checks(&mut self, groups: &[DraftGroup], entry: &DraftGroup, has_data: bool) {
-        self.text += FAULTS_HEAD;
-        let mut groups =
-            Vec::from_iter(groups.iter().map(|group| (group.importance(entry), group)));
-        groups.sort_by_key(|(importance, _)| *importance);
-        let count = groups
+    /// `None`: the group is no database.
+    fn client<'a>(&mut self, group: &'a DraftGroup, stem: &str) -> Option<GroupClient<'a>> {
+        let database = group.database.as_ref()?;
+        let mut fields: Vec<String> = database
+            .fields
             .iter()
-            .take(FAULTS_MAX)
-            .filter(|(importance, _)| *importance < Importance::Tool)
-            .count();
-        for (i, (_, group)) in groups.iter().enumerate() {
-            let has_leader = group.is_cluster() || group.leader_label().is_some();
-            let nodes = format!("{}/{}", group.name, if has_leader { "leader" } else { "one" });
-            if i == count {
-                self.text += "  # The other groups. Remove the `#` to drill them, too.\n";
-            }
-            let mark = if i < count { "" } else { "# " };
-            let at = 5 + 25 * i;
-            let nodes = quote(&nodes);
-            let has_agents = group.components.iter().all(|one| one.accepts_agent);
-            let silent = if has_agents { ", silent: true" } else { "" };
-            self.text += &format!(
-                "  {mark}- {{at: {at}s, for: 5s, inject: {{kill: {{nodes: {nodes}{silent}}}}}}}\n"
-            );
+            .map(|(name, value)| format!("{name}: {}", quote(value)))
+            .collect();
+        if let Some(password) = database.password.clone() {
+            fields.push(format!("password: {}", self.reference(password, stem, &group.name)));
         }
-        self.text += "\n# Each fault waits until the system has recovered from the one before.\n\
-                      steady_state: {before: each}\nblast_radius: {nodes: 1}\n\n\
-                      # See `firedrill list checks`.\nchecks:\n  \
-                      - recovery: {within: 15s, from: heal}   # without `from`: during the fault\n";
-        if has_data {
-            self.text += "  - lost-writes\n";
-        }
-        self.back_to_normal(groups.iter().map(|(_, group)| *group), "60s");
-        let mut components = groups.iter().flat_map(|(_, group)| &group.components);
-        if components.any(|one| !["", "no"].contains(&one.restart.as_str())) {
-            self.text += "  # Programs may exit while another one is down, and are then \
-                restarted. Lower it to what you accept.\n";
-            self.text += &format!("  - node-deaths: {{at_most: {}}}\n", 5 * count);
-        }
-        for (_, group) in groups[..count].iter().filter(|(_, group)| group.is_cluster()) {
-            self.text +=
-                &format!("  - redundancy: {{group: {}, within: 60s}}\n", quote(&group.name));
-        }
+        let name = database.client;
+        let client = if fields.is_empty() {
+            name.into()
+        } else {
+            format!("{{{name}: {{{}}}}}", fields.join(", "))
+        };
+        Some(GroupClient { group: &group.name, port: database.port, client })
     }
+}
+
+/// The client of a database.
+struct GroupClient<'a> {
+    group: &'a str,
+    port: u16,
+    /// As a scenario has it.
+    client: String,
 }

@@ -1,7 +1,7 @@
 //! Recognizes Kafka, MongoDB and RabbitMQ, for which `new` writes a client program, and chooses its settings.
 
 use super::Component;
-use super::database::OTHER_PROGRAMS;
+use super::database::is_other_program;
 use super::evidence::{HTTP_PORTS, has_word, is_listed};
 use crate::starter::shipped;
 
@@ -125,7 +125,7 @@ impl Component {
     /// Its product, if it is a server that clients connect to.
     pub(super) fn product(&self) -> Option<Product> {
         let program = self.program().unwrap_or_default();
-        let is_other = has_word(program, OTHER_PROGRAMS) || is_listed(program, "mongo mongosh");
+        let is_other = is_other_program(program) || is_listed(program, "mongo mongosh");
         let is_controller = self.kafka_setting("PROCESS_ROLES") == Some("controller");
         if is_controller || self.is_product_tool() || self.is_database_tool() {
             return None;

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::products::Product;
 use super::recognize::DraftGroup;
-use super::{Component, Draft, Origin, doubts, stem_of};
+use super::{Component, Draft, Form, Layout, Origin, doubts, first_drill, stem_of};
 use crate::starter::{quote, shipped};
 
 const PACKAGE: &[(&str, &str)] = &[
@@ -20,7 +20,7 @@ fn beside(scenario: &Path, name: &str) -> String {
 }
 
 /// Formats `SERVICE: PORT` for the members that have such a port. They may differ.
-fn ports(group: &DraftGroup, port: impl Fn(&Component) -> Option<u16>) -> String {
+pub(super) fn ports(group: &DraftGroup, port: impl Fn(&Component) -> Option<u16>) -> String {
     let mut entries = vec![];
     for member in &group.components {
         entries.extend(port(member).map(|port| format!("{}: {port}", quote(&member.name))));
@@ -54,7 +54,13 @@ impl Draft {
         let ports = [profile.port].into_iter().chain(server.management_port());
         let ports = Vec::from_iter(ports.map(|port| format!("\"127.0.0.1::{port}\""))).join(", ");
         let compose = format!("{}-compose.yaml", stem_of(file));
-        let mut draft = Draft::new(file, &Origin::Compose(vec![compose.clone()]), &[server], None)?;
+        let mut draft = Draft::new(
+            file,
+            Form::Drill,
+            &Origin::Compose(vec![compose.clone()]),
+            &[server],
+            None,
+        )?;
         let text = format!(
             "# One server to start with. For your own system, use `firedrill new --from FILE`.\n\
              services:\n  {name}:\n    image: {image}\n    ports: [{ports}]\n"
@@ -132,15 +138,14 @@ impl Draft {
         self.text += &format!("        # {prefix}_TLS_CA: {{file: ca.pem}}\n");
     }
 
-    /// Completes the target, and writes the faults and the checks.
-    pub(super) fn program_drill(&mut self, group: &DraftGroup, all: &[DraftGroup]) {
+    /// Completes the target.
+    pub(super) fn program_ports(&mut self, group: &DraftGroup) {
         // Often only one member publishes this port.
         let management = group.components.iter().find_map(|one| one.management_port());
-        let product = group.product();
         let management = ports(group, |_| management);
         let clients = ports(group, Component::program_port);
         self.text += &format!("    ports:\n      client: {{{clients}}}\n");
-        let is_rabbitmq = product == Some(Product::RabbitMq);
+        let is_rabbitmq = group.product() == Some(Product::RabbitMq);
         let lacks_plugin = is_rabbitmq && management.is_empty();
         if lacks_plugin {
             self.text += "      # With the management plugin, the client also finds the leader.\n";
@@ -149,15 +154,22 @@ impl Draft {
             self.text += &format!("      management: {{{management}}}\n");
         }
         self.text += "    ready: {timeout: 3m}\n";
+    }
 
-        let has_leader =
-            product.is_some() && group.size() > 1 && !lacks_plugin && !group.is_mongodb_router();
-        let nodes = quote(&format!("{}/{}", group.name, if has_leader { "leader" } else { "one" }));
-        let has_agents = group.components.iter().all(|one| one.accepts_agent);
+    /// Writes the faults and the checks.
+    pub(super) fn program_drill(&mut self, layout: &Layout) {
+        let Layout { entry: group, groups: all, .. } = *layout;
+        let has_leader = group.program_finds_leader();
+        let nodes = layout.victim(group);
+        let has_agents = group.accepts_agents();
         let silent = if has_agents { ", silent: true" } else { "" };
-        self.text += super::FAULTS_HEAD;
-        self.text +=
-            &format!("  - {{at: 10s, for: 5s, inject: {{kill: {{nodes: {nodes}{silent}}}}}}}\n");
+        self.text += first_drill::FAULTS_HEAD;
+        self.text += &format!("  - {{at: 5s, for: 2s, inject: {{kill: {{nodes: {nodes}}}}}}}\n");
+        if has_agents {
+            self.text += &format!(
+                "  - {{after: previous, for: 3s, inject: {{kill: {{nodes: {nodes}{silent}}}}}}}\n"
+            );
+        }
         if has_leader && has_agents {
             self.text +=
                 "  # A leader that is cut off may acknowledge writes, and lose them later.\n";
@@ -176,11 +188,11 @@ impl Draft {
             blast_radius: {nodes: 1}\n\n# See `firedrill list checks`.\nchecks:\n  \
             - recovery: {within: 90s, from: heal}   # without `from`: during the fault\n  \
             - lost-writes\n";
-        self.back_to_normal(all.iter(), "2m");
+        self.text += &layout.back_to_normal("2m");
         if has_leader {
             self.text += "  - redundancy: {within: 2m}\n";
         }
-        if has_leader && !is_rabbitmq {
+        if has_leader && group.product() != Some(Product::RabbitMq) {
             self.text += "  - convergence\n";
         }
     }

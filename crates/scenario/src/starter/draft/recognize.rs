@@ -114,18 +114,46 @@ pub(super) enum Importance {
 }
 
 impl DraftGroup<'_> {
+    /// Whether this holds for one of its members.
+    pub fn has(&self, is_so: impl Fn(&Component) -> bool) -> bool {
+        self.components.iter().any(|one| is_so(one))
+    }
+
+    /// Whether an agent can run at each of its members.
+    pub fn accepts_agents(&self) -> bool {
+        self.components.iter().all(|one| one.accepts_agent)
+    }
+
+    /// Whether it is a database or a broker.
+    pub fn has_data(&self) -> bool {
+        self.is_database() || self.product().is_some() || self.has(|one| one.broker().is_some())
+    }
+
+    pub fn may_be_cache(&self) -> bool {
+        self.client() == Some("redis") || self.has(|one| one.is("memcached cache varnish"))
+    }
+
+    /// Whether the client program of its product can find a leader among its members.
+    pub fn program_finds_leader(&self) -> bool {
+        let can_ask = match self.product() {
+            Some(Product::RabbitMq) => self.has(|one| one.management_port().is_some()),
+            product => product.is_some() && !self.is_mongodb_router(),
+        };
+        can_ask && self.size() > 1
+    }
+
     pub fn importance(&self, entry: &DraftGroup) -> Importance {
-        let any = |is_so: fn(&Component) -> bool| self.components.iter().any(|one| is_so(one));
         if self.name == entry.name {
             Importance::Entry
-        } else if any(|one| one.is_for_operators() || one.is_published && one.is(FRONTS)) {
+        } else if self.has(|one| one.is_for_operators() || one.is_published && one.is(FRONTS)) {
             Importance::Tool
-        } else if self.is_database() || any(|one| one.is_server(BACKGROUND)) {
+        } else if self.is_database() || self.has(|one| one.is_server(BACKGROUND)) {
             Importance::Store
-        } else if self.components.len() > 1 || any(|one| !one.ports.is_empty() || one.replicas > 1)
+        } else if self.components.len() > 1
+            || self.has(|one| !one.ports.is_empty() || one.replicas > 1)
         {
             Importance::Server
-        } else if any(|one| one.restart == "on-failure" && one.health_check.is_empty()) {
+        } else if self.has(|one| one.restart == "on-failure" && one.health_check.is_empty()) {
             Importance::Tool
         } else {
             Importance::Worker
@@ -346,11 +374,12 @@ pub(super) fn used_databases<'a>(
 }
 
 /// The host for which Traefik routes requests, by the first rule in the labels.
-pub(super) fn routed_host<'a>(all: &'a [Component], entry: &DraftGroup) -> Option<&'a str> {
+pub(super) fn routed_host<'a>(groups: &'a [DraftGroup], entry: &DraftGroup) -> Option<&'a str> {
     if !entry.components.iter().any(|one| one.is("traefik")) {
         return None;
     }
-    let services = all.iter().filter(|one| !one.is("traefik") && !one.is_for_operators());
+    let all = groups.iter().flat_map(|group| &group.components);
+    let services = all.filter(|one| !one.is("traefik") && !one.is_for_operators());
     let host = services
         .flat_map(|one| one.labels.values())
         .find_map(|rule| rule.split_once("Host(`")?.1.split_once('`'));

@@ -13,6 +13,7 @@ fn service(name: &str, image: &str, ports: &[u16]) -> Component {
 fn draft(components: &[Component]) -> Draft {
     let draft = Draft::new(
         Path::new("my drill"),
+        Form::Drill,
         &Origin::Compose(vec!["a: b.yaml".into()]),
         components,
         None,
@@ -95,6 +96,7 @@ fn separate_databases_with_one_image_are_no_cluster() {
 fn system_without_a_port_is_refused() {
     let error = Draft::new(
         Path::new("s"),
+        Form::Drill,
         &Origin::Namespace("n".into()),
         &[service("worker", "x", &[])],
         None,
@@ -136,8 +138,8 @@ fn declared_port_is_used_or_named() {
     let monitoring =
         [service("a", "grafana/grafana", &[3000]), service("b", "prom/prometheus", &[9090])];
     assert!(draft(&monitoring).text.contains("ports: {client: {a: 3000}}"));
-    let unknown = draft(&[service("bus", "nats", &[4222])]);
-    assert!(unknown.text.contains("client: {bus: 4222}"), "{}", unknown.text);
+    let unknown = draft(&[service("bus", "memcached", &[11211])]);
+    assert!(unknown.text.contains("client: {bus: 11211}"), "{}", unknown.text);
     assert_eq!(unknown.skeleton.as_deref(), Some("my drill-client.py"));
 }
 
@@ -153,7 +155,7 @@ fn side_services_and_bypassed_proxies_are_not_drilled_first() {
     .text;
     assert!(
         text.contains("{client: {api: 5000}}")
-            && text.contains("# - {at: 55s, for: 5s, inject: {kill: {nodes: edge"),
+            && text.contains("# - {at: 45s, for: 3s, inject: {kill: {nodes: edge"),
         "{text}"
     );
     let routed = Component {
@@ -389,7 +391,8 @@ fn only_a_guess_is_marked() {
         vec![api(7000).checked("curl localhost:7000/up")],
         vec![edge, api(8080)],
     ] {
-        assert!(!draft(&all).text.contains(CHECK), "{}", draft(&all).text);
+        let text = draft(&all).text.replace("# CHECK: this path", "");
+        assert!(!text.contains(CHECK), "{text}");
     }
 }
 
@@ -430,4 +433,142 @@ fn default_user_of_rabbitmq_depends_on_its_image() {
     let with = |name| [with_env(service("mq", "rabbitmq", &[]), &[(name, "s3cret")])];
     assert_has(&with("RABBITMQ_DEFAULT_PASS"), &["  RABBITMQ_USER: guest"]);
     assert_has(&with("RABBITMQ_PASSWORD"), &["  RABBITMQ_USER: user"]);
+}
+
+fn with_agent(component: Component) -> Component {
+    Component { accepts_agent: true, ..component }
+}
+
+#[test]
+fn first_drill_has_both_kinds_of_kill_in_25_seconds_for_each_group() {
+    for count in 1..=6 {
+        let names = ["api", "mail-worker", "sms-worker", "a-worker", "b-worker", "c-worker"];
+        let port = |name| if name == "api" { vec![8000] } else { vec![] };
+        let all = names.map(|name| with_agent(service(name, name, &port(name))));
+        let text = draft(&all[..count]).text;
+        for name in &names[..count] {
+            for end in ["}", ", silent: true}"] {
+                assert!(text.contains(&format!("{{nodes: {name}/one{end}")), "{text}");
+            }
+        }
+        let last = text.lines().rfind(|line| line.starts_with("  - {at: ")).unwrap();
+        let last_start: u64 = last[9..].split('s').next().unwrap().parse().unwrap();
+        let recover = Scenario::parse("s.yaml", &text, &[]).unwrap().recover.0.as_secs();
+        assert!(last_start + 3 + recover <= 25 * count as u64 - 5, "{text}");
+    }
+}
+
+#[test]
+fn path_comes_from_the_proxy_or_from_a_server_behind_it() {
+    let api = service("api", "", &[8000]).checked("curl localhost:8000/health");
+    let location = |prefix: &str, end: &str| {
+        format!("location {prefix} {{ proxy_pass http://api:8000{end}; }}")
+    };
+    for (configuration, path) in [
+        (location("/", ""), "/health"),
+        (location("/api/", "/"), "/api/health"),
+        (location("/api/", ""), "/api/"),
+        ("bind :80\n  option httpchk GET /ready HTTP/1.1\n  server a api:8000".into(), "/ready"),
+    ] {
+        let proxy = service("lb", "", &[80]).published();
+        let all = [Component { configuration: vec![configuration], ..proxy }, api.clone()];
+        let request = format!("{{get: {}}}", quote(path));
+        assert_has(&all, &[&request, "# CHECK: this path is a guess, from the", "timeout: 10s"]);
+    }
+}
+
+#[test]
+fn brokers_get_their_built_in_clients() {
+    let nats = || service("bus", "nats:2", &[4222, 8222]);
+    for (broker, client, guarantee) in [
+        (service("bus", "eclipse-mosquitto:2", &[]), "{mqtt: {qos: 0}}", "at-most-once"),
+        (nats().running("--user a --pass b"), "username: a, password: {file", "at-most-once"),
+        (nats().running("-js -m 8222"), "{nats: {jetstream: {}}}", "at-least-once"),
+    ] {
+        assert_eq!(draft(std::slice::from_ref(&broker)).skeleton, None);
+        assert_has(&[broker], &[client, &format!("guarantee: {guarantee}")]);
+    }
+}
+
+/// A StatefulSet of Bitnami's chart, with Sentinel in each pod.
+fn bitnami_redis() -> Component {
+    let pod = service("cache-redis-node", "docker.io/bitnami/redis:7.4", &[6379])
+        .running("/bin/bash -c /opt/bitnami/scripts/start-scripts/start-node.sh")
+        .with("REDIS_PASSWORD_FILE", "/opt/bitnami/redis/secrets/redis-password");
+    Component { replicas: 3, sidecar_ports: vec![26379], ..pod }
+}
+
+#[test]
+fn logins_of_charts_and_operators_are_found_or_asked_for() {
+    assert_has(&[bitnami_redis()], &["{redis: {password: {env: REDIS_PASSWORD}}}"]);
+    let mut spilo = Component { replicas: 2, ..service("pg", "spilo-17", &[8008, 5432]) };
+    assert_has(std::slice::from_ref(&spilo), &["# CHECK: found no password"]);
+    spilo.env.insert("PGPASSWORD_SUPERUSER".into(), None);
+    assert_has(&[spilo], &["password: {env: PGPASSWORD_SUPERUSER}"]);
+}
+
+/// The drills of a suite by their files. Each is valid together with the base.
+fn suite(origin: &Origin, components: &[Component]) -> BTreeMap<String, String> {
+    let draft = Draft::new(Path::new("base.yaml"), Form::Suite, origin, components, None).unwrap();
+    for (name, text) in &draft.drills {
+        let (_, own) = text.split_once("description:").unwrap();
+        let (own, checks) = own.split_once("checks:\n").unwrap();
+        let whole = format!("{}{checks}description:{own}", draft.text);
+        let whole = whole.replace("# agent_image", "agent_image");
+        if let Err(errors) = Scenario::parse(name, &whole, &[]) {
+            panic!("{}\n{whole}", errors[0].render());
+        }
+    }
+    draft.drills.into_iter().collect()
+}
+
+#[test]
+fn suite_asks_more_of_a_group_with_a_spare() {
+    let twice = |component| Component { replicas: 2, ..component };
+    let all = [
+        twice(service("api", "", &[8000])),
+        twice(service("pg", "patroni", &[5432])),
+        twice(service("legacy", "mariadb", &[])),
+        service("cache", "redis", &[]),
+        service("dashboards", "grafana/grafana", &[3000]),
+    ];
+    let drills = suite(&Origin::Compose(vec!["c.yaml".into()]), &all.map(with_agent));
+    assert_eq!(drills.len(), 12);
+    for (file, parts) in [
+        ("api-crashes", ["for: 15s, inject: {kill: {nodes: api/one}}", "{within: 10s}"]),
+        ("api-machine-dies", ["api/one, silent: true", "{within: 20s}"]),
+        ("api-restarts", ["{restart: {nodes: api/one}}", "at_least: 99%"]),
+        ("pg-crashes", ["for: 65s, inject: {kill: {nodes: pg/leader}}", "{within: 60s}"]),
+        ("legacy-crashes", ["legacy/leader", "{within: 30s, from: heal}"]),
+        ("cache-crashes", ["{within: 30s, from: heal}", "# - recovery: {within: 5s}"]),
+    ] {
+        let text = &drills[&format!("{file}.yaml")];
+        assert!(parts.iter().all(|part| text.contains(part)), "{parts:?}\n{text}");
+    }
+}
+
+#[test]
+fn suite_on_kubernetes_keeps_pods_down_and_sets_the_agent_s_drills_apart() {
+    let selection = Some(("statefulset", "cache-redis-node".into()));
+    let all = [Component { selection, ..bitnami_redis() }];
+    let drills = suite(&Origin::Namespace("chat".into()), &all);
+    let crash = &drills["cache-redis-node-crashes.yaml"];
+    assert!(crash.contains("/leader, replace: false") && crash.contains("within: 75s"), "{crash}");
+    assert!(drills["with-agent/cache-redis-node-machine-dies.yaml"].contains("../base.yaml"));
+}
+
+#[test]
+fn check_data_adds_the_check_of_the_model() {
+    let checks = |model: &str, checks: &str| {
+        let text = format!(
+            "target: {{local: {{}}}}\nworkload: {model}\ncheck_data: true\nchecks: [{checks}]"
+        );
+        let scenario = Scenario::parse("s.yaml", &text, &[]).unwrap();
+        scenario.checks.iter().map(|check| check.name()).collect::<Vec<_>>()
+    };
+    assert_eq!(checks("{client: store, model: set}", "set"), ["set", "lost-writes"]);
+    assert_eq!(checks("{client: store, model: set}", "lost-writes"), ["lost-writes"]);
+    assert_eq!(checks("{client: store, model: bank}", ""), ["bank"]);
+    assert_eq!(checks("{client: nats, model: messages}", ""), ["delivery"]);
+    assert_eq!(checks("{client: http, model: requests}", "forced-logins"), ["forced-logins"]);
 }

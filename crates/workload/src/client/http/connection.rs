@@ -7,6 +7,7 @@ use std::time::Duration;
 use hyper::header::{AUTHORIZATION, HeaderMap, HeaderName, HeaderValue, LOCATION};
 use memchr::memmem;
 use reqwest::Url;
+use tokio::time::Instant;
 
 use super::alias::Alias;
 use super::answer::{Answer, excerpt};
@@ -131,6 +132,26 @@ impl Connection {
         self.session.is_logged_in.store(false, Ordering::Relaxed);
     }
 
+    /// The time since the session's login. `None`: it has no valid one.
+    fn session_age(&self) -> Option<Duration> {
+        self.session.login_time.lock().map(|at| at.elapsed())
+    }
+
+    /// Notes that the service has accepted the session, which had this age before the request.
+    fn note_acceptance(&self, request: &Request, age: Option<Duration>) {
+        if let Some(age) = age {
+            self.service.logins.lock().add_acceptance(request, age);
+        }
+    }
+
+    /// Ends the session, because the service has rejected it for this request.
+    fn end_rejected_session(&self, request: &Request) {
+        self.end_session();
+        if let Some(login_time) = self.session.login_time.lock().take() {
+            self.service.logins.lock().add_rejection(request, login_time.elapsed());
+        }
+    }
+
     /// The error for an answer, which may quote a token.
     fn reject(&self, mut answer: Answer, error: impl Into<Error>) -> RequestError {
         let error = error.into();
@@ -236,9 +257,10 @@ impl Connection {
         if !was_logged_in {
             self.log_in(server, placeholders).await?;
         }
+        let age = self.session_age();
         match self.send_routed(server, request, placeholders, page).await {
             Err(failure) if failure.status() == Some(UNAUTHORIZED) => {
-                self.end_session();
+                self.end_rejected_session(request);
                 let may_repeat = !request.may_change() || request.has_failed(UNAUTHORIZED);
                 if !was_logged_in || !may_repeat || self.service.login.is_empty() {
                     return Err(failure);
@@ -248,10 +270,14 @@ impl Connection {
             }
             // The request may have failed for another reason, so only the next one has a new session.
             Err(failure) if failure.may_lack_session() && !self.service.login.is_empty() => {
-                self.end_session();
+                self.end_rejected_session(request);
                 Err(failure)
             }
-            response => response,
+            Err(failure) => Err(failure),
+            Ok(answer) => {
+                self.note_acceptance(request, age);
+                Ok(answer)
+            }
         }
     }
 
@@ -261,6 +287,7 @@ impl Connection {
         placeholders: Placeholders<'_>,
     ) -> Result<(), RequestError> {
         let service = Arc::clone(&self.service);
+        let started_at = Instant::now();
         // An expired token must not be sent with the login.
         let captures = service.login.iter().flat_map(|step| &step.captures);
         captures.for_each(|capture| self.session.values.remove(&capture.name));
@@ -279,6 +306,10 @@ impl Connection {
             }
         }
         self.session.is_logged_in.store(true, Ordering::Relaxed);
+        if !service.login.is_empty() {
+            *self.session.login_time.lock() = Some(started_at);
+            service.logins.lock().add_login();
+        }
         Ok(())
     }
 
@@ -297,19 +328,21 @@ impl Connection {
             if !was_logged_in {
                 self.log_in(server, placeholders).await?;
             }
+            let age = self.session_age();
             let (response, to, exchange) =
                 self.begin(server, request, placeholders, page, headers).await?;
             let is_login_page = response.from.url.path() != to.url.path()
                 && self.service.is_login_page(&response.from.url, server, self.own(placeholders));
             let status = if is_login_page { UNAUTHORIZED } else { response.status() };
             if request.accepts(status) {
+                self.note_acceptance(request, age);
                 exchange.into_iter().for_each(|exchange| exchange.open(status, response.headers()));
                 return Ok(response);
             }
             // Servers often refuse a WebSocket with 400 or 403.
             let is_refused = matches!(status, 400 | UNAUTHORIZED | FORBIDDEN);
             if is_refused {
-                self.end_session();
+                self.end_rejected_session(request);
             }
             let answer = self.read(response, true, exchange).await?;
             if !is_refused || !was_logged_in || self.service.login.is_empty() {
@@ -424,7 +457,7 @@ impl Connection {
         let location = answer.headers.get(LOCATION).and_then(|to| url.join(to.to_str().ok()?).ok());
         if request.purpose == Purpose::Write && location.as_ref().is_some_and(is_login_page) {
             // Not proof that nothing was stored, so the write is not sent again.
-            self.end_session();
+            self.end_rejected_session(request);
             return Err(RequestError::rejected(answer, HttpError::RedirectToLogin));
         }
         let refused = Matcher::optional(request.refused.as_ref(), placeholders);

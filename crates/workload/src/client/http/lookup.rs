@@ -57,6 +57,14 @@ fn reports_unknown_id(failure: &RequestError) -> bool {
     })
 }
 
+/// Whether the answer is a success without the value, as that about a job which has not run yet.
+fn lacks_value(failure: &RequestError) -> bool {
+    matches!(
+        failure.error.without_context(),
+        Error::Http(HttpError::Answer(AnswerError::NoMatch { .. }))
+    )
+}
+
 impl User {
     /// Looks up the item that was written under this ID.
     pub(super) async fn look_up(
@@ -71,6 +79,10 @@ impl User {
         let answer = self.request_about(data, read, key, id, arguments).await;
         let (values, answer) = match answer.and_then(|answer| read.result(answer, Selector::all)) {
             Err(failure) if reports_unknown_id(&failure) => return Ok(Listing::default()),
+            Err(failure) if lacks_value(&failure) && !data.operations.visible_within.is_zero() => {
+                let answer = failure.answer.map(|answer| *answer);
+                return Ok(Listing { answer, ..Listing::default() });
+            }
             result => result?,
         };
         let values = values.unwrap_or_default();

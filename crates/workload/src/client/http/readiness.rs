@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::balancer::Server;
 use super::{Http, Request, Routing, Service};
-use crate::client::failure::{Failure, retry};
+use crate::client::failure::{Cause, Failure, retry};
 use crate::client::tls;
 use crate::error::{Error, HttpError, Unready};
 
@@ -50,6 +50,11 @@ impl Http {
             let server = user.server();
             match user.send(request, service.placeholders(0), None, service.timeout).await {
                 Ok(_) => Ok(()),
+                Err(failure) if matches!(failure.status(), Some(404 | 405)) => {
+                    let path = request.path.fill(service.placeholders(0));
+                    let error = HttpError::WrongPath { path, error: failure.error.into() };
+                    Err(Failure { error: error.into(), cause: Cause::Path })
+                }
                 Err(failure) => Err(service.explain(&server, failure.error).await),
             }
         };

@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use reqwest::Url;
 use reqwest::cookie::{CookieStore, Jar};
 use reqwest::header::HeaderValue;
+use tokio::time::Instant;
 
 use super::template::{Variables, text_of};
 use firedrill_core::secret::{REDACTED, is_secret, remember_token};
@@ -25,6 +26,8 @@ pub(super) struct Session {
     /// Whether it uses no other node.
     pub(super) is_pinned: bool,
     pub(super) is_logged_in: AtomicBool,
+    /// When its login began. `None`: it has had none, or the service has rejected it since.
+    pub(super) login_time: Mutex<Option<Instant>>,
     /// The number of its user.
     pub(super) user: u32,
     /// The values that its login and its frames have given it.

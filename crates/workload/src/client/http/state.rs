@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::Http;
+use super::logins::LoginLog;
 use super::operations::Written;
 use super::reach::Reach;
 use super::values::Item;
@@ -33,6 +34,8 @@ pub(super) struct State {
     repeated: u64,
     #[serde(default)]
     avoided: Vec<NodeId>,
+    #[serde(default)]
+    logins: LoginLog,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -56,6 +59,7 @@ impl Http {
             frames: frames.unwrap_or_default(),
             load: None,
             avoided: self.avoided_nodes(),
+            logins: service.logins.lock().clone(),
             repeated: service.repeated.load(Relaxed),
             reach: service.reach.lock().clone(),
             acknowledged: service.acknowledged.lock().clone(),
@@ -100,6 +104,7 @@ impl Http {
         self.service.repeated.fetch_add(state.repeated, Relaxed);
         self.service.reach.lock().extend(state.reach);
         self.avoided.lock().extend(state.avoided);
+        self.service.logins.lock().merge(state.logins);
         self.service.acknowledged.lock().extend(state.acknowledged);
         let Some((data, load)) = self.service.data.as_ref().zip(state.load) else { return };
         for (key, items) in load.acknowledged {

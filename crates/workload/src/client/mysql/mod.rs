@@ -163,6 +163,10 @@ impl Driver for Mysql {
         })
     }
 
+    fn refused_login(&self) -> BoxFuture<'_, Option<ClientError>> {
+        Box::pin(async { self.servers.refused_login().await.map(client_error) })
+    }
+
     fn data(&self) -> Option<String> {
         Some(self.data.clone())
     }

@@ -132,6 +132,10 @@ impl Driver for Postgres {
         Some(Arc::new(self.clone()))
     }
 
+    fn refused_login(&self) -> BoxFuture<'_, Option<ClientError>> {
+        Box::pin(async { self.servers.refused_login().await.map(client_error) })
+    }
+
     fn data(&self) -> Option<String> {
         Some(format!("the rows with the run `{}` in the schema `firedrill`", self.objects.run))
     }

@@ -220,6 +220,13 @@ impl<C: Connector> Servers<C> {
         found.map(|(_, session)| session).map_err(|(_, error)| refusal.unwrap_or(error.into()))
     }
 
+    /// The error of a server that refuses the login.
+    pub(super) async fn refused_login(&self) -> Option<Error> {
+        let logins = self.all().map(|server| Self::refusal(server, ANSWER_LIMIT));
+        let failure = join_all(logins).await.into_iter().flatten().next()?;
+        Some(failure.error)
+    }
+
     /// Logs in to a server. Returns the failure if another attempt would not change it.
     async fn refusal(server: &Server<C>, limit: Duration) -> Option<Failure> {
         let failure = timeout(limit, server.session(true)).await.ok()?.err()?;

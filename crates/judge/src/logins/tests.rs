@@ -1,0 +1,67 @@
+//! Tests of logouts, with a fault from 20 s to 25 s.
+
+use super::*;
+use crate::drill::doubts::decide;
+use crate::fixtures::{kill, ms, record, whole};
+use crate::{Analysis, Finding};
+
+/// Each logout has its time, its age, and the longest life of any session, in seconds.
+fn run(logouts: &[[u32; 3]]) -> Run {
+    let mut record = record("set");
+    whole(&mut record, 90e3);
+    record.faults.push(kill(0, ms(20e3), ms(25e3)));
+    let logouts = logouts.iter().map(|logout| {
+        let [at, age, longest_life] = logout.map(|seconds| Duration::from_secs(seconds.into()));
+        Logout::new(Time::ZERO + at, age, longest_life)
+    });
+    let mut run = Run::from(record);
+    run.logins = Some(Logins::new(10, logouts.collect()));
+    run
+}
+
+fn judge(run: &Run, at_most: usize) -> Finding {
+    decide(&ForcedLoginsCheck { at_most }, Drill::of(run, &Analysis::new(&run.record)))
+}
+
+pub(crate) fn all() -> Vec<Finding> {
+    vec![judge(&run(&[[26, 26, 40]]), 0)]
+}
+
+#[test]
+fn logout_is_forced_if_another_session_became_older() {
+    let forgetful = run(&[[26, 26, 40], [27, 27, 40]]);
+    assert_eq!([1, 2].map(|limit| judge(&forgetful, limit).code), [Code::ForcedLogins, Code::Ok]);
+    assert_eq!(
+        judge(&forgetful, 0).summary,
+        "2 logins forced, the first by fault 1: kill n1, allowed 0"
+    );
+    assert!(not_tested(&forgetful).is_some());
+}
+
+#[test]
+fn sessions_that_expire_without_a_fault_are_not_counted() {
+    for logouts in [[[10, 10, 10], [26, 16, 10]], [[26, 26, 25], [52, 26, 25]]] {
+        assert_eq!(judge(&run(&logouts), 0).code, Code::Ok, "{logouts:?}");
+        assert_eq!(not_tested(&run(&logouts)), None);
+    }
+    let both = run(&[[26, 10, 30], [57, 31, 30]]);
+    assert_eq!(judge(&both, 0).code, Code::ForcedLogins);
+}
+
+#[test]
+fn drill_waits_until_a_session_is_as_old_as_the_rejected_ones() {
+    let time_left = |run: &Run| {
+        time_to_decide(run.logins.as_ref().unwrap(), &[&run.record.faults[0]], ms(35e3))
+    };
+    let undecided = run(&[[26, 26, 19]]);
+    assert_eq!(judge(&undecided, 0).code, Code::TooShort);
+    assert!(time_left(&undecided) > Some(Duration::from_secs(20)));
+    assert_eq!(time_left(&run(&[[26, 26, 29]])), None);
+}
+
+#[test]
+fn check_does_not_apply_without_a_login() {
+    let mut anonymous = run(&[]);
+    anonymous.logins = None;
+    assert_eq!(judge(&anonymous, 0).code, Code::NotApplicable);
+}

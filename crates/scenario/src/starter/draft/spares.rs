@@ -1,0 +1,93 @@
+//! Decides whether another member of a group takes over from a lost one, and how long a healthy product needs for it.
+
+use super::Component;
+use super::Layout;
+use super::evidence::has_word;
+use super::products::Product;
+use super::recognize::DraftGroup;
+
+const SENTINEL_PORT: u16 = 26379;
+
+/// The limits of a failover, in seconds. Each is about twice what the product needs with its default settings.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Failover {
+    /// After a crash.
+    pub crash: u32,
+    /// After a silent death.
+    pub silence: u32,
+    /// After a graceful stop. `None`: the members are equals, so that users need not notice it.
+    pub handover: Option<u32>,
+}
+
+impl Failover {
+    /// A proxy notices a closed port at once, and a silent server after a time-out or three health checks.
+    const STATELESS: Failover = Failover { crash: 10, silence: 20, handover: None };
+
+    const fn of_leader(seconds: u32, handover: u32) -> Failover {
+        Failover { crash: seconds, silence: seconds, handover: Some(handover) }
+    }
+}
+
+impl Component {
+    /// Whether its name, its image, its command or the name of a variable has one of these words.
+    fn mentions(&self, words: &str) -> bool {
+        self.is(words)
+            || has_word(&self.command, words)
+            || self.env.keys().any(|name| has_word(&name.to_lowercase(), words))
+    }
+}
+
+impl Layout<'_> {
+    /// `None`: the group has one member, or nothing shows that its members replace each other.
+    pub(super) fn failover(&self, group: &DraftGroup) -> Option<Failover> {
+        if group.size() < 2 {
+            return None;
+        }
+        if let Some(database) = &group.database {
+            return self.failover_of_database(group, database.client);
+        }
+        if !group.has_data() && !group.has(|one| one.is("zookeeper")) {
+            return Some(Failover::STATELESS);
+        }
+        // Stores elect their leader by a majority.
+        if group.size() < 3 {
+            return None;
+        }
+        Some(match group.product() {
+            // `electionTimeoutMillis` is 10 s.
+            Some(Product::MongoDb) => Failover::of_leader(30, 15),
+            // `net_ticktime` is 60 s.
+            Some(Product::RabbitMq) => Failover { silence: 90, ..Failover::of_leader(30, 15) },
+            // Kafka's `zookeeper.session.timeout.ms` is 18 s, and a client's request may take 30 s.
+            Some(Product::Kafka) | None => Failover::of_leader(60, 15),
+        })
+    }
+
+    fn failover_of_database(&self, group: &DraftGroup, client: &str) -> Option<Failover> {
+        let mentions = |words| group.has(|one| one.mentions(words));
+        let has_majority = group.size() >= 3;
+        let has_sentinel = group.has(|one| one.sidecar_ports.contains(&SENTINEL_PORT))
+            || self.groups.iter().any(|other| other.has(|one| one.mentions("sentinel")));
+        match client {
+            // The election time-out is 1 s, and a request may take 7 s.
+            "etcd" if has_majority => Some(Failover::of_leader(15, 10)),
+            // Sentinel's `down-after-milliseconds` is 30 s, and 60 s in Bitnami's images. A stop hands nothing over.
+            "redis" if has_sentinel => Some(Failover::of_leader(75, 75)),
+            // `cluster-node-timeout` is 15 s. Three members are only the primaries.
+            "redis" if mentions("cluster") && group.size() >= 6 => {
+                Some(Failover::of_leader(30, 30))
+            }
+            // Galera's `evs.suspect_timeout` is 5 s.
+            "mysql" if has_majority && mentions("galera wsrep xtradb pxc") => {
+                Some(Failover::of_leader(30, 15))
+            }
+            // Patroni's `ttl` is 30 s.
+            "postgres" if mentions("patroni spilo repmgr stolon autoctl") => {
+                Some(Failover::of_leader(60, 30))
+            }
+            // An operator moves this label.
+            _ if group.leader_label().is_some() => Some(Failover::of_leader(60, 30)),
+            _ => None,
+        }
+    }
+}

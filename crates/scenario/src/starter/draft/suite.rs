@@ -1,0 +1,214 @@
+//! Writes the checks of a suite's base, and three short drills for each group.
+
+use std::path::Path;
+
+use super::recognize::{DraftGroup, Importance};
+use super::spares::Failover;
+use super::{Draft, Layout, Load};
+use crate::starter::{name_of, quote};
+
+pub(super) const HEAD: &str = "\
+# What the drills in this folder share. Describe your workload here, once.
+#
+#   firedrill try FOLDER/base.yaml    sends each request without a fault, and shows its answer
+#   firedrill run FOLDER --jobs 2     runs all drills, and sums them up
+
+";
+
+const SHARED_CHECKS: &str = "
+blast_radius: {nodes: 1}
+
+# Once the workload has a model of data, such as `set`, each drill fails if it loses acknowledged data.
+check_data: true
+
+# Each drill adds its own checks to these. See `firedrill list checks`.
+checks:
+";
+
+/// The folder of the drills that need an agent which the base does not have yet.
+const AGENT_FOLDER: &str = "with-agent";
+/// By how many seconds a fault outlasts its limit, so that only a failover can meet that.
+const MARGIN: u32 = 5;
+/// How many seconds Kubernetes needs, at most, to stop sending requests to the pods of a dead machine.
+const CLUSTER_DELAY: u32 = 60;
+
+/// What happens to a member.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Event {
+    Crash,
+    SilentDeath,
+    Restart,
+}
+
+impl Event {
+    fn file_suffix(self) -> &'static str {
+        match self {
+            Event::Crash => "crashes",
+            Event::SilentDeath => "machine-dies",
+            Event::Restart => "restarts",
+        }
+    }
+
+    /// The sentence for this member.
+    fn describe(self, member: &str) -> String {
+        match self {
+            Event::Crash => format!("{member} crashes, which closes its connections"),
+            Event::SilentDeath => format!("{member} dies with its machine, which closes nothing"),
+            Event::Restart => format!("{member} is restarted gracefully"),
+        }
+    }
+}
+
+/// One drill of a group.
+struct GroupDrill<'a> {
+    layout: &'a Layout<'a>,
+    group: &'a DraftGroup<'a>,
+    event: Event,
+    failover: Option<Failover>,
+}
+
+/// What a drill requires.
+struct Demand {
+    /// The end of the description.
+    outcome: &'static str,
+    /// The length of the fault.
+    seconds: u32,
+    /// The lines of its checks.
+    checks: String,
+}
+
+impl Draft {
+    /// `base` is the path of this scenario.
+    pub(super) fn suite(&mut self, layout: &Layout, base: &Path) {
+        self.text += SHARED_CHECKS;
+        if let Load::Broker(broker) = layout.load {
+            self.text += &broker.checks();
+        }
+        self.text += &layout.back_to_normal("2m");
+        self.text +=
+            "  - forced-logins: {at_most: 0}          # users with a `login` stay logged in\n";
+        if layout.has_restart_policy() {
+            self.allow_deaths(20);
+        }
+
+        let base = base.file_name().unwrap_or_default().to_string_lossy();
+        for group in layout.by_importance() {
+            if group.importance(layout.entry) == Importance::Tool {
+                continue;
+            }
+            for event in [Event::Crash, Event::SilentDeath, Event::Restart] {
+                let drill = GroupDrill { layout, group, event, failover: layout.failover(group) };
+                let file = format!("{}-{}.yaml", name_of(&group.name), event.file_suffix());
+                if event != Event::SilentDeath || group.accepts_agents() {
+                    self.drills.push((file, drill.text(&base)));
+                } else if !layout.is_compose {
+                    let text = drill.text(&format!("../{base}"));
+                    let advice =
+                        "# Needs `agent_image` in the base. Then run the folder with --recursive.";
+                    self.drills
+                        .push((format!("{AGENT_FOLDER}/{file}"), format!("{advice}\n{text}")));
+                }
+            }
+        }
+    }
+}
+
+impl GroupDrill<'_> {
+    fn text(&self, base: &str) -> String {
+        let Demand { outcome, seconds, checks } = match self.failover {
+            Some(failover) => self.demand_with_spare(failover),
+            None => self.demand_without_spare(),
+        };
+        let description = format!("{}. {outcome}.", self.event.describe(&self.member()));
+        format!(
+            "extends: {}\ndescription: {}\nfaults: [{{at: 5s, for: {seconds}s, inject: {}}}]\n\
+             checks:\n{checks}{}",
+            quote(base),
+            quote(&description),
+            self.fault(),
+            self.redundancy()
+        )
+    }
+
+    fn member(&self) -> String {
+        let name = &self.group.name;
+        if self.layout.knows_leader(self.group) {
+            format!("The leader of {name}")
+        } else if self.group.size() > 1 {
+            format!("A member of {name}")
+        } else {
+            name.clone()
+        }
+    }
+
+    fn fault(&self) -> String {
+        let nodes = self.layout.victim(self.group);
+        // A new pod must not pass for a failover.
+        let stays_down = self.failover.is_some() && !self.layout.is_compose;
+        match self.event {
+            Event::Crash if stays_down => format!("{{kill: {{nodes: {nodes}, replace: false}}}}"),
+            Event::Crash => format!("{{kill: {{nodes: {nodes}}}}}"),
+            Event::SilentDeath => format!("{{kill: {{nodes: {nodes}, silent: true}}}}"),
+            Event::Restart => format!("{{restart: {{nodes: {nodes}}}}}"),
+        }
+    }
+
+    fn demand_with_spare(&self, failover: Failover) -> Demand {
+        let limit = match (self.event, failover.handover) {
+            (Event::Crash, _) => failover.crash,
+            (Event::SilentDeath, _) if self.layout.is_compose => failover.silence,
+            (Event::SilentDeath, _) => failover.silence + CLUSTER_DELAY,
+            (Event::Restart, Some(handover)) => handover,
+            (Event::Restart, None) => {
+                let checks = "  # At most one request in a hundred may fail, as during a deploy.\n  \
+                              - availability: {at_least: 99%}\n";
+                return Demand {
+                    outcome: "Users hardly notice",
+                    seconds: 5,
+                    checks: checks.into(),
+                };
+            }
+        };
+        let checks = format!(
+            "  # Users may get errors for {limit}s. Lower it to what you promise, and keep `for` \
+             above it.\n  - recovery: {{within: {limit}s}}\n"
+        );
+        Demand { outcome: "The others take over", seconds: limit + MARGIN, checks }
+    }
+
+    fn demand_without_spare(&self) -> Demand {
+        // Pods, and servers on the JVM or on Erlang, start slowly.
+        let is_slow = !self.layout.is_compose || self.group.product().is_some();
+        let limit = if is_slow { 90 } else { 30 };
+        let mut checks = format!(
+            "  # Users may get errors while it is down, and for {limit}s after it has been \
+             started.\n  - recovery: {{within: {limit}s, from: heal}}\n"
+        );
+        if self.group.size() > 1 {
+            checks += "  # Does something replace a lost member? Then remove `from`, and raise `for` \
+                       above the limit.\n";
+        } else if self.group.may_be_cache() && self.group.name != self.layout.entry.name {
+            checks += "  # Is it only a cache, without which users must be served? Then add:\n  \
+                       # - recovery: {within: 5s}\n";
+        }
+        let seconds = if self.event == Event::Restart { 2 } else { 10 };
+        Demand { outcome: "The service returns with it", seconds, checks }
+    }
+
+    fn redundancy(&self) -> String {
+        if !self.layout.knows_leader(self.group) {
+            return String::new();
+        }
+        let scope = if self.group.is_cluster() {
+            format!("group: {}, ", quote(&self.group.name))
+        } else if self.group.name == self.layout.entry.name && self.group.product().is_some() {
+            String::new()
+        } else {
+            return String::new();
+        };
+        format!(
+            "  # The member catches up again, so that users are safe from the next fault.\n  \
+             - redundancy: {{{scope}within: 2m}}\n"
+        )
+    }
+}
