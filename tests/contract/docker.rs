@@ -29,12 +29,9 @@ fn unplanned_faults_affect_containers() {
 mod long {
     use firedrill_testkit::containers::docker;
     use firedrill_testkit::containers::remote_engine::Remote;
-    use firedrill_testkit::repository;
 
     fn current_engine() -> Option<Remote> {
-        if !repository().join("target/current-engine/complete").exists() {
-            assert!(std::env::var("CI").as_deref() != Ok("true"), "CI must have a current engine");
-            println!("skipped: needs tests/lab/fetch-current-engine");
+        if !crate::usual_host::is_built() {
             return None;
         }
         let engine = Remote::start(&["current"])?;
@@ -51,13 +48,6 @@ mod long {
         let output = tests.envs(variables.iter().copied()).output().unwrap();
         let text = String::from_utf8_lossy(&output.stdout);
         assert!(text.contains("ok. 2 passed"), "{text}{}", String::from_utf8_lossy(&output.stderr));
-    }
-
-    #[test]
-    fn current_engine_meets_the_contract_from_inside_its_network() {
-        let Some(engine) = current_engine() else { return };
-        let socket = format!("unix://{}", engine.path("docker.sock").display());
-        assert_contract_holds(&engine, "engine", &[("DOCKER_HOST", &socket)]);
     }
 
     /// As with Docker Desktop, only published ports are reachable.

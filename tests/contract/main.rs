@@ -7,3 +7,4 @@ mod kubernetes;
 mod local;
 mod targets;
 mod unplanned;
+mod usual_host;

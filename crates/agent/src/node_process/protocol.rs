@@ -27,6 +27,9 @@ pub struct Hello {
     /// Whether it knows [`Order::FillLargestProcess`]. Agents of 0.1.4 and earlier do not.
     #[serde(default)]
     pub fills_largest_process: bool,
+    /// Why it cannot skew the node's clock, if that is known beforehand.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clock_obstacle: Option<String>,
 }
 
 /// A command to the agent.

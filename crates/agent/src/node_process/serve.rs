@@ -15,7 +15,7 @@ use super::disk::DiskFiller;
 use super::protocol::{Done, Hello, Measured, Order};
 use super::read_rate;
 use super::shared_disk;
-use super::skew_renewal::SkewRenewal;
+use super::skew_renewal::{self, SkewRenewal};
 use super::stress::{Stress, needs_stress_process};
 use super::syscalls::{self, Tracing};
 use super::threads::{FIRST_PID, first_process_file};
@@ -44,6 +44,7 @@ pub async fn serve(options: SessionOptions) -> Result<ExitReason, AgentError> {
         traces_calls: syscalls::IS_SUPPORTED,
         counts_oom_kills: true,
         fills_largest_process: true,
+        clock_obstacle: skew_renewal::obstacle(),
     };
     let refreshed = node.clone();
     runtime::spawn(async move {

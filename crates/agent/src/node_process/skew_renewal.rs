@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, spawn_blocking};
 
-use super::clock::{ClockSkewer, Held, Witness};
+use super::clock::{ClockSkewer, Held, KERNEL_RULE, Witness, needs_tracer_to_write};
 use super::protocol::Clocks;
-use super::syscalls::is_tracer;
+use super::syscalls::{find_waiting_process, is_tracer};
 use crate::error::SkewError;
 use firedrill_core::condition::ClockSkew;
 
@@ -19,6 +19,17 @@ use firedrill_core::condition::ClockSkew;
 const LEASE: Duration = Duration::from_secs(2);
 /// Tolerance for the witness's offset, in addition to the duration of its measurement.
 const SLACK: Duration = Duration::from_millis(1);
+
+/// Why a skew of this node would fail: the renewal and the correction of waits both have to trace a process.
+pub(super) fn obstacle() -> Option<String> {
+    if !needs_tracer_to_write() {
+        return None;
+    }
+    let process = find_waiting_process()?;
+    Some(format!(
+        "`clock-skew` has to trace {process}, which waits for a time of day, and {KERNEL_RULE}"
+    ))
+}
 
 /// Keeps a clock skew active.
 #[derive(Debug, Default)]

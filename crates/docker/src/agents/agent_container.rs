@@ -48,6 +48,15 @@ impl AgentSpec {
     }
 }
 
+/// Gives an agent's container the AppArmor profile of its node. The default profile allows signals and ptrace only
+/// towards processes that have the same one.
+pub(crate) fn with_profile(mut host: HostConfig, profile: Option<&str>) -> HostConfig {
+    if let Some(profile) = profile {
+        host.security_opt.get_or_insert_default().push(format!("apparmor={profile}"));
+    }
+    host
+}
+
 /// Starts an agent.
 pub(crate) async fn start<S: Protocol>(
     api: &Api,

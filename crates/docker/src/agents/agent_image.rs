@@ -151,8 +151,13 @@ pub(crate) async fn owners(api: &Api) -> Result<BTreeSet<String>, Error> {
 /// The names of all agent images.
 async fn tags(api: &Api) -> Result<BTreeSet<String>, Error> {
     let all = api.list_images(None::<ListImagesOptions>).await?;
-    let all = all.into_iter().flat_map(|image| image.repo_tags);
-    Ok(all.filter(|name| name.starts_with(&format!("{REPOSITORY}:"))).collect())
+    let names = all.iter().flat_map(|image| &image.repo_tags).map(|name| without_registry(name));
+    Ok(names.filter(|name| name.starts_with(&format!("{REPOSITORY}:"))).map(String::from).collect())
+}
+
+/// Podman puts a registry before each name that has none.
+fn without_registry(name: &str) -> &str {
+    name.strip_prefix("docker.io/").or(name.strip_prefix("localhost/")).unwrap_or(name)
 }
 
 /// Converts a run's ID to a part of an image tag. Keeps the end of the ID, which is unique to the run.
@@ -262,6 +267,15 @@ mod tests {
         let error = load_archive(&api, b"archive".into(), "agent:1").await.unwrap_err();
         assert_eq!(error.to_string(), "image agent:1: No such image: agent:1");
         assert_eq!(*remaining.lock(), []);
+    }
+
+    #[tokio::test]
+    async fn image_has_an_owner_under_the_name_that_podman_gives_it() {
+        let images = r#"[{"Id":"1","ParentId":"","RepoDigests":[],"Created":0,"Size":0,
+            "SharedSize":0,"Labels":{},"Containers":0,
+            "RepoTags":["docker.io/firedrill/agent:0123456789abcdef-run"]}]"#;
+        let (api, _) = mock_engine(&[(200, images)]).await;
+        assert_eq!(owners(&api).await.unwrap(), BTreeSet::from(["run".into()]));
     }
 
     #[tokio::test]

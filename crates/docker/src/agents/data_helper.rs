@@ -6,9 +6,10 @@ use bollard::Docker as Api;
 use bollard::models::HostConfig;
 use serde_json::json;
 
-use crate::agents::agent_container::AgentSpec;
+use crate::agents::agent_container::{AgentSpec, with_profile};
 use crate::agents::agent_image;
 use crate::agents::helper_container::Helper;
+use crate::api::engine::special_profile;
 use crate::error::Error;
 use firedrill_agent::folders::{Examined, refuse_mount};
 use firedrill_agent::plaintext::Marks;
@@ -52,6 +53,9 @@ pub(crate) async fn search_in_container(
         network_mode: Some("none".into()),
         ..AgentSpec::bare()
     };
+    let inspected = crate::api::engine::inspect(helper.0, container).await?;
+    let profile = special_profile(inspected.and_then(|found| found.app_armor_profile));
+    let host = with_profile(host, profile.as_deref());
     run_helper(helper, host, json!([folders, marks, false])).await
 }
 

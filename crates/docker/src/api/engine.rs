@@ -103,6 +103,13 @@ fn open(host: &str, certificates: Option<&Path>) -> Result<Api, ApiError> {
     }
 }
 
+/// The AppArmor profile of a container, unless it is the default of Docker or of Podman.
+pub(crate) fn special_profile(profile: Option<String>) -> Option<String> {
+    profile.filter(|name| {
+        !name.is_empty() && name != "docker-default" && !name.starts_with("containers-default")
+    })
+}
+
 /// Adds Docker's standard port to an address without one.
 fn with_port(host: &str, port: u16) -> String {
     let has_port = host.parse::<hyper::Uri>().is_ok_and(|uri| uri.port().is_some());

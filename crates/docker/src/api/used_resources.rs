@@ -80,6 +80,8 @@ impl UsedResources {
                     },
                     (None, source) => source,
                 };
+                // The listing has an empty source for an anonymous volume, and a device may be `tmpfs` or a share.
+                let path = path.filter(|path| path.starts_with('/'));
                 found.writers.extend(path.map(|path| Writer {
                     path: path.into(),
                     container: name.clone(),

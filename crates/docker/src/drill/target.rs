@@ -39,7 +39,7 @@ use firedrill_agent::control::{Agent, ProcessFaults, missing_feature, uses_netem
 use firedrill_agent::disks::protocol::TracedCalls;
 use firedrill_agent::network::protocol::Shaping;
 use firedrill_agent::node_process::spares_buffered_writes;
-use firedrill_core::condition::{Condition, Life};
+use firedrill_core::condition::{Condition, Life, Peer};
 use firedrill_record::history::mildness::Mildness;
 use firedrill_record::history::scaling::GroupSize;
 use firedrill_record::history::spared::Spared;
@@ -444,6 +444,15 @@ impl Target for Docker {
                     let agent = state.agents.network.alive();
                     let features = agent.map(|agent| agent.hello.features).unwrap_or_default();
                     if let Some(why) = missing_feature(&condition, features) {
+                        return Err(TargetError::Node { node, why });
+                    }
+                    if condition.links.involves(&Peer::Clients)
+                        && let Some(reason) = target.context.route.unmeasurable()
+                    {
+                        let why = format!(
+                            "a fault of its link to the clients cannot be proven: {reason}; or \
+                             leave that link out with `clients: false`"
+                        );
                         return Err(TargetError::Node { node, why });
                     }
                     member.prepare(&target.context, &mut state, &condition).await

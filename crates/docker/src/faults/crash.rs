@@ -7,7 +7,7 @@ use bollard::Docker as Api;
 use bollard::models::HostConfig;
 use tokio::time::{Duration, Instant, sleep};
 
-use crate::agents::agent_container::AgentSpec;
+use crate::agents::agent_container::{AgentSpec, with_profile};
 use crate::agents::helper_container::Helper;
 use crate::agents::resource_agents::Access;
 use crate::error::{Error, NodeError};
@@ -100,7 +100,9 @@ impl Member {
                 return Ok(()); // its end is still expected until the heal
             }
         } else {
-            let killed = kill(&context.api, self.agent_spec(context), pid).await;
+            let mut spec = self.agent_spec(context);
+            spec.host = with_profile(spec.host, state.observed.apparmor_profile.as_deref());
+            let killed = kill(&context.api, spec, pid).await;
             killed.map_err(|e| self.error(e))?;
         }
         state.forget_agents();

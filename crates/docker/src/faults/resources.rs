@@ -95,7 +95,10 @@ impl Member {
         if let Some(agent) = state.resource_agents.slot(access).alive() {
             return Ok(agent.clone());
         }
-        let host = access.host_config(&state.observed.container);
+        let mut host = access.host_config(&state.observed.container);
+        if access == Access::Memory {
+            host = agent_container::with_profile(host, state.observed.apparmor_profile.as_deref());
+        }
         let spec =
             AgentSpec { command: vec!["agent-within".into()], host, ..self.agent_spec(context) };
         let agent: Agent =
@@ -131,6 +134,12 @@ impl Member {
         state.resource_agents.planned =
             planned.into_iter().filter_map(|(access, is)| is.then_some(access)).collect();
         self.start_planned_agents(context, state).await;
+        if !condition.clock.is_none()
+            && let Some(agent) = state.resource_agents.disk_and_clock.alive()
+            && let Some(obstacle) = &agent.hello.clock_obstacle
+        {
+            return Err(TargetError::of_node(&self.id, obstacle));
+        }
         if condition.load.has_limits()
             && state.resource_agents.load.alive().is_some()
             && !state.observed.paused

@@ -142,6 +142,11 @@ pub trait Requirement {
         false
     }
 
+    /// Why it has nothing to judge in a run, if that is no mistake. A base may have it for all of its drills.
+    fn why_not_applicable(&self, _: &Run) -> Option<&'static str> {
+        None
+    }
+
     /// The average that it limits, if any.
     fn average(&self) -> Option<Average> {
         None

@@ -121,9 +121,13 @@ impl Requirement for ForcedLoginsCheck {
         true
     }
 
+    fn why_not_applicable(&self, run: &Run) -> Option<&'static str> {
+        if run.logins.is_none() { Some(text::NO_LOGIN) } else { None }
+    }
+
     fn measure(&self, Drill { run, .. }: Drill) -> Measurement {
         let Some(found) = Unexplained::of_run(run) else {
-            return Measurement::new(Code::NotApplicable, text::NO_LOGIN);
+            return Measurement::new(Code::Undecided, text::NO_LOGIN);
         };
         let claim = if found.count() <= self.at_most {
             Claim::exact(found.count(), self.at_most)

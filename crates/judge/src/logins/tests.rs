@@ -3,7 +3,9 @@
 use super::*;
 use crate::drill::doubts::decide;
 use crate::fixtures::{kill, ms, record, whole};
-use crate::{Analysis, Finding};
+use crate::normal::BackToNormalCheck;
+use crate::{Analysis, Budget, Finding, RunCheck, judge_all};
+use firedrill_record::quantity::Span;
 
 /// Each logout has its time, its age, and the longest life of any session, in seconds.
 fn run(logouts: &[[u32; 3]]) -> Run {
@@ -63,5 +65,12 @@ fn drill_waits_until_a_session_is_as_old_as_the_rejected_ones() {
 fn check_does_not_apply_without_a_login() {
     let mut anonymous = run(&[]);
     anonymous.logins = None;
-    assert_eq!(judge(&anonymous, 0).code, Code::NotApplicable);
+    let check = RunCheck::ForcedLogins(ForcedLoginsCheck { at_most: 0 }, None);
+    let other = RunCheck::BackToNormal(BackToNormalCheck { within: Span::secs(5) }, None);
+    let code = |checks: &[RunCheck]| {
+        let cases = judge_all(&anonymous, checks, Budget::default(), &|_| None).cases;
+        cases.iter().find(|case| case.name == "forced-logins").unwrap().finding.code
+    };
+    assert_eq!(code(&[check.clone(), other]), Code::NotApplicable);
+    assert_eq!(code(&[check]), Code::Undecided, "a drill that checks nothing does not pass");
 }

@@ -51,6 +51,8 @@ pub(crate) async fn check_admission(
             command: "agent",
             capabilities,
             target_container: target_container.map(|()| pod.container.name.clone()),
+            apparmor_profile: target_container
+                .and_then(|()| pod.apparmor_profiles.get(&pod.container.name).cloned()),
         };
         let patch = spec.patch(format!("{NAME_PREFIX}planning"));
         // The drill reports other errors, such as a deleted pod or a webhook that does not support dry runs.

@@ -54,6 +54,9 @@ pub(crate) struct AgentSpec {
     pub capabilities: &'static [&'static str],
     /// The container whose processes the agent joins. `None` for a network agent, which outlives the processes.
     pub target_container: Option<String>,
+    /// The AppArmor profile of that container, if it has its own. Under another one, the agent could neither signal
+    /// nor trace its processes.
+    pub apparmor_profile: Option<Value>,
 }
 
 impl AgentSpec {
@@ -87,6 +90,9 @@ impl AgentSpec {
         });
         if let Some(joined) = &self.target_container {
             container["targetContainerName"] = json!(joined);
+        }
+        if let Some(profile) = &self.apparmor_profile {
+            container["securityContext"]["appArmorProfile"] = profile.clone();
         }
         container
     }

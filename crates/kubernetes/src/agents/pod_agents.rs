@@ -144,6 +144,9 @@ impl Member {
             uid: state.current.uid.clone(),
             command,
             capabilities,
+            apparmor_profile: target_container
+                .as_ref()
+                .and_then(|name| state.current.apparmor_profiles.get(name).cloned()),
             target_container,
         }
     }

@@ -70,6 +70,7 @@ fn job(name: &str, machine: &str, sandbox: &Sandbox, image: &AgentImage) -> serd
         command: "agent",
         capabilities: NETWORK_CAPABILITIES,
         target_container: None,
+        apparmor_profile: None,
     };
     let mut container = spec.container(CONTAINER.to_string());
     container["command"] = json!(["/firedrill", "agent-shaping", RESULT_FILE]);

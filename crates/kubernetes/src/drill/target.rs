@@ -202,6 +202,11 @@ impl Kubernetes {
             if needs_process_agent(&condition) || needs_ptrace && condition.life > Life::Running {
                 let agent = member.process_agent(&target.context, &mut state).await;
                 let agent = agent.map_err(|e| member.failed(e))?;
+                if !condition.clock.is_none()
+                    && let Some(obstacle) = &agent.hello.clock_obstacle
+                {
+                    return Err(member.failed(obstacle.clone()));
+                }
                 if !agent.hello.traces_calls {
                     check_without_tracer(member, &condition)?;
                 }

@@ -164,6 +164,8 @@ objects! {
         resources: Resources,
         #[serde(skip_serializing)]
         restart_policy: String,
+        #[serde(skip_serializing)]
+        security_context: serde_json::Value,
     }
     ResizePolicy {
         resource_name: String,

@@ -60,12 +60,28 @@ pub(crate) struct PodState {
     pub container: Container,
     /// The limits of that container.
     pub limits: ContainerLimits,
+    /// The AppArmor profiles of the containers that have their own, as `appArmorProfile` has them.
+    pub apparmor_profiles: BTreeMap<String, serde_json::Value>,
     /// The other containers that run, including init containers.
     pub sidecars: Vec<Container>,
     /// Another container that the cluster had to restart.
     pub restarted: Option<Container>,
     /// The agents in the pod, by container name.
     pub agents: Vec<(String, AgentContainer)>,
+}
+
+/// A privileged container without a profile is unconfined. The profile of a whole pod holds for its agents anyway.
+fn apparmor_profiles(pod: &Pod) -> BTreeMap<String, serde_json::Value> {
+    let mut profiles = BTreeMap::new();
+    for container in pod.spec.iter().flat_map(|spec| &spec.containers) {
+        let own = &container.security_context["appArmorProfile"];
+        if own.is_object() {
+            profiles.insert(container.name.clone(), own.clone());
+        } else if container.security_context["privileged"] == true {
+            profiles.insert(container.name.clone(), serde_json::json!({"type": "Unconfined"}));
+        }
+    }
+    profiles
 }
 
 /// Whether no taint keeps the pod off a Kubernetes node.
@@ -291,6 +307,7 @@ pub(crate) fn read_state(pod: &Pod, container: Option<&str>) -> PodState {
         controlled: owners.into_iter().any(|owner| owner.controller == Some(true)),
         ready: conditions.iter().any(|c| c.type_ == "Ready" && c.status == "True"),
         limits: ContainerLimits::read(pod, &name),
+        apparmor_profiles: apparmor_profiles(pod),
         container: Container {
             has_liveness_probe: spec
                 .containers

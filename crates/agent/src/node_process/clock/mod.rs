@@ -4,8 +4,8 @@
 //! system call. Its pages become private to the process when they are written to. A process that may trace the target
 //! (CAP_SYS_PTRACE, or the same user) can write to them through `/proc/PID/mem`. firedrill puts a jump near the entry
 //! of each time function, which leads to a stub in the unused space after the image. `entry` explains why no thread
-//! needs to be stopped; `stub` is the code. Nothing is attached with ptrace, no signal is sent and no system call is
-//! interrupted, so this also works for the first process of a namespace.
+//! needs to be stopped; `stub` is the code. No signal is sent and no system call is interrupted, so this also works
+//! for the first process of a namespace. If the kernel requires it, the writer is attached with ptrace for each write.
 //!
 //! A forked child inherits the modified pages with its own copy of the offset and deadline; exec removes them.
 //! [`ClockSkewer::hold`] must therefore be called repeatedly, at intervals shorter than the lease. Each call finds new
@@ -53,6 +53,7 @@ use self::vdso::Vdso;
 use crate::error::PatchError;
 use firedrill_core::condition::ClockSkew;
 
+pub(super) use self::process::{KERNEL_RULE, needs_tracer_to_write};
 pub use self::release::Released;
 pub use self::witness::{Measured, Witness, run_witness};
 pub use crate::error::{ClockError, VdsoError};

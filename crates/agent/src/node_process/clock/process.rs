@@ -10,6 +10,15 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use nix::errno::Errno;
+use nix::sys::ptrace::{self, Options};
+use nix::unistd::Pid;
+
+/// The end of a sentence about a process that a skew cannot reach.
+pub const KERNEL_RULE: &str = "this kernel lets only the one tracer of a process change its \
+                               clock; boot it with `proc_mem.force_override=always`";
+/// How long the kernel may take to detach a tracer that has ended.
+const DETACH_TIMEOUT: Duration = Duration::from_millis(100);
 /// Auxiliary vector entry with the address of the vDSO (getauxval(3)).
 const AT_SYSINFO_EHDR: u64 = 33;
 
@@ -18,6 +27,8 @@ const AT_SYSINFO_EHDR: u64 = 33;
 pub struct Memory {
     file: File,
     base: u64,
+    /// The thread through which it was opened. `None`: the calling process.
+    thread: Option<Pid>,
 }
 
 impl Memory {
@@ -25,7 +36,8 @@ impl Memory {
     pub fn open(folder: &Path) -> io::Result<Option<Memory>> {
         let file = File::options().read(true).write(true).open(folder.join("mem"))?;
         let vector = fs::read(folder.join("auxv"))?;
-        Ok(vdso_of(&vector).map(|base| Memory { file, base }))
+        let thread = folder.file_name().and_then(|name| name.to_str()?.parse().ok());
+        Ok(vdso_of(&vector).map(|base| Memory { file, base, thread: thread.map(Pid::from_raw) }))
     }
 
     /// Returns the address of the vDSO image.
@@ -42,12 +54,55 @@ impl Memory {
 
     /// Writes at an offset in the image. A few bytes take a single system call.
     pub fn write(&self, at: usize, bytes: &[u8]) -> io::Result<()> {
-        self.file.write_all_at(bytes, self.base + at as u64)
+        let write = || self.file.write_all_at(bytes, self.base + at as u64);
+        match (write(), self.thread) {
+            (Err(error), Some(thread)) if is_write_denied(&error) => as_tracer(thread, write),
+            (result, _) => result,
+        }
     }
 
     /// Returns true if the address is in the image.
     fn holds(&self, address: u64, length: usize) -> bool {
         (self.base..self.base + length as u64).contains(&address)
+    }
+}
+
+/// Whether this is the error of a kernel with CONFIG_PROC_MEM_FORCE_PTRACE, on which only a process's tracer may write
+/// to its code.
+fn is_write_denied(error: &io::Error) -> bool {
+    error.raw_os_error() == Some(Errno::EIO as i32)
+}
+
+/// Whether this kernel is such a one. The test writes a byte of this process's own vDSO, without changing it.
+pub fn needs_tracer_to_write() -> bool {
+    let Ok(Some(own)) = Memory::open(Path::new("/proc/self")) else { return false };
+    own.read(1).and_then(|byte| own.write(0, &byte)).is_err_and(|error| is_write_denied(&error))
+}
+
+/// Writes as the tracer of a thread, which keeps running. Only a stopped thread can be detached, so a thread of its own
+/// is the tracer: the kernel detaches at its end, and delivers any signal that has arrived meanwhile.
+fn as_tracer(thread: Pid, write: impl FnOnce() -> io::Result<()> + Send) -> io::Result<()> {
+    std::thread::scope(|scope| {
+        let tracer = scope.spawn(|| seize(thread).and_then(|()| write()));
+        tracer.join().map_err(|_| io::Error::other("a thread was lost"))?
+    })
+}
+
+/// The tracer of the write before may not have been detached yet.
+fn seize(thread: Pid) -> io::Result<()> {
+    let started_at = Instant::now();
+    loop {
+        match ptrace::seize(thread, Options::empty()) {
+            Err(Errno::EPERM) if started_at.elapsed() < DETACH_TIMEOUT => {
+                std::thread::sleep(Duration::from_micros(100));
+            }
+            Err(Errno::EPERM) => {
+                return Err(io::Error::other(format!(
+                    "it already has a tracer, and {KERNEL_RULE}"
+                )));
+            }
+            result => return Ok(result?),
+        }
     }
 }
 

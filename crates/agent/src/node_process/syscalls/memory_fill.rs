@@ -105,17 +105,32 @@ fn allocate(thread: Pid, size: u64) -> Result<(), Errno> {
     let protection = (libc::PROT_READ | libc::PROT_WRITE) as u64;
     let flags = libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_NORESERVE | libc::MAP_POPULATE;
     let map = Call::new(libc::SYS_mmap, [0, size, protection, flags as u64, u64::MAX, 0]);
-    call::replace(thread, &map);
-    let address = next_call(thread)?.result;
+    // Short of memory, the kernel drops huge pages that have only zeros, and then has to kill nothing.
+    let status = fs::read_to_string(format!("/proc/{thread}/status")).unwrap_or_default();
+    let had_huge_pages = !status.contains("THP_enabled:\t0");
+    call::replace(thread, &allow_huge_pages(false));
+    next_call(thread)?;
+    let address = run_call(thread, &map)?;
     if address >= 0 {
         let unmap = Call::new(libc::SYS_munmap, [address.cast_unsigned(), size, 0, 0, 0, 0]);
-        call::repeat(thread, &unmap);
-        next_call(thread)?;
-        next_call(thread)?;
+        run_call(thread, &unmap)?;
     }
+    run_call(thread, &allow_huge_pages(had_huge_pages))?;
     call::repeat(thread, &original);
     ptrace::detach(thread, None)?;
     if address < 0 { Err(Errno::from_raw(-address as i32)) } else { Ok(()) }
+}
+
+fn allow_huge_pages(is_allowed: bool) -> Call {
+    let option = libc::PR_SET_THP_DISABLE as u64;
+    Call::new(libc::SYS_prctl, [option, u64::from(!is_allowed), 0, 0, 0, 0])
+}
+
+/// Lets a thread that is at the end of a call run another one. Returns its result.
+fn run_call(thread: Pid, call: &Call) -> Result<i64, Errno> {
+    call::repeat(thread, call);
+    next_call(thread)?;
+    Ok(next_call(thread)?.result)
 }
 
 /// Lets a stopped thread run to the next start or end of a call.

@@ -77,11 +77,7 @@ impl Tracer {
         if has_timer && has_ended_ahead && tracing_of(process) != Tracing::Followed {
             report.late_processes.push(describe(process));
         }
-        let is_waiting = |thread: Pid| {
-            let call = Call::of_sleeping(thread);
-            call.is_some_and(|call| waits::deadline_address(thread, &call).is_some())
-        };
-        if has_timer || threads_of(process).any(is_waiting) {
+        if has_timer || sleeps_until_time_of_day(process) {
             self.faults.lock().waiting_processes.insert(process);
         }
     }
@@ -181,6 +177,22 @@ fn tracing_of(thread: Pid) -> Tracing {
     } else {
         Tracing::Missing
     }
+}
+
+fn sleeps_until_time_of_day(process: Pid) -> bool {
+    threads_of(process).any(|thread| {
+        let call = Call::of_sleeping(thread);
+        call.is_some_and(|call| waits::deadline_address(thread, &call).is_some())
+    })
+}
+
+/// Describes a process of the node that the tracer would follow during a skew.
+pub(in crate::node_process) fn find_waiting_process() -> Option<String> {
+    threads::foreign_processes(Pid::this().as_raw())
+        .into_iter()
+        .map(Pid::from_raw)
+        .find(|process| waits::has_wall_timer(*process) || sleeps_until_time_of_day(*process))
+        .map(describe)
 }
 
 fn threads_of(process: Pid) -> impl Iterator<Item = Pid> {

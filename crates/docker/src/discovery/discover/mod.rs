@@ -11,6 +11,7 @@ use bollard::models::{
     ContainerInspectResponse, ContainerStateStatusEnum, ContainerSummary,
     ContainerSummaryStateEnum, HealthStatusEnum, PortBinding, RestartPolicyNameEnum as Policy,
 };
+use bollard::query_parameters::InspectNetworkOptions;
 use bollard::query_parameters::ListContainersOptionsBuilder;
 
 use crate::PlannedNode;
@@ -155,6 +156,8 @@ pub(crate) struct ContainerState {
     pub joins: Option<String>,
     /// Its own time limit after a stop request (`stop_grace_period`).
     pub stop_timeout: Option<Duration>,
+    /// Its AppArmor profile, if that is not the engine's default.
+    pub apparmor_profile: Option<String>,
 }
 
 /// A published port.
@@ -364,11 +367,9 @@ fn newest(mut rows: Vec<ListedContainer>) -> Vec<ListedContainer> {
 
 /// Returns the state of a container, or `None` if the container does not exist.
 pub(crate) async fn inspect(api: &Api, container: &str) -> Result<Option<ContainerState>, Error> {
-    let found = engine::inspect(api, container).await?;
-    let Some(state) = found.map(parse_state) else { return Ok(None) };
+    let Some(state) = own_state(api, container).await? else { return Ok(None) };
     let Some(owner) = &state.joins else { return Ok(Some(state)) };
-    let owner = engine::inspect(api, owner).await?;
-    let Some(owner) = owner.map(parse_state) else { return Ok(Some(state)) };
+    let Some(owner) = own_state(api, owner).await? else { return Ok(Some(state)) };
     Ok(Some(ContainerState {
         joins: Some(owner.container),
         addresses: owner.addresses,
@@ -381,6 +382,41 @@ pub(crate) async fn inspect(api: &Api, container: &str) -> Result<Option<Contain
         bindings: owner.bindings,
         ..state
     }))
+}
+
+/// The state of a container, without the network of another one that it joins.
+async fn own_state(api: &Api, container: &str) -> Result<Option<ContainerState>, Error> {
+    let Some(inspected) = engine::inspect(api, container).await? else { return Ok(None) };
+    let without_gateway = networks_without_gateway(&inspected);
+    let mut state = parse_state(inspected);
+    for network in without_gateway {
+        state.gateways.extend(bridge_addresses(api, &network).await);
+    }
+    Ok(Some(state))
+}
+
+/// A current engine names no gateway for a container on an `internal` network.
+fn networks_without_gateway(inspected: &ContainerInspectResponse) -> Vec<String> {
+    let is_set = |address: &Option<String>| address.as_ref().is_some_and(|text| !text.is_empty());
+    inspected
+        .network_settings
+        .iter()
+        .flat_map(|settings| settings.networks.iter().flatten())
+        .filter(|(_, endpoint)| is_set(&endpoint.ip_address) && !is_set(&endpoint.gateway))
+        .map(|(name, _)| name.clone())
+        .collect()
+}
+
+/// The host's own addresses on a bridge network. Empty if the network has another driver, or has been removed.
+async fn bridge_addresses(api: &Api, network: &str) -> Vec<IpAddr> {
+    let Ok(network) = api.inspect_network(network, None::<InspectNetworkOptions>).await else {
+        return vec![];
+    };
+    if network.driver.as_deref() != Some("bridge") {
+        return vec![];
+    }
+    let subnets = network.ipam.and_then(|ipam| ipam.config).unwrap_or_default();
+    subnets.iter().filter_map(|subnet| subnet.gateway.as_deref()?.parse().ok()).collect()
 }
 
 fn parse_state(inspected: ContainerInspectResponse) -> ContainerState {
@@ -460,6 +496,7 @@ fn parse_state(inspected: ContainerInspectResponse) -> ContainerState {
         hardware: hardware.collect(),
         bindings: bindings.into_iter().flatten().collect(),
         joins: joins.map(String::from),
+        apparmor_profile: engine::special_profile(inspected.app_armor_profile),
         stop_timeout: config.stop_timeout.and_then(|s| s.try_into().ok()).map(Duration::from_secs),
     }
 }

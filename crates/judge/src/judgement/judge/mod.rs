@@ -106,6 +106,10 @@ fn judge(
             } else {
                 Finding::new(Code::NotApplicable, text::NO_FAULT)
             }
+        } else if let Some(reason) = check.why_not_applicable(run)
+            && checks.len() > 1
+        {
+            Finding::new(Code::NotApplicable, reason)
         } else if let Some(reason) = written.spec().and_then(refuse) {
             Finding::new(Code::CheckRefused, reason)
         } else if check.subject() == Subject::Results {
