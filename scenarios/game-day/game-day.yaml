@@ -23,6 +23,7 @@ faults:
     expect: no acknowledged write is lost
 on_demand:
   - {name: pause-follower, for: 1m, inject: {pause: {nodes: follower}}}
+improvise: true                   # the page gets a form for further faults
 
 checks:
   - linearizable

@@ -136,6 +136,13 @@ pub enum EventKind {
         /// What people expect.
         text: String,
     },
+    /// A fault is written like this in a scenario.
+    FaultText {
+        /// The fault's position in the plan.
+        id: u32,
+        /// The value of `inject`.
+        text: String,
+    },
     /// The state of the plan, several times per second, if the drill is steered.
     Status(Box<Status>),
     /// The heal of a fault starts.

@@ -1,8 +1,11 @@
 //! The state of a drill's plan, for the people who steer it. `fault` is a position in the plan, from 0.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+
+use firedrill_record::inventory::NodeId;
 
 /// A shorter time without a successful operation is not shown as an outage.
 pub const OUTAGE_MIN: Duration = Duration::from_millis(500);
@@ -22,6 +25,9 @@ pub struct Status {
     pub outage: Option<Duration>,
     /// The guards.
     pub guards: Vec<GuardStatus>,
+    /// The nodes that are paused, whatever has caused that. `None`: the platform does not report it.
+    #[serde(default)]
+    pub paused: Option<BTreeSet<NodeId>>,
 }
 
 /// A fault that has not started.

@@ -187,3 +187,19 @@ fn parse(entry: &Value, names: &[String]) -> Result<Vec<Kind>, SettingError> {
     Spec::deserialize(kind.with("one".into())).map_err(|e| SettingError::Parameters(name, e))?;
     Ok(vec![kind])
 }
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use firedrill_scenario::FAULT_FORMS;
+
+    use super::*;
+
+    #[test]
+    fn game_day_improvises_the_kinds_that_a_search_tries() {
+        let tried: BTreeSet<String> = defaults().into_iter().map(|kind| kind.name).collect();
+        let usual = FAULT_FORMS.iter().filter(|form| form.is_usual());
+        assert_eq!(tried, usual.map(|form| form.name.to_string()).collect());
+    }
+}

@@ -28,7 +28,7 @@ pub mod state_store;
 mod storage;
 pub mod versions;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::{BoxFuture, FutureExt};
 use tokio::sync::mpsc;
@@ -175,6 +175,14 @@ pub trait Target: Send + Sync {
         _condition: &'a Condition,
     ) -> BoxFuture<'a, Vec<Mildness>> {
         async { vec![] }.boxed()
+    }
+    /// The nodes that are paused, whatever has caused that. `None`: the platform does not report it.
+    fn paused_nodes(&self) -> Option<BTreeSet<NodeId>> {
+        None
+    }
+    /// Learns that people were allowed to start a node that a fault held down, so that its heal reports no lapse.
+    fn accept_repair<'a>(&'a self, _node: &'a NodeId) -> BoxFuture<'a, ()> {
+        async {}.boxed()
     }
     /// If a node that firedrill has started has ended by itself or is not ready: how, and the end of its log.
     fn failure<'a>(&'a self, _node: &'a NodeId) -> BoxFuture<'a, Option<String>> {

@@ -226,6 +226,12 @@ pub struct Prepared {
 }
 
 impl Prepared {
+    /// The kinds of faults that people may make up during the drill.
+    pub fn improvisable(&self) -> Vec<&'static firedrill_scenario::FaultForm> {
+        let cannot = |node: &NodeId, condition: &Condition| self.platform.cannot(node, condition);
+        firedrill_scenario::plan::improvisable(&self.scenario, &self.plan.inventory, &cannot)
+    }
+
     /// The name of the configuration file, if there is one.
     pub fn config(&self) -> Option<String> {
         self.scenario.sources.config().map(|config| config.name)

@@ -1,6 +1,7 @@
 //! Describes what people did during a drill.
 
 use firedrill_judge::actions::response;
+use firedrill_record::history::Time;
 use firedrill_record::history::action::{Action, ActionKind};
 use firedrill_record::history::run::Run;
 
@@ -46,6 +47,7 @@ pub fn describe(action: &Action) -> String {
         ActionKind::Expired { fault } => {
             format!("fault {} had ended at its time limit before the tests did", number(fault))
         }
+        ActionKind::Repaired { fault } => format!("the team has repaired fault {}", number(fault)),
         _ => format!("{by} acts"),
     };
     crate::plain::one_line(&text)
@@ -75,4 +77,31 @@ pub(crate) fn events(run: &Run) -> Vec<EventReport> {
         )
     });
     actions.chain(responses.flatten()).collect()
+}
+
+/// The faults as they happened, each as an entry of a scenario's `faults`. Empty unless people have asked for one.
+pub(crate) fn faults_as_scenario(run: &Run) -> Vec<String> {
+    let record = &run.record;
+    let has_request = record.faults.iter().any(|fault| !fault.is_planned());
+    let Some(load) = record.load.filter(|_| has_request) else { return vec![] };
+    let mut entries: Vec<(Time, String)> = vec![];
+    for (index, fault) in record.faults.iter().enumerate() {
+        let (Some(text), Some(injected)) = (run.fault_texts.get(&fault.id), &fault.injected) else {
+            continue;
+        };
+        // The later restarts of a rolling one have no text.
+        let rest = record.faults[index + 1..].iter();
+        let last = rest.take_while(|next| !run.fault_texts.contains_key(&next.id)).last();
+        let at = injected.issued.since(load.began).as_secs_f64().round();
+        let length = match &last.unwrap_or(fault).healed {
+            Some(heal) if fault.kind().has_heal() && !fault.planned_for.is_zero() => {
+                let seconds = heal.issued.since(injected.effective).as_secs_f64();
+                format!(" for: {}s,", seconds.round().max(1.0))
+            }
+            _ => String::new(),
+        };
+        entries.push((injected.issued, format!("{{at: {at}s,{length} inject: {text}}}")));
+    }
+    entries.sort();
+    entries.into_iter().map(|(_, entry)| entry).collect()
 }

@@ -144,6 +144,9 @@ impl Coverage {
             |kind, name: &str, selector: &str, met: &dyn Fn(&FaultSpan) -> Option<&'static str>| {
                 let mut results = BTreeMap::new();
                 for fault in &run.record.faults {
+                    if run.record.was_repaired(fault.id) {
+                        continue;
+                    }
                     let Some((failure, verdict)) =
                         met(fault).zip(verdict(run_verdict, failures, fault))
                     else {

@@ -142,6 +142,8 @@ impl RunReport {
         let mut report = RunReport::from_run(run, judgement, folder)
             .with_key_figures(run, analysis, checks, judgement)
             .with_not_tested(not_tested::list(run, analysis, checks, judgement), accepted);
+        report.repairs = firedrill_judge::actions::describe_repairs(run);
+        report.faults_as_scenario = crate::actions::faults_as_scenario(run);
         if report.verdict == Status::Pass {
             let has_check = checks.iter().any(|check| matches!(check, RunCheck::BackToNormal(..)));
             report.not_back = normal::not_returned(run, has_check);

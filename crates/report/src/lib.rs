@@ -60,6 +60,7 @@ mod status;
 pub mod suite;
 pub mod text;
 pub mod traffic;
+pub mod write_up;
 
 #[cfg(test)]
 mod fixtures;

@@ -61,12 +61,12 @@ fn details(run: &RunReport, name: &str) -> String {
         let blame = case.blame.iter().flat_map(|blame| blame.sentences());
         let lines = Vec::from_iter(blame.chain(case.evidence.iter().cloned()));
         if !lines.is_empty() {
-            out += &code_block(&lines.join("\n"));
+            out += &code_block("text", &lines.join("\n"));
         }
     }
     let timeline = text::timeline(run);
     if !out.is_empty() && !timeline.is_empty() {
-        let timeline = code_block(&timeline);
+        let timeline = code_block("text", &timeline);
         out += &format!("\n<details><summary>Timeline</summary>\n{timeline}\n</details>\n");
     }
     for text in crate::sentences::describe_dead_nodes(run).iter().chain(&run.not_back) {
@@ -77,7 +77,7 @@ fn details(run: &RunReport, name: &str) -> String {
         let text = escape_cell(&entry.describe());
         out += &format!("\n:information_source: **{name}**, not tested: {text}\n");
     }
-    for note in &run.notes {
+    for note in run.repairs.iter().chain(&run.notes) {
         out +=
             &format!("\n:information_source: **{}**, {}\n", escape_cell(name), escape_cell(note));
     }
@@ -88,21 +88,21 @@ fn details(run: &RunReport, name: &str) -> String {
 }
 
 /// A code block with a fence longer than any run of backticks in the text.
-fn code_block(text: &str) -> String {
+pub(crate) fn code_block(language: &str, text: &str) -> String {
     let text = plain(text);
     let longest = text.split(|c| c != '`').map(str::len).max().unwrap_or(0);
     let fence = "`".repeat(longest.max(2) + 1);
-    format!("\n{fence}text\n{}\n{fence}\n", text.trim_end())
+    format!("\n{fence}{language}\n{}\n{fence}\n", text.trim_end())
 }
 
 /// Escapes text for a table cell.
-fn escape_cell(text: &str) -> String {
+pub(crate) fn escape_cell(text: &str) -> String {
     let mut out = String::new();
     for c in one_line(text).chars() {
         match c {
             '<' => out += "&lt;",
             '&' => out += "&amp;",
-            '|' | '`' | '*' | '_' | '[' | ']' | '\\' => out.extend(['\\', c]),
+            '|' | '`' | '*' | '_' | '~' | '[' | ']' | '\\' => out.extend(['\\', c]),
             c => out.push(c),
         }
     }

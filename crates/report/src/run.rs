@@ -161,6 +161,12 @@ pub struct RunReport {
     /// The links between groups that did not return in a pass, and that no check has judged.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_back: Vec<String>,
+    /// The faults that people have ended, one sentence each.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub repairs: Vec<String>,
+    /// If people have asked for faults: all faults as they happened, each as an entry of a scenario's `faults`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub faults_as_scenario: Vec<String>,
     /// The last lines of the dead nodes, and in a pass the new errors that nodes still repeat, if it may show them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub last_log_lines: Vec<String>,
@@ -521,6 +527,8 @@ impl RunReport {
             log_lines: vec![],
             dead_nodes: vec![],
             not_back: vec![],
+            repairs: vec![],
+            faults_as_scenario: vec![],
             last_log_lines: vec![],
             hides_logs: false,
             coverage: None,

@@ -272,6 +272,14 @@ fn figures(run: &RunReport) -> Vec<String> {
 
 fn verdict(run: &RunReport, name: &str, is_full: bool, colour: Colour) -> Vec<String> {
     let mut lines = vec![];
+    if !run.faults_as_scenario.is_empty() {
+        // Not wrapped, so that they can be copied.
+        lines.push("faults:     # as they happened, for a scenario".into());
+        lines.extend(run.faults_as_scenario.iter().map(|entry| format!("  - {}", one_line(entry))));
+    }
+    for repair in &run.repairs {
+        lines.extend(wrap("repaired    ", &one_line(repair)));
+    }
     for link in &run.not_back {
         lines.extend(wrap("not back    ", &one_line(link)));
     }

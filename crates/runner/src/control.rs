@@ -45,6 +45,8 @@ pub struct Demand {
     pub by: String,
     /// The hypothesis.
     pub expect: Option<String>,
+    /// Whether people may end it, by starting its nodes.
+    pub allows_repair: bool,
 }
 
 /// An action that waits for the drill's decision.

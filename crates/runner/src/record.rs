@@ -88,6 +88,7 @@ impl Recorder {
             EventKind::CrashLoop(fact) => self.append(Entry::CrashLoop(fact)),
             EventKind::MildFault(fact) => self.append(Entry::MildFault(fact)),
             EventKind::Logins(logins) => self.append(Entry::Logins(logins)),
+            EventKind::FaultText { id, text } => self.append(Entry::FaultText(id, text)),
             EventKind::Hypothesis { id, text } => self.append(Entry::Hypothesis(id, text)),
             EventKind::Ended(end) => history.end(&end),
             EventKind::NodesReady(_)

@@ -143,6 +143,11 @@ fn unreverted(folder: &Path) -> Vec<String> {
 }
 
 impl Contents {
+    /// Renders the write-up of the run, in Markdown.
+    pub fn write_up(&self) -> String {
+        firedrill_report::write_up::render(&self.report, self.run.as_ref())
+    }
+
     /// Renders the page of the run in this folder.
     pub fn page(&mut self, folder: &Path) -> Result<String, Error> {
         self.run.iter_mut().for_each(|run| add_planned_changes(run, folder));

@@ -195,6 +195,7 @@ fn shorten(options: &mut drill::Options, prepared: &Prepared) {
     let mut short = prepared.clone();
     let scenario = &mut short.scenario;
     (scenario.faults, scenario.on_demand, scenario.backup) = Default::default();
+    scenario.improvise = Default::default();
     scenario.tests.iter_mut().for_each(|test| test.value.repeat = false);
     // Only this check makes clients send `remove`.
     scenario.checks.retain(|check| check.name() == "erasure");

@@ -56,6 +56,7 @@ pub use inheritance::{extended_file, is_drill};
 pub use sections::calendar;
 pub use sections::explore::Explore;
 pub use sections::group::{Group, GroupPort, LeaderQuery, LeaderRequest, clients_mut};
+pub use sections::improvise::{FAULT_FORMS, FaultForm, Improvise};
 pub use sections::invariant::Invariant;
 pub use sections::known_failure::KnownFailure;
 pub use sections::limits::{Before, BlastRadius, Guard, GuardSpec, OnNoData, SteadyState};
@@ -66,7 +67,7 @@ pub use sections::probes::{
 };
 pub use sections::protection::Backup;
 pub use sections::secrets::SecretField;
-pub use sections::steering::{After, FaultRequest, OnDemand, Preflight, PreflightWebhook};
+pub use sections::steering::{After, FaultRequest, OnDemand, Preflight, PreflightWebhook, Repair};
 pub use sections::step::{Step, When};
 pub use sections::tls_probe::{TlsProbe, TlsProtocol, TlsVersion};
 pub use sections::traces::Traces;
@@ -194,6 +195,10 @@ pub struct Scenario {
     /// Faults that are injected only if a person or a program asks for them.
     #[serde(default)]
     pub on_demand: Vec<At<OnDemand>>,
+    /// Let people make up faults during the drill, on the page of `--ui`. `true` allows the kinds that `explore` tries
+    /// by default, and a list names others in their place. Default: false.
+    #[serde(default)]
+    pub improvise: Improvise,
     /// How much longer than its `for` a fault may last while the plan is held, and how long a requested fault without
     /// `for` lasts. Default: 10m.
     #[serde(default = "max_hold_default", deserialize_with = "values::bounds::positive_duration")]

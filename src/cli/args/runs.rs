@@ -25,6 +25,9 @@ pub struct ReportArgs {
     /// Write the page to FILE [default: report.html in the run's folder, or suite.html in the first folder of runs]
     #[arg(short, long, value_name = "FILE")]
     pub output: Option<PathBuf>,
+    /// Write the write-up of one run to FILE, in Markdown, in place of the page; - is standard output
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["output", "open"])]
+    pub markdown: Option<PathBuf>,
     /// Open the page in a browser
     #[arg(long)]
     pub open: bool,

@@ -112,7 +112,7 @@ fn head(prepared: &Prepared) -> Head {
         shaping: prepared.shaping.clone(),
         notes: [
             groups(prepared),
-            super::run::confirm::on_demand(scenario).collect(),
+            super::run::confirm::on_demand(prepared),
             prepared.notes.clone(),
             traffic::notes(prepared),
         ]

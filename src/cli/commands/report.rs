@@ -1,4 +1,4 @@
-//! `firedrill report`: makes the page of a run, or the summary of many.
+//! `firedrill report`: makes the page or the write-up of a run, or the summary of many.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -27,7 +27,8 @@ pub fn find_run(run: &Path, out: &Path) -> Option<PathBuf> {
 
 /// Writes the page. The exit code does not depend on the verdicts.
 pub fn report(args: ReportArgs) -> Result<Exit, CliError> {
-    if let Some(path) = args.output.as_ref().filter(|path| path.ends_with(JSON_FILE))
+    if let Some(path) = args.output.as_ref().or(args.markdown.as_ref())
+        && path.ends_with(JSON_FILE)
         && path.exists()
     {
         return Err(UsageError::FileExists(path.clone()).into());
@@ -43,6 +44,12 @@ pub fn report(args: ReportArgs) -> Result<Exit, CliError> {
             }
         }
     }
+    if let Some(file) = &args.markdown {
+        return match &named[..] {
+            [folder] if args.sources.len() == 1 => write_up(folder, file, &args),
+            _ => Err(UsageError::Expected("one run with --markdown").into()),
+        };
+    }
     let path = match &named[..] {
         [folder] if args.sources.len() == 1 => run_page(folder, &args)?,
         _ => suite_page(&outs, &named, &args)?,
@@ -55,6 +62,19 @@ pub fn report(args: ReportArgs) -> Result<Exit, CliError> {
         let mut command = Command::new(&browser);
         let started = command.arg(page).stdin(Stdio::null()).stdout(Stdio::null()).spawn();
         started.map_err(|source| CliError::NoBrowser { browser, source })?;
+    }
+    Ok(Exit::Pass)
+}
+
+fn write_up(folder: &Path, file: &Path, args: &ReportArgs) -> Result<Exit, CliError> {
+    let options = CheckOptions { allow_commands: args.allow_commands, ..CheckOptions::default() };
+    let contents = reports::read(folder, &options);
+    contents.warnings.iter().for_each(|warning| terminal::say(&format!("warning: {warning}")));
+    if file == "-" {
+        terminal::data(&contents.write_up())?;
+    } else {
+        replace_file(file, &contents.write_up())?;
+        terminal::data(&format!("{}\n", file.display()))?;
     }
     Ok(Exit::Pass)
 }

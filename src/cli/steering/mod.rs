@@ -5,6 +5,7 @@
 //! | `state` | the nodes and faults, from the drill's events |
 //! | `session` | the actions, which the page, the API and the keys share |
 //! | `server`, `access`, `view` | the HTTP API, who may use it, and the page |
+//! | `improvisation` | the form for a fault that people make up |
 //! | `keys` | the keys of the terminal view |
 //!
 //! Invariant: the drill only appends events to a queue. Nothing here can delay it.
@@ -13,6 +14,7 @@
 //! (`runner::live`), with the report's templates.
 
 mod access;
+mod improvisation;
 pub mod keys;
 mod server;
 mod session;

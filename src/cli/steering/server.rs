@@ -18,6 +18,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::access::{Access, Role};
+use super::improvisation;
 use super::session::{RequestError, Session};
 use super::view::{self, Snapshots};
 use crate::cli::args::steering::Address;
@@ -79,6 +80,7 @@ impl Server {
                 get(async || json_text(StatusCode::OK, include_str!("openapi.json"))),
             )
             .route("/view", get(view))
+            .route("/form", get(form_choices).post(form_preview))
             .route("/nodes", get(nodes))
             .route("/faults", get(faults))
             .route("/faults/{name}", put(inject).delete(heal))
@@ -211,6 +213,22 @@ async fn view(State(shared): App, Extension(role): Extension<Role>) -> Response 
     };
     // The templates have redacted it.
     view.map_or_else(internal, |view| json_text(StatusCode::OK, &view.to_string()))
+}
+
+/// Only the page for control has the form.
+async fn form_choices(State(shared): App, Extension(role): Extension<Role>) -> Response {
+    let choices = match role {
+        Role::Control => improvisation::choices(&shared.session),
+        Role::Watch => Value::Null,
+    };
+    answer(StatusCode::OK, choices)
+}
+
+async fn form_preview(State(shared): App, body: String) -> Response {
+    match serde_json::from_str(&body) {
+        Ok(fields) => answer(StatusCode::OK, improvisation::preview(&shared.session, &fields)),
+        Err(cause) => error(StatusCode::BAD_REQUEST, cause),
+    }
 }
 
 /// Waits until the nodes have started, because only then their ports are known.

@@ -14,7 +14,7 @@ use firedrill_record::quantity::Span;
 use firedrill_report::plain;
 use firedrill_runner::{Controller, Demand, EventKind, Prepared, Rejection, Subscriber, subscribe};
 use firedrill_scenario::fault::Spec;
-use firedrill_scenario::{FaultRequest, OnDemand, Scenario, plan};
+use firedrill_scenario::{FaultForm, FaultRequest, OnDemand, Scenario, plan};
 
 const NAME_MAX: usize = 100;
 const NOTE_MAX: usize = 1_000;
@@ -30,7 +30,7 @@ pub enum RequestError {
     Unknown(String),
     /// The drill takes only the faults of its scenario.
     #[error("{0}")]
-    Forbidden(&'static str),
+    Forbidden(String),
     /// A fault with this name is active.
     #[error("{0} is active; heal it first")]
     Active(String),
@@ -53,6 +53,8 @@ pub struct Session {
     pub(super) scenario: Scenario,
     /// The faults on demand, each with a description.
     pub(super) on_demand: Vec<(OnDemand, String)>,
+    /// The kinds of faults that people may make up.
+    pub(super) improvisable: Vec<&'static FaultForm>,
     pub(super) state: watch::Receiver<State>,
     /// The run's folder, once it exists.
     pub folder: OnceLock<PathBuf>,
@@ -85,6 +87,7 @@ impl Session {
             scenario.on_demand.iter().map(|f| (f.value.clone(), plan::describe(&f.inject.value)));
         let session = Session {
             on_demand: on_demand.collect(),
+            improvisable: prepared.improvisable(),
             scenario: scenario.clone(),
             state,
             folder: OnceLock::new(),
@@ -141,55 +144,74 @@ impl Session {
             .collect()
     }
 
-    fn resolve(
+    /// Refuses a fault that is not in the scenario, unless the drill takes it.
+    fn check_allowed(&self, spec: &Spec) -> Result<(), RequestError> {
+        let allowed: Vec<&str> = self.improvisable.iter().map(|form| form.name).collect();
+        let why = if !self.takes_any_fault && allowed.is_empty() {
+            "this drill takes only its faults `on_demand`; send no fault, or set `improvise`".into()
+        } else if matches!(spec, Spec::Command(_) | Spec::Switchover(_)) {
+            "the API runs no commands; list this fault `on_demand`".into()
+        } else if !self.takes_any_fault && !allowed.contains(&spec.name()) {
+            format!("`improvise` does not allow `{}`, but only {}", spec.name(), allowed.join(", "))
+        } else {
+            return Ok(());
+        };
+        Err(RequestError::Forbidden(why))
+    }
+
+    fn find_on_demand(&self, name: &str) -> Result<&OnDemand, RequestError> {
+        let all = self.on_demand.iter().map(|(fault, _)| fault);
+        all.clone().find(|fault| fault.name == name).ok_or_else(|| {
+            let names: Vec<&str> = all.map(|fault| fault.name.as_str()).collect();
+            let names = if names.is_empty() { "none".into() } else { names.join(", ") };
+            RequestError::Unknown(format!(
+                "the request has no fault, and no fault on demand has this name; on demand: {names}"
+            ))
+        })
+    }
+
+    /// Returns the fault of a request, its duration, and who asks for it.
+    pub(super) fn resolve(
         &self,
         name: &str,
         request: FaultRequest,
-    ) -> Result<(Spec, Duration, Option<String>), RequestError> {
-        let known = self.on_demand.iter().map(|(fault, _)| fault).find(|fault| fault.name == name);
-        let (spec, longest, expect) = match (request.inject, known) {
-            (Some(_), _) if !self.takes_any_fault => {
-                return Err(RequestError::Forbidden(
-                    "this drill takes only its faults `on_demand`; send no fault",
-                ));
-            }
-            (Some(spec), _) if matches!(spec.value, Spec::Command(_) | Spec::Switchover(_)) => {
-                return Err(RequestError::Forbidden(
-                    "the API runs no commands; list this fault `on_demand`",
-                ));
-            }
-            (Some(spec), _) => (spec.value, self.scenario.max_hold, None),
-            (None, Some(fault)) => {
-                (fault.inject.value.clone(), self.length(fault), fault.expect.clone())
-            }
-            (None, None) => {
-                let names =
-                    Vec::from_iter(self.on_demand.iter().map(|(fault, _)| fault.name.as_str()));
-                let names = if names.is_empty() { "none".into() } else { names.join(", ") };
-                return Err(RequestError::Unknown(format!(
-                    "the request has no fault, and no fault on demand has this name; \
-                     on demand: {names}"
-                )));
-            }
+    ) -> Result<(Spec, Duration, Demand), RequestError> {
+        let expect = request.expect.map(|text| checked("a hypothesis", &text, NOTE_MAX));
+        let mut demand = Demand {
+            name: checked("a fault's name", name, NAME_MAX)?,
+            by: checked("a name", request.by.as_deref().unwrap_or("API"), NAME_MAX)?,
+            expect: expect.transpose()?,
+            allows_repair: request.repair.is_some(),
         };
-        match request.length.unwrap_or(longest) {
-            length if length.0 > longest.0 => Err(RequestError::Invalid(format!(
-                "`for` is {length}, but this fault may last at most {longest}; see `max_hold`"
-            ))),
-            length => Ok((spec, length.0, expect)),
+        if demand.allows_repair && !self.scenario.can_be_repaired() {
+            return Err(RequestError::Invalid("`repair` needs the target `docker`".into()));
         }
+        let (spec, longest) = if let Some(spec) = request.inject {
+            self.check_allowed(&spec)?;
+            (spec.value, self.scenario.max_hold)
+        } else {
+            let fault = self.find_on_demand(&demand.name)?;
+            demand.expect = demand.expect.or(fault.expect.clone());
+            demand.allows_repair |= fault.repair.is_some();
+            (fault.inject.value.clone(), self.length(fault))
+        };
+        let length = request.length.unwrap_or(longest);
+        if length.0 > longest.0 {
+            return Err(RequestError::Invalid(format!(
+                "`for` is {length}, but this fault may last at most {longest}; see `max_hold`"
+            )));
+        }
+        Ok((spec, length.0, demand))
     }
 
     /// Requests a fault, and waits until it is proven. One that is not proven is healed.
     pub async fn inject(&self, name: &str, request: FaultRequest) -> Result<Value, RequestError> {
-        let name = checked("a fault's name", name, NAME_MAX)?;
-        let by = checked("a name", request.by.as_deref().unwrap_or("API"), NAME_MAX)?;
-        let (spec, length, expect) = self.resolve(&name, request)?;
+        let (spec, length, demand) = self.resolve(name, request)?;
+        let name = demand.name.clone();
         let admission = self.admission.lock().await;
         if !self.named(&name).is_empty() {
             return Err(RequestError::Active(name));
         }
-        let demand = Demand { name: name.clone(), by, expect };
         let id = self.controller.demand(spec, length, Some(demand)).await?;
         self.wait_for(|state| state.faults.get(&id).is_some_and(|f| f.name.is_some())).await;
         drop(admission);

@@ -13,7 +13,7 @@ use firedrill_core::status::Status;
 use firedrill_record::history::action::ActionKind;
 use firedrill_record::history::run::{NodeState, Stage};
 use firedrill_record::history::runbook::{RunbookFact, StepState};
-use firedrill_record::history::{Change, FaultSpan, NodeEventKind, Time};
+use firedrill_record::history::{Change, FaultKind, FaultSpan, NodeEventKind, Time};
 use firedrill_record::inventory::{Groups, Inventory, NodeId};
 use firedrill_report::changes;
 use firedrill_runner::live;
@@ -133,6 +133,8 @@ pub struct State {
     pub probes: Option<String>,
     pub log: Vec<LogEntry>,
     down: BTreeSet<NodeId>,
+    /// The nodes that have been started since their last end. A fault may still ask for them to be down.
+    restarted: BTreeSet<NodeId>,
     leaders: BTreeSet<NodeId>,
 }
 
@@ -192,6 +194,9 @@ impl State {
                     _ => FaultState::Unproven,
                 };
                 let id = span.id;
+                // A node that is cut off or silenced may be down without an end of its process.
+                self.restarted
+                    .retain(|node| !span.nodes.contains(node) || span.kind() == FaultKind::Crash);
                 let new = (state, *span, conditions.unwrap_or_default());
                 return ("injected", self.change(id, |f| (f.state, f.span, f.conditions) = new));
             }
@@ -249,8 +254,10 @@ impl State {
 
     fn observe(&mut self, node: NodeId, kind: &NodeEventKind) {
         match kind {
+            NodeEventKind::Started if self.down.remove(&node) => drop(self.restarted.insert(node)),
             NodeEventKind::Ready => drop(self.down.remove(&node)),
             NodeEventKind::Ended(_) | NodeEventKind::Died(_) => {
+                self.restarted.remove(&node);
                 self.leaders.remove(&node);
                 self.down.insert(node);
             }
@@ -272,6 +279,27 @@ impl State {
         self.status.heals.iter().find(|(fault, _)| *fault == id).map(|(_, time)| *time)
     }
 
+    /// The state of a node. What the platform reports counts before what the faults have `asked` for, because people
+    /// start, stop and pause nodes, too.
+    fn node_state(
+        &self,
+        node: &NodeId,
+        asked: impl Iterator<Item = NodeState>,
+    ) -> Option<NodeState> {
+        let is_paused = self.status.paused.as_ref().map(|paused| paused.contains(node));
+        if self.down.contains(node) {
+            return Some(NodeState::Down);
+        } else if is_paused == Some(true) {
+            return Some(NodeState::Paused);
+        }
+        let is_current = |state: &NodeState| match state {
+            NodeState::Down => !self.restarted.contains(node),
+            NodeState::Paused => is_paused.is_none(),
+            _ => true,
+        };
+        asked.filter(is_current).max()
+    }
+
     /// The nodes in the form of the API. `is_blind`: without anything that a fault changes.
     pub fn nodes(&self, is_blind: bool) -> Vec<Value> {
         let active = || self.faults.values().filter(|fault| !fault.conditions.is_empty());
@@ -284,10 +312,9 @@ impl State {
                 "name": node.id, "zone": node.zone, "groups": groups, "ports": node.endpoints,
             });
             if !is_blind {
-                let states =
+                let asked =
                     changes.iter().filter(|change| change.node == node.id).filter_map(|c| c.state);
-                let state =
-                    states.chain(self.down.contains(&node.id).then_some(NodeState::Down)).max();
+                let state = self.node_state(&node.id, asked);
                 described["state"] = state.map_or(json!("up"), |state| json!(state));
                 described["leader"] = self.leaders.contains(&node.id).into();
                 let peers = active().flat_map(|f| cut_peers(f, &node.id));

@@ -60,6 +60,8 @@ fn kill(node: &str, at: Duration, length: Duration) -> PlannedFault {
     let written = None;
     let after = None;
     PlannedFault {
+        allows_repair: false,
+        text: None,
         by_runner: None,
         has_default_how: false,
         series: None,

@@ -1,6 +1,6 @@
 //! Implements [`Target`]: starts the project and the agents, lists the changes to revert, and cleans up.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -382,6 +382,25 @@ impl Target for Docker {
         .boxed()
     }
 
+    fn paused_nodes(&self) -> Option<BTreeSet<NodeId>> {
+        let target = self.handle.up().ok()?;
+        let paused = target.members.values().filter(|one| one.is_paused.load(Ordering::Acquire));
+        Some(paused.map(|member| member.id.clone()).collect())
+    }
+
+    fn accept_repair<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, ()> {
+        Box::pin(async {
+            if let Ok(target) = self.handle.up()
+                && let Ok(member) = target.member(node)
+            {
+                let mut state = member.state.lock().await;
+                state.life = Life::Running;
+                // The heal reports an error of the engine.
+                let _ = member.refresh(&target.context, &mut state).await;
+            }
+        })
+    }
+
     fn mildness<'a>(
         &'a self,
         node: &'a NodeId,
@@ -450,8 +469,8 @@ impl Target for Docker {
                         && let Some(reason) = target.context.route.unmeasurable()
                     {
                         let why = format!(
-                            "a fault of its link to the clients cannot be proven: {reason}; or \
-                             leave that link out with `clients: false`"
+                            "a fault of its link to the clients cannot be proven, so leave that \
+                             link out with `clients: false`: {reason}"
                         );
                         return Err(TargetError::Node { node, why });
                     }

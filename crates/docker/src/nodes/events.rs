@@ -48,7 +48,7 @@ pub(crate) fn watch(target: Arc<RunningTarget>, agents: Losses) {
 async fn listen(target: Arc<RunningTarget>) {
     let filters = HashMap::from([
         ("type", vec!["container", "network"]),
-        ("event", vec!["die", "oom", "start", "connect", "disconnect"]),
+        ("event", vec!["die", "oom", "start", "pause", "unpause", "connect", "disconnect"]),
     ]);
     loop {
         let options = EventsOptionsBuilder::default().filters(&filters).build();
@@ -84,6 +84,7 @@ async fn handle_event(target: &Arc<RunningTarget>, event: EventMessage) {
     }
     match (event.action.as_deref(), member) {
         (Some("die"), Some(member)) => {
+            member.is_paused.store(false, Ordering::Release);
             let code = attributes.get("exitCode").and_then(|code| code.parse().ok());
             let (cause, exit) = match code {
                 Some(137) => ("signal 9".to_string(), Some(Exit::Signal(9))),
@@ -102,6 +103,8 @@ async fn handle_event(target: &Arc<RunningTarget>, event: EventMessage) {
             report_exit(target, member, cause, exit);
         }
         (Some("oom"), Some(member)) => member.has_oom_kill.store(true, Ordering::Release),
+        (Some("pause"), Some(member)) => member.is_paused.store(true, Ordering::Release),
+        (Some("unpause"), Some(member)) => member.is_paused.store(false, Ordering::Release),
         (Some("start"), Some(member)) => {
             member.expects_exit.store(false, Ordering::Release);
             member.exit_reported.store(false, Ordering::Release);

@@ -67,6 +67,8 @@ pub(crate) struct Member {
     pub exit_reported: AtomicBool,
     /// Whether the engine has reported an OOM kill since the last crash fault began.
     pub has_oom_kill: AtomicBool,
+    /// Whether the engine has reported a pause of its container, and no end of that.
+    pub is_paused: AtomicBool,
     /// The ID of its container, for callers that must not wait for the lock on `state`.
     container: parking_lot::Mutex<String>,
     /// The IDs of the containers that the drill itself has replaced or created.
@@ -242,6 +244,7 @@ impl Member {
             expects_exit,
             exit_reported,
             has_oom_kill: AtomicBool::new(false),
+            is_paused: AtomicBool::new(false),
             container,
             own_containers: Default::default(),
             served_ports: Default::default(),
@@ -313,10 +316,9 @@ impl Member {
             // If this fails, the change itself reports the error.
             let is_refreshed = self.refresh(context, state).await.is_ok();
             if is_refreshed && state.observed.running && !state.observed.paused {
-                state
-                    .agents
-                    .lapses
-                    .push("the fault ended early: its container was running again".into());
+                let lapse = "the fault ended early: its container was running again; if people \
+                             may repair it, give its step `repair: team`";
+                state.agents.lapses.push(lapse.into());
             }
         }
         if before == Life::Paused && state.is_paused_by_others(context).await {

@@ -97,7 +97,9 @@ impl KeyFigures {
         }
         let lost = judged().filter_map(|(check, case)| lost(check, case)).reduce(f64::max);
         let is_down = figures.get(Metric::Recovery).is_some_and(|time| time.at_least);
-        figures.comparable = is_comparable(cases, is_down);
+        // The speed of people is no figure of the system.
+        let has_repair = record.faults.iter().any(|fault| record.was_repaired(fault.id));
+        figures.comparable = is_comparable(cases, is_down) && !has_repair;
         figures.set(Metric::Loss, lost.map(|count| Figure::new(count, 0.0)));
         figures
     }

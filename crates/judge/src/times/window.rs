@@ -49,6 +49,9 @@ impl<'a> Window<'a> {
 
     /// Whether the fault would have ended without firedrill.
     pub fn ends_by_itself(&self) -> bool {
+        if self.record.was_repaired(self.fault.id) {
+            return true;
+        }
         if self.fault.kind() == FaultKind::Kill && self.record.keeps_pods_down(self.fault.id) {
             return self.was_restarted_before_heal();
         }

@@ -62,4 +62,6 @@ pub enum ActionKind {
     Expired { fault: u32 },
     /// The step `ask` of a fault's runbook is answered.
     Confirm { fault: u32 },
+    /// People have started all nodes of a fault with `repair: team`, which ends it.
+    Repaired { fault: u32 },
 }

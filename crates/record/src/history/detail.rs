@@ -16,6 +16,9 @@ const KEPT_DOWN: &str = "pods kept down by fault";
 /// The name of the samples whose value is the position of a fault that fills the memory of its nodes.
 const FILLED_MEMORY: &str = "memory filled by fault";
 
+/// The name of the samples whose value is the position of a fault that people have repaired.
+const REPAIRED: &str = "repair by the team of fault";
+
 /// The name of the samples whose value is the ID of an operation of a new user.
 const NEW_USER: &str = "operation of a new user";
 /// The name of the sample that says that the load has continued after the end of the plan to show further outages.
@@ -141,6 +144,13 @@ impl Sample {
         Sample { probe: FILLED_MEMORY.into(), at, returned: at, value }
     }
 
+    /// Creates the sample for [`Record::was_repaired`].
+    #[doc(hidden)]
+    pub fn of_repair(fault: u32, at: Time) -> Sample {
+        let value = SampleValue::Number(fault.into());
+        Sample { probe: REPAIRED.into(), at, returned: at, value }
+    }
+
     /// Creates a sample for [`Record::operations_of_new_users`].
     #[doc(hidden)]
     pub fn of_new_user(operation: u64, at: Time) -> Sample {
@@ -222,7 +232,7 @@ impl Record {
         let details = [Lag, MinLag, Refresh, Age, Diagnosis, Unguarded, Stall];
         let delays = [Sample::SATURATION, Sample::CLIENT_DELAY];
         let rates = [RateCurve::CORNER, RateCurve::FACTOR];
-        let marks = [END_OF_PLAN, FILLED_MEMORY, KEPT_DOWN, NEW_USER, WATCH];
+        let marks = [END_OF_PLAN, FILLED_MEMORY, KEPT_DOWN, NEW_USER, REPAIRED, WATCH];
         self.samples.iter().filter(move |Sample { probe, .. }| {
             delays.iter().chain(&rates).chain(&marks).all(|name| name != probe)
                 && details.iter().all(|detail| detail.probe(probe).is_none())
@@ -245,6 +255,11 @@ impl Record {
     /// Whether the fault at this position in the plan has `oom: true`. Runs up to 0.1.4 do not show that.
     pub fn fills_memory(&self, fault: u32) -> bool {
         self.numbers(FILLED_MEMORY).any(|(_, position)| position == f64::from(fault))
+    }
+
+    /// Whether people have ended the fault at this position in the plan, as `repair: team` allows.
+    pub fn was_repaired(&self, fault: u32) -> bool {
+        self.numbers(REPAIRED).any(|(_, position)| position == f64::from(fault))
     }
 
     /// Returns the IDs of the operations that opened a connection of their own, with a full handshake.

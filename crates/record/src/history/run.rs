@@ -106,6 +106,9 @@ pub struct Run {
     pub mild_faults: Vec<MildFault>,
     /// `None`: the users do not log in, or the run is from 0.1.4 or earlier.
     pub logins: Option<Logins>,
+    /// The value of `inject` of each fault by its position, if people could ask for faults. Runs up to 0.1.4 do not have
+    /// this.
+    pub fault_texts: BTreeMap<u32, String>,
 }
 
 /// Why the final reads have waited only briefly for missing writes.
@@ -345,6 +348,8 @@ pub enum Entry {
     MildFault(MildFault),
     /// See [`Run::logins`].
     Logins(Logins),
+    /// See [`Run::fault_texts`].
+    FaultText(u32, String),
 }
 
 impl From<Record> for Run {
@@ -379,6 +384,7 @@ impl From<Record> for Run {
             crash_loops: vec![],
             mild_faults: vec![],
             logins: None,
+            fault_texts: BTreeMap::new(),
         }
     }
 }
@@ -454,6 +460,7 @@ impl Run {
             Entry::Series(faults) => self.series.push(faults),
             Entry::CrashLoop(fact) => self.crash_loops.push(fact),
             Entry::MildFault(fact) => self.mild_faults.push(fact),
+            Entry::FaultText(fault, text) => drop(self.fault_texts.insert(fault, text)),
             Entry::Logins(logins) => self.logins = Some(logins),
             Entry::Note(note) => self.notes.push(note),
             Entry::Group(group) => self.groups.push(group),

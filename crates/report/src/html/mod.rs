@@ -39,6 +39,8 @@ mod tests;
 mod tiles;
 mod timeline;
 
+pub(crate) use probes::is_alert;
+
 use minijinja::syntax::SyntaxConfig;
 use minijinja::value::{Serde, Value};
 use minijinja::{Environment, escape_formatter};

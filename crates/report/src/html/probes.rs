@@ -14,6 +14,11 @@ use firedrill_record::quantity::Level;
 
 /// The beginnings of the names of an alert's samples.
 const ALERTS: [&str; 3] = ["alert ", "alerts other than ", "notification of "];
+
+/// Whether the samples with this name are those of an alert.
+pub(crate) fn is_alert(name: &str) -> bool {
+    ALERTS.iter().any(|prefix| name.starts_with(prefix))
+}
 /// A sample counts until the next one, but at most for this many usual intervals.
 const GAP_MAX: u64 = 3;
 /// The shortest delay of a client that its lane shows.
@@ -39,7 +44,7 @@ pub(super) fn rows(axis: &Axis, page: Page, run: &Run, limit: usize) -> Vec<Row>
     let mut charts = vec![];
     let mut lanes = vec![];
     for (name, samples) in by_name.into_iter().take(limit) {
-        let is_alert = ALERTS.iter().any(|prefix| name.starts_with(prefix));
+        let is_alert = is_alert(name);
         let has_figures = samples.iter().any(|s| matches!(s.value, SampleValue::Number(_)));
         if has_figures && !is_alert {
             charts.push(Row::Chart(chart(axis, page, name, &samples)))

@@ -78,7 +78,7 @@ fn required_groups(Prepared { scenario, plan, .. }: &Prepared) -> Option<Require
     let upcoming = plan.upcoming();
     let has_fault = |name: &String| {
         let mut members = scenario.members.get(name).into_iter().flatten();
-        let is_open = plan.faults.is_empty() || !scenario.on_demand.is_empty();
+        let is_open = plan.faults.is_empty() || scenario.takes_requests();
         is_open || members.any(|node| upcoming.contains_key(node))
     };
     let request =

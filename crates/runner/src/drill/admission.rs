@@ -102,10 +102,14 @@ impl Admission<'_> {
             Runbook { failover: entry.failover.clone(), failback: entry.failback.clone() }
                 .assign(&mut faults);
         }
-        for fault in faults {
+        for mut fault in faults {
             super::runbook::announce(self.context, &fault);
             self.context.emit(EventKind::Admitted(Box::new(planned_span(&fault))));
-            if let Some(Demand { name, by, expect }) = &demand {
+            if let Some(Demand { name, by, expect, allows_repair }) = &demand {
+                fault.allows_repair = *allows_repair;
+                if let Some(text) = fault.text.clone() {
+                    self.context.emit(EventKind::FaultText { id: fault.id, text });
+                }
                 timeline.mark_steered();
                 self.context.record_action(
                     Some(by),

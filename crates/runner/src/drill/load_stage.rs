@@ -26,6 +26,7 @@ use super::probing::Probes;
 use super::protection::{self, Backups, Restores, Search};
 use super::reach::ReachTest;
 use super::readiness::Readiness;
+use super::repairs::Repairs;
 use super::runbook::{self, PrimaryCount, Runbooks};
 use super::scaling::Sizes;
 use super::schedule::Schedule;
@@ -284,6 +285,7 @@ impl<'a> LoadStage<'a> {
             health,
             tests,
             pause: Default::default(),
+            repairs: Repairs::new(context, drill.target, nodes),
         };
         schedule.run(commands, drill.alarm).await
     }

@@ -61,6 +61,7 @@ mod reach;
 pub mod readiness;
 mod reconcile;
 mod recovery;
+mod repairs;
 mod runbook;
 mod samples;
 pub mod scaling;

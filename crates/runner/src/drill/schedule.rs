@@ -17,6 +17,7 @@ use super::health::Health;
 use super::live_checker::Alarm;
 use super::pause::Pause;
 use super::preflight::Preflight;
+use super::repairs::Repairs;
 use super::runbook;
 use super::stalls::Stalls;
 use super::status;
@@ -47,6 +48,7 @@ pub(super) struct Schedule<'a> {
     pub health: Health<'a>,
     pub tests: &'a TestPrograms<'a>,
     pub pause: Pause,
+    pub repairs: Repairs<'a>,
 }
 
 /// What has to happen before the faults that are due can start.
@@ -159,6 +161,7 @@ impl Schedule<'_> {
                 _ = fault_requests.changed() => {}
                 _ = tick.tick() => {
                     ticks += 1;
+                    self.repairs.follow(self.timeline).await;
                     self.on_tick(ticks, load_start, commands)?;
                 }
             }
@@ -182,7 +185,8 @@ impl Schedule<'_> {
         readiness.check_guards(self.timeline.counts_from(), now)?;
         self.health.check()?;
         if commands.steering != Steering::None && ticks % TICKS_PER_PROGRESS == 1 {
-            let status = status::describe(self.timeline, readiness, context.now());
+            let paused = self.admission.target.paused_nodes();
+            let status = status::describe(self.timeline, readiness, paused, context.now());
             context.emit(EventKind::Status(Box::new(status)));
         }
         Ok(())
@@ -201,7 +205,7 @@ impl Schedule<'_> {
             return false;
         }
         // A game day without any fault is not a baseline, and must not pass.
-        let is_game_day = self.admission.prepared.is_some_and(|p| !p.scenario.on_demand.is_empty());
+        let is_game_day = self.admission.prepared.is_some_and(|p| p.scenario.takes_requests());
         if is_game_day && timeline.count() == 0 && timeline.ending() != Ending::Finishing {
             self.context.record_action(None, ActionKind::Finish);
         }

@@ -530,6 +530,9 @@ fn start_record(
         if let Some(text) = fault.expect.clone() {
             bus.emit(EventKind::Hypothesis { id: fault.id, text });
         }
+        if let Some(text) = fault.text.clone() {
+            bus.emit(EventKind::FaultText { id: fault.id, text });
+        }
     }
     for faults in series.into_values() {
         bus.emit(EventKind::Series(faults));

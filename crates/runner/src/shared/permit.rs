@@ -352,7 +352,7 @@ fn locked_nodes(prepared: &Prepared, takes_any_fault: bool) -> BTreeSet<NodeId> 
     let mut nodes: BTreeSet<_> =
         effects.flat_map(|e| e.conditions.into_keys().chain(e.victims)).collect();
     let has_all_agents = scenario.target.abilities().occupies_all_nodes;
-    if takes_any_fault || has_all_agents || !scenario.on_demand.is_empty() {
+    if takes_any_fault || has_all_agents || scenario.takes_requests() {
         nodes.extend(plan.inventory.nodes().iter().map(|node| node.id.clone()));
     }
     nodes

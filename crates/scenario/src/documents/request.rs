@@ -15,7 +15,7 @@ impl FaultRequest {
         let sources = Sources::new("request", text, redact::guess(text));
         let root = tree::read(text, 0, &mut tree::Ids::default())
             .map_err(|error| vec![sources.diagnose(error.place, error.kind.to_string(), None)])?;
-        let is_field = |key: &str| ["inject", "for", "by"].contains(&key);
+        let is_field = |key: &str| ["inject", "for", "by", "expect", "repair"].contains(&key);
         match &root.value {
             Value::Map(entries)
                 if entries.iter().any(|entry| is_field(&entry.key)) || entries.is_empty() =>

@@ -181,6 +181,16 @@ pub enum RuleError {
     NothingObserved,
     #[error("another fault on demand has the name `{0}`")]
     DuplicateOnDemand(String),
+    #[error(
+        "`{name}` cannot be improvised; list a fault that runs commands or destroys data under \
+         `on_demand`. These can: {possible}"
+    )]
+    NotImprovisable { name: String, possible: String },
+    #[error(
+        "`repair: team` needs containers of Docker, because only there can people start a node \
+         that the platform does not start by itself; remove it"
+    )]
+    RepairWithoutDocker,
     #[error("expected one of `run`, `wait`, `ask`, `stop` and `start`; write a step for each")]
     OneActionPerStep,
     #[error("`{0}` has no effect without {1}; remove it")]

@@ -462,3 +462,4 @@ fn names(inventory: &Inventory, nodes: &[NodeId]) -> String {
 
 #[cfg(test)]
 mod tests;
+mod written;

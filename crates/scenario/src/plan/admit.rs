@@ -9,9 +9,10 @@ use super::UnsupportedReason;
 use super::blast::{Footprint, excess};
 use super::build::add_fault;
 use super::footprint::footprint;
-use crate::Scenario;
+use super::possible::sample_effects;
 use crate::error::{NotAdmitted, PlanError};
 use crate::fault::{Restart, Spec};
+use crate::{FaultForm, Scenario};
 use firedrill_record::inventory::Inventory;
 
 const LENGTH_MAX: Duration = Duration::from_secs(24 * 3600);
@@ -69,7 +70,27 @@ pub fn admit(
         fault.id = number;
         fault.after = (number > id).then(|| number - 1);
     }
+    if let Some(first) = faults.first_mut() {
+        first.text = Some(crate::flow_yaml(&spec.to_value()));
+    }
     Ok(faults)
+}
+
+/// The kinds of faults that people may make up: those that `improvise` names, and that the target can apply.
+pub fn improvisable(
+    scenario: &Scenario,
+    inventory: &Inventory,
+    unsupported: &UnsupportedReason,
+) -> Vec<&'static FaultForm> {
+    let mut forms = vec![];
+    for (form, example) in scenario.improvised_examples() {
+        let Ok(effects) = sample_effects(&example, scenario, inventory, 0) else { continue };
+        let mut conditions = effects.iter().flat_map(|effect| &effect.conditions);
+        if conditions.all(|(node, condition)| unsupported(node, condition).is_none()) {
+            forms.push(form);
+        }
+    }
+    forms
 }
 
 /// Describes a fault whose nodes are not selected yet: its name, and the fields that are set.

@@ -10,6 +10,7 @@ use super::possible::{all_leaders, sample_effects};
 use super::{
     BIND, Binding, Gate, Omitted, OpenEnd, Plan, PlannedFault, StoredSpec, UnsupportedReason,
 };
+use crate::Improvise;
 use crate::error::PlanError;
 use crate::fault::{At, Effect, FaultError, Leaders, Place, Procedure, SeededRng, Spec};
 use crate::{Diagnostic, Scenario, Step, When};
@@ -53,6 +54,15 @@ pub fn build(
             (&entry.inject.value, 0, Duration::ZERO, entry.length.unwrap_or(scenario.max_hold).0);
         if let Err(error) = add_fault(scenario, &inventory, seed, unsupported, &[], fault) {
             builder.refuse(entry.inject.place, error);
+        }
+    }
+    if let Improvise::Listed(names) = &scenario.improvise {
+        for (form, example) in scenario.improvised_examples() {
+            let name = names.iter().find(|name| name.value == form.name);
+            builder.check_fault(&At {
+                place: name.map(|name| name.place).unwrap_or_default(),
+                ..example
+            });
         }
     }
     let load = builder.load();
@@ -280,11 +290,17 @@ impl<'a> Builder<'a> {
             let length = if spec.has_heal() { length } else { Duration::ZERO };
             let first = self.planned.len();
             self.occurrence(Occurrence { order, at, length, spec, line, is_random });
+            if self.scenario.takes_requests()
+                && let Some(planned) = self.planned.get_mut(first)
+            {
+                planned.fault.text = Some(crate::flow_yaml(&spec.to_value()));
+            }
             step.runbook.assign(self.planned[first..].iter_mut().map(|planned| &mut planned.fault));
         }
         let of_step = self.planned.iter_mut().filter(|planned| planned.order.0 == index);
         for (turn, Planned { fault, .. }) in of_step.enumerate() {
             fault.expect.clone_from(&step.expect);
+            fault.allows_repair = step.repair.is_some();
             fault.series = is_random.then_some(index);
             if let (0, When::After { condition, timeout }) = (turn, &step.when) {
                 fault.gate = Some(Gate::new(condition, *timeout));
@@ -438,6 +454,8 @@ impl<'a> Builder<'a> {
             gate,
             expect,
             series: None,
+            allows_repair: false,
+            text: None,
             runbook: Default::default(),
             has_default_how: matches!(&spec.value, Spec::DatacenterLoss(it) if it.how.is_none()),
             by_runner: (Procedure::of(Some(spec)) != Procedure::Conditions)

@@ -24,12 +24,14 @@ impl Scenario {
     /// Whether a fault needs prepared drives.
     pub fn has_disk_faults(&self) -> bool {
         self.all_faults().any(|(_, fault)| !self.preparation(fault.value.drive()).is_healthy())
+            || !self.preparation(self.drive_on_demand()).is_healthy()
     }
 
     /// The faults of drives that people may inject at any node.
     pub(crate) fn drive_on_demand(&self) -> Drive {
         let drives = self.on_demand.iter().map(|entry| entry.value.inject.drive());
-        drives.fold(Drive::default(), Drive::join)
+        let improvised = self.improvised_examples().into_iter().map(|(_, fault)| fault.drive());
+        drives.chain(improvised).fold(Drive::default(), Drive::join)
     }
 
     /// The faults for which the drive of each node must be prepared before the node starts.

@@ -44,7 +44,7 @@ use firedrill_record::history::runbook::Phase;
 use firedrill_record::inventory::{Groups, Inventory, NodeId};
 
 pub use crate::error::{BindError, NotAdmitted, PlanError};
-pub use admit::{Unplanned, admit, describe, exceeds_blast_radius};
+pub use admit::{Unplanned, admit, describe, exceeds_blast_radius, improvisable};
 pub use build::{FAULTS_MAX, build};
 pub use gate::{Gate, GateCondition};
 pub use groups::{PossibleFence, possible_fences};
@@ -135,6 +135,12 @@ pub struct PlannedFault {
     /// If it is a fault of an `every`: the position of that in the list of faults.
     #[serde(skip)]
     pub series: Option<usize>,
+    /// Whether people may end it, by starting its nodes.
+    #[serde(skip)]
+    pub allows_repair: bool,
+    /// The value of its `inject`, if the scenario takes requests. Only the first restart of a rolling one has it.
+    #[serde(skip)]
+    pub text: Option<String>,
     /// The answer to it.
     #[serde(skip)]
     pub runbook: Runbook,

@@ -66,7 +66,9 @@ fn collect(
         let condition = shares.reduce(Condition::join)?;
         Some(PossibleFault { fault, line: place.file_line().unwrap_or(1), condition, nodes })
     };
-    let faults = scenario.all_faults().filter_map(|(place, spec)| {
+    let improvised = scenario.improvised_examples();
+    let improvised = improvised.iter().map(|(_, example)| (Place::default(), example));
+    let faults = scenario.all_faults().chain(improvised).filter_map(|(place, spec)| {
         let conditions = effects(spec).into_iter().flat_map(|effect| effect.conditions).collect();
         let place = if spec.place.file_line().is_some() { spec.place } else { place };
         possible(spec.name(), place, conditions, spec.candidates(inventory, &scenario.members))

@@ -8,6 +8,7 @@ pub(crate) mod check;
 pub(crate) mod commands;
 pub(crate) mod explore;
 pub(crate) mod group;
+pub(crate) mod improvise;
 pub(crate) mod inheritance;
 pub(crate) mod invariant;
 pub mod known_failure;

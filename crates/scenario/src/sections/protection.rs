@@ -124,6 +124,7 @@ impl Scenario {
             targets: vec![],
             faults: vec![],
             on_demand: vec![],
+            improvise: Default::default(),
             checks: vec![],
             invariants: vec![],
             probes: vec![],

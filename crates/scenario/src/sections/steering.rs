@@ -31,12 +31,22 @@ pub struct OnDemand {
     pub length: Option<Span>,
     /// A hypothesis, which people mark as confirmed or refuted.
     pub expect: Option<String>,
+    /// With `team`, the fault ends once people have started its containers again.
+    pub repair: Option<At<Repair>>,
     /// The steps with which the team answers the fault, while it lasts: a command, or a list of steps.
     #[serde(default)]
     pub failover: RunbookSteps,
     /// The steps that lead back, after the heal.
     #[serde(default)]
     pub failback: RunbookSteps,
+}
+
+/// Who may end a fault, apart from firedrill.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum Repair {
+    /// People, by starting or unpausing its containers.
+    Team,
 }
 
 /// The body of a request for a fault.
@@ -50,6 +60,10 @@ pub struct FaultRequest {
     pub length: Option<Span>,
     /// The name of the person or program.
     pub by: Option<String>,
+    /// The hypothesis.
+    pub expect: Option<String>,
+    /// Who may end it.
+    pub repair: Option<Repair>,
 }
 
 /// What a step waits for, after the previous step is healed.

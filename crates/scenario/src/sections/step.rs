@@ -5,7 +5,7 @@ use serde::Deserialize;
 
 use crate::error::ValueError;
 use crate::fault::{At, Runbook, RunbookSteps, Spec};
-use crate::sections::steering::After;
+use crate::sections::steering::{After, Repair};
 use firedrill_record::quantity::{Span, SpanRange};
 
 /// How long a step waits by default, in seconds: for a person, and for anything else.
@@ -24,6 +24,8 @@ pub struct Step {
     pub faults: Vec<At<Spec>>,
     /// The hypothesis.
     pub expect: Option<String>,
+    /// Who may end it.
+    pub repair: Option<At<Repair>>,
     /// The answer to each injection.
     pub runbook: Runbook,
 }
@@ -81,6 +83,8 @@ struct RawStep {
     timeout: Option<Span>,
     /// A hypothesis, which people mark as confirmed or refuted.
     expect: Option<String>,
+    /// With `team`, the fault ends once people have started its containers again. Its outage is judged up to then.
+    repair: Option<At<Repair>>,
     /// Pause before each injection, counted from the end of the previous fault, or from `from`. A range gives a
     /// random pause each time.
     every: Option<SpanRange>,
@@ -111,6 +115,7 @@ impl TryFrom<RawStep> for Step {
             after,
             timeout,
             expect,
+            repair,
             every,
             until,
             from,
@@ -167,6 +172,6 @@ impl TryFrom<RawStep> for Step {
         if matches!(when, When::Every { every, .. } if every.low < Span::millis(10)) {
             return Err(ValueError::IntervalTooShort);
         }
-        Ok(Step { when, length, faults, expect, runbook: Runbook { failover, failback } })
+        Ok(Step { when, length, faults, expect, repair, runbook: Runbook { failover, failback } })
     }
 }

@@ -2,7 +2,7 @@
 
 use super::Rules;
 use crate::error::RuleError;
-use crate::{After, When};
+use crate::{After, FAULT_FORMS, Improvise, When};
 
 impl Rules<'_> {
     pub(super) fn steering(&mut self) {
@@ -18,6 +18,8 @@ impl Rules<'_> {
                 self.refuse(fault.place, RuleError::DuplicateOnDemand(fault.name.clone()));
             }
         }
+        self.improvised_faults();
+        self.repairs();
         for question in &scenario.preflight {
             match (&question.probe, &question.webhook) {
                 (Some(probe), None) => self.probe_exists(probe.place, probe, &probes),
@@ -26,6 +28,29 @@ impl Rules<'_> {
                 }
                 _ => self.refuse(question.place, RuleError::ProbeOrWebhook),
             }
+        }
+    }
+
+    fn improvised_faults(&mut self) {
+        let Improvise::Listed(names) = &self.scenario.improvise else { return };
+        let possible: Vec<&str> = FAULT_FORMS.iter().map(|form| form.name).collect();
+        for name in names.iter().filter(|name| !possible.contains(&name.as_str())) {
+            let error = RuleError::NotImprovisable {
+                name: name.value.clone(),
+                possible: possible.join(", "),
+            };
+            self.refuse(name.place, error);
+        }
+    }
+
+    fn repairs(&mut self) {
+        let scenario = self.scenario;
+        if scenario.can_be_repaired() {
+            return;
+        }
+        let of_steps = scenario.faults.iter().filter_map(|step| step.repair);
+        for repair in of_steps.chain(scenario.on_demand.iter().filter_map(|fault| fault.repair)) {
+            self.refuse(repair.place, RuleError::RepairWithoutDocker);
         }
     }
 }

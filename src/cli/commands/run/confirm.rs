@@ -13,7 +13,7 @@ use firedrill_runner::consent::Programs;
 use firedrill_runner::shared::HandoverRules;
 use firedrill_runner::{InvalidScenario, Overrides, Prepared, not_run};
 use firedrill_scenario::plan::{self, PlannedFault};
-use firedrill_scenario::{GuardSpec, Scenario};
+use firedrill_scenario::GuardSpec;
 
 /// Whether to ask the user before a drill.
 fn asks(yes: bool) -> bool {
@@ -130,7 +130,7 @@ fn summary(prepared: &Prepared, until: Option<&str>) -> Impact {
     victims.extend(
         later.into_iter().map(|what| format!("{what}: again and again while the tests run")),
     );
-    victims.extend(on_demand(scenario));
+    victims.extend(on_demand(prepared));
     let tests = format!("the tests have ended, which may take {}", scenario.longest_test());
     let until = until.or(scenario.ends_with_tests().then_some(&tests));
     let has_gates = plan.faults.iter().any(|fault| fault.gate.is_some());
@@ -152,13 +152,21 @@ fn summary(prepared: &Prepared, until: Option<&str>) -> Impact {
     }
 }
 
-/// Describes each fault on demand.
-pub fn on_demand(scenario: &Scenario) -> impl Iterator<Item = String> {
-    scenario.on_demand.iter().map(|fault| {
+/// Describes each fault on demand, and those that people may improvise.
+pub fn on_demand(prepared: &Prepared) -> Vec<String> {
+    let scenario = &prepared.scenario;
+    let mut lines = vec![];
+    for fault in &scenario.on_demand {
         let what = plan::describe(&fault.inject.value);
         let length = fault.length.unwrap_or(scenario.max_hold);
-        format!("{what}: on demand as {}, for at most {length}", fault.name)
-    })
+        lines.push(format!("{what}: on demand as {}, for at most {length}", fault.name));
+    }
+    let names: Vec<&str> = prepared.improvisable().iter().map(|form| form.name).collect();
+    if !names.is_empty() {
+        let longest = scenario.max_hold;
+        lines.push(format!("{}: improvised, on any node, for at most {longest}", names.join(", ")));
+    }
+    lines
 }
 
 /// Describes the condition of a guard.

@@ -135,6 +135,7 @@ impl Session<'_> {
         let yes = self.args.yes;
         let verbosity = self.verbosity;
         (drill.plan.faults, drill.scenario.on_demand) = Default::default();
+        drill.scenario.improvise = Default::default();
         let until = if self.args.watch { "Ctrl-C" } else { "a short load has run" };
         let ask = move || confirm::to_drill(&[&drill], Some(until), yes, verbosity, || Ok(()));
         // After Ctrl-C, the runtime would wait for a blocking task of its own that reads the terminal.

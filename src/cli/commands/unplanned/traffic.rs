@@ -24,7 +24,8 @@ use firedrill_scenario::Target;
 
 /// The overrides that remove all that uses or judges the system.
 const OVERRIDES: &str = "workload=null groups={} probes=[] checks=[] guards=[] fail_fast=null \
-                         steady_state={} on_demand=[] backup=null notify=[] recover=0s";
+                         steady_state={} on_demand=[] improvise=false backup=null notify=[] \
+                         recover=0s";
 
 pub fn measure(
     args: &UnplannedArgs,

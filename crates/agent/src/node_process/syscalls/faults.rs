@@ -8,6 +8,7 @@ use nix::unistd::Pid;
 use super::Settings;
 use super::syncs::Synced;
 use super::waits::Clocks;
+use crate::node_process::clock::needs_tracer_to_write;
 use firedrill_core::condition::{ClockSkew, Stall};
 
 /// How long after a change of its clock a thread may still use a time that it has read before.
@@ -34,6 +35,8 @@ pub(super) struct Faults {
     settings: Settings,
     previous_clock: ClockSkew,
     clock_changed_at: Instant,
+    /// False if the skew itself has to trace each process, because a process has only one tracer.
+    may_survey: bool,
     /// When the first sync has met the current stalls.
     first_sync: Option<Instant>,
     /// The processes that were seen to wait for a time of day.
@@ -52,6 +55,7 @@ impl Faults {
             settings: Settings::default(),
             previous_clock: ClockSkew::NONE,
             clock_changed_at: Instant::now(),
+            may_survey: !needs_tracer_to_write(),
             first_sync: None,
             waiting_processes: BTreeSet::new(),
             syncs: 0,
@@ -98,7 +102,8 @@ impl Faults {
     /// Whether the tracer follows this process.
     pub fn follows(&self, process: Pid) -> bool {
         let is_behind = self.settings.clock.nanoseconds() < 0;
-        self.depends_on(process) || is_behind && self.clock_changed_at.elapsed() < SURVEY_TIME
+        let is_surveying = is_behind && self.clock_changed_at.elapsed() < SURVEY_TIME;
+        self.depends_on(process) || is_surveying && self.may_survey
     }
 
     /// The clocks of a thread. `known_since`: when the tracer found it, or when it started another program.

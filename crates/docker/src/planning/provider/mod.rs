@@ -249,7 +249,7 @@ fn relayed(prepared: &Prepared) -> BTreeSet<NodeId> {
     }
     let upcoming = prepared.plan.upcoming();
     let may_be_silent = |node: &&NodeId| {
-        !prepared.scenario.on_demand.is_empty()
+        prepared.scenario.takes_requests()
             || upcoming.get(*node).is_some_and(Condition::ends_silently)
     };
     prepared.plan.inventory.ids().filter(may_be_silent).cloned().collect()

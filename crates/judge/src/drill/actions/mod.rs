@@ -25,7 +25,7 @@ pub(crate) use dilution::needed_time;
 pub struct Response {
     /// From the injection to the first mark that it was noticed.
     pub time_to_detect: Option<Duration>,
-    /// From the injection to the first mark that it was fixed.
+    /// From the injection to the first mark that it was fixed, or to its repair.
     pub time_to_mitigate: Option<Duration>,
 }
 
@@ -39,10 +39,21 @@ pub fn response(run: &Run, fault: &FaultSpan) -> Response {
         let mark = run.actions.iter().find(|a| a.kind == kind && during.contains(&a.at));
         mark.map(|action| action.at.since(from))
     };
+    let time_to_repair =
+        find(run, ActionKind::Repaired { fault: fault.id }).map(|a| a.at.since(from));
     Response {
         time_to_detect: first(ActionKind::Noticed),
-        time_to_mitigate: first(ActionKind::Fixed),
+        time_to_mitigate: first(ActionKind::Fixed).into_iter().chain(time_to_repair).min(),
     }
+}
+
+/// One sentence for each fault that people have ended, as `repair: team` allows.
+pub fn describe_repairs(run: &Run) -> Vec<String> {
+    let repairs = run.record.faults.iter().filter_map(|fault| {
+        let repair = find(run, ActionKind::Repaired { fault: fault.id })?;
+        Some(text::repaired(fault, repair.at.since(fault.injected.as_ref()?.effective)))
+    });
+    repairs.collect()
 }
 
 /// The last mark of a fault's hypothesis, and whether it confirms it.

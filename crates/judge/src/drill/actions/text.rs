@@ -73,3 +73,12 @@ pub(crate) fn joined((fault, other, _): (&FaultSpan, &FaultSpan, Duration)) -> S
         other.number()
     )
 }
+
+pub fn repaired(fault: &FaultSpan, after: Duration) -> String {
+    format!(
+        "people ended {} after {:.1} s, so the drill does not show that the system recovers from \
+         it by itself",
+        crate::describe::fault(fault),
+        after.as_secs_f64()
+    )
+}

@@ -111,6 +111,81 @@ nameInput.value = localStorage.getItem("name") ?? "";
 nameInput.addEventListener("change", () => localStorage.setItem("name", nameInput.value));
 window.addEventListener("hashchange", () => location.reload());
 
+/** @typedef { {name: string, parameters: string, choices: string[]} } FaultForm */
+/** @typedef { {line?: string, request?: object, field?: string, message?: string} } Preview */
+
+const form = find("#improvise", HTMLFormElement);
+const faultInput = find("[name=fault]", HTMLSelectElement);
+const nodesInput = find("[name=nodes]", HTMLInputElement);
+const repairInput = find("[name=repair]", HTMLInputElement);
+let latestPreview = 0;
+
+/**
+ * Shows the form's line of YAML, or the message for its wrong field.
+ * @returns {Promise<Preview>}
+ */
+async function preview() {
+  const number = ++latestPreview;
+  const body = JSON.stringify({ ...Object.fromEntries(new FormData(form)), repair: repairInput.checked });
+  /** @type {Preview} */
+  const result = await fetch("form", { method: "POST", headers, body })
+    .then((response) => response.json())
+    .catch(() => ({}));
+  // Answers may overtake each other.
+  if (number !== latestPreview) return result;
+  find("#line", HTMLElement).textContent = result.line ?? "";
+  for (const problem of form.querySelectorAll(".problem")) {
+    const isWrong = problem.previousElementSibling?.getAttribute("name") === result.field;
+    problem.textContent = isWrong ? (result.message ?? "") : "";
+  }
+  return result;
+}
+
+/** @param {FaultForm[]} faults */
+function showChosenFault(faults) {
+  const { parameters, choices } = faults[faultInput.selectedIndex];
+  find("[name=parameters]", HTMLInputElement).value = parameters;
+  find("#choices", HTMLElement).replaceChildren(...choices.map((choice) => new Option(choice)));
+}
+
+/**
+ * Adds a node to the form, or removes it.
+ * @param {string} node
+ */
+function toggleNode(node) {
+  const nodes = nodesInput.value.split(",").map((name) => name.trim());
+  const others = nodes.filter((name) => name && name !== node);
+  nodesInput.value = (nodes.includes(node) ? others : [...others, node]).join(", ");
+}
+
+async function setUpForm() {
+  /** @type { {faults?: FaultForm[], can_be_repaired: boolean} | null } */
+  const choices = await (await fetch("form", { headers })).json();
+  const faults = choices?.faults;
+  if (!faults) return;
+  faultInput.append(...faults.map(({ name }) => new Option(name)));
+  showChosenFault(faults);
+  find("#repair", HTMLElement).hidden = !choices.can_be_repaired;
+  form.hidden = false;
+  faultInput.addEventListener("input", () => showChosenFault(faults));
+  form.addEventListener("input", preview);
+  find("#map", HTMLElement).addEventListener("click", async ({ target }) => {
+    const node = target instanceof Element ? target.closest("[data-node]")?.getAttribute("data-node") : null;
+    if (!node) return;
+    toggleNode(node);
+    await preview();
+  });
+  form.addEventListener("submit", async (event) => {
+    event.preventDefault();
+    const { line, request } = await preview();
+    if (!request || !(await ask(`Inject ${line}?`))) return;
+    const name = `${faultInput.value} ${nodesInput.value}`.slice(0, 100);
+    await send("PUT", `faults/${encodeURIComponent(name)}`, request);
+  });
+}
+
+await setUpForm().catch(() => showMessage(LOST));
+
 // The server delays each answer. Unlike a timer, this loop keeps its speed in a background tab.
 for (let hasMore = true; hasMore; ) {
   try {
