@@ -3,10 +3,12 @@
 Without firedrill, it does nothing.
 """
 
+import contextlib
 import http.client
 import os
 import time
-from collections.abc import Generator
+import unittest
+from collections.abc import Callable, Generator, Iterator
 
 import pytest
 
@@ -14,6 +16,7 @@ import pytest
 _ADDRESS = os.environ.get("FIREDRILL_URL", "").removeprefix("http://")
 _TOKEN = os.environ.get("FIREDRILL_TOKEN", "")
 _CLOCKS = (time.time,)
+_CALL_TEST_METHOD = "_callTestMethod"
 
 
 def _request(action: str) -> None:
@@ -34,15 +37,39 @@ def pytest_configure(config: pytest.Config) -> None:
         pytest.exit("`-p firedrill` runs one test at a time; add `-n 0`", returncode=126)
 
 
-@pytest.hookimpl(hookwrapper=True, trylast=True)
-def pytest_runtest_call(item: pytest.Item) -> Generator[None, object, None]:
-    """Asks for faults around the body of a test, and notes its time for the JUnit file."""
-    if not _ADDRESS:
-        yield
-        return
+@contextlib.contextmanager
+def _faults(item: pytest.Item) -> Iterator[None]:
+    """Asks for faults, and notes their time for the JUnit file."""
     now = _CLOCKS[0]
     _request("start")
     started_at = now()
-    yield
-    item.user_properties.append(("firedrill.time", f"{started_at:.3f} {now():.3f}"))
-    _request("stop")
+    try:
+        yield
+    finally:
+        item.user_properties.append(("firedrill.time", f"{started_at:.3f} {now():.3f}"))
+        _request("stop")
+
+
+def _wrap_test_method(item: pytest.Item, case: unittest.TestCase) -> None:
+    """For pytest, `setUp` and `tearDown` are a part of the body. Between them, unittest calls `_callTestMethod`."""
+    call = getattr(case, _CALL_TEST_METHOD)
+
+    def call_with_faults(method: Callable[[], object]) -> None:
+        with _faults(item):
+            call(method)
+
+    setattr(case, _CALL_TEST_METHOD, call_with_faults)
+
+
+@pytest.hookimpl(hookwrapper=True, trylast=True)
+def pytest_runtest_call(item: pytest.Item) -> Generator[None, object, None]:
+    """Asks for faults around the body of a test."""
+    instance = getattr(item, "instance", None)
+    if not _ADDRESS:
+        yield
+    elif isinstance(instance, unittest.TestCase):
+        _wrap_test_method(item, instance)
+        yield
+    else:
+        with _faults(item):
+            yield

@@ -4,7 +4,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use firedrill_testkit::{Home, SHORT, drill_until, eventually, exists, repository, with_faults};
+use firedrill_testkit::{
+    Home, SHORT, drill_until, eventually, exists, javascript, repository, with_faults,
+};
 use rustix::process::{Signal, kill_process};
 use serde_json::Value;
 
@@ -201,16 +203,7 @@ fn reports_are_written_after_the_runner_is_killed() {
 
 #[test]
 fn pages_work_in_a_browser() {
-    if !Path::new("/usr/bin/chromium").exists() && std::env::var_os("CI").is_none() {
-        return println!("skipped: chromium is not installed");
-    }
-    assert!(
-        Command::new(repository().join(".ci/javascript"))
-            .arg("install")
-            .status()
-            .unwrap()
-            .success()
-    );
+    let Some(mut browser) = javascript::browser_script("browser.cjs") else { return };
     let home = Home::new();
     home.write(
         "s.yaml",
@@ -242,8 +235,6 @@ fn pages_work_in_a_browser() {
             .unwrap()
             .map(|entry| entry.unwrap().path().join("report.html")),
     );
-    let mut browser = Command::new("node");
-    browser.arg(repository().join("tests/fixtures/browser.cjs")).args(pages);
-    browser.env("NODE_PATH", repository().join("target/javascript/node_modules"));
+    browser.args(pages);
     assert_eq!(home.run_command(browser).expect(0, &[]).out, "");
 }

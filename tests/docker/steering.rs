@@ -4,7 +4,7 @@ use std::process::Command;
 
 use firedrill_testkit::api::{Api, assert_steering, steered_faults};
 use firedrill_testkit::containers::{Nodes, docker, engine};
-use firedrill_testkit::{Home, eventually};
+use firedrill_testkit::{Home, eventually, javascript};
 use rustix::process::Signal;
 
 fn inject(home: &Home, nodes: &Nodes, fault: &str, more: &str) -> Command {
@@ -34,6 +34,36 @@ fn containers_are_steered_and_restored_after_a_kill() {
         status.lines().all(|line| !line.contains(&process) || line.contains("dead: ")),
         "{status}"
     );
+}
+
+#[test]
+fn game_day_is_improvised_repaired_by_hand_and_written_up() {
+    if !engine() {
+        return;
+    }
+    let Some(mut browser) = javascript::browser_script("improvised-day.cjs") else { return };
+    let nodes = Nodes::running("");
+    let home = &nodes.home;
+    let rest = "workload: {client: store, model: register, rate: 25/s}\nchecks: [linearizable]\n";
+    let start = format!("name: day\ntarget: {{{}}}\n{rest}", nodes.target());
+    home.write("s.yaml", &format!("{start}improvise: true\nrecover: 3s\n"));
+    let mut drill = home.start("run s.yaml --ui");
+    let control = Api::of(&mut drill, "control");
+    control.call("PUT /faults/full", "disk-full: {nodes: n1, path: /data}", 403);
+    browser.args([control.link(), Api::of(&mut drill, "watch").link()]);
+    browser.args(["n1", "n2"].map(|node| nodes.container(node)));
+    assert_eq!(home.run_command(browser).expect(0, &[]).out, "");
+    drill.end().expect(0, &["people ended fault 2", "time to mitigate"]);
+    nodes.assert_no_run_containers();
+
+    home.run(&format!("report {} --markdown day.md", home.run_folder().display())).expect(0, &[]);
+    let text = home.read("day.md");
+    assert!(text.contains("facilitator") && text.contains("people ended fault 2"), "{text}");
+    assert!(text.contains("nobody") && !text.contains("<b>"), "{text}");
+    let steps: Vec<&str> = text.lines().filter(|line| line.contains("- {at: ")).collect();
+    assert_eq!(steps.len(), 2, "{text}");
+    home.write("tonight.yaml", &format!("{start}faults:\n{}\n", steps.join("\n")));
+    home.run("plan tonight.yaml").expect(0, &["delay", "kill n1"]);
 }
 
 #[test]

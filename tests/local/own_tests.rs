@@ -1,6 +1,10 @@
 //! Programs of `tests` on local nodes, and the fields that all steps share.
 
-use firedrill_testkit::{Home, RunningProcess, eventually, exists};
+use std::os::unix::fs::symlink;
+
+use firedrill_testkit::{
+    Home, RunningProcess, eventually, exists, is_installed, javascript, repository,
+};
 use rustix::process::Signal;
 
 const SYSTEM: &str = "name: own\ntarget: {local: {zones: {dc1: 1}}}\n";
@@ -11,6 +15,12 @@ const SECRET: &str = "x7Kq-9fLm-2Zpw";
 const WATCH: &str = r#"
 up() { (: <>/dev/tcp/$FIREDRILL_N1_CLIENT_HOST/$FIREDRILL_N1_CLIENT_PORT) 2>/dev/null; }
 while up; do sleep 0.05; done; echo "<b>down</b> $KEY"; until up; do sleep 0.05; done; echo again >&2; exit $1
+"#;
+
+/// Fails, because its second request is refused.
+const PARALLEL_REQUESTS: &str = r#"
+start() { curl -sf -X POST -H "Authorization: Bearer $FIREDRILL_TOKEN" "$FIREDRILL_URL/faults/start"; }
+start; start
 "#;
 
 fn home_with(rest: &str) -> Home {
@@ -104,10 +114,91 @@ faults: [{{every: 200ms, for: 1s, inject: {MARKER}}}]"
     home.run("run s.yaml --set tests.0.run=[sleep,1]").expect(3, &["never asked for faults"]);
 }
 
+/// Two test files, and a database that needs 8 s to restart. `header`: the start of each file.
+fn home_with_js_suite(header: &str, run: &str) -> Home {
+    let home = Home::new();
+    let cases = repository().join("tests/fixtures/js-suite/cases.cjs");
+    for name in ["accounts", "orders"] {
+        let call = format!("require({cases:?})({{describe, it, beforeEach, afterEach}}, {name:?})");
+        let extension = if header.starts_with("import") { "mjs" } else { "js" };
+        home.write(&format!("{name}.test.{extension}"), &format!("{header}\n{call}"));
+    }
+    home.write("package.json", "{}");
+    home.write(
+        "vitest.config.mjs",
+        "export default {test: {setupFiles: process.env.FIREDRILL_VITEST}}",
+    );
+    symlink(repository().join("target/javascript/node_modules"), home.path("node_modules"))
+        .unwrap();
+    home.write(
+        "db",
+        "[ -e $1/started ] && sleep 8; touch $1/started; exec redis-server --bind $2 --port $3",
+    );
+    home.write(
+        "s.yaml",
+        &format!(
+            "name: js
+target: {{local: {{nodes: {{db: dc1}}, ports: [client], command: [sh, db, '{{data}}', '{{listen.client.host}}', '{{listen.client.port}}']}}}}
+tests: [{{name: js, run: [{run}], faults: on-request, junit: junit.xml}}]
+faults: [{{every: 500ms, for: 10s, inject: {{kill: {{nodes: db}}}}}}]"
+        ),
+    );
+    home
+}
+
+#[test]
+fn hooks_give_each_javascript_test_its_own_faults() {
+    if !is_installed("redis-server") || !javascript::install_libraries() {
+        return;
+    }
+    let names = "{describe, it, beforeEach, afterEach}";
+    let runners = [
+        (
+            String::new(),
+            "npx, jest, --runInBand, --testRunner, firedrill/jest.cjs, --reporters, jest-junit",
+        ),
+        (
+            format!("import {names} from 'vitest'"),
+            "npx, vitest, run, --no-file-parallelism, --reporter, junit, --outputFile, junit.xml",
+        ),
+        (
+            format!("const {names} = require('node:test')"),
+            "node, --require, firedrill/node.cjs, --test, --test-concurrency=1, --test-reporter, \
+             junit, --test-reporter-destination, junit.xml",
+        ),
+    ];
+    let homes = runners.map(|(header, run)| home_with_js_suite(&header, run));
+    for home in &homes {
+        home.run("run s.yaml").expect(0, &["2 of its 2 cases met a fault"]);
+    }
+}
+
+#[test]
+fn failed_test_is_named_with_its_fault_and_parallel_files_give_no_verdict() {
+    if !is_installed("redis-server") || !javascript::install_libraries() {
+        return;
+    }
+    let header = "const {describe, it, beforeEach, afterEach} = require('node:test')";
+    let run = "node, --require, firedrill/node.cjs, --test, --test-concurrency=1, --test-reporter, \
+               junit, --test-reporter-destination, junit.xml";
+    let home = home_with_js_suite(header, run);
+    let mut failing = home.command("run s.yaml");
+    failing.env("FAILING", "accounts");
+    let shown = ["failed (test js > accounts notice the outage)", "cases.cjs:"];
+    home.run_command(failing).expect(1, &shown);
+    let page = std::fs::read_to_string(home.run_folder().join("report.html")).unwrap();
+    assert!(page.contains("“accounts notice the outage” failed with fault 1: kill db."));
+    assert!(page.contains("1 of 2 passed") && !page.contains("Data loss"));
+
+    home.write("ask", PARALLEL_REQUESTS);
+    home.run("run s.yaml --set tests.0.run=[bash,ask]")
+        .expect(3, &["tests-overlap", "--runInBand"]);
+}
+
 #[test]
 fn cases_of_a_junit_file_become_cases_of_the_drill() {
     let home = home_with("tests: [{name: go, run: [sh, suite], junit: 'out/*.xml'}]");
-    let fixture = firedrill_testkit::repository().join("tests/fixtures/junit/gotestsum.xml");
+    let fixture = repository().join("tests/fixtures/junit/gotestsum.xml");
     home.write("suite", &format!("mkdir out && cp {} out; exit 1", fixture.display()));
     let failed = "test go > shop/orders.TestImport";
     let shown = [failed, "status 503, expected 200", "1 of its 2 cases failed"];

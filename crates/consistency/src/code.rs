@@ -253,6 +253,8 @@ codes! {
         TestNotStarted "test-not-started",
         /// The drill, a person or a fault on its own node ended a program of `tests`.
         TestNotFinished "test-not-finished",
+        /// A program of `tests` has failed, and has asked for faults for several tests at once.
+        TestsOverlap "tests-overlap",
         /// No fault was in effect while a program of `tests` ran.
         NoFaultDuringTests "no-fault-during-tests",
         /// The check was not run, because its program is not allowed.

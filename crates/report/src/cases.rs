@@ -72,7 +72,7 @@ pub(super) fn render(
             logs.collect(),
         ];
         let room = room.map_or(usize::MAX, |room| room.saturating_sub(head.len() + hint.len()));
-        if case.code == Code::TestFailed {
+        if case.code == Code::TestFailed && !case.is_of_suite() {
             keep_end_of_output(&mut parts, room);
         }
         out.extend([head, fit(parts, room), hint].concat());

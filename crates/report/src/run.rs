@@ -608,7 +608,18 @@ impl RunReport {
         // These cases only follow from an abort or from the remaining changes.
         let consequences = [Code::SteadyStateNotMeasured, Code::NotRestored];
         let mut cases = self.cases.iter().filter(|case| !consequences.contains(&case.code));
-        cases.find(|case| case.status == self.verdict && case.status != Status::Pass)
+        let first =
+            cases.find(|case| case.status == self.verdict && case.status != Status::Pass)?;
+        Some(self.failed_case_of(first).unwrap_or(first))
+    }
+
+    /// The first failed case in the JUnit files of a program that has failed. It says more than the exit code.
+    pub(crate) fn failed_case_of(&self, program: &CaseReport) -> Option<&CaseReport> {
+        if program.code != Code::TestFailed || program.is_of_suite() {
+            return None;
+        }
+        let mut failed = self.cases.iter().filter(|case| case.code == Code::TestFailed);
+        failed.find(|case| case.is_of_suite() && case.line == program.line)
     }
 
     /// Adds a case and updates the verdict.

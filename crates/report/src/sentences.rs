@@ -73,16 +73,15 @@ pub(super) fn describe_dead_nodes(run: &RunReport) -> Vec<String> {
 
 /// Counts and names the cases with this status, and adds the cause of a missing verdict. `None`: there are none.
 fn describe_cases(run: &RunReport, status: Status) -> Option<String> {
-    let cases: Vec<&CaseReport> = run
-        .cases
-        .iter()
-        .filter(|case| case.status == status && !run.follows_from_early_end(case))
-        .collect();
+    let counted = run.cases.iter().filter(|case| run.failed_case_of(case).is_none());
+    let total = counted.clone().count();
+    let cases: Vec<&CaseReport> =
+        counted.filter(|case| case.status == status && !run.follows_from_early_end(case)).collect();
     if cases.is_empty() {
         return None;
     }
     let word = if status == Status::Fail { "failed" } else { status.name() };
-    let mut text = format!("{} of {} {word}", cases.len(), run.cases.len());
+    let mut text = format!("{} of {total} {word}", cases.len());
 
     let (unnamed, named): (Vec<&CaseReport>, Vec<_>) =
         cases.into_iter().partition(|case| is_named_by_cause(run, case));

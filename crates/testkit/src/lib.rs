@@ -17,6 +17,7 @@ pub mod connect_proxy;
 pub mod containers;
 mod home;
 pub mod images;
+pub mod javascript;
 pub mod lab;
 pub mod lock;
 pub mod manual;
@@ -54,6 +55,17 @@ pub fn binary() -> &'static Path {
 fn build_id() -> String {
     let file = binary().metadata().unwrap();
     format!("{:x}-{:x}-{:x}", file.mtime(), file.mtime_nsec(), file.len())
+}
+
+/// Whether a program is on the `PATH`, as it must be in CI. If not, prints that the test is skipped.
+pub fn is_installed(program: &str) -> bool {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let exists = std::env::split_paths(&path).any(|folder| folder.join(program).exists());
+    if !exists {
+        assert!(std::env::var_os("CI").is_none(), "CI must have {program}");
+        println!("skipped: {program} is not installed");
+    }
+    exists
 }
 
 /// Whether this user may mount file systems. If not, prints that the test is skipped.

@@ -5,37 +5,17 @@ use std::process::Command;
 
 use super::{home_with, result};
 use firedrill_testkit::api::Api;
-use firedrill_testkit::{Home, eventually, repository};
-
-fn is_installed(program: &str) -> bool {
-    let exists = std::path::Path::new(program).exists() || std::env::var_os("CI").is_some();
-    if !exists {
-        println!("skipped: {program} is not installed");
-    }
-    exists
-}
+use firedrill_testkit::{Home, eventually, is_installed, javascript, repository};
 
 #[test]
 fn browser_leads_a_game_day_while_another_one_watches() {
-    if !is_installed("/usr/bin/chromium") {
-        return;
-    }
-    assert!(
-        Command::new(repository().join(".ci/javascript"))
-            .arg("install")
-            .status()
-            .unwrap()
-            .success()
-    );
+    let Some(mut browser) = javascript::browser_script("game-day.cjs") else { return };
     let home = Home::new();
     let scenario = repository().join("scenarios/game-day/game-day.yaml");
     let set = "--set blind=true --set recover=2s --set steady_state.success=20% --set steady_state.rate=10%";
     let mut drill =
         home.start(&format!("run {} --ui {set} --set faults.1.for=1s", scenario.display()));
-    let mut browser = Command::new("node");
-    browser.arg(repository().join("tests/fixtures/game-day.cjs"));
     browser.args(["control", "watch"].map(|name| Api::of(&mut drill, name).link()));
-    browser.env("NODE_PATH", repository().join("target/javascript/node_modules"));
     assert_eq!(home.run_command(browser).expect(0, &[]).out, "");
     let expected =
         ["refuted by facilitator", "skipped by facilitator", "time to detect", "time to mitigate"];
@@ -98,7 +78,7 @@ fn only_the_control_token_acts_and_blind_watchers_see_no_fault() {
 
 #[test]
 fn keys_steer_the_drill() {
-    if !is_installed("/usr/bin/tmux") {
+    if !is_installed("tmux") {
         return;
     }
     let home = home_with(

@@ -12,6 +12,7 @@ mod tests;
 use crate::operations::{NEVER, latest_effect};
 use crate::{Analysis, Code, Finding, ScopedCheck, legend};
 use firedrill_record::history::run::Run;
+use firedrill_record::history::test_programs::SuiteResult;
 use firedrill_record::history::{FaultSpan, Operation, Record, Stage, Time};
 
 /// An answer from before a change can arrive this long after it.
@@ -130,19 +131,23 @@ impl<'a> Blame<'a> {
         }
     }
 
-    /// Names the faults during a program's last run, or one of its cases. It may have stopped at its first error, so
-    /// the latest is first.
+    /// Names the faults during a failed case, or else during a program's last run. It may have stopped at its first
+    /// error, so the latest is first.
     fn add_test(&mut self, run: &'a Run, finding: &Finding) {
         for program in &run.tests {
-            let is_named = |label: String| Some(label) == finding.object;
-            let case = program.cases.iter().find(|case| is_named(program.label_of(case)));
-            if case.is_none() && !is_named(program.label()) {
-                continue;
+            let is_program = finding.object == Some(program.label());
+            let mut cases = program.cases.iter().filter(|case| case.result == SuiteResult::Failed);
+            let case =
+                cases.find(|case| is_program || finding.object == Some(program.label_of(case)));
+            let period = match case {
+                Some(case) => case.time,
+                None if is_program => Some([program.last_start, program.to]),
+                None => None,
+            };
+            if let Some(period) = period {
+                self.periods.push(period);
+                self.add(&run.record, period);
             }
-            let period =
-                case.and_then(|case| case.time).unwrap_or([program.last_start, program.to]);
-            self.periods.push(period);
-            self.add(&run.record, period);
         }
         self.faults.reverse();
     }

@@ -41,6 +41,9 @@ pub struct TestProgram {
     /// With `faults: on-request`: how often it has asked for faults.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fault_requests: Option<u64>,
+    /// How often it has asked for faults while another of its tests had them.
+    #[serde(default)]
+    pub refused_requests: u64,
     /// The cases in the JUnit files of its last run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub cases: Vec<SuiteCase>,

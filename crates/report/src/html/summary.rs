@@ -16,6 +16,7 @@ use firedrill_judge::{CaseKind, Code};
 use firedrill_record::history::Stage;
 use firedrill_record::history::run::Run;
 use firedrill_record::history::runbook::is_only_unfinished;
+use firedrill_record::history::test_programs::CASE_SEPARATOR;
 use firedrill_record::shorten;
 
 /// How many drawings of a check a page has.
@@ -53,6 +54,10 @@ pub(crate) fn sentence(report: &RunReport) -> String {
         (Status::Fail, _) if is_probe(case) => {
             format!("A probe missed its limit: {}.", shorten::text(&case.summary, SENTENCE_MAX))
         }
+        (Status::Fail, _) if case.is_of_suite() => {
+            let test = case.name.split_once(CASE_SEPARATOR).map_or("", |(_, test)| test);
+            format!("The test “{test}” failed{}.", own_faults(case, report))
+        }
         (Status::Fail, _) => match report.explanation(case) {
             Some(entry) => {
                 format!("The system failed the check “{}”. {}", case.name, entry.meaning)
@@ -66,6 +71,24 @@ pub(crate) fn sentence(report: &RunReport) -> String {
             Some(entry) => format!("There is no verdict on “{}”. {}", case.name, entry.meaning),
             None => format!("There is no verdict on “{}”: {summary}", case.name),
         },
+    }
+}
+
+/// The faults of a test's time as the end of a sentence, or an empty text.
+pub(super) fn own_faults(case: &CaseReport, report: &RunReport) -> String {
+    let Some(blame) = &case.blame else { return String::new() };
+    let Some([from, _]) = blame.times_s.first() else { return String::new() };
+    // If no fault was active, the blame has the one before.
+    let faults = report.faults.iter().filter(|fault| {
+        let was_healed = fault.healed.as_ref().is_some_and(|heal| heal.effective_s < *from);
+        blame.faults.contains(&(fault.id + 1)) && !was_healed
+    });
+    let names: Vec<String> =
+        faults.rev().map(|fault| format!("fault {}: {}", fault.id + 1, fault.what)).collect();
+    if names.is_empty() {
+        String::new()
+    } else {
+        format!(" with {}", shorten::list(names.iter(), 3))
     }
 }
 
@@ -111,7 +134,8 @@ pub(super) fn summary(page: Page, limit: usize) -> Value {
         if case.is_of_suite() {
             return case.status == Status::Fail;
         }
-        case.status != Status::Pass || case.kind == CaseKind::Check
+        let is_repetition = report.failed_case_of(case).is_some();
+        !is_repetition && (case.status != Status::Pass || case.kind == CaseKind::Check)
     });
     let diagnosed = page.run.zip(page.diagnosis);
     let describe = |case: &&CaseReport| {

@@ -1,6 +1,7 @@
 //! The figures below the verdict of a page.
 
-use crate::{Headline, Limit, RunReport, Status};
+use super::summary::own_faults;
+use crate::{CaseReport, Headline, Limit, RunReport, Status};
 use firedrill_judge::Code;
 use firedrill_record::shorten;
 
@@ -8,6 +9,11 @@ use firedrill_record::shorten;
 pub(super) fn tiles(report: &RunReport) -> Vec<Headline> {
     let titled = |figure: &Headline| Headline { label: figure.title().into(), ..figure.clone() };
     let mut tiles = Vec::from_iter(report.headlines.iter().map(titled));
+    if let Some(tests) = tests_tile(report) {
+        // Without clients, only a check measures anything.
+        tiles.retain(|tile| report.workload.is_some() || !tile.limits.is_empty());
+        tiles.push(tests);
+    }
     let Some(case) = report.cause().filter(|case| case.status == Status::Fail) else {
         return if report.load_began_s.is_some() { tiles } else { vec![] };
     };
@@ -26,7 +32,11 @@ pub(super) fn tiles(report: &RunReport) -> Vec<Headline> {
             }
             code => code.name().replace('-', " "),
         },
-        note: String::new(),
+        note: if case.is_of_suite() {
+            own_faults(case, report).trim().into()
+        } else {
+            String::new()
+        },
         served_percent: None,
         limits: vec![Limit {
             status: Status::Fail,
@@ -36,4 +46,28 @@ pub(super) fn tiles(report: &RunReport) -> Vec<Headline> {
     });
     tiles.insert(0, first);
     tiles
+}
+
+/// Counts the cases of the programs of `tests`, or else the programs. `None`: the scenario has none.
+fn tests_tile(report: &RunReport) -> Option<Headline> {
+    let all = report.cases.iter().filter(|case| case.name.starts_with("test "));
+    let (cases, programs): (Vec<&CaseReport>, Vec<&CaseReport>) =
+        all.filter(|case| case.code != Code::NotApplicable).partition(|case| case.is_of_suite());
+    let counted = if cases.is_empty() { &programs } else { &cases };
+    if counted.is_empty() {
+        return None;
+    }
+    let passed = counted.iter().filter(|case| case.status == Status::Pass).count();
+    let limits = programs.iter().map(|program| Limit {
+        status: program.status,
+        text: program.name.clone(),
+        case: Some(program.name.clone()),
+    });
+    Some(Headline {
+        label: "Tests".into(),
+        value: format!("{passed} of {} passed", counted.len()),
+        note: String::new(),
+        served_percent: None,
+        limits: limits.collect(),
+    })
 }

@@ -10,8 +10,11 @@ use crate::Status;
 use crate::causes::first_clause;
 use firedrill_judge::key_figures::{self, Metric, RecoveryTime};
 use firedrill_judge::spec::Since;
+use firedrill_judge::test_programs;
 use firedrill_record::history::LoadClock;
+use firedrill_record::history::Time;
 use firedrill_record::history::run::Run;
+use firedrill_record::history::test_programs::{SuiteResult, TestOutcome, TestProgram};
 use firedrill_record::history::{FaultSpan, Stage};
 
 /// An interval has about this many operations, so that the charts show more than chance.
@@ -45,6 +48,9 @@ pub(super) fn timeline(page: Page, run: &Run, limit: usize, is_live: bool) -> Op
     let mut charts = load::charts(&axis, page, run, is_live).into_iter().map(Row::Chart);
     let mut rows = Vec::from_iter(charts.next());
     rows.extend(lanes("Faults", faults));
+    rows.extend(
+        run.tests.iter().filter_map(|test| test_lane(&axis, test)).take(limit).map(Row::Lane),
+    );
     rows.extend(lanes("Recovery time", recoveries.collect()));
     rows.extend(super::runbooks::lanes(&axis, run).take(limit).map(Row::Lane));
     rows.extend(lanes("Problems", problems(&axis, page, run)));
@@ -95,6 +101,29 @@ fn fault_bar(axis: &Axis, fault: &FaultSpan) -> Option<Bar> {
     Some(Bar::new(axis, active_time(fault)?, "fault", &text))
 }
 
+/// A bar for each case of a program, or else one for the whole program. `None`: it has not run.
+fn test_lane(axis: &Axis, program: &TestProgram) -> Option<Lane> {
+    if program.runs == 0 {
+        return None;
+    }
+    let bar = |[from, to]: [Time; 2], has_passed: bool, text: &str| {
+        let kind = if has_passed { "up" } else { "down" };
+        Bar::new(axis, (from.as_secs_f64(), to.as_secs_f64()), kind, text)
+    };
+    let mut bars = vec![];
+    for case in &program.cases {
+        bars.extend(
+            case.time.map(|time| bar(time, case.result == SuiteResult::Passed, &case.name)),
+        );
+    }
+    bars.sort_by(|a, b| a.left.total_cmp(&b.left));
+    if bars.is_empty() && program.to > program.from {
+        let has_passed = program.outcome == TestOutcome::Exited(0);
+        bars.push(bar([program.from, program.to], has_passed, &test_programs::describe(program)));
+    }
+    Some(Lane::new(program.label(), bars))
+}
+
 /// The outages in percent of the axis.
 fn outages(axis: &Axis, page: Page, run: &Run) -> Vec<(f64, f64)> {
     let by_default_rule = || key_figures::recoveries(run, &key_figures::recovery_rule(&[])).outages;
@@ -128,6 +157,7 @@ fn recovery_bar(axis: &Axis, time: &RecoveryTime) -> Bar {
 
 fn problems(axis: &Axis, page: Page, run: &Run) -> Vec<Bar> {
     let failed = page.report.cases.iter().filter(|case| case.status == Status::Fail);
+    let failed = failed.filter(|case| page.report.failed_case_of(case).is_none());
     let failed = failed.filter_map(|case| {
         let time = summary::time_of(case, page.report, run)?;
         Some(Bar::new(axis, time, "problem", &format!("{} failed", case.name)))

@@ -60,9 +60,10 @@ fn of_run(run: &RunReport) -> Vec<Cause> {
         Outcome::Pass => {}
         Outcome::KnownFailure => texts.extend(run.known_failure.iter().map(|mark| mark.describe())),
         Outcome::Fail => {
-            // The case of a program counts the cases of its own report.
+            // Of the cases of a program, the first stands for all.
             let failed = run.cases.iter().filter(|case| case.status == Status::Fail);
             for case in failed.filter(|case| !case.is_of_suite()) {
+                let case = run.failed_case_of(case).unwrap_or(case);
                 texts.push(format!("{}: {}", case.name, first_clause(&case.summary).0));
             }
             if texts.is_empty() {

@@ -12,8 +12,8 @@ use firedrill_report::ask_text::{self, Impact};
 use firedrill_runner::consent::Programs;
 use firedrill_runner::shared::HandoverRules;
 use firedrill_runner::{InvalidScenario, Overrides, Prepared, not_run};
-use firedrill_scenario::plan::{self, PlannedFault};
 use firedrill_scenario::GuardSpec;
+use firedrill_scenario::plan::{self, PlannedFault};
 
 /// Whether to ask the user before a drill.
 fn asks(yes: bool) -> bool {

@@ -37,7 +37,8 @@ pub(crate) fn cases(run: &Run) -> Vec<Case> {
             None => cases.push(case),
         }
     }
-    for program in &run.tests {
+    // If its tests overlap, the case of the program says why they have no result.
+    for program in run.tests.iter().filter(|program| !has_failed_with_overlap(program)) {
         cases.extend(program.cases.iter().map(|case| Case {
             name: program.label_of(case),
             kind: CaseKind::Check,
@@ -59,7 +60,16 @@ fn judge_case(run: &Run, case: &SuiteCase) -> Finding {
     }
 }
 
+/// A hook fails its test if its request is refused, and a fault may have hit any fixture.
+fn has_failed_with_overlap(program: &TestProgram) -> bool {
+    program.refused_requests > 0 && program.outcome != TestOutcome::Exited(0)
+}
+
 fn judge(run: &Run, program: &TestProgram) -> Finding {
+    if has_failed_with_overlap(program) {
+        let summary = format!("{}; {}", text::refused(program), describe(program));
+        return Finding::new(Code::TestsOverlap, summary);
+    }
     let faults = program.cases.iter().filter_map(|case| faults_of_case(run, case));
     let tested = faults.filter(|faults| !faults.is_empty()).count();
     let mut finding = judge_exit(run, program);
@@ -196,6 +206,9 @@ pub(crate) fn not_tested(run: &Run) -> Option<String> {
         }
     }
     for program in &run.tests {
+        if program.refused_requests > 0 {
+            found.push(format!("{}: {}", program.label(), text::refused(program)));
+        }
         if usage_of(run, program).is_some() && is_mostly_spared(run, program) {
             found.push(text::mostly_spared(program, &spared_cases(run, program)));
         }
@@ -209,8 +222,9 @@ pub(crate) mod tests {
     use crate::fixtures::{ms, record};
 
     pub(crate) fn all() -> Vec<Finding> {
-        let finding = |outcome| {
+        let finding = |(outcome, refused_requests)| {
             let mut program = TestProgram::default();
+            program.refused_requests = refused_requests;
             program.outcome = outcome;
             program.to = ms(2e3);
             program.expects_faults = true;
@@ -219,7 +233,8 @@ pub(crate) mod tests {
             missing_fault(&run).unwrap_or_else(|| cases(&run).remove(0).finding)
         };
         let missing = TestOutcome::NotStarted("no such program".into());
-        [TestOutcome::Exited(0), TestOutcome::Exited(1), missing, TestOutcome::Running]
+        let [passed, failed] = [0, 1].map(TestOutcome::Exited);
+        [(passed, 0), (failed.clone(), 0), (missing, 0), (TestOutcome::Running, 0), (failed, 2)]
             .map(finding)
             .into()
     }
@@ -254,6 +269,7 @@ pub(crate) mod tests {
             (Code::TestFailed, "before any fault; `firedrill try` runs it without faults"),
             (Code::TestNotStarted, "it did not start: no such program"),
             (Code::TestNotFinished, "the record does not have its end"),
+            (Code::TestsOverlap, "`-p 1` for Go; exit code 1 after 2 s"),
         ];
         for (finding, (code, text)) in all().iter().zip(expected) {
             assert!(finding.code == code && finding.summary.ends_with(text), "{finding:?}");

@@ -42,6 +42,15 @@ pub(super) fn failed(record: &Record, program: &TestProgram) -> String {
     format!("{node}{}{time}; `firedrill try` runs it without faults", describe(program))
 }
 
+pub(super) fn refused(program: &TestProgram) -> String {
+    format!(
+        "{} for faults came while another test had them; run one test at a time, with \
+         `--runInBand` for Jest, `--no-file-parallelism` for Vitest, `--test-concurrency=1` for \
+         node, or `-p 1` for Go",
+        count(program.refused_requests as usize, "refused request")
+    )
+}
+
 pub(super) fn ended_by(program: &TestProgram, fault: &FaultSpan) -> String {
     format!("its own node was hit by {} ({})", describe::fault(fault), describe(program))
 }

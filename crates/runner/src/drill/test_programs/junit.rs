@@ -1,7 +1,7 @@
 //! Reads the cases in the JUnit files of a program.
 //!
-//! The format has no start for a case. firedrill's plugin for pytest adds one as a property. Otherwise, if each case
-//! has requested faults, it has the time of its request. Or else cases that ran one after another are counted back from
+//! The format has no start for a case. firedrill's plugin for pytest adds one as a property. Otherwise, a case
+//! has the time of its request for faults. Without those, cases that ran one after another are counted back from
 //! the time at which their file was written, which may be late.
 //!
 //! Invariant: a case has no known secret, and its texts have a fixed limit.
@@ -15,6 +15,9 @@ use quick_xml::escape::resolve_predefined_entity;
 use quick_xml::events::{BytesStart, Event};
 use quick_xml::{Reader, XmlVersion};
 
+use super::case_times::{self, Request};
+use super::excerpt;
+use super::requests::Period;
 use firedrill_core::secret::scrub;
 use firedrill_core::transcript::mask;
 use firedrill_record::history::Time;
@@ -27,8 +30,7 @@ const FILE_MAX: u64 = 200_000_000;
 /// How many cases and how many problems the record keeps.
 const CASES_MAX: usize = 20_000;
 const PROBLEMS_MAX: usize = 3;
-/// The lines of a failure, and the characters of each text.
-const DETAIL_LINES: usize = 12;
+/// The characters of each text.
 const WIDTH: usize = 300;
 /// How much the times of files may lag.
 const CLOCK_TICK: Duration = Duration::from_millis(20);
@@ -48,6 +50,11 @@ impl LastRun {
     fn time_of(&self, at: SystemTime) -> Time {
         self.start + at.duration_since(self.started_at).unwrap_or_default()
     }
+
+    fn request_of(&self, period: &Period) -> Request {
+        let [start, stop, end] = [period.start, period.stop, period.end].map(|at| self.time_of(at));
+        Request { test: clean(period.test.trim()), start, stop, end }
+    }
 }
 
 /// Returns the cases of the files that match, and why some were not read. `periods`: the times for which the program
@@ -55,16 +62,17 @@ impl LastRun {
 pub(super) fn read(
     pattern: &str,
     run: LastRun,
-    periods: &[[SystemTime; 2]],
+    periods: &[Period],
 ) -> (Vec<SuiteCase>, Vec<String>) {
     let files = Vec::from_iter(glob::glob(pattern).into_iter().flatten().flatten());
     if files.is_empty() {
         return (vec![], vec![format!("it has written no file {}", clean(pattern))]);
     }
+    let requests: Vec<Request> = periods.iter().map(|period| run.request_of(period)).collect();
     let mut cases = vec![];
     let mut problems = vec![];
     for file in files {
-        match read_file(&file, run, periods) {
+        match read_file(&file, run, &requests) {
             Ok(found) => cases.extend(found),
             Err(why) => problems.push(clean(&format!("{} {why}", file.display()))),
         }
@@ -73,6 +81,7 @@ pub(super) fn read(
         let more = problems.split_off(PROBLEMS_MAX).len();
         problems.push(format!("{more} more files were not read"));
     }
+    case_times::pair_by_name(&mut cases, &requests);
     let mut cases = merge_attempts(cases, run.has_succeeded);
     if cases.len() > CASES_MAX {
         problems.push(format!("the report has only {CASES_MAX} of its {} cases", cases.len()));
@@ -83,11 +92,7 @@ pub(super) fn read(
 }
 
 /// The error continues a sentence about the file.
-fn read_file(
-    file: &Path,
-    run: LastRun,
-    periods: &[[SystemTime; 2]],
-) -> Result<Vec<SuiteCase>, String> {
+fn read_file(file: &Path, run: LastRun, requests: &[Request]) -> Result<Vec<SuiteCase>, String> {
     let unreadable = |error: std::io::Error| format!("cannot be read: {error}");
     let metadata = fs::metadata(file).map_err(unreadable)?;
     let written_at = metadata.modified().map_err(unreadable)?;
@@ -103,8 +108,7 @@ fn read_file(
     if report.cases.is_empty() && report.suites == 0 {
         return Err("has no JUnit cases".into());
     }
-    let periods = Vec::from_iter(periods.iter().map(|period| period.map(|at| run.time_of(at))));
-    Ok(report.with_times(run.time_of(written_at), run.start, &periods))
+    Ok(report.with_times([run.start, run.time_of(written_at)], requests))
 }
 
 /// Gives each name one case. A runner lists each attempt of a test that it repeats, and the exit code shows which one
@@ -133,6 +137,8 @@ struct Report {
     duration: Option<Duration>,
     /// Whether the cases are not in the order in which they ran. gotestsum sorts them.
     is_sorted: bool,
+    /// Whether the case that is being read is a `todo` of `node:test`, which may fail.
+    is_todo: bool,
 }
 
 impl Report {
@@ -177,6 +183,7 @@ impl Report {
                 self.duration = self.duration.or(seconds(&get("time")));
             }
             (b"testcase", case) => {
+                self.is_todo = false;
                 let new = case.insert(SuiteCase::default());
                 new.name = clean(&full_name(&get("classname"), &get("name")));
                 new.duration = seconds(&get("time")).unwrap_or_default();
@@ -188,7 +195,11 @@ impl Report {
                 let ends = value.split_once(' ');
                 case.time = ends.and_then(|(from, to)| Some([time(from)?, time(to)?]));
             }
-            (b"skipped", Some(case)) => case.result = SuiteResult::Skipped,
+            (b"skipped", Some(case)) => {
+                case.result = SuiteResult::Skipped;
+                self.is_todo = get("type") == "todo";
+            }
+            (b"failure" | b"error", Some(_)) if self.is_todo => {}
             (b"failure" | b"error", Some(case)) if case.result != SuiteResult::Failed => {
                 case.result = SuiteResult::Failed;
                 case.message = clean(get("message").lines().next().unwrap_or_default());
@@ -199,32 +210,37 @@ impl Report {
         false
     }
 
-    /// Returns the cases, with their times if they ran one after another until `end`.
-    fn with_times(
-        mut self,
-        end: Time,
-        program_start: Time,
-        periods: &[[Time; 2]],
-    ) -> Vec<SuiteCase> {
-        let total: Duration = self.cases.iter().map(|case| case.duration).sum();
-        let available = self.duration.unwrap_or(end.since(program_start));
-        let lacks_times = !self.is_sorted && self.cases.iter().all(|case| case.time.is_none());
-        let has_run = |case: &SuiteCase| case.result != SuiteResult::Skipped;
-        if lacks_times && self.cases.iter().filter(|case| has_run(case)).count() == periods.len() {
-            let cases = self.cases.iter_mut().filter(|case| has_run(case));
-            cases.zip(periods).for_each(|(case, period)| case.time = Some(*period));
-        } else if lacks_times && self.suites <= 1 && total <= available + ROUNDING {
-            let mut to = end;
-            for case in self.cases.iter_mut().rev() {
-                let from = to - case.duration;
-                case.time = Some([from, to]);
-                to = from;
+    /// Returns the cases, with the times that follow from their order. `run`: the start of the program, and the time of
+    /// the file.
+    fn with_times(mut self, run: [Time; 2], requests: &[Request]) -> Vec<SuiteCase> {
+        let has_names = requests.iter().any(|request| !request.test.is_empty());
+        let has_times = self.cases.iter().any(|case| case.time.is_some());
+        if !has_names && !has_times && !self.is_sorted {
+            if case_times::have_equal_counts(&self.cases, requests) {
+                case_times::pair_by_position(&mut self.cases, requests, run);
+            } else {
+                self.count_back(run);
             }
         }
         for case in &mut self.cases {
             case.time.take_if(|_| case.result == SuiteResult::Skipped);
         }
         self.cases
+    }
+
+    /// Dates the cases if they ran one after another until `end`.
+    fn count_back(&mut self, [start, end]: [Time; 2]) {
+        let total: Duration = self.cases.iter().map(|case| case.duration).sum();
+        let available = self.duration.unwrap_or(end.since(start));
+        if self.suites > 1 || total > available + ROUNDING {
+            return;
+        }
+        let mut to = end;
+        for case in self.cases.iter_mut().rev() {
+            let from = to - case.duration;
+            case.time = Some([from, to]);
+            to = from;
+        }
     }
 }
 
@@ -239,11 +255,7 @@ fn add_failure(case: &mut SuiteCase, text: &str) {
     if matches!(case.message.as_str(), "" | "Failed") && !lines.is_empty() {
         case.message = clean(lines.remove(0).trim());
     }
-    // pytest has the cause at the end, after the source code. A stack trace has it at the start.
-    if lines.iter().any(|line| line.starts_with("E  ")) {
-        lines.drain(..lines.len().saturating_sub(DETAIL_LINES));
-    }
-    case.details = lines.into_iter().take(DETAIL_LINES).map(clean).collect();
+    case.details = excerpt::select(&lines, &case.name).into_iter().map(clean).collect();
 }
 
 /// Jest repeats the name as the class, and `node:test` calls each class `test`.
@@ -304,12 +316,13 @@ mod tests {
     }
 
     #[test]
-    fn each_case_has_the_time_of_its_request_although_the_file_is_late() {
-        let at = |seconds| Time::after_start(Duration::from_secs(seconds));
-        let report = Report { cases: vec![SuiteCase::default(); 2], ..Report::default() };
-        let periods = [[at(1), at(2)], [at(3), at(4)]];
-        let cases = report.with_times(at(9), at(0), &periods);
-        assert_eq!([cases[0].time, cases[1].time], periods.map(Some));
+    fn failing_todo_is_no_failure() {
+        let xml = r#"<testcase name="a"><skipped type="todo"/><failure message="no"/></testcase>
+                     <testcase name="b"><failure message="no"/></testcase>"#;
+        let run =
+            LastRun { start: Time::ZERO, started_at: SystemTime::now(), has_succeeded: false };
+        let cases = Report::parse(xml, run).unwrap().cases;
+        assert_eq!([cases[0].result, cases[1].result], [SuiteResult::Skipped, SuiteResult::Failed]);
     }
 
     #[test]

@@ -1,7 +1,10 @@
 //! Runs the programs of `tests` side by side, from the start of the load.
 
 pub(crate) mod addresses;
+mod case_times;
+mod excerpt;
 mod forward;
+mod hooks;
 mod junit;
 mod output;
 mod processes;
@@ -23,7 +26,6 @@ use super::nodes::NodeStates;
 use crate::error::{Abort, GroupError};
 use addresses::Addresses;
 use firedrill_core::event::EventKind;
-use firedrill_core::secret::files;
 use firedrill_core::transcript::mask;
 use firedrill_judge::test_programs::describe;
 use firedrill_record::history::Time;
@@ -34,7 +36,7 @@ use firedrill_scenario::fault::{At, CommandStep, Leaders, RunnableCommand};
 use firedrill_target::provider::Prepared;
 use output::OutputLog;
 use processes::{CLEANUP_LIMIT, Processes};
-use requests::{Api, FaultRequests};
+use requests::{Api, FaultRequests, Period};
 
 /// How long a program waits for the leader that it names.
 const LEADER_LIMIT: Duration = Duration::from_secs(60);
@@ -42,9 +44,6 @@ const LEADER_LIMIT: Duration = Duration::from_secs(60);
 const REPEAT_INTERVAL: Duration = Duration::from_millis(100);
 /// The limit of a program's process. The runner ends it before, so that it can clean up.
 const NO_LIMIT: Duration = Duration::from_secs(365 * 86_400);
-/// The module of `pytest -p firedrill`.
-const PYTEST_PLUGIN: &str =
-    include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../scenarios/exec/firedrill.py"));
 
 /// The programs of a drill.
 pub(super) struct TestPrograms<'a> {
@@ -207,6 +206,7 @@ impl<'a> TestPrograms<'a> {
             };
             program.output = log.take_tail();
             program.fault_requests = test.step.faults.map(|_| self.requests.starts(test.number));
+            program.refused_requests = self.requests.refusals(test.number);
 
             // Without a request for faults, the plan would never end.
             let holds_plan = program.fault_requests == Some(requests_before);
@@ -279,17 +279,9 @@ impl<'a> TestPrograms<'a> {
             return Ok((None, vec![]));
         }
         let api = Api::open(self.requests.clone(), test.number).await?;
-        // So the plugin needs no installation.
-        let folder = std::path::absolute(self.commands.context.folder.join(LOG_FOLDER))?;
-        files::create_folder(&folder)?;
-        std::fs::write(folder.join("firedrill.py"), PYTEST_PLUGIN)?;
-        let own = std::env::var_os("PYTHONPATH").filter(|path| !path.is_empty());
-        let path = std::env::join_paths(own.iter().flat_map(std::env::split_paths).chain([folder]));
-        let mut variables = vec![
-            ("FIREDRILL_URL".into(), (&api.url).into()),
-            ("FIREDRILL_TOKEN".into(), (&api.token).into()),
-        ];
-        variables.extend(path.ok().map(|path| ("PYTHONPATH".into(), path)));
+        let mut variables = hooks::install(&self.commands.context.folder.join(LOG_FOLDER))?;
+        variables.push(("FIREDRILL_URL".into(), (&api.url).into()));
+        variables.push(("FIREDRILL_TOKEN".into(), (&api.token).into()));
         Ok((Some(api), variables))
     }
 
@@ -334,7 +326,7 @@ async fn add_own_report(
     program: &mut TestProgram,
     test: &Test<'_>,
     started_at: SystemTime,
-    periods: Vec<[SystemTime; 2]>,
+    periods: Vec<Period>,
 ) {
     let (TestOutcome::Exited(code), Some(pattern)) = (&program.outcome, test.step.junit.clone())
     else {

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use axum::Router;
+use axum::body::Bytes;
 use axum::extract::State as Shared;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::routing::post;
@@ -27,11 +28,24 @@ pub(in crate::drill) struct FaultRequests(watch::Sender<State>);
 pub(in crate::drill) struct State {
     /// The programs that want no faults now.
     pausing: BTreeSet<usize>,
-    /// When each program has asked for faults, and when they had ended again.
-    periods: BTreeMap<usize, Vec<[SystemTime; 2]>>,
+    periods: BTreeMap<usize, Vec<Period>>,
+    /// How often each program has asked for faults while it had them.
+    refusals: BTreeMap<usize, u64>,
     is_quiet: bool,
     /// Whether no schedule runs, so that there is nothing to wait for.
     is_closed: bool,
+}
+
+/// The time for which a program has asked for faults.
+#[derive(Debug, Clone)]
+pub(super) struct Period {
+    /// The name of the test, or an empty text.
+    pub test: String,
+    pub start: SystemTime,
+    /// When it asked to stop them.
+    pub stop: SystemTime,
+    /// When they had ended.
+    pub end: SystemTime,
 }
 
 impl FaultRequests {
@@ -85,10 +99,14 @@ impl FaultRequests {
         self.0.borrow().periods.get(&program).map_or(0, |periods| periods.len() as u64)
     }
 
-    /// The times from each of its requests for faults, since a time, to the answer to its next `stop`.
-    pub(super) fn periods(&self, program: usize, since: SystemTime) -> Vec<[SystemTime; 2]> {
+    pub(super) fn refusals(&self, program: usize) -> u64 {
+        self.0.borrow().refusals.get(&program).copied().unwrap_or(0)
+    }
+
+    /// Its requests for faults since a time.
+    pub(super) fn periods(&self, program: usize, since: SystemTime) -> Vec<Period> {
         let mut periods = self.0.borrow().periods.get(&program).cloned().unwrap_or_default();
-        periods.retain(|[start, _]| *start >= since);
+        periods.retain(|period| period.start >= since);
         periods
     }
 }
@@ -136,28 +154,31 @@ impl Caller {
     }
 }
 
-async fn start(Shared(caller): Shared<Arc<Caller>>, headers: HeaderMap) -> Answer {
+/// The body is the name of the test, if there is one.
+async fn start(Shared(caller): Shared<Arc<Caller>>, headers: HeaderMap, body: Bytes) -> Answer {
     let accepted = caller.authorize(&headers)?;
-    if !caller.requests.allow_faults(caller.program) {
+    let Caller { requests, program, .. } = &*caller;
+    if !requests.allow_faults(*program) {
+        requests.0.send_modify(|state| *state.refusals.entry(*program).or_default() += 1);
         let why = "another test has started faults and not stopped them; run one test at a time\n";
         return Err((StatusCode::CONFLICT, why));
     }
-    let period = [SystemTime::now(); 2];
-    caller
-        .requests
-        .0
-        .send_modify(|state| state.periods.entry(caller.program).or_default().push(period));
+    let now = SystemTime::now();
+    let test = String::from_utf8_lossy(&body).into_owned();
+    let period = Period { test, start: now, stop: now, end: now };
+    requests.0.send_modify(|state| state.periods.entry(*program).or_default().push(period));
     Ok(accepted)
 }
 
 async fn stop(Shared(caller): Shared<Arc<Caller>>, headers: HeaderMap) -> Answer {
     let accepted = caller.authorize(&headers)?;
+    let asked_at = SystemTime::now();
     caller.requests.stop_faults(caller.program).await;
     caller.requests.0.send_modify(|state| {
-        if let Some([_, end]) =
-            state.periods.get_mut(&caller.program).and_then(|all| all.last_mut())
+        if let Some(period) = state.periods.get_mut(&caller.program).and_then(|all| all.last_mut())
         {
-            *end = SystemTime::now();
+            period.stop = asked_at;
+            period.end = SystemTime::now();
         }
     });
     Ok(accepted)
