@@ -220,6 +220,13 @@ mod long {
         members.home.write("s.yaml", &scenario);
         members.run("run s.yaml").expect(0, &["had one accepted call", "all after the wait"]);
         assert!(!pod(&members, "api").to_string().contains("PRIVATE KEY"));
+
+        let job = members
+            .run("manifests cronjob s.yaml --schedule @daily")
+            .expect(0, &["authority-1.pem"]);
+        assert!(!job.out.contains("PRIVATE KEY"), "{}", job.out);
+        members.apply(&members.run("manifests rbac s.yaml").expect(0, &[]).out);
+        members.run("run s.yaml --in-cluster").expect(0, &["had one accepted call"]);
     }
 
     #[test]

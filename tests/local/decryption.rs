@@ -70,11 +70,24 @@ fn callers_trust_the_authority_of_the_run() {
 }
 
 #[test]
+fn node_keeps_a_file_of_authorities_that_it_writes_at_its_start() {
+    let script = format!(
+        "[ $SSL_CERT_FILE = later.pem ] && cp {PROVIDER} later.pem && exec python3 -uc '
+import os, time, urllib.error, urllib.request
+while not time.sleep(0.2):
+    try: print(urllib.request.build_opener(urllib.request.ProxyHandler({{}})).open(os.environ[\"URL\"]).status)
+    except urllib.error.HTTPError as error: print(error.code)'"
+    );
+    let Some(drill) = Drill::new(&script, "") else { return };
+    drill.assert_fault_reaches_the_caller(&["target.local.env.SSL_CERT_FILE=later.pem"]);
+}
+
+#[test]
 fn test_authority_signs_with_a_key_of_openssl() {
     let Some(drill) = Drill::new(CURL, "") else { return };
     assert!(drill.shell(
         "openssl ecparam -name prime256v1 -genkey -out ca.key && openssl genrsa -out other.key && \
-         openssl req -x509 -key ca.key -subj /O=Tests/CN=Authority -out ca.pem"
+         openssl req -x509 -key ca.key -subj /DC=com/DC=example/CN=Authority -out ca.pem"
     ));
     let mixed = "dependencies.push.decrypt={cert: ca.pem, key: other.key}";
     run(&drill.home, "s.yaml", &[mixed]).expect(2, &["check that `key` belongs to `cert`"]);

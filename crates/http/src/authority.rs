@@ -21,6 +21,10 @@ use crate::{Error, tls};
 const BACKDATING: Duration = Duration::from_secs(24 * 3600);
 /// The length of a line in PEM format (RFC 7468).
 const LINE_LENGTH: usize = 64;
+/// The first byte of a certificate's version, and the positions of two of its fields (RFC 5280, section 4.1).
+const VERSION_TAG: u8 = 0xa0;
+const ISSUER_WITH_VERSION: usize = 3;
+const SUBJECT_WITHOUT_VERSION: usize = 4;
 
 /// An authority with its key.
 pub struct Authority {
@@ -41,6 +45,7 @@ impl Authority {
     /// Makes a new authority that is valid for this time.
     pub fn generate(lifetime: Duration) -> Result<Authority, Error> {
         let key = KeyPair::generate()?;
+        // The proxies' `HASHED_FILE` depends on this name.
         let mut params = params("firedrill, for one run", vec![], lifetime)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
@@ -74,7 +79,7 @@ impl Authority {
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
         params.use_authority_key_identifier_extension = true;
         let key = KeyPair::generate()?;
-        let certificate = params.signed_by(&key, &self.issuer)?.der().clone();
+        let certificate = self.with_exact_issuer(params.signed_by(&key, &self.issuer)?.der())?;
 
         // Nothing else shows that the key belongs to the authority.
         let name = ServerName::try_from(host).map_err(|_| Error::InvalidServerName)?;
@@ -86,6 +91,44 @@ impl Authority {
             key: pem_block("PRIVATE KEY", key.serialized_der()),
         })
     }
+
+    /// Copies the authority's name into a certificate, and signs that again. rcgen keeps only one attribute of each
+    /// type, so it changes a name such as `DC=com/DC=example`.
+    fn with_exact_issuer(
+        &self,
+        certificate: &[u8],
+    ) -> Result<CertificateDer<'static>, rcgen::Error> {
+        let parts = elements(certificate)?;
+        let mut fields = elements(&parts[0])?;
+        let mut own_fields = elements(&elements(&self.chain[0])?[0])?;
+        // Version 1 has no field for its version.
+        own_fields.retain(|field| !field.starts_with(&[VERSION_TAG]));
+        fields[ISSUER_WITH_VERSION] = own_fields.swap_remove(SUBJECT_WITHOUT_VERSION);
+
+        let body = sequence(&fields);
+        let signature = self.issuer.key().sign(&body)?;
+        let signature = yasna::construct_der(|writer| {
+            writer.write_bitvec_bytes(&signature, 8 * signature.len())
+        });
+        Ok(sequence(&[body, parts[1].clone(), signature]).into())
+    }
+}
+
+/// The elements of a sequence in DER.
+fn elements(sequence: &[u8]) -> Result<Vec<Vec<u8>>, rcgen::Error> {
+    let found =
+        yasna::parse_der(sequence, |reader| reader.collect_sequence_of(|one| one.read_der()));
+    found.map_err(|_| rcgen::Error::CouldNotParseCertificate)
+}
+
+fn sequence(elements: &[Vec<u8>]) -> Vec<u8> {
+    yasna::construct_der(|writer| {
+        writer.write_sequence(|writer| {
+            for element in elements {
+                writer.next().write_der(element);
+            }
+        });
+    })
 }
 
 /// The certificates of this file, or else those that the system trusts, in PEM format.
@@ -156,6 +199,14 @@ mod tests {
     use super::*;
 
     const HOUR: Duration = Duration::from_secs(3600);
+
+    #[test]
+    fn name_of_an_authority_may_repeat_an_attribute() {
+        let folder = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/fixtures"));
+        let file = folder.join("authority-with-domain.pem");
+        let authority = Authority::read(&file, &std::fs::read_to_string(&file).unwrap(), &file);
+        assert!(authority.unwrap().sign("push.example.com", &[], HOUR).is_ok());
+    }
 
     #[test]
     fn key_of_another_authority_is_refused() {

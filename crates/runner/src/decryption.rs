@@ -11,7 +11,7 @@ use crate::secrets;
 use firedrill_core::condition::decryption::{DecryptedHost, Decryption};
 use firedrill_core::secret::{self, Reference};
 use firedrill_http::authority::{Authority, authorities};
-use firedrill_scenario::{Decrypt, Dependency, Diagnostic, KeySource, TargetKind, TestAuthority};
+use firedrill_scenario::{Decrypt, Dependency, Diagnostic, TargetKind, TestAuthority};
 use firedrill_target::provider::Prepared;
 
 /// How long certificates are valid beyond the planned load. Steps may wait, and people may hold a fault.
@@ -84,13 +84,15 @@ impl Signer<'_> {
     }
 
     fn read(&self, files: &TestAuthority) -> Result<Authority, Cause> {
-        let reference = match &files.key {
-            KeySource::Path(path) => Reference::File(path.clone()),
-            KeySource::Reference(reference) => reference.clone(),
-        };
-        let key = secrets::read(&reference, self.folder)?;
-        secret::remember(&key);
-        let (Reference::File(source) | Reference::Env(source)) = reference;
+        let key = read_key(files, self.folder)?;
+        let (Reference::File(source) | Reference::Env(source)) = files.key.reference();
         Ok(Authority::read(&files.cert, &key, &PathBuf::from(source))?)
     }
+}
+
+/// Reads the key of a test authority. `folder`: that of the scenario.
+pub fn read_key(files: &TestAuthority, folder: &Path) -> Result<String, Cause> {
+    let key = secrets::read(&files.key.reference(), folder)?;
+    secret::remember(&key);
+    Ok(key)
 }

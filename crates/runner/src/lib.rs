@@ -40,7 +40,7 @@ pub mod baseline;
 pub mod config;
 pub mod consent;
 mod control;
-mod decryption;
+pub mod decryption;
 mod diagnosis;
 pub mod drill;
 pub mod early_judgement;

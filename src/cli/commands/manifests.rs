@@ -1,6 +1,6 @@
 //! `firedrill manifests`: prints the YAML with which a cluster runs its own drills, for `kubectl apply`.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use crate::cli::args::steering::ScheduleArgs;
 use crate::cli::args::{CronJobArgs, Manifests, ManifestsArgs, Variation};
@@ -8,14 +8,15 @@ use crate::cli::display::output;
 use crate::cli::exit::Exit;
 use crate::cli::terminal;
 use crate::cli::{CliError, UsageError, runner};
+use firedrill_core::condition::decryption::bundle;
 use firedrill_core::image_reference as image;
 use firedrill_core::secret::{Reference, Secret, remember, variable};
 use firedrill_kubernetes::{
     self as kubernetes, DrillManifest, PodResources, SecretKey, Survey, provider,
 };
 use firedrill_runner::consent::Programs;
-use firedrill_runner::{Prepared, baseline, programs};
-use firedrill_scenario::{self as scenario, Target, plan};
+use firedrill_runner::{Prepared, baseline, decryption, programs};
+use firedrill_scenario::{self as scenario, Decrypt, Scenario, Target, plan};
 
 /// Makes a drill in the cluster read the rates of a file from the copy next to its scenario.
 pub const RATE_OVERRIDE: &str = "workload.rate={file: rate.csv}";
@@ -170,6 +171,12 @@ pub fn drill_in_cluster(
         files.push(("rate.csv".into(), format!("time,rate\n{}", rows.collect::<String>())));
         arguments.extend(["--set".into(), RATE_OVERRIDE.into()]);
     }
+    for (number, (field, file)) in (1..).zip(certificate_files(&prepared.scenario)) {
+        let name = format!("authority-{number}.pem");
+        let text = std::fs::read(file).map_err(CliError::failed)?;
+        arguments.extend(["--set".into(), format!("{field}={name}")]);
+        files.push((name, bundle([&*String::from_utf8_lossy(&text)])));
+    }
     let faults = plan::possible_faults(&prepared.scenario, &prepared.plan.inventory);
     Ok(DrillManifest {
         name: provider::object_name(&prepared.scenario.name),
@@ -188,6 +195,20 @@ pub fn drill_in_cluster(
         secrets: keys,
         taints: faults.into_iter().flat_map(|fault| fault.condition.machine.taints).collect(),
     })
+}
+
+/// The files of authorities that `decrypt` needs, each with the path of its field.
+fn certificate_files(scenario: &Scenario) -> Vec<(String, &Path)> {
+    let mut files = vec![];
+    for (name, dependency) in scenario.dependencies.iter().filter(|(_, one)| one.is_decrypted()) {
+        if let Some(Decrypt::With(authority)) = &dependency.decrypt {
+            files.push((format!("dependencies.{name}.decrypt.cert"), authority.cert.as_path()));
+        }
+        if let Some(file) = &dependency.ca {
+            files.push((format!("dependencies.{name}.ca"), file.as_path()));
+        }
+    }
+    files
 }
 
 /// How a drill in the cluster gets its secrets.
@@ -240,6 +261,15 @@ pub fn secrets_for_cluster(prepared: &Prepared) -> Result<ClusterSecrets, CliErr
             field.secret.reveal().into_iter().for_each(remember);
             keys.push(SecretKey { name, field: field.path, value: field.secret.clone() });
         }
+    }
+    for (name, dependency) in &scenario.dependencies {
+        let Some(Decrypt::With(authority)) = &dependency.decrypt else { continue };
+        let folder = Path::new(&prepared.file).parent().unwrap_or(Path::new(""));
+        let key = decryption::read_key(authority, folder).map_err(CliError::failed)?;
+        let field = format!("dependencies.{name}.decrypt.key");
+        let name = unused(&variable(&field), &keys);
+        references.push((field.clone(), format!("{{env: {name}}}")));
+        keys.push(SecretKey { name, field, value: Secret::literal(key) });
     }
     Ok(ClusterSecrets { keys, references })
 }

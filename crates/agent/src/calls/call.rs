@@ -67,6 +67,7 @@ impl<'c> Call<'c> {
     ) -> Call<'c> {
         let interceptor = context.interceptor;
         let table = interceptor.table.borrow().clone();
+        interceptor.note_host(context.address, host.as_deref());
         let mut names = table.dependencies(context.address, host.as_deref());
         let effect =
             Effect::of(table.faults_of(&names).filter(|(_, fault)| request.is_selected_by(fault)));

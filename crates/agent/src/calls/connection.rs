@@ -81,7 +81,10 @@ async fn serve_as(
     let (protocol, host) = match kind {
         Ok(Kind::Http1) => return http1::serve(context, caller, upstream).await,
         Ok(Kind::Http2) => return http2::serve(context, caller, upstream).await,
-        Ok(Kind::Tls(name)) => (Protocol::Tls, name),
+        Ok(Kind::Tls(name)) => {
+            context.interceptor.note_host(context.address, name.as_deref());
+            (Protocol::Tls, name)
+        }
         Ok(Kind::Other) => (Protocol::Other, host),
         Err(error) => {
             context.note_connection(host.as_deref(), false);

@@ -65,22 +65,21 @@ impl Content {
             // Exact in all JSON parsers.
             hasher.finish() >> 11
         };
-        let encoding = self.header("content-encoding").or(self.header("grpc-encoding"));
-        let mut unpacked = vec![];
-        if encoding.is_some() {
-            // Each message of gRPC is packed on its own.
-            for start in memchr::memmem::find_iter(&self.body, &GZIP_START) {
-                let room = (BODY_MAX - unpacked.len()) as u64;
-                let _ = GzDecoder::new(&self.body[start..]).take(room).read_to_end(&mut unpacked);
-            }
-        }
-        let body = if unpacked.is_empty() { &self.body } else { &unpacked };
-        let is_unknown = |name: &[u8]| !matches!(name, b"gzip" | b"identity");
-        call.is_partial =
-            self.is_cut_off || unpacked.len() == BODY_MAX || encoding.is_some_and(is_unknown);
+        let encodings = self.header("content-encoding").or(self.header("grpc-encoding"));
+        let encodings = String::from_utf8_lossy(encodings.unwrap_or_default()).to_ascii_lowercase();
+        let encodings: Vec<&str> =
+            encodings.split([',', ' ']).filter(|one| !one.is_empty()).collect();
+        let is_chunked = encodings.contains(&"aws-chunked");
+        let joined = if is_chunked { join_chunks(&self.body) } else { None };
+        let sent = joined.as_ref().unwrap_or(&self.body);
+        let unpacked = if encodings.is_empty() { vec![] } else { unpack(sent) };
+        let body = if unpacked.is_empty() { sent } else { &unpacked };
+        let is_unreadable = is_chunked && joined.is_none()
+            || encodings.iter().any(|name| !["gzip", "identity", "aws-chunked"].contains(name));
+        call.is_partial = self.is_cut_off || unpacked.len() == BODY_MAX || is_unreadable;
         let headers = self.headers.iter().map(|(_, value)| &value[..]);
         let line = format!("{} {}", self.request.method, self.request.path);
-        let parts = headers.chain([line.as_bytes(), &self.body, &unpacked]);
+        let parts = headers.chain([line.as_bytes(), sent, &unpacked]);
         call.values = parts.flat_map(|part| marks.values(part)).collect();
         call.values.sort();
         call.values.dedup();
@@ -94,6 +93,33 @@ impl Content {
             _ => None,
         };
         call.key = key.filter(|key| !key.is_empty() && key != b"\"\"").map(|key| hash(&[&key]));
+    }
+}
+
+/// Unpacks all parts in gzip, because each message of gRPC is packed on its own.
+fn unpack(body: &[u8]) -> Vec<u8> {
+    let mut unpacked = vec![];
+    for start in memchr::memmem::find_iter(body, &GZIP_START) {
+        let room = (BODY_MAX - unpacked.len()) as u64;
+        let _ = GzDecoder::new(&body[start..]).take(room).read_to_end(&mut unpacked);
+    }
+    unpacked
+}
+
+/// The data of an upload to S3, without the sizes and the signatures of its chunks. `None`: it has another form.
+fn join_chunks(mut body: &[u8]) -> Option<Vec<u8>> {
+    let mut data = vec![];
+    loop {
+        let httparse::Status::Complete((start, size)) = httparse::parse_chunk_size(body).ok()?
+        else {
+            return None;
+        };
+        if size == 0 {
+            return Some(data);
+        }
+        let (chunk, rest) = body[start..].split_at_checked(usize::try_from(size).ok()?)?;
+        data.extend(chunk);
+        body = rest.strip_prefix(b"\r\n")?;
     }
 }
 
@@ -135,6 +161,14 @@ mod tests {
         );
         assert!(
             plain.key.is_some() && describe(&[("Content-Encoding", "br")], b"?", key()).is_partial
+        );
+        let (first, second) = json.split_at(35);
+        let signed = format!("\r\n{:x};chunk-signature=ab12\r\n", second.len());
+        let chunks =
+            [b"23\r\n", first, signed.as_bytes(), second, b"\r\n0\r\nx-amz-checksum:1\r\n\r\n"];
+        assert_eq!(
+            describe(&[("Content-Encoding", "aws-chunked")], &chunks.concat(), key()),
+            plain
         );
         let header =
             |value| describe(&[("key", value)], b"", IdempotencyKey::Header("Key".into())).key;

@@ -56,6 +56,8 @@ pub struct Interceptor {
     trust: Mutex<BTreeMap<String, decrypt::Trust>>,
     /// The addresses of the watched dependencies that have another protocol than HTTP.
     counted: Mutex<BTreeSet<SocketAddr>>,
+    /// The dependencies for which the log has a similar host.
+    with_similar_host: Mutex<BTreeSet<String>>,
 }
 
 impl Interceptor {
@@ -63,6 +65,16 @@ impl Interceptor {
     pub fn set(&self, rules: Rules) {
         if self.table.borrow().rules != rules {
             self.table.send_replace(Arc::new(Table::new(rules)));
+        }
+    }
+
+    /// Notes the first host that is similar to that of a dependency.
+    fn note_host(&self, address: SocketAddr, name: Option<&str>) {
+        let table = self.table.borrow().clone();
+        for (host, to) in table.similar(address, name.unwrap_or_default()) {
+            if self.with_similar_host.lock().insert(to.into()) {
+                self.log.note(CallFact::SimilarHost { to: to.into(), host: host.into() });
+            }
         }
     }
 

@@ -74,6 +74,14 @@ impl Route {
             _ => self.addresses.contains(&address),
         }
     }
+
+    /// Whether a name is below its host, as that of a bucket, or else has the same domain.
+    fn is_similar(&self, address: SocketAddr, name: &str) -> bool {
+        let Some((host, port)) = &self.host else { return false };
+        let host = host.trim_end_matches('.').to_ascii_lowercase();
+        let domain = host.rmatch_indices('.').nth(1).map_or(&host[..], |(dot, _)| &host[dot + 1..]);
+        *port == address.port() && name.to_ascii_lowercase().ends_with(&format!(".{domain}"))
+    }
 }
 
 fn without_port(authority: &str) -> &str {
@@ -141,6 +149,16 @@ impl Table {
     pub fn dependencies(&self, address: SocketAddr, name: Option<&str>) -> Vec<&str> {
         let routes = self.rules.routes.iter().filter(|route| route.matches(address, name));
         routes.map(|route| route.name.as_str()).collect()
+    }
+
+    /// If a request names no dependency: its host, with each dependency that it may have meant.
+    pub fn similar<'a>(&'a self, address: SocketAddr, name: &'a str) -> Vec<(&'a str, &'a str)> {
+        if !self.dependencies(address, Some(name)).is_empty() {
+            return vec![];
+        }
+        let host = without_port(name);
+        let routes = self.rules.routes.iter().filter(|route| route.is_similar(address, host));
+        routes.map(|route| (host, route.name.as_str())).collect()
     }
 
     /// The faults of these dependencies.

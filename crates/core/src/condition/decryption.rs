@@ -7,14 +7,21 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// The variables with which OpenSSL and Go, Python's `requests`, curl, Node.js and gRPC find a file of authorities.
-pub const BUNDLE_VARIABLES: [&str; 5] = [
+/// The variables with which OpenSSL and Go, Python's `requests`, curl, Node.js, gRPC, the SDKs of AWS and httplib2 find
+/// a file of authorities.
+pub const BUNDLE_VARIABLES: [&str; 7] = [
     "SSL_CERT_FILE",
     "REQUESTS_CA_BUNDLE",
     "CURL_CA_BUNDLE",
     "NODE_EXTRA_CA_CERTS",
     "GRPC_DEFAULT_SSL_ROOTS_FILE_PATH",
+    "AWS_CA_BUNDLE",
+    "HTTPLIB2_CA_CERTS",
 ];
+/// The variable with the folders in which OpenSSL and Go find authorities, in addition to those of `SSL_CERT_FILE`.
+pub const FOLDERS_VARIABLE: &str = "SSL_CERT_DIR";
+/// Where OpenSSL looks for the run's authority in such a folder. It is the hash of that authority's constant name.
+pub const HASHED_FILE: &str = "50809ede.0";
 /// The variable with the path of a file that has only the run's authority.
 pub const AUTHORITY_VARIABLE: &str = "FIREDRILL_CA";
 
@@ -52,6 +59,11 @@ impl fmt::Debug for DecryptedHost {
     fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
         self.name.fmt(f)
     }
+}
+
+/// The value of [`FOLDERS_VARIABLE`] with one more folder. `own`: its value without firedrill.
+pub fn with_folder(own: Option<&str>, folder: &str) -> String {
+    format!("{}:{folder}", own.unwrap_or("/etc/ssl/certs:/etc/pki/tls/certs"))
 }
 
 /// Joins files of authorities. Keeps only their certificates, because such a file may also have a key.

@@ -21,6 +21,7 @@ use crate::cleanup::restore;
 use crate::cleanup::restore::What;
 use crate::clients::ports;
 use crate::clients::route::Route;
+use crate::compose::isolate::Isolated;
 use crate::compose::progress::Progress;
 use crate::discovery::discover;
 use crate::discovery::discover::DiscoveredNode;
@@ -144,7 +145,7 @@ impl Docker {
         disks::label(options, &mut isolated.model);
         let decryption = options.decryption.as_deref();
         let trust = decryption.map(|one| Trust::add_to(&mut isolated.model, one));
-        let up = |mode: &[&str]| {
+        let up = |isolated: &Isolated, mode: &[&str]| {
             let mode = Vec::from_iter(mode.iter().map(ToString::to_string));
             let compose = compose.clone();
             let project = project.clone();
@@ -158,24 +159,31 @@ impl Docker {
         };
         let services =
             isolated.model["services"].as_object().into_iter().flat_map(|all| all.keys());
-        let (cold, warm): (Vec<_>, Vec<_>) =
-            services.map(String::as_str).partition(|name| options.is_standby(&NodeId::new(*name)));
+        let (cold, warm): (Vec<String>, Vec<String>) =
+            services.cloned().partition(|name| options.is_standby(&NodeId::new(name)));
         let has_two_steps = !options.drives.is_empty() || !cold.is_empty() || trust.is_some();
         let mode = if has_two_steps { "--no-start" } else { "--detach" };
 
         // Wait for both, even if one fails. Otherwise the engine could complete the other after the cleanup.
-        let (image, mut started) = join(load_image, up(&[mode])).await;
+        let (image, mut started) = join(load_image, up(&isolated, &[mode])).await;
         let image = image?;
         if has_two_steps {
             started?;
-            if let Some(trust) = trust {
-                trust.write_files(api, &options.run, &image, project).await?;
+            if let Some(trust) = trust
+                && trust
+                    .write_files(&mut isolated.model, api, &options.run, &image, project)
+                    .await?
+            {
+                up(&isolated, &[mode]).await?;
             }
             if !options.drives.is_empty() {
                 self.drives.attach((api, &image), options, (compose, project)).await?;
             }
-            let named = if cold.is_empty() { &[] } else { &warm[..] };
-            started = up(&[&["--detach", "--no-recreate"], named].concat()).await;
+            let mut mode = vec!["--detach", "--no-recreate"];
+            if !cold.is_empty() {
+                mode.extend(warm.iter().map(String::as_str));
+            }
+            started = up(&isolated, &mode).await;
         }
         if let Err(error) = started {
             logs::save_unstarted(api, options).await;

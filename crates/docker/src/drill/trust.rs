@@ -2,6 +2,9 @@
 //!
 //! A read-only volume has a file of authorities for each service. Unlike a file in the container, it also works with a
 //! read-only root, and outlasts a replacement. Unlike a folder of this machine, it also works with a remote engine.
+//!
+//! A service whose own file of authorities is only written at its start keeps its variables. It gets a folder with the
+//! run's authority, which only OpenSSL and Go read.
 
 use std::collections::{BTreeMap, HashMap};
 use std::io::{self, Read};
@@ -23,7 +26,8 @@ use crate::discovery::discover::{PROJECT, SERVICE};
 use crate::error::Error;
 use firedrill_agent::control::RUN_LABEL;
 use firedrill_core::condition::decryption::{
-    AUTHORITY_VARIABLE, BUNDLE_VARIABLES, Decryption, bundle,
+    AUTHORITY_VARIABLE, BUNDLE_VARIABLES, Decryption, FOLDERS_VARIABLE, HASHED_FILE, bundle,
+    with_folder,
 };
 
 const VOLUME: &str = "firedrill-ca";
@@ -43,53 +47,76 @@ const LINKS_MAX: usize = 8;
 /// A project whose containers name files that are not written yet.
 pub(super) struct Trust<'a> {
     decryption: &'a Decryption,
-    /// The files that each service has named itself, by their variables.
-    own_files: BTreeMap<String, BTreeMap<&'static str, String>>,
+    /// The `environment` of each service without firedrill.
+    own_environments: BTreeMap<String, Value>,
+}
+
+/// The authorities that a container would use without firedrill.
+enum OwnAuthorities {
+    /// The contents of their files.
+    Files(Vec<String>),
+    /// A file does not exist yet. `folders`: the container's own value of [`FOLDERS_VARIABLE`].
+    Later { folders: Option<String> },
 }
 
 impl<'a> Trust<'a> {
     /// Gives all services of a project the volume and the variables.
     pub fn add_to(model: &mut Value, decryption: &'a Decryption) -> Trust<'a> {
         model["volumes"][VOLUME] = json!({});
-        let mut own_files = BTreeMap::new();
+        let mut own_environments = BTreeMap::new();
         for (name, service) in model["services"].as_object_mut().into_iter().flatten() {
             let mut mounts = Vec::from_iter(items(&service["volumes"]).cloned());
             mounts.push(json!(format!("{VOLUME}:{FOLDER}:ro")));
             service["volumes"] = mounts.into();
 
             let env = &mut service["environment"];
-            let files: &mut BTreeMap<_, _> = own_files.entry(name.clone()).or_default();
+            env[AUTHORITY_VARIABLE] = json!(format!("{FOLDER}/{AUTHORITY_FILE}"));
+            own_environments.insert(name.clone(), env.clone());
             for variable in BUNDLE_VARIABLES {
-                files.extend(text(&env[variable]).map(|path| (variable, path)));
                 env[variable] = json!(format!("{FOLDER}/{name}.pem"));
             }
-            env[AUTHORITY_VARIABLE] = json!(format!("{FOLDER}/{AUTHORITY_FILE}"));
         }
-        Trust { decryption, own_files }
+        Trust { decryption, own_environments }
     }
 
     /// Fills the volume. The containers must exist, and not run yet. `image`: that of the agent.
+    ///
+    /// Returns whether it has changed the `model`, so that the containers must be created again.
     pub async fn write_files(
         &self,
+        model: &mut Value,
         api: &Api,
         run: &str,
         image: &str,
         project: &str,
-    ) -> Result<(), Error> {
+    ) -> Result<bool, Error> {
         let authority = self.decryption.run_authority.clone().unwrap_or_default();
         let mut files = BTreeMap::from([(AUTHORITY_FILE.to_string(), authority.clone())]);
+        files.insert(format!("hashed/{HASHED_FILE}"), authority.clone());
         let mut volume = None;
+        let mut has_changed = false;
         for container in containers(api, &[&format!("{PROJECT}={project}")]).await? {
             let service = container.labels.as_ref().and_then(|labels| labels.get(SERVICE));
             let Some(service) = service else { continue };
-            let own = self.authorities_of(api, service, &container).await?;
-            let all = bundle([&authority].into_iter().chain(&own).map(String::as_str));
-            files.insert(format!("{service}.pem"), all);
+            let Some(own_environment) = self.own_environments.get(service) else { continue };
+            match self.authorities_of(api, own_environment, &container).await? {
+                OwnAuthorities::Files(own) => {
+                    let all = bundle([&authority].into_iter().chain(&own).map(String::as_str));
+                    files.insert(format!("{service}.pem"), all);
+                }
+                OwnAuthorities::Later { folders } => {
+                    let env = &mut model["services"][service]["environment"];
+                    env.clone_from(own_environment);
+                    let folders = with_folder(folders.as_deref(), &format!("{FOLDER}/hashed"));
+                    env[FOLDERS_VARIABLE] = folders.into();
+                    has_changed = true;
+                }
+            }
             let mut mounts = container.mounts.into_iter().flatten();
             let mount = mounts.find(|mount| mount.destination.as_deref() == Some(FOLDER));
             volume = volume.or(mount.and_then(|mount| mount.name));
         }
-        let Some(volume) = volume else { return Ok(()) };
+        let Some(volume) = volume else { return Ok(has_changed) };
 
         // The engine writes only into a container that may write. This one never starts.
         let binds = Some(vec![format!("{volume}:{FOLDER}")]);
@@ -105,16 +132,16 @@ impl<'a> Trust<'a> {
         let options = UploadToContainerOptionsBuilder::default().path(FOLDER).build();
         let written = api.upload_to_container(&helper, Some(options), archive).await;
         api.remove_container(&helper, Some(force_remove_options())).await?;
-        Ok(written?)
+        written?;
+        Ok(has_changed)
     }
 
-    /// The files of authorities that a container would use without firedrill.
     async fn authorities_of(
         &self,
         api: &Api,
-        service: &str,
+        own_environment: &Value,
         container: &ContainerSummary,
-    ) -> Result<Vec<String>, Error> {
+    ) -> Result<OwnAuthorities, Error> {
         let id = container.id.as_deref().unwrap_or_default();
         let mut system = None;
         for path in SYSTEM_FILES {
@@ -131,15 +158,22 @@ impl<'a> Trust<'a> {
         let config = api.inspect_container(id, None).await?.config;
         let folder = Path::new("/").join(config.and_then(|it| it.working_dir).unwrap_or_default());
         for variable in BUNDLE_VARIABLES {
-            let of_service = self.own_files.get(service).and_then(|files| files.get(variable));
-            let prefix = format!("{variable}=");
-            let of_image = image_env.iter().find_map(|entry| entry.strip_prefix(&prefix));
-            if let Some(path) = of_service.map(String::as_str).or(of_image) {
-                files.extend(read_file(api, id, folder.join(path)).await);
-            }
+            let Some(path) = own_value(variable, own_environment, &image_env) else { continue };
+            let Some(file) = read_file(api, id, folder.join(path)).await else {
+                let folders = own_value(FOLDERS_VARIABLE, own_environment, &image_env);
+                return Ok(OwnAuthorities::Later { folders });
+            };
+            files.push(file);
         }
-        Ok(files)
+        Ok(OwnAuthorities::Files(files))
     }
+}
+
+/// The value that a service or else its image gives a variable, unless it is empty.
+fn own_value(variable: &str, of_service: &Value, of_image: &[String]) -> Option<String> {
+    let prefix = format!("{variable}=");
+    let inherited = of_image.iter().find_map(|entry| entry.strip_prefix(&prefix));
+    text(&of_service[variable]).or(inherited.map(String::from)).filter(|value| !value.is_empty())
 }
 
 /// Reads a file of a container. `None`: it has no such file.

@@ -234,11 +234,19 @@ fn secret_comment(drill: &DrillManifest) -> String {
     }
     let width = secrets.iter().map(|key| key.name.len()).max().unwrap_or_default();
     let keys = secrets.iter().map(|key| format!("#   {:<width$}  {}\n", key.name, key.field));
+    // A file of variables has one line for each.
+    let has_lines =
+        secrets.iter().any(|key| key.value.reveal().is_some_and(|it| it.contains('\n')));
+    let (source, option) = if has_lines {
+        ("a file for each key", "--from-file=KEY=FILE...")
+    } else {
+        ("a file with a line KEY=VALUE for each", "--from-env-file=FILE")
+    };
     format!(
         "# The drill reads secrets from the Secret {name} in namespace {namespace}.\n\
          # It needs these keys, each for a field of the scenario:\n{}\
-         # To create it from a file with a line KEY=VALUE for each:\n\
-         #   kubectl --namespace {namespace} create secret generic {name} --from-env-file=FILE\n",
+         # To create it from {source}:\n\
+         #   kubectl --namespace {namespace} create secret generic {name} {option}\n",
         keys.collect::<String>()
     )
 }

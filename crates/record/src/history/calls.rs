@@ -156,6 +156,8 @@ pub enum CallFact {
     Connection { to: String, at: Time, has_data: bool },
     /// A connection `to` a dependency has failed, because firedrill could not decrypt it.
     NotDecrypted { to: String, at: Time, cause: DecryptionError },
+    /// The caller has named this `host`, which is no dependency, but has the port and the domain of the one in `to`.
+    SimilarHost { to: String, host: String },
 }
 
 /// Why a proxy could not decrypt a connection.
@@ -198,6 +200,7 @@ impl CallFact {
             | CallFact::Connection { at, .. }
             | CallFact::NotDecrypted { at, .. } => vec![at],
             CallFact::Gap { from, until } => vec![from, until],
+            CallFact::SimilarHost { .. } => vec![],
         };
         times.into_iter().for_each(|time| *time = now + time.since(Time::ZERO) - age);
     }
@@ -213,6 +216,8 @@ pub enum CallObservation {
     Watch { to: String, key: Option<IdempotencyKey> },
     /// The `fault` at this position of the plan is the `rule` with this ID, for the calls `to` a dependency.
     Rule { fault: u32, rule: u32, to: String },
+    /// The name by which callers get `to` a dependency is not found while these `nodes` are down.
+    Names { to: String, nodes: Vec<NodeId> },
     /// What was seen at a `node`.
     Facts { node: NodeId, facts: Vec<CallFact> },
     /// The observation ends at this time.
@@ -227,6 +232,8 @@ pub struct Calls {
     pub watches: BTreeMap<String, Option<IdempotencyKey>>,
     /// The rule and the dependency of each fault `dependency`, by its position in the plan.
     pub rules: BTreeMap<u32, (u32, String)>,
+    /// The nodes of each dependency whose names are not found while they are down.
+    pub named_nodes: BTreeMap<String, Vec<NodeId>>,
     /// The facts, each with its caller.
     pub facts: Vec<(NodeId, CallFact)>,
     /// The end of the observation. `None`: the drill ended early.
@@ -239,6 +246,7 @@ impl Calls {
         match observation {
             CallObservation::Watch { to, key } => drop(self.watches.insert(to, key)),
             CallObservation::Rule { fault, rule, to } => drop(self.rules.insert(fault, (rule, to))),
+            CallObservation::Names { to, nodes } => drop(self.named_nodes.insert(to, nodes)),
             CallObservation::Facts { node, facts } => {
                 self.facts.extend(facts.into_iter().map(|fact| (node.clone(), fact)));
             }
@@ -272,6 +280,14 @@ impl Calls {
         }
         times.sort();
         is_other_protocol.then_some(times)
+    }
+
+    /// A host that was called, and may be meant by a dependency.
+    pub fn similar_host(&self, name: &str) -> Option<&str> {
+        self.facts.iter().find_map(|(_, fact)| match fact {
+            CallFact::SimilarHost { to, host } if to == name => Some(host.as_str()),
+            _ => None,
+        })
     }
 
     /// How many connections to a dependency firedrill has reset between two times.

@@ -25,7 +25,7 @@ use firedrill_record::history::calls::{
     Acceptance, CallFact, CallObservation, DependencyCall, Value,
 };
 use firedrill_record::inventory::NodeId;
-use firedrill_scenario::Scenario;
+use firedrill_scenario::{Scenario, TargetKind};
 use firedrill_target::Network;
 
 /// The interval between two readings. A node that dies with its agent loses at most the calls of this time.
@@ -36,6 +36,7 @@ pub(super) struct Calls<'a> {
     context: &'a Context,
     network: Option<&'a dyn Network>,
     monitor: &'a Monitor,
+    scenario: Option<&'a Scenario>,
     /// The checks that expect a call for each write.
     guarantees: Vec<&'a CallsCheck>,
     /// Whether the record has a line about calls.
@@ -57,7 +58,7 @@ impl<'a> Calls<'a> {
         let checks = scenario.into_iter().flat_map(|scenario| scenario.call_checks());
         let guarantees = checks.map(|(_, check)| check).filter(|c| c.guarantee.is_some()).collect();
         let (is_used, accepted, keys) = Default::default();
-        Calls { context, network, monitor, guarantees, is_used, accepted, keys }
+        Calls { context, network, monitor, scenario, guarantees, is_used, accepted, keys }
     }
 
     /// Puts the proxies in place for the watches in these conditions. `mark`: a text that all values of this run have.
@@ -79,12 +80,24 @@ impl<'a> Calls<'a> {
                 .collect();
         }
         for (to, key) in all {
+            if let Some(nodes) = self.containers_of(&to) {
+                self.observe(CallObservation::Names { to: to.clone(), nodes });
+            }
             self.observe(CallObservation::Watch { to, key });
         }
         if !self.guarantees.is_empty() {
             self.monitor.keep_values();
         }
         self.context.unless_stopped(reconciler.hold(conditions)).await?.map_err(Abort::failed)
+    }
+
+    /// The containers that serve a dependency. Docker resolves only the names of those that run.
+    fn containers_of(&self, dependency: &str) -> Option<Vec<NodeId>> {
+        let scenario = self.scenario.filter(|one| one.target.kind() == TargetKind::Docker)?;
+        let dependency = scenario.dependencies.get(dependency)?;
+        let service =
+            dependency.group.as_ref().map(|group| &group.value).or(dependency.host.as_ref())?;
+        scenario.members.get(service).cloned()
     }
 
     fn observe(&self, observation: CallObservation) {
@@ -109,6 +122,22 @@ impl<'a> Calls<'a> {
         while end.run_until_cancelled(sleep(PERIOD)).await.is_some() {
             self.read(false).await;
         }
+    }
+
+    /// Runs a stage before the load, and ends it as soon as a proxy cannot decrypt a call.
+    pub async fn unless_undecrypted(
+        &self,
+        stage: impl Future<Output = Result<(), Abort>>,
+    ) -> Result<(), Abort> {
+        let end = CancellationToken::new();
+        let run = async {
+            let _ends_readings = end.drop_guard_ref();
+            tokio::select! {
+                result = stage => result,
+                abort = super::decryption::await_failure(self.context) => Err(abort),
+            }
+        };
+        tokio::join!(run, self.follow(&end)).0
     }
 
     async fn read(&self, is_last: bool) {

@@ -49,7 +49,9 @@ fn describe(node: &NodeId, to: &str, cause: &DecryptionError) -> String {
         DecryptionError::CertificateRefused => format!(
             "{node} refuses the certificate with which firedrill decrypts {to}; make its program \
              trust the authority of `decrypt.cert`, or with `decrypt: true`, the file in \
-             $FIREDRILL_CA, which Java must import; if it pins the certificate, remove `decrypt`"
+             $FIREDRILL_CA: add it to a file of authorities that the node writes itself, import it \
+             for Java, or give $SSL_CERT_FILE to an SDK with its own list, as in \
+             `stripe.ca_bundle_path`; if it pins the certificate, remove `decrypt`"
         ),
         DecryptionError::ClientCertificate => format!(
             "{to} wants a client certificate of {node}, which firedrill cannot pass on; remove \

@@ -254,7 +254,10 @@ impl<'a> LoadStage<'a> {
         let steady = &SteadyGate { context, readiness, audience, driver, nodes };
         if drill.is_tryout {
             tests.requests.close();
-            return context.unless_stopped(steady.try_out(&options.plan, health, tests)).await?;
+            return tokio::select! {
+                result = context.unless_stopped(steady.try_out(&options.plan, health, tests)) => result?,
+                abort = super::decryption::await_failure(context) => Err(abort),
+            };
         }
         let prepared = options.admission.as_ref();
         let admission = &Admission { context, prepared, target: drill.target, readiness };

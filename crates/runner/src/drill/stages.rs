@@ -146,7 +146,8 @@ impl Drill {
             judgement: &options.final_reads.judgement,
         };
         cleanup.announce_data(systems).await;
-        if let Err(abort) = context.unless_stopped(self.prepare_clients(systems)).await.flatten() {
+        let preparation = clients.calls.unless_undecrypted(self.prepare_clients(systems));
+        if let Err(abort) = context.unless_stopped(Box::pin(preparation)).await.flatten() {
             credentials.remove().await;
             let driver = systems.workload.driver.as_ref();
             if matches!(abort, Abort::ProgramMissesNodes) || driver.is_partly_prepared() {

@@ -72,6 +72,16 @@ pub enum KeySource {
     Reference(Reference),
 }
 
+impl KeySource {
+    /// The same as for other secrets.
+    pub fn reference(&self) -> Reference {
+        match self {
+            KeySource::Path(path) => Reference::File(path.clone()),
+            KeySource::Reference(reference) => reference.clone(),
+        }
+    }
+}
+
 impl Dependency {
     /// Reads `HOST:PORT`. `is_group` says whether a name is that of a group.
     pub(crate) fn from_address(text: &str, is_group: impl Fn(&str) -> bool) -> Option<Dependency> {

@@ -50,7 +50,8 @@ pub(crate) fn cases(run: &Run) -> Vec<Case> {
         let doubt =
             skipped.map(|(node, call)| (Code::CallsUnreadable, text::unreadable(node, call)));
         let doubt = doubt.or_else(|| {
-            (!has_met).then(|| (Code::NoCalls, text::unmatched(one.to, one.calls.len())))
+            (!has_met)
+                .then(|| (Code::NoCalls, text::unmatched(one.to, one.calls.len(), &run.calls)))
         });
         let resets = run.calls.resets(one.to, one.window.injected.issued, one.window.end());
         let (code, summary) = doubt.unwrap_or((Code::Ok, text::matched(one.to, count, resets)));

@@ -165,7 +165,7 @@ pub(super) fn judge(facts: &Facts, guarantee: DeliveryGuarantee) -> Measurement 
         has_several || repeated.len() < candidates && guarantee != DeliveryGuarantee::AtLeastOnce;
     let figures =
         [("writes", acknowledged), ("lost_calls", lost.len()), ("duplicate_calls", repeated.len())];
-    let summary = text::guarantee(facts, acknowledged, &lost, &repeated);
+    let summary = text::guarantee(facts, &writes, &lost, &repeated);
     match guarantee {
         DeliveryGuarantee::AtLeastOnce => repeated.clear(),
         DeliveryGuarantee::AtMostOnce => {

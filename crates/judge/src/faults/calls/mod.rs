@@ -33,7 +33,7 @@ use crate::{Code, Measurement};
 pub(crate) use faults::cases;
 use firedrill_record::history::Time;
 use firedrill_record::history::calls::{DependencyCall, IdempotencyKey, Protocol};
-use firedrill_record::history::run::Run;
+use firedrill_record::history::run::{NodeState, Run};
 use firedrill_record::quantity::{Rate, Span};
 
 /// The longest pause before a repetition that a drill waits for, unless `within` is longer. Many libraries cap their
@@ -128,6 +128,9 @@ impl CallsCheck {
     }
 }
 
+/// How long a dependency may have no name without hiding the pace of its callers' attempts.
+const NAMELESS_MIN: Duration = Duration::from_secs(1);
+
 /// The calls to one dependency during a load.
 struct Facts<'a> {
     check: &'a CallsCheck,
@@ -215,7 +218,24 @@ impl<'a> Facts<'a> {
     fn doubt_of_load(&self) -> Option<Doubt> {
         let unmet = Window::first_without_witness(self.load);
         let unmet = unmet.map(|fault| (Code::NoWitness, crate::describe::no_witness(fault)));
-        self.doubt(self.load.started_at, self.ended).or(unmet)
+        self.doubt(self.load.started_at, self.ended).or(unmet).or_else(|| self.doubt_of_names())
+    }
+
+    /// A caller whose lookup fails makes no call, so its attempts are unseen while the dependency has no name. Calls
+    /// that go on in that time show that it needs no lookup, or finds another node.
+    fn doubt_of_names(&self) -> Option<Doubt> {
+        let nodes = self.run.calls.named_nodes.get(&self.check.to)?;
+        for window in Window::all(&self.run.record) {
+            let mut changes = self.run.changes.iter().filter(|one| one.fault == window.fault.id);
+            let is_down =
+                changes.any(|one| one.state == Some(NodeState::Down) && nodes.contains(&one.node));
+            let from = window.injected.effective + NAMELESS_MIN;
+            let to = window.fault.healed.as_ref().map_or(self.ended, |heal| heal.issued);
+            if is_down && from < to && self.between(from, to).is_empty() {
+                return Some((Code::CallsMissed, text::nameless(&self.check.to, window.fault)));
+            }
+        }
+        None
     }
 }
 
@@ -285,9 +305,9 @@ impl Requirement for CallsCheck {
             return measured.with_figure("connections", connections.len() as f64);
         }
         if facts.calls.is_empty() {
-            let (code, summary) = facts.blind.unwrap_or_else(|| {
-                (Code::NoCalls, text::no_calls(self, drill.run.calls.to(&self.to).len()))
-            });
+            let (code, summary) = facts
+                .blind
+                .unwrap_or_else(|| (Code::NoCalls, text::no_calls(self, &drill.run.calls)));
             return Measurement::new(code, summary);
         }
         // Health checks and other calls without a value dilute the storm of those that have one.

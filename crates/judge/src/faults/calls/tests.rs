@@ -5,6 +5,7 @@ use crate::fixtures::{add, done, kill, ms, record, whole};
 use crate::{Budget, Finding, RunCheck};
 use firedrill_record::history::Call;
 use firedrill_record::history::calls::{Acceptance, Answer, CallFact};
+use firedrill_record::history::run::NodeChange;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -164,4 +165,43 @@ fn connections_count_where_there_is_no_http() {
         run.calls.facts.push(("n1".into(), CallFact::Connection { to, at, has_data: true }));
     }
     assert_eq!(judge(factor, &run).code, Code::TooManyCalls);
+}
+
+#[test]
+fn failed_writes_are_counted_apart() {
+    let mut run = run(&[(0.0, 200), (500.0, 200)], |_, _| ());
+    for operation in &mut run.record.operations[50..60] {
+        operation.outcome = crate::fixtures::unknown();
+    }
+    let summary = judge(r#""guarantee": "exactly-once""#, &run).summary;
+    let failed = "10 writes that failed or timed out";
+    assert!(
+        summary.starts_with(&format!("of {failed}, 10 had several accepted calls")),
+        "{summary}"
+    );
+    assert!(
+        summary.ends_with(&format!("push carried out 10 of {failed} all the same")),
+        "{summary}"
+    );
+}
+
+#[test]
+fn no_pass_for_the_time_in_which_a_dependency_had_no_name() {
+    let mut run = run(&[], |_, _| ());
+    run.record.faults = vec![kill(0, ms(4e3), ms(5.9e3))];
+    let node = run.record.faults[0].nodes[0].clone();
+    let state = Some(NodeState::Down);
+    run.changes.push(NodeChange { fault: 0, node: node.clone(), state, what: String::new() });
+    let limit = r#""at_most": "20/s""#;
+    assert_eq!(judge(limit, &run).code, Code::Ok);
+    run.calls.named_nodes.insert("push".into(), vec![node]);
+    assert_eq!(judge(limit, &run).code, Code::CallsMissed);
+}
+
+#[test]
+fn similar_host_is_named() {
+    let mut run = run(&[], |_, _| ());
+    let similar = CallFact::SimilarHost { to: "push".into(), host: "eu.push.test".into() };
+    run.calls.facts = vec![("n1".into(), similar)];
+    assert!(judge(r#""at_most": "20/s""#, &run).summary.contains("but one to eu.push.test"));
 }

@@ -7,8 +7,8 @@ use super::{CallsCheck, Facts};
 use crate::Code;
 use crate::delivery::DeliveryGuarantee;
 use crate::describe::{self, count, millis};
-use firedrill_record::history::calls::{Acceptance, DependencyCall, Protocol, value_of};
-use firedrill_record::history::{Record, Time};
+use firedrill_record::history::calls::{Acceptance, Calls, DependencyCall, Protocol, value_of};
+use firedrill_record::history::{FaultSpan, Record, Time};
 use firedrill_record::inventory::NodeId;
 use firedrill_record::quantity::{Rate, Span};
 
@@ -66,11 +66,25 @@ pub fn not_recorded(to: &str) -> String {
     format!("the run has no complete record of the calls to {to}")
 }
 
-pub fn no_calls(CallsCheck { to, path, .. }: &CallsCheck, all: usize) -> String {
-    match path {
-        Some(path) if all > 0 => {
+pub fn nameless(to: &str, fault: &FaultSpan) -> String {
+    format!(
+        "{to} had no name during {}, so attempts that ended at their lookup were not seen; use \
+         `dependency: {{to: {to}, reset: true}}` in its place",
+        describe::fault(fault)
+    )
+}
+
+fn other_host(to: &str, host: &str) -> String {
+    format!("there was no call to {to}, but one to {host}; make that its `host`")
+}
+
+pub fn no_calls(CallsCheck { to, path, .. }: &CallsCheck, calls: &Calls) -> String {
+    let all = calls.to(to).len();
+    match (path, calls.similar_host(to)) {
+        (Some(path), _) if all > 0 => {
             format!("none of {} to {to} has the path {path}", count(all, "call"))
         }
+        (_, Some(host)) => other_host(to, host),
         _ => format!(
             "there was no call to {to}; check its port, and its group or its host, which must be \
              the `Host` of the calls"
@@ -109,9 +123,10 @@ pub fn gap(node: &NodeId) -> String {
     )
 }
 
-pub fn unmatched(to: &str, others: usize) -> String {
-    match others {
-        0 => format!(
+pub fn unmatched(to: &str, others: usize, calls: &Calls) -> String {
+    match (others, calls.similar_host(to)) {
+        (0, Some(host)) if calls.to(to).is_empty() => other_host(to, host),
+        (0, _) => format!(
             "it matched no call to {to}; check the host or group, the port, `from`, `path` and \
              `method`, or make it longer; outside HTTP, only kept connections can lose an answer"
         ),
@@ -200,46 +215,71 @@ pub fn no_values(to: &str, calls: usize) -> String {
     )
 }
 
-pub fn guarantee(
-    facts: &Facts,
-    acknowledged: usize,
-    lost: &[&Write],
-    repeated: &[&Write],
-) -> String {
-    let is_allowed = match facts.check.guarantee {
-        Some(DeliveryGuarantee::AtLeastOnce) => lost.is_empty(),
-        Some(DeliveryGuarantee::AtMostOnce) => repeated.is_empty(),
-        _ => false,
-    };
+/// `repeated`: the writes with several calls, also those that have failed for their users.
+pub fn guarantee(facts: &Facts, writes: &[Write], lost: &[&Write], repeated: &[&Write]) -> String {
+    let (acknowledged, failed): (Vec<&Write>, Vec<&Write>) =
+        writes.iter().partition(|write| write.operation.outcome.is_ok());
+    let (repeated_ok, repeated_failed): (Vec<&Write>, Vec<&Write>) =
+        repeated.iter().partition(|write| write.operation.outcome.is_ok());
     let within = Span(facts.check.within());
-    let writes = count(acknowledged, "acknowledged write");
-    let late = lost.iter().filter(|write| write.accepted().next().is_some()).count();
-    let late = if late > 0 { format!(" ({late} came later)") } else { String::new() };
-    let mut accepted = facts.calls.iter().filter(|call| call.acceptance == Acceptance::Yes);
-    let value = lost
-        .first()
-        .filter(|write| write.calls.is_empty())
-        .and_then(|write| value_of(&write.operation.call));
-    let is_reused = value.is_some_and(|value| accepted.any(|call| call.values.contains(&value)));
-    let reused = if is_reused {
-        " (the call of the first had the key of an earlier one, so it does not count)"
-    } else {
-        ""
-    };
     let has_no_key = facts.check.idempotency_key.is_some()
         && repeated.iter().any(|write| write.calls.iter().all(|call| call.key.is_none()));
     let hint = if has_no_key { ", without the `idempotency_key`" } else { "" };
-    let lost = (!lost.is_empty())
-        .then(|| format!("{} had no accepted call within {within}{late}{reused}", lost.len()));
-    let repeated = (!repeated.is_empty())
-        .then(|| format!("{} had several accepted calls{hint}", repeated.len()));
-    match Vec::from_iter(lost.into_iter().chain(repeated)).join(", and ") {
-        none if none.is_empty() => {
-            format!("each of {writes} had one accepted call within {within}")
-        }
-        parts if is_allowed => format!("of {writes}, {parts}, which the guarantee allows"),
-        parts => format!("of {writes}, {parts}"),
+
+    let mut problems = vec![];
+    if !lost.is_empty() {
+        problems.push(lost_calls(facts, lost));
     }
+    if !repeated_ok.is_empty() {
+        problems.push(format!("{} had several accepted calls{hint}", repeated_ok.len()));
+    }
+    let all = count(acknowledged.len(), "acknowledged write");
+    let mut clauses = vec![if problems.is_empty() {
+        format!("each of {all} had one accepted call within {within}")
+    } else {
+        format!("of {all}, {}", problems.join(", and "))
+    }];
+    let all_failed = format!("{} that failed or timed out", count(failed.len(), "write"));
+    if !repeated_failed.is_empty() {
+        let clause =
+            format!("of {all_failed}, {} had several accepted calls{hint}", repeated_failed.len());
+        // The first clause is the one that summaries show.
+        clauses.insert(usize::from(!problems.is_empty()), clause);
+    }
+    let is_allowed = match facts.check.guarantee {
+        Some(DeliveryGuarantee::AtLeastOnce) => lost.is_empty() && !repeated.is_empty(),
+        Some(DeliveryGuarantee::AtMostOnce) => repeated.is_empty() && !lost.is_empty(),
+        _ => false,
+    };
+    if is_allowed {
+        clauses[0] += ", which the guarantee allows";
+    }
+    let carried_out = failed.iter().filter(|write| write.accepted().next().is_some()).count();
+    if carried_out > 0 {
+        clauses.push(format!(
+            "{} carried out {carried_out} of {all_failed} all the same",
+            facts.check.to
+        ));
+    }
+    clauses.join("; ")
+}
+
+fn lost_calls(facts: &Facts, lost: &[&Write]) -> String {
+    let within = Span(facts.check.within());
+    let mut text = format!("{} had no accepted call within {within}", lost.len());
+    let late = lost.iter().filter(|write| write.accepted().next().is_some()).count();
+    if late > 0 {
+        text += &format!(" ({late} came later)");
+    }
+    let mut accepted = facts.calls.iter().filter(|call| call.acceptance == Acceptance::Yes);
+    if let Some(first) = lost.first()
+        && first.calls.is_empty()
+        && let Some(value) = value_of(&first.operation.call)
+        && accepted.any(|call| call.values.contains(&value))
+    {
+        text += " (the call of the first had the key of an earlier one, so it does not count)";
+    }
+    text
 }
 
 pub fn example(record: &Record, write: &Write) -> String {
