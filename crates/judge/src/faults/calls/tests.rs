@@ -191,7 +191,7 @@ fn no_pass_for_the_time_in_which_a_dependency_had_no_name() {
     run.record.faults = vec![kill(0, ms(4e3), ms(5.9e3))];
     let node = run.record.faults[0].nodes[0].clone();
     let state = Some(NodeState::Down);
-    run.changes.push(NodeChange { fault: 0, node: node.clone(), state, what: String::new() });
+    run.changes.push(NodeChange::new(0, node.clone(), state, String::new()));
     let limit = r#""at_most": "20/s""#;
     assert_eq!(judge(limit, &run).code, Code::Ok);
     run.calls.named_nodes.insert("push".into(), vec![node]);
