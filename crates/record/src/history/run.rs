@@ -106,8 +106,8 @@ pub struct Run {
     pub mild_faults: Vec<MildFault>,
     /// `None`: the users do not log in, or the run is from 0.1.4 or earlier.
     pub logins: Option<Logins>,
-    /// The value of `inject` of each fault by its position, if people could ask for faults. Runs up to 0.1.4 do not have
-    /// this.
+    /// The value of `inject` of each fault by its position, if people could ask for faults. Runs up to 0.1.4 do not
+    /// have this.
     pub fault_texts: BTreeMap<u32, String>,
 }
 

@@ -254,8 +254,9 @@ impl<'a> LoadStage<'a> {
         let steady = &SteadyGate { context, readiness, audience, driver, nodes };
         if drill.is_tryout {
             tests.requests.close();
+            let tryout = context.unless_stopped(steady.try_out(&options.plan, health, tests));
             return tokio::select! {
-                result = context.unless_stopped(steady.try_out(&options.plan, health, tests)) => result?,
+                result = tryout => result?,
                 abort = super::decryption::await_failure(context) => Err(abort),
             };
         }

@@ -160,7 +160,7 @@ impl<'de> Visitor<'de> for ImproviseVisitor {
     type Value = Improvise;
 
     fn expecting(&self, f: &mut fmt::Formatter) -> fmt::Result {
-        f.write_str("`true`, or a list of the names of faults")
+        f.write_str("true, or a list of the names of faults")
     }
     fn visit_bool<E: Error>(self, is_allowed: bool) -> Result<Improvise, E> {
         Ok(if is_allowed { Improvise::Usual } else { Improvise::Nothing })
@@ -187,7 +187,7 @@ mod tests {
 
     fn allowed(target: &str, improvise: &str) -> Result<Vec<&'static str>, String> {
         let text = format!(
-            "target: {target}\nworkload: {{client: store, model: set}}\nchecks: [set]\n\
+            "target: {target}\nworkload: {{client: store, rate: 9/s, model: set}}\nchecks: [set]\n\
              improvise: {improvise}"
         );
         let scenario = Scenario::parse("s.yaml", &text, &[]).map_err(|all| all[0].render())?;

@@ -269,7 +269,7 @@ pub(crate) mod tests {
             (Code::TestFailed, "before any fault; `firedrill try` runs it without faults"),
             (Code::TestNotStarted, "it did not start: no such program"),
             (Code::TestNotFinished, "the record does not have its end"),
-            (Code::TestsOverlap, "`-p 1` for Go; exit code 1 after 2 s"),
+            (Code::TestsOverlap, "`-p 1` for Go; exit code 1 after 2.000 s"),
         ];
         for (finding, (code, text)) in all().iter().zip(expected) {
             assert!(finding.code == code && finding.summary.ends_with(text), "{finding:?}");

@@ -44,10 +44,10 @@ pub(super) fn failed(record: &Record, program: &TestProgram) -> String {
 
 pub(super) fn refused(program: &TestProgram) -> String {
     format!(
-        "{} for faults came while another test had them; run one test at a time, with \
-         `--runInBand` for Jest, `--no-file-parallelism` for Vitest, `--test-concurrency=1` for \
-         node, or `-p 1` for Go",
-        count(program.refused_requests as usize, "refused request")
+        "firedrill refused {} for faults, because another test had them; run one test at a time, \
+         with `--runInBand` for Jest, `--no-file-parallelism` for Vitest, `--test-concurrency=1` \
+         for node, or `-p 1` for Go",
+        count(program.refused_requests as usize, "request")
     )
 }
 

@@ -55,7 +55,8 @@ impl Draft {
         self.first_faults(layout, drilled, others);
 
         self.text += "\n# Each fault waits until the system has recovered from the one before.\n\
-                      steady_state: {before: each}\nblast_radius: {nodes: 1}\n\n\
+                      steady_state: {before: each}\n\
+                      blast_radius: {nodes: 1}\n\n\
                       # See `firedrill list checks`.\nchecks:\n  \
                       - recovery: {within: 15s, from: heal}   # without `from`: during the fault\n";
         if let Load::Broker(broker) = layout.load {

@@ -220,7 +220,7 @@ impl<'a> Layout<'a> {
             return String::new();
         }
         format!(
-            "  - back-to-normal: {{within: {within}}}         # workers and consumers work again, too\n"
+            "  - back-to-normal: {{within: {within}}}         # workers and consumers are back\n"
         )
     }
 }

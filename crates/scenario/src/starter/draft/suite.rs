@@ -18,7 +18,7 @@ pub(super) const HEAD: &str = "\
 const SHARED_CHECKS: &str = "
 blast_radius: {nodes: 1}
 
-# Once the workload has a model of data, such as `set`, each drill fails if it loses acknowledged data.
+# Once the workload has a model of data, such as `set`, each drill checks for lost data.
 check_data: true
 
 # Each drill adds its own checks to these. See `firedrill list checks`.
@@ -160,7 +160,7 @@ impl GroupDrill<'_> {
             (Event::SilentDeath, _) => failover.silence + CLUSTER_DELAY,
             (Event::Restart, Some(handover)) => handover,
             (Event::Restart, None) => {
-                let checks = "  # At most one request in a hundred may fail, as during a deploy.\n  \
+                let checks = "  # At most one request in 100 may fail, as during a deploy.\n  \
                               - availability: {at_least: 99%}\n";
                 return Demand {
                     outcome: "Users hardly notice",
@@ -185,8 +185,8 @@ impl GroupDrill<'_> {
              started.\n  - recovery: {{within: {limit}s, from: heal}}\n"
         );
         if self.group.size() > 1 {
-            checks += "  # Does something replace a lost member? Then remove `from`, and raise `for` \
-                       above the limit.\n";
+            checks += "  # Does something replace a lost member? Then remove `from`, and raise \
+                       `for` above the limit.\n";
         } else if self.group.may_be_cache() && self.group.name != self.layout.entry.name {
             checks += "  # Is it only a cache, without which users must be served? Then add:\n  \
                        # - recovery: {within: 5s}\n";

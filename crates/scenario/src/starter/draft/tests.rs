@@ -163,7 +163,7 @@ fn side_services_and_bypassed_proxies_are_not_drilled_first() {
         ..service("app", "", &[])
     };
     let text = draft(&[published("edge", "traefik", 80), routed]).text;
-    assert!(text.contains("{get: /, headers: {Host: app.test}}"), "{text}");
+    assert!(text.contains("{get: \"/\", headers: {Host: app.test}}"), "{text}");
 }
 
 impl Component {
@@ -209,7 +209,13 @@ fn services_of_one_image_are_told_apart_by_what_they_do() {
     ];
     assert_has(
         &all,
-        &["{client: {lb: 80}}", "reaches: [pg]\n", "{get: \"/up\"}", "api/one", "groups:\n  pg: {"],
+        &[
+            "{client: {lb: 80}}",
+            "reaches: [pg]\n",
+            "{get: \"/up\"}",
+            "api/one",
+            "\n  pg: {port: 5432",
+        ],
     );
 }
 
@@ -470,7 +476,7 @@ fn path_comes_from_the_proxy_or_from_a_server_behind_it() {
         (location("/api/", ""), "/api/"),
         ("bind :80\n  option httpchk GET /ready HTTP/1.1\n  server a api:8000".into(), "/ready"),
     ] {
-        let proxy = service("lb", "", &[80]).published();
+        let proxy = service("lb", "nginx", &[80]).published();
         let all = [Component { configuration: vec![configuration], ..proxy }, api.clone()];
         let request = format!("{{get: {}}}", quote(path));
         assert_has(&all, &[&request, "# CHECK: this path is a guess, from the", "timeout: 10s"]);
@@ -561,14 +567,18 @@ fn suite_on_kubernetes_keeps_pods_down_and_sets_the_agent_s_drills_apart() {
 fn check_data_adds_the_check_of_the_model() {
     let checks = |model: &str, checks: &str| {
         let text = format!(
-            "target: {{local: {{}}}}\nworkload: {model}\ncheck_data: true\nchecks: [{checks}]"
+            "target: {{local: {{}}}}\nduration: 9s\nworkload: {model}\ncheck_data: true\n\
+             checks: [{checks}]"
         );
         let scenario = Scenario::parse("s.yaml", &text, &[]).unwrap();
         scenario.checks.iter().map(|check| check.name()).collect::<Vec<_>>()
     };
-    assert_eq!(checks("{client: store, model: set}", "set"), ["set", "lost-writes"]);
-    assert_eq!(checks("{client: store, model: set}", "lost-writes"), ["lost-writes"]);
-    assert_eq!(checks("{client: store, model: bank}", ""), ["bank"]);
-    assert_eq!(checks("{client: nats, model: messages}", ""), ["delivery"]);
-    assert_eq!(checks("{client: http, model: requests}", "forced-logins"), ["forced-logins"]);
+    assert_eq!(checks("{client: store, rate: 9/s, model: set}", "set"), ["set", "lost-writes"]);
+    assert_eq!(checks("{client: store, rate: 9/s, model: set}", "lost-writes"), ["lost-writes"]);
+    assert_eq!(checks("{client: store, rate: 9/s, model: bank}", ""), ["bank"]);
+    assert_eq!(checks("{client: nats, rate: 9/s, model: messages}", ""), ["delivery"]);
+    assert_eq!(
+        checks("{client: http, rate: 9/s, model: requests}", "forced-logins"),
+        ["forced-logins"]
+    );
 }

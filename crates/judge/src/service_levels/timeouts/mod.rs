@@ -2,6 +2,8 @@
 //!
 //! A proxy leaves a silent server after a time-out of its own. If the clients hang up before that, it never does.
 
+mod text;
+
 use std::time::Duration;
 
 use crate::times::analysis::Analysis;
@@ -24,9 +26,6 @@ pub(crate) fn explain_timeouts(analysis: &Analysis, finding: &mut Finding) {
     let timeouts = errors.clone().filter(|point| is_unanswered(load, point)).count();
     let errors = errors.count();
     if timeouts > 0 && timeouts * 10 >= errors * 9 {
-        finding.summary += &format!(
-            "; {timeouts} of {errors} errors are the clients' own time-out of 1s, which may come \
-             before that of a proxy: set the workload's `timeout` to what your users wait"
-        );
+        finding.summary += &text::own_timeouts(timeouts, errors);
     }
 }
