@@ -220,7 +220,7 @@ fn sites(folder: &Path) -> Outcome<()> {
             names.iter().map(|name| Ok(address(name)? + ":9")).collect();
         Ok(json!({"docker": {"containers": names}, "gateways": gateways?}))
     };
-    let zones = BTreeMap::from_iter(all.iter().zip(["east", "east", "west", "west"]));
+    let zones: BTreeMap<_, _> = all.iter().zip(["east", "east", "west", "west"]).collect();
     let targets = [
         ("one engine", json!({"docker": {"containers": all, "zones": zones}})),
         ("two sites", json!({"sites": {"east": site(east)?, "west": site(west)?}})),
@@ -228,7 +228,7 @@ fn sites(folder: &Path) -> Outcome<()> {
     let fault = |n| json!({"at": format!("{n}s"), "for": "100ms", "inject": {"datacenter-partition": {"zone": "east"}}});
     let probe = json!({"name": "idle", "command": {"run": ["true"]}});
     for (name, target) in targets {
-        let faults = Vec::from_iter((1..=ROUNDS / 2).map(fault));
+        let faults: Vec<_> = (1..=ROUNDS / 2).map(fault).collect();
         let scenario = json!({"name": "bench", "target": target, "faults": faults, "recover": "1s", "probes": [probe]});
         std::fs::write(folder.join("s.yaml"), scenario.to_string())?;
         let mut drill = Command::new(firedrill_testkit::binary());
@@ -239,7 +239,10 @@ fn sites(folder: &Path) -> Outcome<()> {
                 Some(fault[change]["effective_s"].as_f64()? - fault[change]["issued_s"].as_f64()?)
             };
             let faults = report["runs"][0]["faults"].as_array().into_iter().flatten();
-            quantile(&mut Vec::from_iter(faults.filter_map(took).map(Duration::from_secs_f64)), 50)
+            quantile(
+                &mut faults.filter_map(took).map(Duration::from_secs_f64).collect::<Vec<_>>(),
+                50,
+            )
         });
         println!("{name}: cut after {cut:.2}, healed after {heal:.2} (medians)");
     }

@@ -41,9 +41,12 @@ impl System {
         });
         let state = std::fs::read(home.run_folder().join("exploration.json")).unwrap();
         let state: Value = serde_json::from_slice(&state).unwrap();
-        let faults = Vec::from_iter(
-            state["matrix"]["cells"].as_array().unwrap().iter().map(|cell| &cell["inject"]),
-        );
+        let faults: Vec<_> = state["matrix"]["cells"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|cell| &cell["inject"])
+            .collect();
         // Short drills, because each has its verdict only at its end.
         let step = json!([{"every": "2s..4s", "from": "2s", "until": "30s", "for": self.lengths, "choose": faults}]);
         let random = until_failure(|turn| {
@@ -86,7 +89,7 @@ fn main() {
     for system in bugs.chain([sentinel, fallback]).filter(|system| system.name.contains(&filter)) {
         let times = map_parallel(SEEDS.len(), &SEEDS, |seed| system.measure(*seed));
         let [searched, random] = [0, 1].map(|method| {
-            let mut all = Vec::from_iter(times.iter().map(|pair| pair[method]));
+            let mut all: Vec<_> = times.iter().map(|pair| pair[method]).collect();
             all.sort_by(f64::total_cmp);
             format!("{:.0} s {all:.0?}", all[all.len() / 2])
         });

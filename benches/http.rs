@@ -123,7 +123,7 @@ fn is_installed(program: &str) -> bool {
 }
 
 fn main() -> Result<()> {
-    if let [_, command, port] = &Vec::from_iter(std::env::args())[..]
+    if let [_, command, port] = &std::env::args().collect::<Vec<_>>()[..]
         && command == "hyper"
     {
         return send_with_hyper(port.parse()?);

@@ -67,7 +67,7 @@ fn main() -> Result<()> {
         let mut runs = fs::read_dir(folder.path().join("reports"))?.flatten();
         let history = runs.find_map(|run| find_history(&run.path())).ok_or("no record")?;
         let operations = Run::read(&history)?.record.operations;
-        let lookups = Vec::from_iter(operations.iter().filter(|o| o.stage == Stage::Final));
+        let lookups: Vec<_> = operations.iter().filter(|o| o.stage == Stage::Final).collect();
         let (first, last) = lookups.first().zip(lookups.last()).ok_or("no lookups")?;
         println!(
             "{} final lookups: {:.1} s; record {} kB; memory {} MB",

@@ -53,7 +53,7 @@ async fn serve(ready: &str, address: &str) -> Result<()> {
     socket.bind(address.parse()?)?;
     let listener = socket.listen(4096)?;
     let _ready = TcpListener::bind(ready).await?;
-    let channels = Arc::new(Vec::from_iter((0..KEYS).map(|_| broadcast::Sender::new(1024))));
+    let channels = Arc::new((0..KEYS).map(|_| broadcast::Sender::new(1024)).collect::<Vec<_>>());
     loop {
         tokio::spawn(relay(listener.accept().await?.0, Arc::clone(&channels)));
     }

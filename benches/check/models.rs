@@ -55,7 +55,7 @@ impl Generator {
                 TextCall::Put(value) => ("put", value),
                 TextCall::Append(value) => ("append", value),
                 TextCall::Get(text) if is_broken && number >= broken_from as i64 => {
-                    let starts = Vec::from_iter(text.match_indices('x').map(|(at, _)| at));
+                    let starts: Vec<_> = text.match_indices('x').map(|(at, _)| at).collect();
                     is_broken = starts.len() < 20;
                     ("get", if is_broken { text } else { text[..starts[1]].into() })
                 }

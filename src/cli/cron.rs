@@ -84,8 +84,11 @@ impl FromStr for Cron {
     fn from_str(text: &str) -> Result<Cron, CronError> {
         let text =
             NAMED.iter().find(|(name, _)| *name == text.trim()).map_or(text, |(_, fields)| fields);
-        let fields: [&str; 5] =
-            Vec::from_iter(text.split_whitespace()).try_into().map_err(|_| CronError::Fields)?;
+        let fields: [&str; 5] = text
+            .split_whitespace()
+            .collect::<Vec<_>>()
+            .try_into()
+            .map_err(|_| CronError::Fields)?;
         let [minute, hour, day, month, weekday] = fields;
         let cron = Cron {
             minutes: field(minute, "minute", 0..=59, &[])?,
@@ -122,12 +125,12 @@ pub fn is_repeated(zone: &TimeZone, at: Timestamp) -> bool {
 /// Lists the values, and joins three or more consecutive ones by `dash`.
 fn list(field: &Field, dash: &str, show: impl Fn(i8) -> String) -> String {
     let Some(values) = field else { return "*".into() };
-    let values = Vec::from_iter(values.iter().copied());
+    let values: Vec<_> = values.iter().copied().collect();
     let runs = values.chunk_by(|a, b| a + 1 == *b).flat_map(|run| match run {
         [first, _, .., last] => vec![format!("{}{dash}{}", show(*first), show(*last))],
         _ => run.iter().copied().map(&show).collect(),
     });
-    Vec::from_iter(runs).join(",")
+    runs.into_iter().collect::<Vec<_>>().join(",")
 }
 
 /// The form that all schedulers accept: only numbers, ranges and lists.

@@ -76,7 +76,7 @@ fn cut_from_hundreds_of_peers_applies_and_heals() {
         let peer = format!("10.200.0.{host}");
         [Direction::In, Direction::Out].map(|way| link(&[&peer], way, Link::CUT))
     });
-    agent.hold(&Vec::from_iter(others.chain(cut())));
+    agent.hold(&others.chain(cut()).collect::<Vec<_>>());
     assert!(!passes(&near, &far) && !passes(&far, &near));
     agent.hold(&[]);
     wait_until_passes(&near, &far);

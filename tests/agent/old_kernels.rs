@@ -32,7 +32,7 @@ fn cuts_and_silence_are_no_error_for_the_sender() {
     let rules = || Command::new("ip").args(["-n", &lab.near, "rule"]).output().unwrap().stdout;
     let before = rules();
     for options in KERNELS {
-        let mut agent = lab.agent_with(&Vec::from_iter(options.split(' ')));
+        let mut agent = lab.agent_with(&options.split(' ').collect::<Vec<_>>());
         let outgoing = Order::Hold(vec![link(&FAR, Direction::Out, Link::CUT)]);
         for (fault, heal) in
             [(outgoing, Order::Hold(vec![])), (Order::Silence(true), Order::Silence(false))]

@@ -47,7 +47,9 @@ fn each_port_has_its_own_fault_and_others_have_that_of_the_link() {
     let port = |socket: &UdpSocket| socket.local_addr().unwrap().port();
     // One fault names a local port, and one a port of the peer.
     let (delayed, lost, other) = std::iter::repeat_with(|| [0, 0, 0].map(|_| lab.udp_pair(0)))
-        .find(|all| BTreeSet::from_iter(all.iter().flat_map(|(a, b)| [a, b].map(port))).len() == 6)
+        .find(|all| {
+            all.iter().flat_map(|(a, b)| [a, b].map(port)).collect::<BTreeSet<_>>().len() == 6
+        })
         .unwrap()
         .into();
     let of_port = |socket, link| {

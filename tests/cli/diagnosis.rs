@@ -34,7 +34,7 @@ fn lost_write_has_its_request_its_log_line_and_its_trace() {
     let value = log.split_once("dropping ").unwrap().1.split(' ').next().unwrap();
     let spans = home.read("spans");
     let trace = |name: &str| {
-        Vec::from_iter(spans.lines().filter_map(|line| line.strip_suffix(name)).map(str::trim))
+        spans.lines().filter_map(|line| line.strip_suffix(name)).map(str::trim).collect::<Vec<_>>()
     };
     let lost = trace(&format!("write {value}"))[0];
     // The page is made again from the folder alone.

@@ -26,22 +26,22 @@ fn assert_current(name: &str, text: &str) {
 }
 
 fn cell(text: &str) -> String {
-    let text = Vec::from_iter(text.split_whitespace()).join(" ").replace('|', "\\|");
+    let text = text.split_whitespace().collect::<Vec<_>>().join(" ").replace('|', "\\|");
     let escape = |(at, part): (usize, &str)| {
         if at % 2 == 0 { part.replace('<', "&lt;").replace('*', "\\*") } else { part.into() }
     };
-    Vec::from_iter(text.split('`').enumerate().map(escape)).join("`")
+    text.split('`').enumerate().map(escape).collect::<Vec<_>>().join("`")
 }
 
 /// A table keeps the order and the links of its first column.
 fn field_table(definition: &Value, old: &str) -> String {
     let fields = definition["properties"].as_object().unwrap();
     let labels = old.lines().skip(2).map(|row| row.split('|').nth(1).unwrap().trim().to_string());
-    let mut rows =
-        Vec::from_iter(labels.map(|label| (label.split('`').nth(1).unwrap().to_string(), label)));
+    let mut rows: Vec<_> =
+        labels.map(|label| (label.split('`').nth(1).unwrap().to_string(), label)).collect();
     rows.retain(|(name, _)| fields.contains_key(name));
-    let missing =
-        Vec::from_iter(fields.keys().filter(|name| rows.iter().all(|(other, _)| other != *name)));
+    let missing: Vec<_> =
+        fields.keys().filter(|name| rows.iter().all(|(other, _)| other != *name)).collect();
     rows.extend(missing.into_iter().map(|name| (name.clone(), format!("`{name}`"))));
     let row = |(name, label): &(String, String)| {
         let text = cell(
@@ -61,7 +61,7 @@ fn field_table(definition: &Value, old: &str) -> String {
         };
         format!("| {label} | {text}{default} |\n")
     };
-    format!("| field | meaning |\n|---|---|\n{}", String::from_iter(rows.iter().map(row)))
+    format!("| field | meaning |\n|---|---|\n{}", rows.iter().map(row).collect::<String>())
 }
 
 #[test]
@@ -96,14 +96,13 @@ fn arguments(command: &clap::Command, are_global: bool) -> String {
             Some(names) if takes_value => Some(names[0].to_string()),
             _ => None,
         };
-        let usage = Vec::from_iter(names.into_iter().chain([value]).flatten()).join(" ");
-        let values = Vec::from_iter(
-            argument
-                .get_possible_values()
-                .iter()
-                .filter(|v| !v.is_hide_set())
-                .map(|v| v.get_name().to_string()),
-        );
+        let usage = names.into_iter().chain([value]).flatten().collect::<Vec<_>>().join(" ");
+        let values: Vec<_> = argument
+            .get_possible_values()
+            .iter()
+            .filter(|v| !v.is_hide_set())
+            .map(|v| v.get_name().to_string())
+            .collect();
         let mut help = argument.get_long_help().or(argument.get_help()).unwrap().to_string();
         if takes_value && !values.is_empty() {
             help += &format!(" [values: {}]", values.join(", "));
@@ -114,7 +113,7 @@ fn arguments(command: &clap::Command, are_global: bool) -> String {
         }
         format!("| `{usage}` | {} |\n", cell(&help))
     };
-    let rows = String::from_iter(shown.map(row));
+    let rows: String = shown.map(row).collect();
     if rows.is_empty() { rows } else { format!("\n| argument | meaning |\n|---|---|\n{rows}") }
 }
 
@@ -164,9 +163,10 @@ fn variants(entry: &Value) -> Vec<(String, String, Vec<&str>)> {
         let variables = variables.map(|(name, value)| {
             format!("{name}={} ", value.as_str().map_or(value.to_string(), quote))
         });
-        let mut flags = String::from_iter(
-            texts(&drill["set"]).into_iter().map(|value| format!(" --set {}", quote(value))),
-        );
+        let mut flags: String = texts(&drill["set"])
+            .into_iter()
+            .map(|value| format!(" --set {}", quote(value)))
+            .collect();
         flags.extend(drill["target"].as_str().map(|target| format!(" --target {target}")));
         flags.extend((drill["in_cluster"] == true).then_some(" --in-cluster"));
         (variables.collect(), flags, texts(&drill["fails"]))
@@ -196,7 +196,7 @@ fn list_of_shipped_drills_is_current() {
             if change.is_empty() { result } else { format!("with `{}`, {result}", change.trim()) }
         });
         let description = cell(scenario["description"].as_str().unwrap_or_default());
-        let results = Vec::from_iter(results).join("; ");
+        let results = results.into_iter().collect::<Vec<_>>().join("; ");
         let place = entry["place"].as_str().map(|place| format!(" ({place})")).unwrap_or_default();
         *systems.entry(folder.into()).or_default() += &format!(
             "| [{file}](../scenarios/{name}.yaml){place} | {description} | {} |\n",

@@ -250,9 +250,8 @@ fn coverage_shows_felt_faults_and_lines_that_close_the_gaps() {
         .expect(0, &["store nodes on local", "failed", "never"])
         .out
         .clone();
-    let gaps = Vec::from_iter(
-        text.lines().filter(|line| line.starts_with("  - ") && !line.contains("COMMAND")),
-    );
+    let gaps: Vec<_> =
+        text.lines().filter(|line| line.starts_with("  - ") && !line.contains("COMMAND")).collect();
     assert!(gaps.len() > 5, "{text}");
     for line in gaps {
         let scenario = format!(

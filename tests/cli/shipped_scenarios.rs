@@ -118,7 +118,7 @@ fn containers(system: &str) -> Inventory {
 /// The groups of a system's Compose project.
 fn groups(system: &str) -> Groups {
     if system == "sites" {
-        let nodes = Vec::from_iter(containers(system).nodes().iter().map(|node| node.id.clone()));
+        let nodes: Vec<_> = containers(system).nodes().iter().map(|node| node.id.clone()).collect();
         let names = ["api", "db"].into_iter().chain(nodes.iter().map(NodeId::as_str));
         let members =
             |name| nodes.iter().filter(|node| node.as_str().ends_with(name)).cloned().collect();

@@ -171,7 +171,7 @@ async fn every_model_works_with_a_real_etcd() {
     let book = ["balancer", "n1"].map(|node| (node.into(), address.clone())).into_iter().collect();
     let other = Etcd::new(&book, Model::Register, 5, 10 * SECOND, "test2").unwrap();
     assert_eq!(leader_other_than(&other, None).await.as_str(), "n1");
-    let members = Vec::from_iter(other.members().await.unwrap().into_values());
+    let members: Vec<_> = other.members().await.unwrap().into_values().collect();
     assert_eq!(members, [Membership::Outsider, Membership::Replica]);
 
     let mut other = other.client(0).unwrap();
@@ -422,7 +422,7 @@ async fn member_is_found_at_its_new_address() {
     let Some(cluster) = Cluster::start(1) else { return };
     let n1 = NodeId::new("n1");
     let closed = ports::address().to_string();
-    let book = AddressBook::from_iter([(n1.clone(), closed)]);
+    let book: AddressBook = [(n1.clone(), closed)].into_iter().collect();
     let driver = Etcd::new(&book, Model::Register, 5, 10 * SECOND, "test").unwrap();
     let mut client = driver.client(0).unwrap();
     let write = Call::Write { key: 0, value: 7 };

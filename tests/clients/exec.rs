@@ -73,7 +73,7 @@ async fn child_names_the_members_and_removes_its_data_only_if_it_offers_to() {
     let node = |id: &str| Node { id: id.into(), zone: "a".into(), endpoints: Endpoints::new() };
     let driver = driver(&["sh", "-c", script], Inventory::new(vec![node("db"), node("web")]));
     driver.prepare().await.unwrap();
-    let members = Vec::from_iter(driver.members().await.unwrap().into_values());
+    let members: Vec<_> = driver.members().await.unwrap().into_values().collect();
     assert_eq!(members, [Membership::Replica, Membership::Outsider]);
     assert!(driver.data().is_some());
     assert_eq!(driver.remove_data().await.unwrap_err().to_string(), "read-only");
@@ -401,7 +401,7 @@ async fn python_example_follows_a_node_to_its_new_address() {
     let store = FakeStore::start();
     let leader = store.inventory.get("n2").unwrap().endpoints.clone();
     let closed = ports::address().to_string();
-    let book = AddressBook::from_iter([("n2".into(), closed)]);
+    let book: AddressBook = [("n2".into(), closed)].into_iter().collect();
     let command = ["python3", &example].map(String::from).into();
     let model = Model::Register;
     let run = "exec-test".into();

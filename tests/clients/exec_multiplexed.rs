@@ -159,7 +159,7 @@ async fn one_child_answers_many_calls_in_any_order() {
     let driver = scripted(LONG).await;
     let held = join_all((0..20).map(|process| invoke(&driver, process, Call::Read { key: HOLD })));
     let (held, released) = futures::join!(held, read(&driver, RELEASE));
-    assert_eq!((held, released), (Vec::from_iter((0..20).map(value)), value(20)));
+    assert_eq!((held, released), ((0..20).map(value).collect::<Vec<_>>(), value(20)));
 }
 
 #[tokio::test]
@@ -211,7 +211,7 @@ async fn module_answers_each_kind_of_request() {
     let [n1, n2] = ["n1", "n2"].map(NodeId::new);
     assert_eq!(driver.leader().await, Some(n1.clone()));
     assert_eq!(driver.read_replica(&n2, &Call::Read { key: 0 }).await, Some(value(2)));
-    let members = Vec::from_iter(driver.members().await.unwrap().into_values());
+    let members: Vec<_> = driver.members().await.unwrap().into_values().collect();
     assert_eq!(members, [Membership::Replica, Membership::Outsider]);
     let unknown = MemberStatus::Unknown("KeyError('n2')".into());
     let statuses = vec![(n1.clone(), MemberStatus::Full), (n2, unknown)];

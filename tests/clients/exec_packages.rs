@@ -26,7 +26,7 @@ fn packages_conform_to_the_protocol() {
     let folder = repository().join("tests/fixtures/conformance");
     let packages = repository().join("scenarios/exec");
     let dialogue = std::fs::read_to_string(folder.join("dialogue.txt")).unwrap();
-    let lines = Vec::from_iter(dialogue.lines().filter(|line| !line.starts_with('#')));
+    let lines: Vec<_> = dialogue.lines().filter(|line| !line.starts_with('#')).collect();
     map_parallel(2, &LANGUAGES, |(_, program, extension)| {
         let mut command = Command::new(program);
         command.arg(folder.join(format!("client.{extension}"))).env("FIREDRILL_RUN", "test");
@@ -45,7 +45,7 @@ fn packages_conform_to_the_protocol() {
                 continue;
             }
             let parse = |line: &str| serde_json::from_str::<Value>(line).unwrap();
-            let mut expected = Vec::from_iter(turn.iter().map(|line| parse(&line[2..])));
+            let mut expected: Vec<_> = turn.iter().map(|line| parse(&line[2..])).collect();
             while !expected.is_empty() {
                 let found = parse(&output.next().unwrap().unwrap());
                 let index = expected.iter().position(|one| fits(one, &found));

@@ -132,7 +132,7 @@ async fn only_a_success_status_is_a_success() {
 async fn redirect_of_a_container_to_another_port_of_this_machine_needs_a_node_there() {
     let other = MockServer::always(Response::status(200));
     let container = MockServer::always(Response::redirect(302, other.url() + "/")).address();
-    let book = AddressBook::from_iter([("n1".into(), container.to_string())]);
+    let book: AddressBook = [("n1".into(), container.to_string())].into_iter().collect();
     let publish = |node: &str, address: SocketAddr| {
         let published = [(80, address.to_string())].into();
         let location = firedrill::inventory::Location::new([].into(), [].into(), published);
@@ -324,7 +324,7 @@ async fn clients_use_all_backends_even_if_one_fails() {
 #[tokio::test]
 async fn added_backends_get_their_share_of_the_kept_connections() {
     let servers = [200, 201, 202].map(with_status);
-    let book = AddressBook::from_iter([("n1".into(), servers[0].to_string())]);
+    let book: AddressBook = [("n1".into(), servers[0].to_string())].into_iter().collect();
     let options = Options { timeout: Duration::from_secs(30), ..nodes("/") };
     let driver = Http::new(&book, options).unwrap();
     let mut clients: Vec<_> = (0..6).map(|process| driver.client(process).unwrap()).collect();
@@ -371,8 +371,8 @@ async fn new_user_leaves_the_kept_connection_as_it_is() {
         assert_eq!(client.arrive(), has_new_users);
         read(&mut client).await;
         read(&mut client).await;
-        let peers = Vec::from_iter(server.requests().iter().map(|request| request.peer));
-        assert_eq!(Vec::from_iter(peers.iter().map(|peer| *peer == peers[0])), expected);
+        let peers: Vec<_> = server.requests().iter().map(|request| request.peer).collect();
+        assert_eq!(peers.iter().map(|peer| *peer == peers[0]).collect::<Vec<_>>(), expected);
     }
 }
 

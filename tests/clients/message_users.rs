@@ -40,7 +40,7 @@ fn each_user_logs_in_again_when_its_token_has_expired() {
         let client = client.replace("login: {post: /login}", login);
         drill(&home, &scenario("tokens", &client, DELIVERY)).0.expect(0, &["delivered to 6"]);
         let users = home.read("logins");
-        assert_eq!(std::collections::BTreeSet::from_iter(users.lines()).len(), 4, "{users}");
+        assert_eq!(users.lines().collect::<std::collections::BTreeSet<_>>().len(), 4, "{users}");
     });
 }
 

@@ -256,7 +256,7 @@ mod long {
     async fn server_is_found_at_its_new_address() {
         let Some(pair) = Pair::start() else { return };
         let [n1, closed] = [pair.ports[0], ports::one()].map(|port| format!("127.0.0.1:{port}"));
-        let book = AddressBook::from_iter([("n1".into(), closed)]);
+        let book: AddressBook = [("n1".into(), closed)].into_iter().collect();
         let login = Login::default();
         let driver = Postgres::new(&book, login, Model::Register, 5, 5 * SECOND, "test").unwrap();
         let mut client = driver.client(0).unwrap();

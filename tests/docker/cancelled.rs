@@ -42,7 +42,7 @@ fn objects() -> String {
         "volume ls --format {{.Name}}",
     ];
     let lists = lists.map(docker);
-    let mut lines = Vec::from_iter(lists.iter().flat_map(|list| list.lines()));
+    let mut lines: Vec<_> = lists.iter().flat_map(|list| list.lines()).collect();
     lines.sort();
     lines.join("\n")
 }

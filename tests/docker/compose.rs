@@ -158,7 +158,7 @@ checks: [{recovery: {within: 60s, from: heal}}]
     let sent = record.operations.iter().filter(|one| dead.contains(&one.invoked));
     let ended =
         sent.filter_map(|one| Some((one.invoked, one.returned.filter(|at| dead.contains(at))?)));
-    let waited = Vec::from_iter(ended.map(|(invoked, returned)| returned.since(invoked)));
+    let waited: Vec<_> = ended.map(|(invoked, returned)| returned.since(invoked)).collect();
     assert!(!waited.is_empty() && waited.iter().all(|time| time.as_millis() > 500), "{waited:?}");
 
     let with_url = format!("client: {{http: {{url: 'http://127.0.0.1:{port}'}}}}");

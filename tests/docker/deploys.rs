@@ -63,9 +63,9 @@ fn one_replica_gets_another_image_and_keeps_its_data() {
     run(&home, &[]).expect(0, &["runs firedrill/redis-of-tests:2", "ok    lost-writes"]);
     let releases = |node: &str| {
         let log = read(&home, &format!("nodes/{node}.log"));
-        Vec::from_iter(
-            log.lines().filter_map(|line| Some(line.split_once("Z release")?.1.trim().to_string())),
-        )
+        log.lines()
+            .filter_map(|line| Some(line.split_once("Z release")?.1.trim().to_string()))
+            .collect::<Vec<_>>()
     };
     assert_eq!(
         (releases("db-1"), releases("db-2").len()),
@@ -154,9 +154,8 @@ mod long {
                     && seen.successes.last() > Some(&end),
                 "{seen:?}"
             );
-            let unreadable = Vec::from_iter(
-                seen.errors.iter().filter(|(_, error)| error.contains("status 500")),
-            );
+            let unreadable: Vec<_> =
+                seen.errors.iter().filter(|(_, error)| error.contains("status 500")).collect();
             assert!(unreadable.iter().all(|(at, _)| (start..end).contains(at)), "{seen:?}");
             assert_eq!(unreadable.is_empty(), format == 1, "{seen:?}");
             if format == 1 {

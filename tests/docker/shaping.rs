@@ -83,7 +83,7 @@ fn devices_of_a_killed_agent_are_removed() {
         let undo =
             |(id, change)| json!({"undo": {"id": id, "how": Undo::Platform(Docker(change))}});
         let lines = [runner].into_iter().chain((1..).zip(changes).map(undo));
-        fs::write(path.join(journal::FILE), String::from_iter(lines.map(|l| format!("{l}\n"))))
+        fs::write(path.join(journal::FILE), lines.map(|l| format!("{l}\n")).collect::<String>())
             .unwrap();
         nodes.home.run(&format!("heal {folder} --allow-commands"))
     };

@@ -12,9 +12,9 @@ fn address(nodes: &Nodes, node: &str) -> String {
 fn write_scenario(nodes: &Nodes, gateways: &[&str], fault: &str) {
     let project = nodes.project.as_ref().unwrap();
     let site = |members: &[&str], gateways: &[&str]| {
-        let names = Vec::from_iter(members.iter().map(|node| format!("{project}_{node}_1")));
-        let gateways =
-            Vec::from_iter(gateways.iter().map(|node| format!("{}:7001", address(nodes, node))));
+        let names: Vec<_> = members.iter().map(|node| format!("{project}_{node}_1")).collect();
+        let gateways: Vec<_> =
+            gateways.iter().map(|node| format!("{}:7001", address(nodes, node))).collect();
         format!(
             "{{docker: {{containers: {names:?}, ports: {{client: 7000}}}}, gateways: {gateways:?}}}"
         )

@@ -98,7 +98,10 @@ fn faults_have_the_traffic_that_they_matched_and_a_silent_group_is_inconclusive(
     let routes = run.traffic.all().flows().into_keys().filter(|r| r.server.node().is_some());
     let routes = routes.map(|route| (route.caller.clone(), route.server.to_string(), route.port));
     let expected = [(Party::Clients, "api"), (Party::Node("api".into()), "db")];
-    assert_eq!(Vec::from_iter(routes), expected.map(|(from, to)| (from, to.to_string(), 8080)));
+    assert_eq!(
+        routes.into_iter().collect::<Vec<_>>(),
+        expected.map(|(from, to)| (from, to.to_string(), 8080))
+    );
 }
 
 mod long {

@@ -11,9 +11,10 @@ mod long {
         let members = cluster.members_with_disks();
         members.scenario("  []\n");
         let pods = || {
-            Vec::from_iter(
-                items(&members.get("pods")).iter().map(|pod| text_at(pod, "/metadata/uid")),
-            )
+            items(&members.get("pods"))
+                .iter()
+                .map(|pod| text_at(pod, "/metadata/uid"))
+                .collect::<Vec<_>>()
         };
         let before = pods();
         let search = members

@@ -31,7 +31,7 @@ faults:
         own.namespace,
         other.namespace,
         own.cluster.image,
-        String::from_iter(faults)
+        faults.into_iter().collect::<String>()
     );
     own.home.write("s.yaml", &text);
 }
@@ -57,7 +57,7 @@ fn leaders_are_found_by_label_and_lease_in_their_own_namespaces() {
     let killed = format!("kill web-1.{}, web-2", other.namespace);
     own.run("run s.yaml").expect(3, &[&killed, "nothing was checked"]);
     let kept = |members, before: &[String]| {
-        Vec::from_iter(before.iter().map(|pod| pods(members).contains(pod)))
+        before.iter().map(|pod| pods(members).contains(pod)).collect::<Vec<_>>()
     };
     assert_eq!([kept(own, &of_own), kept(other, &of_other)], [[true, false], [false, true]]);
 

@@ -35,7 +35,7 @@ checks: [{{{check}}}]
 recover: 1s
 "#,
         api.display(),
-        Vec::from_iter(faults.iter().enumerate().map(fault)).join(", ")
+        faults.iter().enumerate().map(fault).collect::<Vec<_>>().join(", ")
     );
     home.write("s.yaml", &scenario);
     Some(home)

@@ -97,7 +97,8 @@ mod long {
         (protocol, nodes): (&str, &[&str]),
         setting: &str,
     ) -> (RunOutput, ObservedWrites, Vec<[Duration; 2]>) {
-        let addresses = Vec::from_iter(nodes.iter().map(|node| format!("{{nodes.{node}.client}}")));
+        let addresses: Vec<_> =
+            nodes.iter().map(|node| format!("{{nodes.{node}.client}}")).collect();
         let announce = format!(
             "initialize=[{{run: [sh, -c, 'echo {} >new; mv new address']}}]",
             addresses.join(",")

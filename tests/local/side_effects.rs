@@ -58,7 +58,7 @@ fn seen_without_firedrill(home: &Home) -> String {
     let server = |(number, all): (u32, &[String; 3])| {
         node(format!("events/server.cjs s{number} {}", all.join(" ")))
     };
-    let mut processes = Vec::from_iter((1..).zip(&addresses).map(server));
+    let mut processes: Vec<_> = (1..).zip(&addresses).map(server).collect();
     processes
         .push(node(format!("events/caller.cjs {}", addresses.map(|all| all.join("/")).join(","))));
     await_file(home, "connected");

@@ -32,7 +32,11 @@ fn drill_and_tests_use_the_same_features() {
     let drill = packages(&["--package=firedrill", "--no-default-features", "--edges=no-dev"]);
     let tests = packages(&["--workspace"]);
     let names = drill.difference(&tests).filter_map(|line| line.split(' ').next());
-    assert_eq!(Vec::from_iter(names), WITH_OPTIONAL_PARTS, "list their features in Cargo.toml");
+    assert_eq!(
+        names.into_iter().collect::<Vec<_>>(),
+        WITH_OPTIONAL_PARTS,
+        "list their features in Cargo.toml"
+    );
 }
 
 #[test]
@@ -40,6 +44,6 @@ fn image_has_the_libraries_that_the_clients_are_tested_with() {
     let read = |path| std::fs::read_to_string(firedrill_testkit::repository().join(path)).unwrap();
     let image = read("packaging/Dockerfile");
     let tested = read("scenarios/exec/requirements.txt");
-    let pins = Vec::from_iter(image.split_whitespace().filter(|word| word.contains("==")));
+    let pins: Vec<_> = image.split_whitespace().filter(|word| word.contains("==")).collect();
     assert!(!pins.is_empty() && pins.iter().all(|pin| tested.lines().any(|line| line == *pin)));
 }

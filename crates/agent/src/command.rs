@@ -37,7 +37,7 @@ const DRAIN_LIMIT: Duration = Duration::from_secs(1);
 
 /// Formats a command for a shell, quoting arguments where necessary.
 pub fn quote(argv: &[String]) -> String {
-    Vec::from_iter(argv.iter().map(|word| shell_quote(word))).join(" ")
+    argv.iter().map(|word| shell_quote(word)).collect::<Vec<_>>().join(" ")
 }
 
 /// The environment in which a command runs.

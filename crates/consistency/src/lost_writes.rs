@@ -209,7 +209,8 @@ fn missing_additions(acked: &[i64], unknown: &[i64], total: i64) -> (usize, usiz
     // The sums fall, then rise, so the last one within the limit has the most additions.
     let max_lost = (1..).zip(sums).filter(|(_, lost)| *lost <= high).last().map_or(0, |(n, _)| n);
     // A total that may be too high may lack subtractions.
-    let mut subtractions = Vec::from_iter(acked.iter().filter(|d| **d < 0).map(|d| i128::from(*d)));
+    let mut subtractions: Vec<_> =
+        acked.iter().filter(|d| **d < 0).map(|d| i128::from(*d)).collect();
     subtractions.sort_unstable_by_key(|delta| Reverse(*delta));
     let sums = subtractions.iter().scan(0, |lost, delta| {
         *lost += delta;

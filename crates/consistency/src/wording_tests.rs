@@ -29,7 +29,7 @@ fn explanation_sentences(findings: &[Finding]) -> String {
 }
 
 fn lists(lines: &[Line<'_>], anomaly: &str) -> Finding {
-    let anomalies = Anomalies::from_iter([Anomaly::from_name(anomaly).unwrap()]);
+    let anomalies: Anomalies = [Anomaly::from_name(anomaly).unwrap()].into_iter().collect();
     let options = Options { anomalies, ..Options::default() };
     let requirement = IsolationRequirement::Models(Workload::ListAppend, options);
     finding(&history(lines, Workload::ListAppend), &requirement)

@@ -38,7 +38,7 @@ impl Exchange {
     /// Also hides what only looks like a secret, and makes each text one line. That is too slow for each operation.
     #[must_use]
     pub fn masked(&self) -> Exchange {
-        let clean = |text: &str| Vec::from_iter(mask(text).split_whitespace()).join(" ");
+        let clean = |text: &str| mask(text).split_whitespace().collect::<Vec<_>>().join(" ");
         Exchange { request: clean(&self.request), answer: clean(&self.answer), ..self.clone() }
     }
 }

@@ -53,7 +53,7 @@ pub fn print(lines: impl IntoIterator<Item = String>) {
             None => format!("{}\n", line.trim_end()),
         }
     });
-    let text = String::from_iter(lines);
+    let text: String = lines.into_iter().collect();
     let print = STATE.lock().print;
     print(&text);
 }
@@ -66,7 +66,7 @@ pub fn show(subject: &str, text: impl FnOnce() -> String) {
             || word.contains(char::is_lowercase) && word.matches(char::is_uppercase).count() > 2
     };
     let words = text.split(|c| !is_word(c)).filter(|word| !is_id(word));
-    let kind = String::from_iter(BTreeSet::from_iter(words));
+    let kind: String = words.into_iter().collect::<BTreeSet<_>>().into_iter().collect();
     // Engine.IO has frames that are only numbers.
     if claim(subject, if kind.is_empty() { &text } else { &kind }) {
         print([format!("{subject} {}", mask(&text))]);

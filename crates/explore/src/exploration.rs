@@ -69,7 +69,7 @@ impl Exploration {
             shards: vec![shard],
             is_merged: false,
             matrix: space.matrix.clone(),
-            notes: Vec::from_iter((longest <= limit).then_some(note)),
+            notes: (longest <= limit).then_some(note).into_iter().collect(),
             trials: vec![],
             findings: vec![],
             seconds: 0.0,
@@ -174,7 +174,7 @@ impl Exploration {
     /// The checks that applied to none of the trials, if none has failed.
     pub(crate) fn unused_checks(&self) -> BTreeSet<&String> {
         let ignored = self.trials.iter().filter_map(|trial| match &trial.outcome {
-            Outcome::Survived { ignored, .. } => Some(BTreeSet::from_iter(ignored)),
+            Outcome::Survived { ignored, .. } => Some(ignored.iter().collect::<BTreeSet<_>>()),
             Outcome::Failed(_) => Some(BTreeSet::new()),
             Outcome::Inconclusive(..) => None,
         });

@@ -58,7 +58,7 @@ impl<'a> Order<'a> {
             let next = |queue: &mut Vec<Schedule>| {
                 std::iter::from_fn(|| queue.pop()).find(|pair| is_worthwhile(space, pair))
             };
-            Some(Vec::from_iter(queues.values_mut().filter_map(next)))
+            Some(queues.values_mut().filter_map(next).collect::<Vec<_>>())
                 .filter(|round| !round.is_empty())
         };
         listed.extend(round().into_iter().flatten());

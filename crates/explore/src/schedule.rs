@@ -58,7 +58,8 @@ impl Matrix {
     pub fn describe(&self, schedule: &Schedule) -> String {
         let step =
             |step: &Step| format!("{} for {}", self.cells[step.cell].description, step.length);
-        let phase = |steps: &[Step]| Vec::from_iter(steps.iter().map(step)).join(", meanwhile ");
+        let phase =
+            |steps: &[Step]| steps.iter().map(step).collect::<Vec<_>>().join(", meanwhile ");
         let phases = schedule.phases().map(phase);
         phases.reduce(|a, b| format!("{a}, then {b}")).unwrap_or("no fault".into())
     }

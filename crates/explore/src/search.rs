@@ -133,8 +133,8 @@ impl<'a> Search<'a> {
         };
         let positions = (self.shard.index as usize - 1..).step_by(self.shard.count as usize);
         // The limit ends the search if all remaining mixes have a failed part.
-        let mut open =
-            Vec::from_iter(positions.filter(is_open).take(4 * self.space.matrix.cells.len() + 200));
+        let mut open: Vec<_> =
+            positions.filter(is_open).take(4 * self.space.matrix.cells.len() + 200).collect();
         let calls = trials.iter().flat_map(|trial| &trial.calls).collect();
         open.sort_by_cached_key(|position| self.order.priority(*position, &calls));
         open.into_iter().map(|position| self.order.get(position)).find(is_new)

@@ -135,8 +135,8 @@ fn is_shortened(a: &Schedule, b: &Schedule) -> bool {
 /// The next smaller schedules: with fewer faults, with fewer nodes, and with a shorter fault.
 fn candidates(space: &Space, schedule: &Schedule) -> Vec<Schedule> {
     // All failures share the runs without a fault.
-    let mut all =
-        Vec::from_iter(schedule.steps.first().map(|_| Schedule { steps: vec![], seed: 0 }));
+    let mut all: Vec<_> =
+        schedule.steps.first().map(|_| Schedule { steps: vec![], seed: 0 }).into_iter().collect();
     let mut add = |change: &dyn Fn(&mut Schedule)| {
         let mut candidate = schedule.clone();
         change(&mut candidate);

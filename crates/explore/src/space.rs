@@ -128,14 +128,14 @@ impl<'a> Space<'a> {
             return Ok(());
         }
         for (index, phase) in schedule.phases().enumerate() {
-            let subjects = Vec::from_iter(phase.iter().map(|step| self.subject(step.cell)));
+            let subjects: Vec<_> = phase.iter().map(|step| self.subject(step.cell)).collect();
             // After an earlier fault, a pod may have moved into the zone.
             if let Some(zone) =
                 subjects.iter().skip(usize::from(index == 0)).find(|s| s.role == Role::Zone)
             {
                 return Err(Exclusion::Majority(zone.label.clone()));
             }
-            topology.spares(&Vec::from_iter(subjects.iter().map(|s| s.label.as_str())))?;
+            topology.spares(&subjects.iter().map(|s| s.label.as_str()).collect::<Vec<_>>())?;
         }
         Ok(())
     }
@@ -143,7 +143,7 @@ impl<'a> Space<'a> {
     /// Whether no system can be expected to serve during these faults. It is expected to survive a zone.
     pub(crate) fn expects_outage(&self, schedule: &Schedule) -> bool {
         schedule.phases().any(|phase| {
-            let subjects = Vec::from_iter(phase.iter().map(|step| self.subject(step.cell)));
+            let subjects: Vec<_> = phase.iter().map(|step| self.subject(step.cell)).collect();
             !matches!(subjects[..], [Subject { role: Role::Zone, .. }])
                 && self.topology.lost_majority(&subjects).is_some()
         })

@@ -129,7 +129,7 @@ fn seed_fixes_the_order_of_singles_pairs_and_mixes() {
     let search = run(1);
     assert_eq!(search.matrix.columns, ["leader", "follower", "leader's zone", "all nodes"]);
     let stages = search.trials.chunk_by(|a, b| a.proposal.stage == b.proposal.stage);
-    let stages = Vec::from_iter(stages.map(|all| (all[0].proposal.stage, all.len())));
+    let stages: Vec<_> = stages.map(|all| (all[0].proposal.stage, all.len())).collect();
     assert_eq!(stages, [(Stage::Single, 10), (Stage::Pair, 20), (Stage::Mix, 10)]);
     let pairs = describe(&search)[10..30].concat();
     assert!(pairs.contains(", meanwhile ") && pairs.contains(", then "));
@@ -253,7 +253,8 @@ fn shards_split_the_order_and_merge_their_findings() {
     };
     let mut merged = explore(space, 3, "1/2", 60, system);
     merged.merge(explore(space, 3, "2/2", 60, system)).unwrap();
-    let names = Vec::from_iter(report::cases(&merged, "x").cases.into_iter().map(|case| case.name));
+    let names: Vec<_> =
+        report::cases(&merged, "x").cases.into_iter().map(|case| case.name).collect();
     assert_eq!(names, ["set: lost-write", "set: duplicate", "search"]);
     assert_eq!(Exploration::parse(&serde_json::to_string(&merged).unwrap()), Some(merged));
 }
@@ -267,7 +268,7 @@ fn parallel_trials_differ_unless_several_runs_are_needed() {
         running.push(Search::new(space, 1, Shard::default()).next(&trials, &running).unwrap());
     }
     assert_eq!(
-        Vec::from_iter(running.iter().map(|next| next.position)),
+        running.iter().map(|next| next.position).collect::<Vec<_>>(),
         [None, None, Some(1), Some(2)]
     );
 }
@@ -286,12 +287,16 @@ fn running_system_keeps_its_majorities_and_small_groups() {
                     .flat_map(|fault| fault.possible_effects(&plan.inventory))
                     .flat_map(|effect| effect.victims);
                 all.insert(
-                    Vec::from_iter(BTreeSet::from_iter(nodes.map(|node| node.to_string())))
+                    nodes
+                        .map(|node| node.to_string())
+                        .collect::<BTreeSet<_>>()
+                        .into_iter()
+                        .collect::<Vec<_>>()
                         .join("+"),
                 );
             }
         }
-        Vec::from_iter(all).join(" ")
+        all.into_iter().collect::<Vec<_>>().join(" ")
     };
     assert_eq!(victims(SHOP), " db1 db2 db3");
     assert_eq!(
@@ -326,9 +331,11 @@ fn service_is_judged_after_the_heal_only_without_a_majority() {
             schedule.steps.len()
         );
         if stage == Stage::Single {
-            let paths =
-                Vec::from_iter(set[2..].iter().map(|(path, value)| format!("{path}={value}")))
-                    .join(" ");
+            let paths = set[2..]
+                .iter()
+                .map(|(path, value)| format!("{path}={value}"))
+                .collect::<Vec<_>>()
+                .join(" ");
             let is_total = is(space, &schedule.steps[0], "kill all");
             assert_eq!(
                 paths,

@@ -126,7 +126,8 @@ impl Topology {
                 let known = roles
                     .chain(groups.keys().chain(scenario.dependencies.keys()).map(String::as_str))
                     .chain(inventory.ids().map(NodeId::as_str));
-                let known = Vec::from_iter(known.chain(inventory.zones()).collect::<BTreeSet<_>>());
+                let known: Vec<_> =
+                    known.chain(inventory.zones()).collect::<BTreeSet<_>>().into_iter().collect();
                 let is_role = matches!(name.rsplit('/').next(), Some("leader" | "follower"));
                 let error =
                     if is_role { SettingError::UnknownRole } else { SettingError::UnknownNodes };
@@ -159,7 +160,7 @@ impl Topology {
     fn affected(&self, subjects: &[&Subject]) -> Vec<(String, Vec<NodeId>, usize)> {
         let single: Vec<NodeId> =
             self.groups.values().filter(|nodes| nodes.len() == 1).flatten().cloned().collect();
-        let name = Vec::from_iter(single.iter().map(NodeId::as_str)).join(", ");
+        let name = single.iter().map(NodeId::as_str).collect::<Vec<_>>().join(", ");
         let count = |(name, nodes): (String, Vec<NodeId>)| {
             let among = |set: &Vec<NodeId>| set.iter().filter(|node| nodes.contains(node)).count();
             let sum: usize =

@@ -152,7 +152,10 @@ fn to_pem(certificates: &[CertificateDer]) -> String {
 
 fn pem_block(label: &str, der: &[u8]) -> String {
     let lines = der.chunks(LINE_LENGTH / 4 * 3).map(|part| BASE64_STANDARD.encode(part) + "\n");
-    format!("-----BEGIN {label}-----\n{}-----END {label}-----\n", String::from_iter(lines))
+    format!(
+        "-----BEGIN {label}-----\n{}-----END {label}-----\n",
+        lines.into_iter().collect::<String>()
+    )
 }
 
 /// A key that rustls has read. rcgen reads only PKCS #8, but OpenSSL and cfssl also write PKCS #1 and SEC 1.

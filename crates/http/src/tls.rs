@@ -119,7 +119,7 @@ pub enum Trust {
 
 /// The usual verification of servers, with the authorities in this PEM text.
 pub fn verifier(authorities: &str) -> Result<Arc<dyn ServerCertVerifier>, Error> {
-    let pinned = Vec::from_iter(CertificateDer::pem_slice_iter(authorities.as_bytes()).flatten());
+    let pinned: Vec<_> = CertificateDer::pem_slice_iter(authorities.as_bytes()).flatten().collect();
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(pinned.iter().cloned());
     let provider = Arc::new(ring::default_provider());

@@ -45,7 +45,7 @@ struct Machine(scenario::Local);
 impl Platform for Machine {
     fn cannot(&self, _node: &NodeId, condition: &Condition) -> Option<String> {
         let parts = self.0.parts();
-        let ports = BTreeSet::from_iter(parts.iter().flat_map(|(_, part)| part.ports.iter()));
+        let ports: BTreeSet<_> = parts.iter().flat_map(|(_, part)| part.ports.iter()).collect();
         crate::cannot(condition).or_else(|| undefined_port(ports.into_iter(), condition)).or_else(
             || {
                 condition

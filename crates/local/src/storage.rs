@@ -89,8 +89,8 @@ impl Storage for Local {
         Box::pin(async move {
             let mut scan = self.examine(node, marks, None).await?.scan;
             let members = self.handle.up()?.node(node)?.roster.members_of(node);
-            let pids =
-                Vec::from_iter(members.iter().map(|member| member.pid.as_raw_nonzero().get()));
+            let pids: Vec<_> =
+                members.iter().map(|member| member.pid.as_raw_nonzero().get()).collect();
             let output = self.options.folder.clone();
             let marks = marks.clone();
             let task = tokio::task::spawn_blocking(move || search_logs_of(&pids, &output, &marks));

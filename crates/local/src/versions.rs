@@ -81,7 +81,7 @@ impl Local {
         let launch = node.launch_of(&state).clone();
         let release = state.version.combined();
         let files = launch.argv.iter().skip(1).filter(|text| self.is_program_file(text.as_ref()));
-        let words = Vec::from_iter(launch.argv.iter().take(1).chain(files).map(String::as_str));
+        let words: Vec<_> = launch.argv.iter().take(1).chain(files).map(String::as_str).collect();
         Some(RunningVersion {
             name: release.label(&words.join(" ")),
             is_deployed: !state.version.is_original(),
@@ -97,11 +97,13 @@ impl Local {
     async fn fingerprint(&self, launch: Launch) -> String {
         let arguments = launch.argv.iter().skip(1).map(PathBuf::from);
         let all = program(&launch).into_iter().chain(arguments);
-        let all = Vec::from_iter(all.map(|path| (self.is_program_file(&path), path)));
+        let all: Vec<_> = all.map(|path| (self.is_program_file(&path), path)).collect();
         let work = move || {
             let parts =
                 all.iter().map(|(is_file, path)| is_file.then(|| hash(path)).flatten().ok_or(path));
-            fingerprint(format!("{:?} {:?}", Vec::from_iter(parts), launch.env).as_bytes())
+            fingerprint(
+                format!("{:?} {:?}", parts.into_iter().collect::<Vec<_>>(), launch.env).as_bytes(),
+            )
         };
         tokio::task::spawn_blocking(work).await.unwrap_or_default()
     }

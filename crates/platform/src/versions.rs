@@ -64,7 +64,7 @@ pub fn without_secrets<'a>(
             Some(value.split_once("://")?.1.rsplit_once('@')?.0.split_once(':')?.1)
         }
     });
-    let secrets = Vec::from_iter(secrets.filter(|secret| secret.len() >= SECRET_LENGTH_MIN));
+    let secrets: Vec<_> = secrets.filter(|secret| secret.len() >= SECRET_LENGTH_MIN).collect();
     // The saved logs have the same lines. A plain word, such as `postgres`, would be hidden in all texts.
     secrets
         .iter()

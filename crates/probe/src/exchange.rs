@@ -5,7 +5,7 @@ use firedrill_core::transcript::{self, mask};
 /// Shows the first answer to a request.
 pub(crate) fn show(request: &str, answer: impl FnOnce() -> String) {
     if transcript::claim(request, "probe") {
-        let answer = Vec::from_iter(mask(&answer()).split_whitespace()).join(" ");
+        let answer = mask(&answer()).split_whitespace().collect::<Vec<_>>().join(" ");
         transcript::print([
             "probe".into(),
             format!("  > {}", mask(request)),

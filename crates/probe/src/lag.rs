@@ -34,7 +34,7 @@ impl Sources {
         let mut ranges = vec![];
         let mut evaluation = Duration::ZERO;
         for (metric, selector) in
-            BTreeSet::from_iter(selection.metrics.iter().zip(&selection.selectors))
+            selection.metrics.iter().zip(&selection.selectors).collect::<BTreeSet<_>>()
         {
             let rule = rules.iter().find(|rule| rule.name == *metric && depth < DEPTH_MAX);
             ranges.push(match rule {

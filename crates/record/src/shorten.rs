@@ -13,7 +13,8 @@ pub fn text(text: &str, limit: usize) -> String {
 /// The first `limit` items, and the number of the others.
 pub fn list(items: impl IntoIterator<Item = impl Display>, limit: usize) -> String {
     let mut items = items.into_iter();
-    let first = Vec::from_iter(items.by_ref().take(limit).map(|item| item.to_string())).join(", ");
+    let first =
+        items.by_ref().take(limit).map(|item| item.to_string()).collect::<Vec<_>>().join(", ");
     match items.count() {
         0 => first,
         more => format!("{first} and {more} more"),

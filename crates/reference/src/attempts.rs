@@ -75,7 +75,7 @@ mod tests {
             Attempt { commit, is_busy, drill, grade, reason }.save(&file);
         }
         let all = read(&file);
-        let grades = Vec::from_iter(since(&all, "b", false, "d").iter().map(|one| one.grade));
+        let grades: Vec<_> = since(&all, "b", false, "d").iter().map(|one| one.grade).collect();
         assert_eq!(grades, [Grade::WrongPass, Grade::Right]);
         assert!(since(&all, "e", false, "d").is_empty());
     }

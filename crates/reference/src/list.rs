@@ -125,7 +125,7 @@ mod tests {
             })
             .collect();
         let listed = entries().into_keys().collect();
-        let difference = Vec::from_iter(shipped.symmetric_difference(&listed));
+        let difference: Vec<_> = shipped.symmetric_difference(&listed).collect();
         assert!(difference.is_empty(), "scenarios and tests/reference.yaml differ: {difference:?}");
     }
 

@@ -82,7 +82,7 @@ fn main() -> ExitCode {
         let tried = attempts::since(&earlier[skipped..], &commit, options.busy, &drill.to_string());
         options.score.is_none() && (options.again || tried.is_empty())
     };
-    let mut open = Vec::from_iter(drills.iter().filter(is_open));
+    let mut open: Vec<_> = drills.iter().filter(is_open).collect();
     println!("commit {commit}: {} of {} drills to run", open.len(), drills.len());
     let _processes = (options.busy && !open.is_empty()).then(busy::Processes::start);
     // Drills of the cluster take turns, because some drain its nodes. They take the longest, so they start first.
@@ -111,7 +111,7 @@ fn print_score(drills: &[Drill], all: &[Attempt], commit: &str, is_busy: bool) -
                 "{drill}: {} ({}){}\n",
                 first.grade.name(),
                 first.reason,
-                String::from_iter(later)
+                later.into_iter().collect::<String>()
             );
         }
     }

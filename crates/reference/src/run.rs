@@ -72,7 +72,7 @@ fn deploy(drill: &Drill) -> Result<Members, String> {
         )),
         None => read(&format!("scenarios/{path}.yaml")),
     });
-    let mut manifest = Vec::from_iter(manifests).join("\n---\n");
+    let mut manifest = manifests.into_iter().collect::<Vec<_>>().join("\n---\n");
     if read(&drill.file()).contains("disk-stall") {
         manifest = cluster.with_syncs(&manifest);
     }

@@ -78,7 +78,7 @@ pub fn compare(expected: &[String], exit_code: Option<i32>, report: &Value) -> O
         _ if grade == Grade::NotRun => run["cases"][0]["summary"].as_str().unwrap_or("").into(),
         Some(2) => "the scenario was refused".into(),
         None => "firedrill crashed or did not end".into(),
-        _ => Vec::from_iter(codes).join(", "),
+        _ => codes.into_iter().collect::<Vec<_>>().join(", "),
     };
     Outcome { grade, reason }
 }
@@ -138,6 +138,6 @@ mod tests {
             "| docker | 1 | 1 | 0 | 0 | 0 | 0 |",
             "| all | 2 | 1 | 0 | 0 | 0 | 0 |",
         ];
-        assert_eq!(Vec::from_iter(text.lines().skip(2)), rows);
+        assert_eq!(text.lines().skip(2).collect::<Vec<_>>(), rows);
     }
 }

@@ -33,7 +33,7 @@ pub struct BlameReport {
 impl BlameReport {
     pub(crate) fn new(run: &Run, blame: &Blame) -> BlameReport {
         let named = blame.named();
-        let victims = BTreeSet::from_iter(named.iter().flat_map(|fault| &fault.nodes));
+        let victims: BTreeSet<_> = named.iter().flat_map(|fault| &fault.nodes).collect();
         let groups =
             run.groups.iter().filter(|group| group.nodes.iter().any(|n| victims.contains(n)));
         let paths = hidden_paths(run, blame, &victims);
@@ -76,13 +76,13 @@ fn written(blame: &Blame) -> Line {
     let during = blame.written_during.iter().map(|one| format!(", during {}", fault(one)));
     Some((
         "written",
-        span(blame.written?, ["from", "to"]) + &String::from_iter(during.take(NAMED_MAX)),
+        span(blame.written?, ["from", "to"]) + &during.take(NAMED_MAX).collect::<String>(),
     ))
 }
 
 fn arisen(run: &Run, blame: &Blame) -> Line {
     let (Some([from, _]), Some([_, to])) = (blame.periods.first(), blame.periods.last()) else {
-        let all = Vec::from_iter(blame.faults.iter().map(|(one, _)| fault(one)));
+        let all: Vec<_> = blame.faults.iter().map(|(one, _)| fault(one)).collect();
         let doubt = if all.len() > 1 { "not known; any of " } else { "" };
         let text = format!("{doubt}{}", describe::joined(all.into_iter()));
         return blame.faults.first().map(|_| ("cause", text));
@@ -105,7 +105,8 @@ fn arisen(run: &Run, blame: &Blame) -> Line {
             Relation::Earlier => format!("after the heal of {name}"),
         }
     });
-    let mut parts = Vec::from_iter(blame.is_before_faults.then(|| "before any fault".to_string()));
+    let mut parts: Vec<_> =
+        blame.is_before_faults.then(|| "before any fault".to_string()).into_iter().collect();
     parts.extend(blame.faults.first().map(|_| describe::joined(faults)));
     if blame.kind == Kind::Absence {
         parts.push("no read has ever returned these writes".into());
@@ -139,7 +140,7 @@ fn events(run: &Run, periods: &[Period]) -> Vec<String> {
         NodeEventKind::Died(_) => Some(([event.at; 2], format!("{} died by itself", event.node))),
         _ => None,
     });
-    let mut all = Vec::from_iter(changes.chain(steps));
+    let mut all: Vec<_> = changes.chain(steps).collect();
     // A poll sees a new leader a little later than the clients do.
     let is_inside =
         |time, [from, to]: Period| overlap(time, [from, to + std::time::Duration::from_secs(1)]);
@@ -161,12 +162,12 @@ fn hidden_paths<'a>(run: &'a Run, blame: &Blame, victims: &BTreeSet<&NodeId>) ->
         return vec![];
     }
     let Some(period) = blame.periods.first() else { return vec![] };
-    let routes = Vec::from_iter(run.traffic.around(Time::ZERO, period[0]).flows().into_keys());
+    let routes: Vec<_> = run.traffic.around(Time::ZERO, period[0]).flows().into_keys().collect();
     let bad = run.record.operations.iter().filter(|o| {
         let is_bad = blame.kind == Kind::Delays || !o.outcome.is_ok();
         is_bad && o.stage == Stage::Load && overlap([o.invoked; 2], *period)
     });
-    let mut starts = BTreeSet::from_iter(bad.filter_map(|o| o.node.as_ref()));
+    let mut starts: BTreeSet<_> = bad.filter_map(|o| o.node.as_ref()).collect();
     if starts.is_empty() {
         let entries = routes.iter().filter(|route| route.caller == Party::Clients);
         starts.extend(entries.filter_map(|route| route.server.node()));
@@ -180,7 +181,7 @@ fn hidden_paths<'a>(run: &'a Run, blame: &Blame, victims: &BTreeSet<&NodeId>) ->
             })
     };
     starts.retain(|node| !victims.contains(node) && !is_peer(node));
-    let mut open = VecDeque::from_iter(starts.iter().map(|node| vec![*node]));
+    let mut open: VecDeque<_> = starts.iter().map(|node| vec![*node]).collect();
     let mut found = vec![];
     while let Some(path) = open.pop_front() {
         let own = routes.iter().filter(|route| route.caller.node() == path.last().copied());
@@ -220,7 +221,10 @@ fn hanging_callers(run: &Run, blame: &Blame) -> Line {
 
 fn calls(paths: &[Path]) -> Line {
     let describe = |(nodes, port): &Path| {
-        format!("{}:{port}", Vec::from_iter(nodes.iter().map(|node| node.as_str())).join(" -> "))
+        format!(
+            "{}:{port}",
+            nodes.iter().map(|node| node.as_str()).collect::<Vec<_>>().join(" -> ")
+        )
     };
     let first = paths.first()?.0.first()?;
     let all = shorten::list(paths.iter().map(describe), NAMED_MAX - 1);

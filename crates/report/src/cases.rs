@@ -133,7 +133,7 @@ fn head(case: &CaseReport, limit: usize, colour: Colour) -> Vec<String> {
     let text = format!(
         "{}: {}{line}",
         one_line(&case.name),
-        one_line(&Vec::from_iter(clauses).join("; "))
+        one_line(&clauses.into_iter().collect::<Vec<_>>().join("; "))
     );
     let mut lines = cut(wrap(INDENT, &text), limit);
     // Add the mark after wrapping, so that colour codes do not count towards the width.
@@ -173,7 +173,7 @@ fn example(case: &CaseReport) -> Part {
             }
             _ => {
                 let words = text.split_whitespace().map(|word| shorten::text(word, width));
-                labelled(label, &Vec::from_iter(words).join(" "), 2)
+                labelled(label, &words.into_iter().collect::<Vec<_>>().join(" "), 2)
             }
         }
     });
@@ -195,7 +195,7 @@ fn evidence(case: &CaseReport, is_short: bool) -> Part {
     let all = case.evidence.iter().filter(is_new).chain(facts);
     let lines = all.flat_map(|line| {
         let line = plain(line).replace('\t', "  ");
-        Vec::from_iter(line.lines().map(|line| layout::evidence("        ", line)))
+        line.lines().map(|line| layout::evidence("        ", line)).collect::<Vec<_>>()
     });
     lines.collect()
 }

@@ -82,7 +82,7 @@ fn describe(condition: &Condition) -> String {
         let traffic = |(what, all)| format!("traffic {direction} {} {what}", peers(&all));
         parts.extend(by_link.into_iter().map(traffic));
     }
-    let taints = Vec::from_iter(machine.taints.iter().map(|taint| taint.key.as_str()));
+    let taints: Vec<_> = machine.taints.iter().map(|taint| taint.key.as_str()).collect();
     let others = [
         ("ports cut from", !links.ports_from.is_empty(), fields(&links.ports_from)),
         ("ports cut to", !links.ports_to.is_empty(), fields(&links.ports_to)),
@@ -106,7 +106,7 @@ fn describe(condition: &Condition) -> String {
     parts.extend(others.map(|(name, _, fields)| format!("{name} {fields}").trim_end().to_string()));
     parts.extend(condition.version.releases().map(|release| {
         let command = release.command.as_ref().map(|argv| format!("`{}`", argv.join(" ")));
-        let base = Vec::from_iter(release.image.clone().into_iter().chain(command)).join(" ");
+        let base = release.image.clone().into_iter().chain(command).collect::<Vec<_>>().join(" ");
         format!(
             "replaced by {}",
             release.label(if base.is_empty() { "its version" } else { &base })

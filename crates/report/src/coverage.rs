@@ -169,7 +169,7 @@ impl Coverage {
         let zones = header.inventory.zones();
         if zones.len() > 1 {
             for zone in zones.iter() {
-                let nodes = Vec::from_iter(header.inventory.in_zone(zone));
+                let nodes: Vec<_> = header.inventory.in_zone(zone).collect();
                 let is_spared = run.spared.iter().any(|spared| spared.zone == **zone);
                 parts.push(part(PartKind::Zone, zone, zone, &|fault| {
                     let is_whole = nodes.iter().all(|node| fault.nodes.contains(node));
@@ -195,7 +195,7 @@ impl Coverage {
         parts.push(part(PartKind::Data, "backups", "", &|fault| {
             fault.kind().is_restore().then_some("restore")
         }));
-        let names = BTreeSet::from_iter(groups.iter().map(|(name, ..)| name));
+        let names: BTreeSet<_> = groups.iter().map(|(name, ..)| name).collect();
         let system = match header.labels.get(SYSTEM_LABEL) {
             Some(name) => name.clone(),
             None if !location.is_empty() => location.into(),

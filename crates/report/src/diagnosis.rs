@@ -85,7 +85,7 @@ pub(crate) fn errors(record: &Record, from: Time) -> Vec<ErrorKind<'_>> {
             kinds.entry(reason).or_insert(new).count += 1;
         }
     }
-    let mut kinds = Vec::from_iter(kinds.into_values());
+    let mut kinds: Vec<_> = kinds.into_values().collect();
     kinds.sort_by_key(|kind| Reverse(kind.count));
     kinds.truncate(ERRORS_MAX);
     kinds
@@ -113,7 +113,7 @@ pub(crate) fn violations<'a>(case: &CaseReport, record: &'a Record) -> Vec<&'a O
     }
     let operations = &record.operations;
     let find = |id| operations.get(operations.binary_search_by_key(id, |o| o.id).ok()?);
-    let mut all = Vec::from_iter(case.operations.iter().filter_map(find));
+    let mut all: Vec<_> = case.operations.iter().filter_map(find).collect();
     match case.code {
         Code::LatencyTooHigh => all = slowest(record),
         Code::AvailabilityTooLow | Code::RecoveryTooSlow | Code::NotRecovered => {
@@ -162,7 +162,7 @@ fn faults(record: &Record, operation: &Operation) -> String {
         fault.injected.as_ref().is_some_and(|change| change.issued <= to)
             && fault.healed.as_ref().is_none_or(|change| change.effective >= from)
     });
-    let active = Vec::from_iter(active.map(describe::fault));
+    let active: Vec<_> = active.map(describe::fault).collect();
     if active.is_empty() {
         return format!("none; it was {}", describe::place(record, from));
     }
@@ -176,7 +176,11 @@ fn leaders(run: &Run, at: Time) -> String {
         Some(leads.node.to_string())
     };
     let all = run.groups.iter().map(|group| &group.events).chain([&run.record.nodes]);
-    Vec::from_iter(BTreeSet::from_iter(all.filter_map(|events| last(events)))).join(", ")
+    all.filter_map(|events| last(events))
+        .collect::<BTreeSet<_>>()
+        .into_iter()
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 /// The words of an answer that is a page, or else the answer. A title and a heading often repeat the status.
@@ -194,7 +198,7 @@ fn without_tags(answer: &str) -> String {
     for (entity, plain) in ENTITIES {
         text = text.replace(entity, plain);
     }
-    let mut words = Vec::from_iter(text.split_whitespace());
+    let mut words: Vec<_> = text.split_whitespace().collect();
     words.dedup();
     words.join(" ")
 }
@@ -248,8 +252,8 @@ impl Diagnosis {
     /// The log entries with the value, the trace or an ID of an operation, in order.
     pub(crate) fn mentions(&self, operation: &Operation) -> Vec<&Excerpt> {
         let texts = self.exchanges.get(&operation.id).into_iter().flat_map(logs::wanted);
-        let mut all =
-            Vec::from_iter(texts.filter_map(|one| self.logs.mentions.get(&one.text)).flatten());
+        let mut all: Vec<_> =
+            texts.filter_map(|one| self.logs.mentions.get(&one.text)).flatten().collect();
         all.sort_by_key(|excerpt| (excerpt.at, &excerpt.node));
         all.dedup();
         all
@@ -325,7 +329,7 @@ impl Diagnosis {
                 printed.insert(format!("{name} succeeded, but printed: {line}"));
             }
         }
-        let mut lines = Vec::from_iter(printed.into_iter().take(OUTPUT_LINES_MAX));
+        let mut lines: Vec<_> = printed.into_iter().take(OUTPUT_LINES_MAX).collect();
 
         let is_among_last_words = |one: &TellingPattern| {
             let last_words = self.logs.last_words.get(&one.pattern.first.node);

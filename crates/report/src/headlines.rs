@@ -200,7 +200,7 @@ fn outage_of_clients(
     let share = worst.served_percent.map(|percent| failed_share(record, percent, worst.wait));
     let clause = |first: Option<&str>| {
         let all = first.into_iter().chain(parts.as_deref()).chain(share.as_deref());
-        Vec::from_iter(all).join(", ")
+        all.into_iter().collect::<Vec<_>>().join(", ")
     };
     let text = match worst.until_heal_ms {
         _ if figure.at_least => OutageText::over(figure.value, clause(Some(NOT_BACK))),

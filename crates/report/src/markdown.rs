@@ -59,7 +59,7 @@ fn details(run: &RunReport, name: &str) -> String {
         let point = format!("{}: {}", escape_cell(&case.name), escape_cell(&case.summary));
         out += &format!("\n{} **{}**, {point}\n", mark(outcome), escape_cell(name));
         let blame = case.blame.iter().flat_map(|blame| blame.sentences());
-        let lines = Vec::from_iter(blame.chain(case.evidence.iter().cloned()));
+        let lines: Vec<_> = blame.chain(case.evidence.iter().cloned()).collect();
         if !lines.is_empty() {
             out += &code_block("text", &lines.join("\n"));
         }

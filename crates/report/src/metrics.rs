@@ -79,7 +79,7 @@ pub fn render(runs: &[RunReport], before: &str) -> String {
 /// Renders the metrics of one drill: all but the time of its pass, and that time.
 pub fn for_pushgateway(run: &RunReport) -> (String, String) {
     let mut samples = read(&render(std::slice::from_ref(run), ""));
-    let last_pass = Samples::from_iter(samples.remove_entry(LAST_PASS.0));
+    let last_pass: Samples = samples.remove_entry(LAST_PASS.0).into_iter().collect();
     (text(&samples), text(&last_pass))
 }
 

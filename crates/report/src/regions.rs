@@ -78,6 +78,10 @@ pub(crate) fn describe_sides(all: &[Side]) -> impl Iterator<Item = String> {
         let parts = sides.iter().map(|side| {
             format!("{} accepted {} of {} writes", side.name, side.accepted, side.writes)
         });
-        format!("during fault {}, {}", sides[0].fault, Vec::from_iter(parts).join(", and "))
+        format!(
+            "during fault {}, {}",
+            sides[0].fault,
+            parts.into_iter().collect::<Vec<_>>().join(", and ")
+        )
     })
 }

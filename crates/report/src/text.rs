@@ -83,7 +83,7 @@ fn shown_cases(run: &RunReport) -> Vec<&CaseReport> {
 /// Renders one run with this title.
 fn summary(run: &RunReport, name: &str, detail: Detail, colour: Colour) -> String {
     let is_full = detail == Detail::Figures;
-    let all = if is_full { Vec::from_iter(&run.cases) } else { shown_cases(run) };
+    let all = if is_full { run.cases.iter().collect::<Vec<_>>() } else { shown_cases(run) };
     let (mut problems, passed): (Vec<_>, Vec<_>) =
         all.into_iter().partition(|case| case.status != Status::Pass);
     problems.sort_by_key(|case| std::cmp::Reverse(case.status));

@@ -63,16 +63,16 @@ fn dependencies(run: &Run) -> String {
             format!("{{{field}: {name:?}{port}}}"),
         ))
     };
-    let all = BTreeSet::from_iter(run.traffic.all().flows().into_keys().filter_map(entry));
+    let all: BTreeSet<_> = run.traffic.all().flows().into_keys().filter_map(entry).collect();
     let mut counts = BTreeMap::<&String, u32>::new();
     let line = |(name, fields): &'_ (String, String), count: u32| {
         let number = if count > 1 { format!("-{count}") } else { String::new() };
         format!("  {name}{number}: {}\n", one_line(&scrub(fields)))
     };
-    let lines =
-        String::from_iter(all.iter().map(|one| {
-            line(one, *counts.entry(&one.0).and_modify(|count| *count += 1).or_insert(1))
-        }));
+    let lines: String = all
+        .iter()
+        .map(|one| line(one, *counts.entry(&one.0).and_modify(|count| *count += 1).or_insert(1)))
+        .collect();
     let head = "\n# For the fault `dependency`. Replace the address of a host with the name that \
         nodes call.\ndependencies:\n";
     if lines.is_empty() { lines } else { format!("{head}{lines}") }
@@ -80,7 +80,7 @@ fn dependencies(run: &Run) -> String {
 
 /// A row for each route, the busiest first.
 pub(crate) fn routes(period: Period) -> Rows {
-    let mut flows = Vec::from_iter(period.flows());
+    let mut flows: Vec<_> = period.flows().into_iter().collect();
     flows.sort_by_key(|(_, volume)| Reverse(volume.bytes()));
     let name = |party: &Party| match party {
         Party::Clients => "clients".into(),
@@ -115,7 +115,7 @@ pub(crate) fn nodes(run: &Run) -> Rows {
             ["not measured", "", ""].map(String::from)
         };
         let groups = run.groups.iter().filter(|group| group.nodes.contains(&node.id));
-        let groups = Vec::from_iter(groups.map(|group| group.name.as_str())).join(", ");
+        let groups = groups.map(|group| group.name.as_str()).collect::<Vec<_>>().join(", ");
         [node.id.to_string(), node.zone.clone(), groups].into_iter().chain(rates).collect()
     });
     let header = ["node", "zone", "groups", "connections", "sent", "received"];

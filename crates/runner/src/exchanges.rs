@@ -63,7 +63,7 @@ impl Exchanges {
         let all = latest.iter().flatten().chain(first_errors).map(|(id, texts)| (id, texts));
         let all = all.chain(slowest.iter().map(|((_, id), texts)| (id, texts)));
         let needed = all.filter(|(id, _)| operations.contains(id));
-        let needed = BTreeMap::from_iter(needed.map(|(id, texts)| (id, texts.masked())));
+        let needed: BTreeMap<_, _> = needed.map(|(id, texts)| (id, texts.masked())).collect();
         match serde_json::to_string_pretty(&needed) {
             Ok(text) if !needed.is_empty() => folder::replace(folder, FILE, &text),
             _ => Ok(()),

@@ -102,7 +102,7 @@ impl Runner {
             if let Some(target) = &target {
                 let group = scenario.workload.as_ref().and_then(|workload| workload.group.as_ref());
                 let port = group.map_or("client".into(), |group| scenario.group_port(group));
-                let nodes = Vec::from_iter(addresses.keys().cloned());
+                let nodes: Vec<_> = addresses.keys().cloned().collect();
                 book = other_target::start(target.as_ref()).await?.view(Some(&nodes), &port);
             }
             let driver = assemble::scenario_driver(&scenario, None, &job.run)(&book)?;

@@ -91,7 +91,8 @@ fn count_lines(file: &File) -> io::Result<usize> {
 /// Searches the logs in a run's folder, one at a time.
 pub(crate) fn search(folder: &Path, Run { record, tests, .. }: &Run, search: &Search) -> Logs {
     let marks = fs::read_to_string(folder.join(MARKS_FILE)).unwrap_or_default();
-    let marks = Vec::from_iter(marks.lines().filter_map(|l| serde_json::from_str::<Mark>(l).ok()));
+    let marks: Vec<_> =
+        marks.lines().filter_map(|l| serde_json::from_str::<Mark>(l).ok()).collect();
     let mut logs = Logs::default();
     let began = record.header.began.parse().unwrap_or_default();
     let has_times = Abilities::of(&record.header.target).has_containers;
@@ -120,7 +121,7 @@ pub(crate) fn search(folder: &Path, Run { record, tests, .. }: &Run, search: &Se
             at = mark.map(|(_, time)| time).or(end).unwrap_or(at);
             Line { at, text }
         };
-        logs.add(node, &Vec::from_iter(texts.enumerate().map(line)), search);
+        logs.add(node, &texts.enumerate().map(line).collect::<Vec<_>>(), search);
     }
     for program in tests {
         let text = read_log(&folder.join(LOG_FOLDER), &program.log).unwrap_or_default();
@@ -128,7 +129,7 @@ pub(crate) fn search(folder: &Path, Run { record, tests, .. }: &Run, search: &Se
             let text = &line[memchr::memchr(b' ', line)? + 1..];
             Some(Line { at: since(began, time_of(line)?), text })
         });
-        logs.add_output(&program.label(), &Vec::from_iter(lines), search);
+        logs.add_output(&program.label(), &lines.into_iter().collect::<Vec<_>>(), search);
     }
     logs.has_coarse_times = is_coarse;
     logs

@@ -9,7 +9,7 @@ use firedrill_core::secret::{REDACTED, is_secret, scrub};
 
 /// Formats a command. Redacts known secrets first, because quotes can split them.
 pub(crate) fn command(argv: &[String]) -> String {
-    line(&command::quote(&Vec::from_iter(argv.iter().map(|text| scrub(text).into()))))
+    line(&command::quote(&argv.iter().map(|text| scrub(text).into()).collect::<Vec<_>>()))
 }
 
 /// Redacts a text that may contain command lines.

@@ -174,13 +174,15 @@ impl Contents {
     /// What the run covers.
     pub(crate) fn coverage(&self) -> Option<Coverage> {
         let scenario = self.scenario.as_ref()?;
-        let dependencies = Vec::from_iter(scenario.dependencies.keys().map(String::as_str));
+        let dependencies: Vec<_> = scenario.dependencies.keys().map(String::as_str).collect();
         let location = crate::notify::location(&scenario.target);
         let failed = self.report.cases.iter().filter(|case| case.status == Status::Fail);
-        let failures = Vec::from_iter(failed.flat_map(|case| match &case.blame {
-            Some(blame) => blame.faults.iter().copied().map(Some).collect(),
-            None => vec![case.fault],
-        }));
+        let failures: Vec<_> = failed
+            .flat_map(|case| match &case.blame {
+                Some(blame) => blame.faults.iter().copied().map(Some).collect(),
+                None => vec![case.fault],
+            })
+            .collect();
         Some(Coverage::of(
             self.report.verdict,
             &failures,

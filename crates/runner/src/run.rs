@@ -291,7 +291,7 @@ fn save(
     report.description.clone_from(&prepared.scenario.description);
     report.origin = folder::origin(&paths.folder);
     let is_cut = run.as_ref().is_some_and(|run| run.record.end.is_none());
-    let warnings = Vec::from_iter(is_cut.then(|| reports::TRUNCATED.into()));
+    let warnings: Vec<_> = is_cut.then(|| reports::TRUNCATED.into()).into_iter().collect();
     let scenario = Some(prepared.scenario.clone());
     let mut contents = reports::Contents { report, run, scenario, warnings, is_final: true };
     contents.save(&paths.folder).unwrap_or_else(|e| tracing::warn!("{e}"));

@@ -10,12 +10,12 @@ use firedrill_scenario::plan::Plan;
 
 /// The steps and the cold standbys, and for a running system, what an early heal would bring back.
 pub(crate) fn all(scenario: &Scenario, plan: &Plan) -> Vec<String> {
-    let steps = Vec::from_iter(scenario.runbook_steps());
+    let steps: Vec<_> = scenario.runbook_steps().collect();
     let lists = steps.chunk_by(|a, b| std::ptr::eq(a.0, b.0) && a.1 == b.1).map(|list| {
-        let steps = Vec::from_iter(list.iter().map(|(.., step)| step.describe()));
+        let steps: Vec<_> = list.iter().map(|(.., step)| step.describe()).collect();
         format!("a {} has these steps: {}", list[0].1, steps.join("; "))
     });
-    let mut notes = Vec::from_iter(lists);
+    let mut notes: Vec<_> = lists.into_iter().collect();
     if scenario.target.is_created() {
         let standbys = scenario.standbys(&plan.inventory).into_iter();
         notes.extend(
@@ -26,18 +26,27 @@ pub(crate) fn all(scenario: &Scenario, plan: &Plan) -> Vec<String> {
     let planned =
         plan.faults.iter().filter(|fault| fault.has_steps(Phase::Failover)).map(|fault| {
             let effects = fault.possible_effects(&plan.inventory);
-            let sets = effects
-                .iter()
-                .map(|effect| Vec::from_iter(effect.victims.iter().map(NodeId::as_str)).join(", "));
-            let nodes = Vec::from_iter(BTreeSet::from_iter(sets)).join(" or ");
+            let sets = effects.iter().map(|effect| {
+                effect.victims.iter().map(NodeId::as_str).collect::<Vec<_>>().join(", ")
+            });
+            let nodes = sets
+                .into_iter()
+                .collect::<BTreeSet<_>>()
+                .into_iter()
+                .collect::<Vec<_>>()
+                .join(" or ");
             (nodes, &fault.runbook.failover)
         });
     let on_demand = scenario.on_demand.iter().filter(|entry| !entry.failover.0.is_empty());
     let on_demand =
         on_demand.map(|entry| (format!("the nodes of {}", entry.name), &entry.failover));
-    notes.extend(BTreeSet::from_iter(
-        planned.chain(on_demand).filter(|(nodes, _)| !nodes.is_empty()).map(early_heal),
-    ));
+    notes.extend(
+        planned
+            .chain(on_demand)
+            .filter(|(nodes, _)| !nodes.is_empty())
+            .map(early_heal)
+            .collect::<BTreeSet<_>>(),
+    );
     notes
 }
 
@@ -48,6 +57,6 @@ fn early_heal((nodes, steps): (String, &RunbookSteps)) -> String {
     format!(
         "if the drill stops in the middle of the failover, its heal brings back {nodes}, and no \
          failback runs{}",
-        String::from_iter(fences)
+        fences.into_iter().collect::<String>()
     )
 }

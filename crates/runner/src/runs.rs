@@ -177,7 +177,7 @@ pub(crate) fn newly_worse(out: &Path, report: &RunReport) -> Vec<String> {
     if folders.len() + 1 < levels::RUNS_MIN {
         return vec![];
     }
-    let mut runs = Vec::from_iter(folders.iter().map(|folder| summary(folder)));
+    let mut runs: Vec<_> = folders.iter().map(|folder| summary(folder)).collect();
     runs.retain(|run| run.scenario == latest.scenario && run.target == latest.target);
     runs.sort_by_cached_key(RunSummary::started_at);
     runs.push(latest);

@@ -46,7 +46,7 @@ pub fn find_scenarios(paths: &[PathBuf], recursive: bool) -> Result<Vec<PathBuf>
 /// The subfolders with scenarios that [`scenario_files`] leaves out, sorted by name.
 pub fn skipped_subfolders(paths: &[PathBuf]) -> Vec<PathBuf> {
     let mut nested = vec![];
-    let named = BTreeSet::from_iter(paths.iter().map(|path| real_path(path)));
+    let named: BTreeSet<_> = paths.iter().map(|path| real_path(path)).collect();
     for path in paths.iter().filter(|path| path.is_dir()) {
         // A subfolder that cannot be read does not affect the scenarios that run.
         let _ = search_subfolders(path, &mut BTreeSet::from([real_path(path)]), &mut nested);
@@ -55,7 +55,7 @@ pub fn skipped_subfolders(paths: &[PathBuf]) -> Vec<PathBuf> {
     nested.retain(|file| !named.contains(&real_path(file)) && !bases.contains(&real_path(file)));
     let folders = nested.iter().filter_map(|file| file.parent());
     let folders = folders.filter(|folder| !named.contains(&real_path(folder)));
-    Vec::from_iter(BTreeSet::from_iter(folders.map(PathBuf::from)))
+    folders.map(PathBuf::from).collect::<BTreeSet<_>>().into_iter().collect()
 }
 
 /// The real paths of the files that are no drills, because they have neither faults nor tests, and a scenario in these
@@ -110,7 +110,7 @@ fn search_subfolders(
 fn entries(folder: &Path) -> Result<Vec<PathBuf>, Error> {
     let entries =
         fs::read_dir(folder).map_err(|source| Error::ReadFolder { path: folder.into(), source })?;
-    let mut paths = Vec::from_iter(entries.flatten().map(|entry| entry.path()));
+    let mut paths: Vec<_> = entries.flatten().map(|entry| entry.path()).collect();
     paths.sort();
     Ok(paths)
 }

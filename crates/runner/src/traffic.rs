@@ -123,17 +123,20 @@ fn connections(workload: &Workload, has_frames: bool, has_choice: bool) -> Strin
 pub fn notes(prepared: &Prepared) -> Vec<String> {
     let mut notes = vec![];
     let workload = prepared.scenario.workload.as_ref();
-    let regions =
-        Vec::from_iter(workload.iter().flat_map(|load| &load.regions).map(|(name, all)| {
+    let regions: Vec<_> = workload
+        .iter()
+        .flat_map(|load| &load.regions)
+        .map(|(name, all)| {
             format!(
                 "{name} tries {}",
-                Vec::from_iter(all.iter().map(|one| one.as_str())).join(", then ")
+                all.iter().map(|one| one.as_str()).collect::<Vec<_>>().join(", then ")
             )
-        }));
+        })
+        .collect();
     let nodes =
         prepared.scenario.workload_node_count().unwrap_or(prepared.plan.inventory.nodes().len());
     let has_choice = nodes > 1 && regions.is_empty();
-    let links = Vec::from_iter(prepared.plan.links.iter().map(ToString::to_string));
+    let links: Vec<_> = prepared.plan.links.iter().map(ToString::to_string).collect();
     for (name, all) in [("regions", &regions), ("links, in each direction", &links)] {
         notes.extend(all.first().map(|_| format!("{name}: {}", all.join("; "))));
     }

@@ -39,7 +39,7 @@ impl Provider for ExternalProvider {
             }
             Node { endpoints, ..node.clone() }
         };
-        let mut addresses = BTreeSet::from_iter(spec.nodes.values().map(|at| at.to_string()));
+        let mut addresses: BTreeSet<_> = spec.nodes.values().map(|at| at.to_string()).collect();
         if scenario.site.is_none() {
             addresses.extend(hosts_of_urls(scenario));
         }
@@ -87,8 +87,8 @@ impl Platform for External {
     }
 
     fn describe(&self) -> String {
-        let addresses =
-            String::from_iter(self.addresses.iter().map(|address| format!(", {address}")));
+        let addresses: String =
+            self.addresses.iter().map(|address| format!(", {address}")).collect();
         format!("an external system{}", addresses.replacen(',', " at", 1))
     }
 

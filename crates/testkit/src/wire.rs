@@ -111,7 +111,7 @@ pub fn assert_like_real_events(api: &Api, rows: &[Row], observers: impl Fn(&Row)
     let mut differences = vec![];
     for (number, row) in rows.iter().enumerate() {
         let commands = observers(row);
-        let mut observers = Vec::from_iter(commands.iter().map(|command| start(command, row)));
+        let mut observers: Vec<_> = commands.iter().map(|command| start(command, row)).collect();
         observers.iter_mut().for_each(|observer| assert_eq!(read_line(observer), "ready\n"));
         let unshare = "unshare --net --mount --pid --fork";
         let real =

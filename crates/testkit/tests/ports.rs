@@ -8,7 +8,7 @@ use firedrill_testkit::ports;
 
 #[test]
 fn reserved_ports_are_not_assigned_again() {
-    let reserved = BTreeSet::from_iter(ports::several(300));
+    let reserved: BTreeSet<_> = ports::several(300).into_iter().collect();
     assert_eq!(reserved.len(), 300);
     for _ in 0..1000 {
         let other = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();

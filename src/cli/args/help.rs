@@ -39,7 +39,7 @@ mod tests {
     fn each_visible_command_is_in_one_group() {
         let command = super::super::Cli::command();
         let visible = command.get_subcommands().filter(|command| !command.is_hide_set());
-        let mut visible = Vec::from_iter(visible.map(clap::Command::get_name));
+        let mut visible: Vec<_> = visible.map(clap::Command::get_name).collect();
         let mut grouped = GROUPS.map(|(_, names)| names).concat();
         visible.sort_unstable();
         grouped.sort_unstable();

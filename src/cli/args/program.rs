@@ -78,7 +78,7 @@ mod tests {
 
     fn rewritten(line: &str) -> String {
         let words = to_override(line.split(' ').map(OsString::from).collect());
-        Vec::from_iter(words.iter().map(|word| word.to_str().unwrap())).join(" ")
+        words.iter().map(|word| word.to_str().unwrap()).collect::<Vec<_>>().join(" ")
     }
 
     #[test]

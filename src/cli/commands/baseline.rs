@@ -91,7 +91,8 @@ fn too_noisy(all: &[Noise], run: &Run) -> Vec<String> {
 /// The check as YAML. `None`: no figure fits.
 fn fitting_check(noises: &[Vec<Noise>], file: &Path) -> Option<String> {
     let tolerances = fitting_tolerances(noises);
-    let fields = Vec::from_iter(tolerances.iter().map(|(name, ratio)| format!("{name}: {ratio}")));
+    let fields: Vec<_> =
+        tolerances.iter().map(|(name, ratio)| format!("{name}: {ratio}")).collect();
     let mut path = file.file_name()?.display().to_string();
     if !path.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c)) {
         path = serde_json::Value::from(path).to_string();

@@ -41,7 +41,7 @@ pub fn compare(args: CompareArgs) -> Result<Exit, CliError> {
     let (a, b) = (read(&args.a)?, read(&args.b)?);
     let is_suite = a.len() > 1 || b.len() > 1;
     let Pairs { both, only_in_a, only_in_b } = Pairs::new(a, b);
-    let drills = Vec::from_iter(both.into_iter().map(|(a, b)| compare_drill(a, b)));
+    let drills: Vec<_> = both.into_iter().map(|(a, b)| compare_drill(a, b)).collect();
     let mut notes = vec![];
     for (letter, sets) in [("A", &only_in_a), ("B", &only_in_b)] {
         notes.extend(sets.iter().map(|set| format!("{}: only {letter} has runs", set.name)));
@@ -103,7 +103,7 @@ impl Pairs {
         for is_pair in rules {
             let mut unpaired = vec![];
             while let Some(set) = a.pop() {
-                let partners = Vec::from_iter((0..b.len()).filter(|at| is_pair(&set, &b[*at])));
+                let partners: Vec<_> = (0..b.len()).filter(|at| is_pair(&set, &b[*at])).collect();
                 let has_rival = a.iter().chain(&unpaired).any(|other| is_pair(&set, other));
                 match partners[..] {
                     [at] if !has_rival => both.push((set, b.remove(at))),
@@ -129,7 +129,8 @@ fn compare_drill(mut a: Set, mut b: Set) -> Compared {
         differences.iter().map(|[name, a, b]| format!("A has {name} `{a}`, but B has `{b}`")),
     );
     notes.extend(separate(&mut a, &mut b));
-    let [of_a, of_b] = [&a, &b].map(|set| Vec::from_iter(set.runs.iter().map(|run| &run.figures)));
+    let [of_a, of_b] =
+        [&a, &b].map(|set| set.runs.iter().map(|run| &run.figures).collect::<Vec<_>>());
     let figures = comparison::compare(&of_a, &of_b);
     let step = |runs: &[&KeyFigures]| Some(runs.first()?.get(Metric::Availability)?.resolution);
     if step(&of_a).zip(step(&of_b)).is_some_and(|(a, b)| is_diluted(a, b) || is_diluted(b, a)) {
@@ -138,7 +139,7 @@ fn compare_drill(mut a: Set, mut b: Set) -> Compared {
     let slower_faults = comparison::slower_faults(&of_a, &of_b);
     notes.extend(slower_faults.clone());
     let [verdicts_a, verdicts_b] =
-        [&a, &b].map(|set| Vec::from_iter(set.runs.iter().map(|run| run.verdict)));
+        [&a, &b].map(|set| set.runs.iter().map(|run| run.verdict).collect::<Vec<_>>());
     let verdicts = Verdicts::compare(&verdicts_a, &verdicts_b);
     notes.extend(verdicts.describe());
     // The runs that B lacks may be its worst.

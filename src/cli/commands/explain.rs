@@ -18,10 +18,10 @@ pub fn explain(name: Option<&str>) -> Result<Exit, CliError> {
     let catalogues = [("check", scenario::checks()), ("fault", fault::catalogue())];
     let entries = || catalogues.iter().flat_map(|(kind, all)| all.iter().map(move |e| (*kind, e)));
     let described = entries().filter(|(_, entry)| entry.name == name).map(describe);
-    let parts = Vec::from_iter(code.into_iter().chain(described));
+    let parts: Vec<_> = code.into_iter().chain(described).collect();
     if parts.is_empty() {
         let codes = explain::entries().map(|entry| entry.code);
-        let mut known = Vec::from_iter(entries().map(|(_, entry)| entry.name.as_str()));
+        let mut known: Vec<_> = entries().map(|(_, entry)| entry.name.as_str()).collect();
         codes.for_each(|code| known.push(code));
         let hint = nearest(&name, &known).map(|near| format!("did you mean `{near}`? "));
         return Err(UsageError::UnknownCode { code: name, hint: hint.unwrap_or_default() }.into());
@@ -42,5 +42,5 @@ fn describe((kind, Entry { name, summary, parameters }): (&str, &Entry)) -> Stri
         vec![format!("Example: docs/{kind}s.md#{name}")],
     ];
     let parts = parts.iter().filter(|lines| !lines.is_empty());
-    Vec::from_iter(parts.map(|lines| lines.join("\n") + "\n")).join("\n")
+    parts.map(|lines| lines.join("\n") + "\n").collect::<Vec<_>>().join("\n")
 }

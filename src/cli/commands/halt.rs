@@ -73,7 +73,7 @@ pub fn status(args: &StatusArgs) -> Result<Exit, CliError> {
             lines.extend(drill.faults.iter().map(|fault| format!("  active: {fault}")));
         }
         lines.extend(running.is_empty().then(|| "no drill is running".into()));
-        let drills = Vec::from_iter(running.iter().map(|(drill, _)| document(drill)));
+        let drills: Vec<_> = running.iter().map(|(drill, _)| document(drill)).collect();
         let mut documents = vec![];
         for (drill, state) in &dead {
             let left = describe_changes(drill, &shown).await;
@@ -94,7 +94,7 @@ pub fn status(args: &StatusArgs) -> Result<Exit, CliError> {
         let mut fences = describe_fences(std::slice::from_ref(store)).await;
         if store.scope == Scope::Machine && !fences.is_empty() {
             let targets = shown.iter().filter(|other| other.scope != Scope::Machine).cloned();
-            let at_targets = describe_fences(&Vec::from_iter(targets)).await;
+            let at_targets = describe_fences(&targets.into_iter().collect::<Vec<_>>()).await;
             fences.retain(|fence| !at_targets.contains(fence));
         }
         lines.extend(fences.iter().map(|fence| format!("still fenced: {fence}")));

@@ -90,7 +90,7 @@ fn roles(prepared: &Prepared, site: Option<&str>) -> Result<String, UsageError> 
         (None, [(_, only)]) => Some(only),
         _ => sites.iter().find(|(name, _)| Some(name.as_str()) == site).map(|(_, own)| own),
     };
-    let names = || Vec::from_iter(sites.iter().map(|(name, _)| name.as_str())).join(", ");
+    let names = || sites.iter().map(|(name, _)| name.as_str()).collect::<Vec<_>>().join(", ");
     let chosen = chosen.ok_or_else(|| UsageError::WhichSite(prepared.file.clone(), names()))?;
     let (spec, survey) = cluster_of(chosen)?;
     Ok(rbac(chosen, spec, survey))

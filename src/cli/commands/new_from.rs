@@ -22,7 +22,10 @@ pub fn new_from(args: &NewArgs) -> Result<Exit, CliError> {
         (0, None) => from_compose(&args.from, &file, form)?,
         (count, namespace) if count == args.from.len() => {
             let named = objects.iter().map(|(namespace, ..)| namespace.clone());
-            let first = Option::<Vec<_>>::from_iter(named).and_then(|all| all.into_iter().next());
+            let first = named
+                .into_iter()
+                .collect::<Option<Vec<_>>>()
+                .and_then(|all| all.into_iter().next());
             let namespace = namespace.clone().or(first).unwrap_or_else(|| "default".into());
             (Origin::Namespace(namespace.clone()), from_cluster(namespace, &objects)?)
         }
@@ -45,7 +48,7 @@ fn object(source: &Path) -> Option<Object> {
     if source.is_file() {
         return None;
     }
-    let parts = Vec::from_iter(source.to_str()?.split('/'));
+    let parts: Vec<_> = source.to_str()?.split('/').collect();
     let (namespace, kind, name) = match parts[..] {
         [kind, name] => (None, kind, name),
         [namespace, kind, name] if !["", ".", ".."].contains(&namespace) => {

@@ -139,7 +139,7 @@ fn rows(prepared: &Prepared) -> Vec<Row> {
 /// A line for each group, except for those that consist of a node with the same name.
 fn groups(prepared: &Prepared) -> Vec<String> {
     let lines = prepared.scenario.members.iter().filter_map(|(name, nodes)| {
-        let nodes = Vec::from_iter(nodes.iter().map(|node| node.as_str())).join(", ");
+        let nodes = nodes.iter().map(|node| node.as_str()).collect::<Vec<_>>().join(", ");
         (nodes != *name).then(|| format!("group {name}: {nodes}"))
     });
     lines.collect()

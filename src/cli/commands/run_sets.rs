@@ -65,7 +65,7 @@ pub(super) fn read(
         sets.push(set);
     }
     if sets.iter().all(|set| set.runs.is_empty()) {
-        let names = Vec::from_iter(sources.iter().take(3).map(|path| path.display().to_string()));
+        let names: Vec<_> = sources.iter().take(3).map(|path| path.display().to_string()).collect();
         return Err(UsageError::NoComparableRun(names.join(", ")).into());
     }
     Ok(sets)
@@ -90,7 +90,7 @@ impl Set {
             let verdict = if replaced.contains(&run.run) { Status::Skipped } else { run.verdict };
             Some(Run { name: run.run.clone(), figures, verdict })
         };
-        let mut runs = Vec::from_iter(all.iter().filter_map(comparable));
+        let mut runs: Vec<_> = all.iter().filter_map(comparable).collect();
         let varies = KeyFigures::forget_varying_faults(
             runs.iter_mut().map(|run| &mut run.figures).collect(),
         );

@@ -84,7 +84,7 @@ fn write(files: &[File], folder: Option<&Path>) -> Result<(), CliError> {
     let Some(folder) = folder else {
         let title = |name| if files.len() > 1 { format!("# {name}\n") } else { String::new() };
         let texts = files.iter().map(|(name, text)| title(name) + text);
-        return Ok(terminal::data(&Vec::from_iter(texts).join("\n"))?);
+        return Ok(terminal::data(&texts.into_iter().collect::<Vec<_>>().join("\n"))?);
     };
     let paths: Vec<_> = files.iter().map(|(name, _)| folder.join(name)).collect();
     if let Some(path) = paths.iter().find(|path| path.exists()) {
@@ -184,7 +184,8 @@ impl Job<'_> {
     }
 
     fn secrets_remark(&self, place: &str) -> String {
-        let names = Vec::from_iter(self.environment.secrets.iter().map(String::as_str)).join(", ");
+        let names =
+            self.environment.secrets.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
         if names.is_empty() { names } else { format!("# Set {names} {place}.\n") }
     }
 
@@ -198,7 +199,7 @@ impl Job<'_> {
             }
         };
         let command = |words: &[String]| {
-            Vec::from_iter([&self.binary].into_iter().chain(words).map(quote)).join(" ")
+            [&self.binary].into_iter().chain(words).map(quote).collect::<Vec<_>>().join(" ")
         };
         let due = command(&self.due("10m"));
         let run = command(&self.run);
@@ -326,7 +327,7 @@ jobs:
 
 fn shell(program: &str, words: &[String]) -> String {
     let words = [program].into_iter().chain(words.iter().map(String::as_str));
-    Vec::from_iter(words.map(shell_quote)).join(" ")
+    words.map(shell_quote).collect::<Vec<_>>().join(" ")
 }
 
 fn job_name(scenarios: &[Scenario]) -> String {

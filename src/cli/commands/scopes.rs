@@ -27,7 +27,7 @@ impl Scopes {
         });
         let machine = args.machine.then_some(Scope::Machine).into_iter();
         let named = machine.chain(args.engine.clone().map(Scope::Engine)).chain(namespaces);
-        let named = Vec::from_iter(named);
+        let named: Vec<_> = named.into_iter().collect();
         let providers = crate::providers();
         if named.is_empty() {
             let all = [Scope::Machine, Scope::Engine(None)].into_iter();

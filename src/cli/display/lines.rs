@@ -75,7 +75,7 @@ impl<W: Write> Lines<W> {
 /// Formats the last second's throughput and latency as one line.
 pub(super) fn figures(p: &Progress) -> String {
     let all = [totals(p)].into_iter().chain(regions(p));
-    Vec::from_iter(all).join("; ")
+    all.into_iter().collect::<Vec<_>>().join("; ")
 }
 
 /// The success and the latency of each region.

@@ -77,7 +77,7 @@ fn bar(state: &State, width: usize, colour: bool) -> Line<'static> {
         };
         Span::styled(text, if colour { style } else { Style::new() })
     });
-    Line::from_iter(spans)
+    spans.into_iter().collect::<Line>()
 }
 
 /// Start and end of a fault in seconds since the load began, measured or planned.
@@ -153,7 +153,7 @@ fn figures(state: &State) -> String {
         return format!(
             "{:.0} ops/s  {}",
             p.rate,
-            Vec::from_iter(super::lines::regions(p)).join("  |  ")
+            super::lines::regions(p).collect::<Vec<_>>().join("  |  ")
         );
     }
     let success = p.success.map_or("-".into(), |s| format!("{:.1}%", s.fraction() * 100.0));

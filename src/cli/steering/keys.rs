@@ -182,7 +182,7 @@ impl Keys {
                 let warnings = folder.map(|folder| heal_warnings(folder, scenario, state.now));
                 let warning = warnings.and_then(|mut all| all.pop_first());
                 let warning = warning.map(|(_, text)| format!(" {text}")).unwrap_or_default();
-                match &Vec::from_iter(active)[..] {
+                match &active.into_iter().collect::<Vec<_>>()[..] {
                     [] => return Err("no fault is active"),
                     [only] => (
                         Question::Confirm(ActionKind::Heal { fault: only.span.id }),
@@ -193,7 +193,10 @@ impl Keys {
                             all.iter().map(|f| format!("{} {}", f.span.number(), f.span.what));
                         (
                             Question::Heal,
-                            format!("Heal which one? {}{warning}", Vec::from_iter(all).join(", ")),
+                            format!(
+                                "Heal which one? {}{warning}",
+                                all.into_iter().collect::<Vec<_>>().join(", ")
+                            ),
                         )
                     }
                 }

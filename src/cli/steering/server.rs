@@ -253,7 +253,7 @@ async fn inject(
     body: String,
 ) -> Result<Response, RequestError> {
     let invalid = |all: Vec<Diagnostic>| {
-        RequestError::Invalid(Vec::from_iter(all.iter().map(Diagnostic::render)).join("\n"))
+        RequestError::Invalid(all.iter().map(Diagnostic::render).collect::<Vec<_>>().join("\n"))
     };
     let request = FaultRequest::parse(&body).map_err(invalid)?;
     Ok(answer(StatusCode::OK, shared.session.inject(&name, request).await?))

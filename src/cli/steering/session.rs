@@ -262,7 +262,7 @@ impl Session {
 
     /// Records each fault that `max_hold` has ended. Call it when the tests have ended.
     pub async fn record_expired_faults(&self) {
-        let faults = Vec::from_iter(self.state.borrow().faults.values().cloned());
+        let faults: Vec<_> = self.state.borrow().faults.values().cloned().collect();
         for fault in faults.iter().filter(|fault| self.has_reached_max_hold(fault)) {
             self.record_expiry(fault, "firedrill").await;
         }

@@ -80,7 +80,7 @@ impl Fault {
             let proof =
                 change.evidence.iter().map(|e| json!({"node": e.node, "measured": e.measured}));
             let at = change.effective.as_secs_f64();
-            let proof = Vec::from_iter(proof);
+            let proof: Vec<_> = proof.into_iter().collect();
             json!({"at_s": at, "proof": proof, "unproven": change.unproven})
         };
         json!({
@@ -318,7 +318,7 @@ impl State {
                 described["state"] = state.map_or(json!("up"), |state| json!(state));
                 described["leader"] = self.leaders.contains(&node.id).into();
                 let peers = active().flat_map(|f| cut_peers(f, &node.id));
-                described["cut_from"] = json!(BTreeSet::from_iter(peers));
+                described["cut_from"] = json!(peers.into_iter().collect::<BTreeSet<_>>());
             }
             described
         });

@@ -115,11 +115,11 @@ fn known_parts(session: &Session, state: &State, snapshot: &Snapshot) -> Value {
         "is_held": state.status.is_held,
         "is_open_ended": state.status.is_open_ended,
         "has_plan": !state.status.is_open_ended || all().any(|fault| fault.span.is_planned()),
-        "cards": Vec::from_iter(cards),
-        "faults": Vec::from_iter(listed.iter().map(|fault| fault_row(state, snapshot, fault))),
+        "cards": cards.into_iter().collect::<Vec<_>>(),
+        "faults": listed.iter().map(|fault| fault_row(state, snapshot, fault)).collect::<Vec<_>>(),
         "more_faults": state.faults.len() - listed.len(),
-        "on_demand": Vec::from_iter(on_demand),
-        "checks": Vec::from_iter(snapshot.checks.iter().map(check_row)),
+        "on_demand": on_demand.into_iter().collect::<Vec<_>>(),
+        "checks": snapshot.checks.iter().map(check_row).collect::<Vec<_>>(),
     })
 }
 

@@ -45,8 +45,9 @@ mod long {
     fn pushed(logs: &str) -> (usize, usize) {
         let lines = logs.lines().filter(|line| line.contains("-out->"));
         let texts = lines.flat_map(|line| line.split(['"', '\\']));
-        let all = Vec::from_iter(texts.filter(|text| text.starts_with("fd") && text.contains('m')));
-        (BTreeSet::from_iter(&all).len(), all.len())
+        let all: Vec<_> =
+            texts.filter(|text| text.starts_with("fd") && text.contains('m')).collect();
+        (all.iter().collect::<BTreeSet<_>>().len(), all.len())
     }
 
     #[test]

@@ -354,7 +354,7 @@ macro_rules! tests_with_seeds {
     ($step:expr; $($name:ident)*) => {$(
         #[test]
         fn $name() {
-            super::$name(&Vec::from_iter((0..100).step_by($step)));
+            super::$name(&(0..100).step_by($step).collect::<Vec<_>>());
         }
     )*};
 }

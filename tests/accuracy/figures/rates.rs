@@ -117,10 +117,13 @@ fn each_retry_is_an_operation_with_a_value_of_its_own() {
     };
     assert_eq!(load(&retried, true), load(&plain, true) + load(&plain, false));
     assert!(load(&retried, false) > load(&plain, false));
-    let written = Vec::from_iter(
-        retried.operations.iter().filter(|o| !o.call.is_read()).map(|o| format!("{:?}", o.call)),
-    );
-    assert_eq!(std::collections::BTreeSet::from_iter(&written).len(), written.len());
+    let written: Vec<_> = retried
+        .operations
+        .iter()
+        .filter(|o| !o.call.is_read())
+        .map(|o| format!("{:?}", o.call))
+        .collect();
+    assert_eq!(written.iter().collect::<std::collections::BTreeSet<_>>().len(), written.len());
 }
 
 #[test]

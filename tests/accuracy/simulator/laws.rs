@@ -148,11 +148,11 @@ impl Review {
     /// Applies law 7 to the checks `recovery`, and to the recovery times of the reports.
     fn compare_figures(&mut self, drill: &Drill, stricter: &[RunCheck], before: &Verdicts) {
         let indexes = (0..stricter.len()).filter(|index| stricter[*index].name() == "recovery");
-        let indexes = Vec::from_iter(indexes);
+        let indexes: Vec<_> = indexes.into_iter().collect();
         if indexes.is_empty() {
             return;
         }
-        let checks = Vec::from_iter(indexes.iter().map(|index| stricter[*index].clone()));
+        let checks: Vec<_> = indexes.iter().map(|index| stricter[*index].clone()).collect();
         let after = Verdicts::new(drill::judge(&drill.run, &checks));
         for (index, is) in indexes.iter().zip(&after.checks) {
             let was = &before.checks[*index];

@@ -218,7 +218,7 @@ impl Site {
         let has = |name, value: &str| query.get(name).is_some_and(|found| found.contains(value));
         match (self.is_cloud, request.method.as_str(), path) {
             (true, "GET", ["api", "v2", "spaces"]) => Response::json(
-                json!({"results": Vec::from_iter(has("keys", "SRE").then(|| json!({"id": "77"})))}),
+                json!({"results": has("keys", "SRE").then(|| json!({"id": "77"})).into_iter().collect::<Vec<_>>()}),
             ),
             (true, "GET", ["api", "v2", "pages"]) if has("space-id", "77") => {
                 self.find(&query["title"], has("body-format", "storage"))

@@ -89,7 +89,7 @@ mod long {
                     return append(request, list);
                 }
                 let start = (parameter(request, name).unwrap_or(first) - first) * step;
-                match Vec::from_iter(list.iter().skip(start).take(7)) {
+                match list.iter().skip(start).take(7).collect::<Vec<_>>() {
                     page if page.is_empty() && start > 0 && first == 1 => Response::status(404),
                     page => Response::json(json!(page)),
                 }

@@ -206,7 +206,8 @@ mod long {
                 .get(&format!("endpointslices?labelSelector=kubernetes.io/service-name={app}"));
             let endpoints =
                 items(&slices).iter().flat_map(|slice| slice["endpoints"].as_array()).flatten();
-            let ready = Vec::from_iter(endpoints.filter(|one| one["conditions"]["ready"] == true));
+            let ready: Vec<_> =
+                endpoints.filter(|one| one["conditions"]["ready"] == true).collect();
             if !ready.iter().any(|one| one["nodeName"] == "n1") {
                 timeline.entry((app, "no endpoint on n1")).or_insert(now);
             }
@@ -220,9 +221,10 @@ mod long {
 
     /// Causes an event, and watches all workloads for this time.
     fn observe(members: &Members, seconds: u64, cause: impl FnOnce()) -> Timeline {
-        let before = &Vec::from_iter(
-            items(&members.get("pods")).iter().map(|pod| text_at(pod, "/metadata/uid")),
-        );
+        let before = &items(&members.get("pods"))
+            .iter()
+            .map(|pod| text_at(pod, "/metadata/uid"))
+            .collect::<Vec<_>>();
         let start = Instant::now();
         let end = start + Duration::from_secs(seconds);
         thread::scope(|scope| {
@@ -257,7 +259,7 @@ mod long {
 
     fn assert_alike(real: &Timeline, drilled: &Timeline) {
         println!("real: {real:#.1?}\ndrilled: {drilled:#.1?}");
-        assert_eq!(Vec::from_iter(real.keys()), Vec::from_iter(drilled.keys()));
+        assert_eq!(real.keys().collect::<Vec<_>>(), drilled.keys().collect::<Vec<_>>());
         for (event, time) in real {
             assert!((time - drilled[event]).abs() < TOLERANCE, "{event:?}");
             // Events that clearly follow each other do so in the drill, too.

@@ -145,9 +145,8 @@ mod long {
             fault.injected.as_ref().unwrap().effective..fault.healed.as_ref().unwrap().issued;
         let ended =
             record.operations.iter().filter(|o| o.returned.is_some_and(|at| during.contains(&at)));
-        let errors = Vec::from_iter(
-            ended.filter(|o| !o.outcome.is_ok()).map(|o| format!("{:?}", o.outcome)),
-        );
+        let errors: Vec<_> =
+            ended.filter(|o| !o.outcome.is_ok()).map(|o| format!("{:?}", o.outcome)).collect();
         let is_silence = |error: &String| error.contains("time-out") || error.contains("no answer");
         assert!(!errors.is_empty() && errors.iter().all(is_silence), "{errors:?}");
     }

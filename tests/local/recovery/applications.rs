@@ -44,6 +44,6 @@ mod long {
         let record = Run::read(&find_history(&home.runs().pop().unwrap()).unwrap()).unwrap().record;
         let answers =
             record.operations.iter().filter(|o| o.stage == Stage::Replica && o.outcome.is_ok());
-        assert_eq!(std::collections::BTreeSet::from_iter(answers.map(|o| &o.node)).len(), 3);
+        assert_eq!(answers.map(|o| &o.node).collect::<std::collections::BTreeSet<_>>().len(), 3);
     }
 }

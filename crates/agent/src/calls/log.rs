@@ -114,7 +114,7 @@ impl Log {
 
     pub fn take(&self, is_last: bool) -> Batch {
         if is_last {
-            let open = Vec::from_iter(self.state.lock().open.keys().copied());
+            let open: Vec<_> = self.state.lock().open.keys().copied().collect();
             open.into_iter().for_each(|number| self.close(number));
         }
         let mut state = self.state.lock();

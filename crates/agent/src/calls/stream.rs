@@ -197,7 +197,7 @@ impl<'a> Stream<'a> {
             let skipped = table
                 .faults_of(&names)
                 .filter(|(_, fault)| fault.needs_http() && self.upgraded.is_none());
-            let skipped = Vec::from_iter(skipped.map(|(id, _)| *id));
+            let skipped: Vec<_> = skipped.map(|(id, _)| *id).collect();
             if !skipped.is_empty() || table.is_watched(name) {
                 self.record(name, vec![], skipped);
             }

@@ -103,7 +103,8 @@ pub(super) fn damage(disks: &[&Disk], order: &DamageOrder) -> Result<DiskFact, D
         }
     }
     all.sort_by_key(|file| std::cmp::Reverse(file.length));
-    let largest = Vec::from_iter(all.iter().take(LISTED_MAX).map(|f| f.name.display().to_string()));
+    let largest: Vec<_> =
+        all.iter().take(LISTED_MAX).map(|f| f.name.display().to_string()).collect();
     Err(match order.files.clone() {
         Some(pattern) if !largest.is_empty() => DriveError::NoMatch { pattern, largest },
         _ => DriveError::NoFiles,

@@ -24,7 +24,7 @@ struct Mount {
 
 impl Mount {
     fn parse(line: &[u8]) -> Option<Mount> {
-        let fields = Vec::from_iter(line.split(|byte| *byte == b' '));
+        let fields: Vec<_> = line.split(|byte| *byte == b' ').collect();
         let text = |field: &[u8]| String::from_utf8_lossy(field).into_owned();
         let kind = fields.iter().skip_while(|field| **field != b"-").nth(1)?;
         // A bind mount of a part is the work of a user.

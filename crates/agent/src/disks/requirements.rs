@@ -48,8 +48,8 @@ pub(super) fn find_program(
 ) -> Result<PathBuf, MissingRequirement> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let folders = std::env::split_paths(&path).chain(std::env::split_paths(SYSTEM_PATH));
-    let all =
-        Vec::from_iter(folders.map(|folder| folder.join(program)).filter(|path| path.is_file()));
+    let all: Vec<_> =
+        folders.map(|folder| folder.join(program)).filter(|path| path.is_file()).collect();
     let is_busybox = |path: &PathBuf| path.canonicalize().is_ok_and(|to| to.ends_with("busybox"));
     match all.iter().find(|path| !is_busybox(path)) {
         Some(path) => Ok(path.clone()),

@@ -121,11 +121,11 @@ impl Disks {
                 let written = self.written.extract_if(.., |(writer, _), _| *writer == node);
                 let written = written.map(|((_, path), file)| (path, file)).collect();
                 return survey
-                    .run(&Vec::from_iter(self.of(&node)), &members, written)
+                    .run(&self.of(&node).collect::<Vec<_>>(), &members, written)
                     .map(Done::Fact);
             }
             Order::Trace(nodes) => {
-                let names = Vec::from_iter(nodes.iter().map(|(node, _)| node.clone()));
+                let names: Vec<_> = nodes.iter().map(|(node, _)| node.clone()).collect();
                 let devices = self.mounted().map(Disk::device_number).collect::<Result<_, _>>()?;
                 self.tracers.insert(names, Tracer::start(nodes, devices)?);
             }
@@ -139,7 +139,7 @@ impl Disks {
             Order::Release(nodes) => drop(self.tracers.remove(&nodes)),
             Order::Replace(node) => return self.replace(&node),
             Order::Damage(node, order) => {
-                let disks = Vec::from_iter(self.of(&node));
+                let disks: Vec<_> = self.of(&node).collect();
                 if disks.is_empty() {
                     return Err(DriveError::NoVolume);
                 }

@@ -50,7 +50,7 @@ impl Survey<'_> {
         let changed = disks.iter().zip(&roots).flat_map(|(disk, root)| {
             root.changed_since(&disk.before_load).into_keys().map(move |path| (root, path))
         });
-        let changed = Vec::from_iter(changed);
+        let changed: Vec<_> = changed.into_iter().collect();
         let open = |index: usize| changed[index].0.file(&changed[index].1, OFlags::RDONLY);
         let is_marked = |file| self.marks.is_some_and(|marks| has_marks(marks, file));
         let is_text_log = |index: usize| is_log(&changed[index].1, open(index));
@@ -65,7 +65,7 @@ impl Survey<'_> {
             .any(|index| !is_text_log(index) || may_be_journal(&changed[index].1, open(index)));
         let link = |file: &File| PathBuf::from(format!("/proc/self/fd/{}", file.as_raw_fd()));
         let seen = written.iter().map(|(name, file)| (name.clone(), link(file)));
-        let others = BTreeMap::from_iter(members.iter().flat_map(writable_files).chain(seen));
+        let others: BTreeMap<_, _> = members.iter().flat_map(writable_files).chain(seen).collect();
         let elsewhere = others.into_iter().filter(|(name, link)| {
             let Some(is_changed) = self.is_changed(name, link) else { return false };
             match (is_log(name, File::open(link)), *has_values) {

@@ -57,7 +57,7 @@ impl Interception {
     /// Replaces the rules. Idempotent.
     pub(super) fn set(&mut self, rules: Rules, filter: &mut Netfilter) -> Result<(), NetworkError> {
         let routes = rules.routes.clone();
-        let unseen = Vec::from_iter(routes.iter().filter(|route| !route.is_received).cloned());
+        let unseen: Vec<_> = routes.iter().filter(|route| !route.is_received).cloned().collect();
         let has_called = || {
             !unseen.is_empty()
                 && may_have_called(|to| {
@@ -140,7 +140,7 @@ impl Interception {
         // A second listing has the proxy's ends of all connections in the first one.
         let accepted =
             reset::connections()?.into_iter().filter(|end| self.listeners.contains(&end.local));
-        let redirected = std::collections::HashSet::<_>::from_iter(accepted.map(|end| end.remote));
+        let redirected: std::collections::HashSet<_> = accepted.map(|end| end.remote).collect();
         open.retain(|one| !redirected.contains(&one.local));
         Ok(open)
     }

@@ -10,7 +10,7 @@ const GROUPS_MIN: usize = 4;
 /// The bytes that a line of a hexadecimal dump shows: its longest run of groups with one width.
 fn dumped(line: &[u8]) -> Option<Vec<u8>> {
     let words = line.split(|byte| matches!(byte, b' ' | b'\t' | b'|'));
-    let words = Vec::from_iter(words.filter(|word| !word.is_empty()));
+    let words: Vec<_> = words.filter(|word| !word.is_empty()).collect();
     let is_group =
         |word: &[u8]| matches!(word.len(), 2 | 4) && word.iter().all(u8::is_ascii_hexdigit);
     let runs = words.chunk_by(|a, b| a.len() == b.len() && is_group(a) && is_group(b));

@@ -73,12 +73,12 @@ fn forms(text: &str) -> Vec<(Vec<u8>, Form)> {
     let plain = text.as_bytes();
     let hexadecimal = HEXLOWER.encode(plain).into_bytes();
     // Without a zero at either end, it has both orders of bytes.
-    let utf16 = Vec::from_iter(plain.iter().map(|byte| vec![*byte])).join(&0);
+    let utf16 = plain.iter().map(|byte| vec![*byte]).collect::<Vec<_>>().join(&0);
     let rot13 = |byte: &u8| match byte {
         b'a'..=b'z' => (byte - b'a' + 13) % 26 + b'a',
         other => *other,
     };
-    let numbers = Vec::from_iter(plain.iter().map(u8::to_string));
+    let numbers: Vec<_> = plain.iter().map(u8::to_string).collect();
     let mut all = vec![
         (plain.to_vec(), Form::Plain),
         (plain.to_ascii_uppercase(), Form::Plain),
@@ -91,7 +91,7 @@ fn forms(text: &str) -> Vec<(Vec<u8>, Form)> {
         numbers.join(",").into(),
         numbers.join(", ").into(),
     ];
-    let spaced = Vec::from_iter(hexadecimal.chunks(2)).join(&b' ');
+    let spaced = hexadecimal.chunks(2).collect::<Vec<_>>().join(&b' ');
     others.extend([spaced.to_ascii_uppercase(), spaced]);
     let mut inner = vec![hexadecimal, utf16];
     for encoding in [BASE64_NOPAD, BASE64URL_NOPAD] {
@@ -208,7 +208,7 @@ impl Marks {
             let rest = rest.trim_start_matches('m');
             let digits = rest.split(|c: char| !c.is_ascii_digit() && c != '-').next()?;
             let numbers = digits.split('-').take(2).map_while(|number| number.parse().ok());
-            Some(Value::from_iter([key.into()].into_iter().chain(numbers)))
+            Some([key.into()].into_iter().chain(numbers).collect::<Value>())
                 .filter(|all| all.len() > 1)
         };
         self.texts(bytes).into_iter().filter_map(read).collect()

@@ -249,7 +249,7 @@ mod tests {
         header.set_size(content.len() as u64);
         archive.append_data(&mut header, "base/1.zst", content.as_slice()).unwrap();
         let found = scan(&gzip(&archive.into_inner().unwrap())).found;
-        assert_eq!(Vec::from_iter(found), ["backup/base/1.zst"]);
+        assert_eq!(found.into_iter().collect::<Vec<_>>(), ["backup/base/1.zst"]);
         assert_eq!(scan(b"X'356633613963343165303762'").found.len(), 1);
     }
 

@@ -86,7 +86,7 @@ async fn poll_until_settled(
     let deadline = Instant::now() + timeout;
     let mut wait = Duration::from_micros(500);
     loop {
-        let settle = move |all: Vec<_>| Vec::from_iter(all.into_iter().filter(|m| !settled(m)));
+        let settle = move |all: Vec<_>| all.into_iter().filter(|m| !settled(m)).collect::<Vec<_>>();
         let unsettled = roster.with_members_of(node, settle).await;
         if unsettled.is_empty() {
             return Ok(());

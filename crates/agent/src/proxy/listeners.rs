@@ -174,7 +174,7 @@ impl Listeners {
         let (lookup, nodes) = &mut *self.state.lock();
         let now = Instant::now();
         let running = nodes.iter().filter(|(_, node)| node.phase < Phase::Killing);
-        let peers = Vec::from_iter(running.map(|(id, _)| Peer::Node(id.clone())));
+        let peers: Vec<_> = running.map(|(id, _)| Peer::Node(id.clone())).collect();
         for (id, node) in nodes.iter_mut() {
             if node.next_poll > Some(now) && !is_chosen(id) {
                 continue;

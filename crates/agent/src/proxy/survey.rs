@@ -113,7 +113,7 @@ impl Survey {
         }
         let all = self.connections(&sockets, &owners);
         self.meter.forget(listed_at, |ends| all.contains_key(ends) || pending.contains(ends));
-        let all = Vec::from_iter(all.into_iter().filter(|(ends, _)| !self.meter.is_own(ends)));
+        let all: Vec<_> = all.into_iter().filter(|(ends, _)| !self.meter.is_own(ends)).collect();
         if all.iter().any(|(_, open)| open.inode != 0 && !owners.contains_key(&open.inode)) {
             owners.extend(own_sockets());
         }

@@ -106,7 +106,7 @@ pub struct Options {
 impl Options {
     /// Requires one model, with all possible conclusions.
     pub fn model(model: Model) -> Options {
-        let models = Models::from_iter([model]);
+        let models: Models = [model].into_iter().collect();
         Options { models, conclude: true, thin_air: true, ..Options::default() }
     }
 
@@ -288,7 +288,7 @@ fn saturation(
         if !found.anomalies.is_empty() || !facts.anomalies.is_empty() {
             found.cycles.iter_mut().for_each(|cycle| cycle.anomaly = name);
             if !found.anomalies.is_empty() {
-                found.anomalies = Anomalies::from_iter([name]);
+                found.anomalies = [name].into_iter().collect::<Anomalies>();
             }
             let dependency = |a, b, label, key| registers.dependency(a, b, label, key);
             let report = report(options, facts, found, false, dependency);

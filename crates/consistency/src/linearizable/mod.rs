@@ -120,9 +120,10 @@ impl Linearizable {
         // Judges at most one register per processor at a time, because a search takes much memory.
         let by_key = gather(record);
         let budget = self.budget.shared_by(parallel::worker_count().min(by_key.len()));
-        let mut all = Vec::from_iter(
-            by_key.into_iter().map(|(key, all)| (key, all.len(), Some(all), Register::default())),
-        );
+        let mut all: Vec<_> = by_key
+            .into_iter()
+            .map(|(key, all)| (key, all.len(), Some(all), Register::default()))
+            .collect();
         let answers = in_turns(
             budget,
             &mut all,

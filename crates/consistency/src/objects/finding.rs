@@ -59,8 +59,12 @@ pub fn judge_objects(recorded: &[Recorded], budget: Budget, places: &Places) -> 
     let mut undecided = None;
     let mut unproven = None;
     let judge = |one: &mut &Recorded, left: &mut Budget| one.history.judge(left);
-    let results =
-        in_turns(object_budget, &mut Vec::from_iter(recorded), |one| one.sources.len(), judge);
+    let results = in_turns(
+        object_budget,
+        &mut recorded.iter().collect::<Vec<_>>(),
+        |one| one.sources.len(),
+        judge,
+    );
     for (one, (answer, left)) in recorded.iter().zip(results) {
         match answer {
             Answer::Yes => {}

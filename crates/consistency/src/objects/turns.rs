@@ -20,7 +20,7 @@ pub(crate) fn in_turns<T: Send>(
     judge: impl Fn(&mut T, &mut Budget) -> Answer + Sync,
 ) -> Vec<(Answer, Budget)> {
     let mut results = vec![(Answer::GaveUp(0), budget); objects.len()];
-    let mut open = Vec::from_iter(objects.iter_mut().zip(&mut results));
+    let mut open: Vec<_> = objects.iter_mut().zip(&mut results).collect();
     let mut factor = if open.len() == 1 { u64::MAX } else { 1 };
     while !open.is_empty() {
         let turns = parallel::each(open, |(object, result)| {

@@ -108,7 +108,7 @@ pub struct Links {
 impl Links {
     /// Drops all traffic from and to these peers.
     pub fn cut(peers: impl Iterator<Item = Peer>) -> Links {
-        let from = BTreeMap::from_iter(peers.map(|peer| (peer, Link::CUT)));
+        let from: BTreeMap<_, _> = peers.map(|peer| (peer, Link::CUT)).collect();
         Links { to: from.clone(), from, ..Links::default() }
     }
 

@@ -56,7 +56,7 @@ impl Version {
 impl Release {
     /// Names the result for people. `base` is the image or the command. The values of variables may be secret.
     pub fn label(&self, base: &str) -> String {
-        let names = Vec::from_iter(self.env.keys().map(String::as_str)).join(", ");
+        let names = self.env.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
         if names.is_empty() { base.into() } else { format!("{base} with {names}") }
     }
 }

@@ -127,7 +127,7 @@ fn update(change: impl FnOnce(&mut Registry)) {
     let mut registry = REGISTRY.write();
     change(&mut registry);
     registry.forms.clear();
-    let values = Vec::from_iter(registry.secrets.iter().cloned());
+    let values: Vec<_> = registry.secrets.iter().cloned().collect();
     add_forms(&mut registry, &values);
 }
 
@@ -139,7 +139,7 @@ fn add_forms(registry: &mut Registry, values: &[String]) {
             registry.ordinary.contains(*value) || RESERVED_WORDS.contains(&value.as_str());
         value.len() >= min_length && !is_word && *value != REDACTED
     });
-    for form in Vec::from_iter(searched.flat_map(|value| forms(value))) {
+    for form in searched.flat_map(|value| forms(value)).collect::<Vec<_>>() {
         let order =
             |other: &(String, bool)| form.0.len().cmp(&other.0.len()).then(other.cmp(&form));
         if let Err(position) = registry.forms.binary_search_by(order) {

@@ -27,7 +27,7 @@ pub(crate) async fn examine(
     let mode = if destroys { "rw" } else { "ro" };
     let binds =
         mounts.iter().zip(0..).map(|((_, source), i)| format!("{source}:{}:{mode}", path(i)));
-    let folders = Vec::from_iter(mounts.iter().zip(0..).map(|((name, _), i)| (name, path(i))));
+    let folders: Vec<_> = mounts.iter().zip(0..).map(|((name, _), i)| (name, path(i))).collect();
     let host = HostConfig {
         binds: Some(binds.collect()),
         cap_add: Some(vec!["DAC_OVERRIDE".into(), "FOWNER".into()]),
@@ -45,8 +45,8 @@ pub(crate) async fn search_in_container(
     folders: &[(String, String)],
     marks: &Marks,
 ) -> Result<Examined, Error> {
-    let folders =
-        Vec::from_iter(folders.iter().map(|(name, path)| (name, format!("/proc/1/root{path}"))));
+    let folders: Vec<_> =
+        folders.iter().map(|(name, path)| (name, format!("/proc/1/root{path}"))).collect();
     let host = HostConfig {
         pid_mode: Some(format!("container:{container}")),
         cap_add: Some(vec!["DAC_OVERRIDE".into(), "SYS_PTRACE".into()]),

@@ -61,7 +61,7 @@ async fn end_planning(api: &bollard::Docker) -> Result<(), Error> {
     let list = async || {
         let all = engine::containers(api, Some(options.clone())).await?.into_iter();
         let runs = all.filter_map(|container| container.labels?.remove(RUN_LABEL));
-        Ok::<_, Error>(BTreeSet::from_iter(runs.filter(|run| is_planning(run))))
+        Ok::<_, Error>(runs.filter(|run| is_planning(run)).collect::<BTreeSet<_>>())
     };
     let mut runs = list().await?;
     let deadline = Instant::now() + PLANNING_TIMEOUT;

@@ -113,7 +113,7 @@ mod tests {
         let (spec, scenario) = parse("{web: [api, api-1], db: {selector: [tier=db]}}");
         let groups = members(&spec, &nodes()).unwrap();
         let names =
-            |group: &str| Vec::from_iter(groups[group].iter().map(NodeId::as_str)).join(" ");
+            |group: &str| groups[group].iter().map(NodeId::as_str).collect::<Vec<_>>().join(" ");
         assert_eq!(
             ["api", "web", "db", "pg1"].map(names),
             ["api-1 api-2", "api-1 api-2", "pg1", "pg1"]

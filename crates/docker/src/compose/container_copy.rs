@@ -66,7 +66,7 @@ impl Original {
         body["HostConfig"] = host;
         // Engines before version 25 create a container with only one network.
         body["NetworkingConfig"] =
-            json!({"EndpointsConfig": Map::from_iter(self.networks().into_iter().take(1))});
+            json!({"EndpointsConfig": self.networks().into_iter().take(1).collect::<Map<_, _>>()});
         body
     }
 
@@ -105,15 +105,15 @@ impl Original {
     pub fn networks(&self) -> Vec<(String, Value)> {
         let all = self.container["NetworkSettings"]["Networks"].as_object().into_iter().flatten();
         let endpoint = |(name, old): (&String, &Value)| {
-            let aliases =
-                Vec::from_iter(items(&old["Aliases"]).filter(|alias| !self.is_own_id(alias)));
+            let aliases: Vec<_> =
+                items(&old["Aliases"]).filter(|alias| !self.is_own_id(alias)).collect();
             let mut settings = json!({"Aliases": aliases});
             for key in ["IPAMConfig", "Links", "DriverOpts"] {
                 settings[key] = old[key].clone();
             }
             (name.clone(), settings)
         };
-        let mut all = Vec::from_iter(all.map(endpoint));
+        let mut all: Vec<_> = all.map(endpoint).collect();
         all.sort_by_key(|(name, _)| self.container["HostConfig"]["NetworkMode"] != **name);
         all
     }

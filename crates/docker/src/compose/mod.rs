@@ -306,7 +306,7 @@ impl Compose {
     /// Describes what [`Compose::up`] does, with the services whose end it waits for.
     pub(super) fn task(&self) -> String {
         let jobs = self.services().into_iter().flatten().filter(|service| service.is_one_shot);
-        match Vec::from_iter(jobs.map(|service| service.name)).join(", ") {
+        match jobs.map(|service| service.name).collect::<Vec<_>>().join(", ") {
             jobs if jobs.is_empty() => "start the project".into(),
             jobs => format!("start the project, and run {jobs} to the end"),
         }

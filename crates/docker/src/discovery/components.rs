@@ -52,7 +52,7 @@ pub(crate) fn all_services(compose: &Compose) -> Result<Vec<Component>, Error> {
             env: env.map(|(name, found)| (name.clone(), value(found))).collect(),
             restart: raw["restart"].as_str().unwrap_or_default().split(':').take(1).collect(),
             health_check: match &raw["healthcheck"]["test"] {
-                Value::Array(words) => Vec::from_iter(words.iter().map(as_text)).join(" "),
+                Value::Array(words) => words.iter().map(as_text).collect::<Vec<_>>().join(" "),
                 other => other.as_str().unwrap_or_default().into(),
             },
             accepts_agent: !service.host_network && service.joins.is_none(),

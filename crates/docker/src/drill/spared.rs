@@ -57,15 +57,15 @@ pub(crate) async fn of_engine(
     let networks = |one: &ContainerSummary| {
         let all =
             one.network_settings.iter().flat_map(|settings| settings.networks.iter().flatten());
-        BTreeSet::from_iter(all.map(|(name, _)| name.clone()))
+        all.map(|(name, _)| name.clone()).collect::<BTreeSet<_>>()
     };
-    let shared = BTreeSet::from_iter(listed.iter().filter(|one| is_node(one)).flat_map(networks));
+    let shared: BTreeSet<_> = listed.iter().filter(|one| is_node(one)).flat_map(networks).collect();
     let near = listed.iter().filter(|one| is_node(one) || !networks(one).is_disjoint(&shared));
     let inspected = near.map(async |one| {
         let found = engine::inspect(api, one.id.as_deref().unwrap_or_default()).await?;
         Ok::<_, Error>(found.map(|found| container(found, is_node(one))))
     });
-    let mut all = Vec::from_iter(try_join_all(inspected).await?.into_iter().flatten());
+    let mut all: Vec<_> = try_join_all(inspected).await?.into_iter().flatten().collect();
     all.retain(|one| one.is_node || !one.component.labels.contains_key(RUN_LABEL));
     for service in compose.map(all_services).transpose()?.unwrap_or_default() {
         for one in all.iter_mut().filter(|one| one.component.name == service.name) {
@@ -78,7 +78,7 @@ pub(crate) async fn of_engine(
 
 fn container(found: ContainerInspectResponse, is_node: bool) -> Container {
     let config = found.config.unwrap_or_default();
-    let labels = BTreeMap::from_iter(config.labels.unwrap_or_default());
+    let labels: BTreeMap<_, _> = config.labels.unwrap_or_default().into_iter().collect();
     let name = found.name.unwrap_or_default().trim_start_matches('/').to_string();
     let networks =
         found.network_settings.and_then(|settings| settings.networks).unwrap_or_default();
@@ -91,7 +91,7 @@ fn container(found: ContainerInspectResponse, is_node: bool) -> Container {
         name: labels.get(SERVICE).unwrap_or(&name).clone(),
         aliases: aliases.cloned().chain([name]).collect(),
         image: config.image.unwrap_or_default(),
-        command: Vec::from_iter(words).join(" "),
+        command: words.into_iter().collect::<Vec<_>>().join(" "),
         env: config.env.iter().flatten().filter_map(variable).collect(),
         labels,
         ..Component::default()
@@ -130,7 +130,7 @@ pub(crate) fn find(all: &[Container], label: &str, loss: ZoneLoss) -> Vec<Spared
                 format!("select it too, with `{field}: [..., {name}]`"),
             )
         };
-    BTreeSet::from_iter(all.iter().filter(is_spared).map(describe)).into_iter().collect()
+    all.iter().filter(is_spared).map(describe).collect::<BTreeSet<_>>().into_iter().collect()
 }
 
 #[cfg(test)]
@@ -160,7 +160,7 @@ mod tests {
         let called = &["10.0.0.3:6379".parse().unwrap()].into();
         let spared = find(&all, "zone", ZoneLoss { zone: "dc1", conditions, called });
         assert_eq!(
-            Vec::from_iter(spared.iter().map(|one| &one.name)),
+            spared.iter().map(|one| &one.name).collect::<Vec<_>>(),
             ["container cache", "container db"]
         );
     }

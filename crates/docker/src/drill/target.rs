@@ -146,14 +146,14 @@ impl Docker {
         let decryption = options.decryption.as_deref();
         let trust = decryption.map(|one| Trust::add_to(&mut isolated.model, one));
         let up = |isolated: &Isolated, mode: &[&str]| {
-            let mode = Vec::from_iter(mode.iter().map(ToString::to_string));
+            let mode: Vec<_> = mode.iter().map(ToString::to_string).collect();
             let compose = compose.clone();
             let project = project.clone();
             let isolated = isolated.clone();
             let guard = options.binary.clone();
             let subject = format!("Compose to {}", compose.task());
             Progress::wait_for(subject, options.ready_timeout, move |progress| {
-                let mode = Vec::from_iter(mode.iter().map(String::as_str));
+                let mode: Vec<_> = mode.iter().map(String::as_str).collect();
                 compose.up((&project, &isolated), &mode, &guard, progress)
             })
         };
@@ -605,7 +605,7 @@ impl Containers for Docker {
             let Ok(target) = self.handle.up() else { return vec![] };
             let options = &target.context.options;
             let Some(label) = &options.zones.label else { return vec![] };
-            let nodes = Vec::from_iter(target.members.values().map(|member| member.container()));
+            let nodes: Vec<_> = target.members.values().map(|member| member.container()).collect();
             let compose = options.compose.as_ref().map(|(compose, _)| compose);
             match crate::drill::spared::of_engine(&target.context.api, &nodes, compose).await {
                 Ok(all) => crate::drill::spared::find(&all, label, loss),

@@ -65,7 +65,7 @@ impl<'a> Trust<'a> {
         model["volumes"][VOLUME] = json!({});
         let mut own_environments = BTreeMap::new();
         for (name, service) in model["services"].as_object_mut().into_iter().flatten() {
-            let mut mounts = Vec::from_iter(items(&service["volumes"]).cloned());
+            let mut mounts: Vec<_> = items(&service["volumes"]).cloned().collect();
             mounts.push(json!(format!("{VOLUME}:{FOLDER}:ro")));
             service["volumes"] = mounts.into();
 

@@ -50,7 +50,7 @@ impl RunningTarget {
     ) -> Result<(), Error> {
         let Context { api, options, .. } = &self.context;
         let releases = upcoming.values().flat_map(|condition| condition.version.releases());
-        for image in BTreeSet::from_iter(releases.filter_map(|release| release.image.clone())) {
+        for image in releases.filter_map(|release| release.image.clone()).collect::<BTreeSet<_>>() {
             if let (Err(_), Some((compose, _))) =
                 (api.inspect_image(&image).await, options.compose.clone())
             {
@@ -232,8 +232,8 @@ impl RunningTarget {
             .iter()
             .flatten()
             .fold(image.to_string(), |name, word| format!("{name} {word}"));
-        let env =
-            BTreeSet::from_iter(config["Env"].as_array().into_iter().flatten().map(Value::as_str));
+        let env: BTreeSet<_> =
+            config["Env"].as_array().into_iter().flatten().map(Value::as_str).collect();
         let content = json!([container["Image"], config["Entrypoint"], config["Cmd"], env]);
         Some(RunningVersion {
             name: release.label(&name),
@@ -265,7 +265,7 @@ impl RunningTarget {
             refuted(format!("container {name} runs image {found}, expected {expected}"))
         }];
         let list = |state: &discover::ContainerState| {
-            Vec::from_iter(state.addresses.iter().map(ToString::to_string)).join(", ")
+            state.addresses.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
         };
         let recreated = replacement.recreated.as_ref();
         findings.extend(recreated.map(|old| {

@@ -38,7 +38,7 @@ impl Member {
             let paths = in_memory
                 .chain(host.tmpfs.unwrap_or_default().into_keys())
                 .chain(["/dev/shm".into()]);
-            let folders = Vec::from_iter(paths.map(|path| (format!("{}:{path}", self.id), path)));
+            let folders: Vec<_> = paths.map(|path| (format!("{}:{path}", self.id), path)).collect();
             let helper = (api, context.options.run.as_str(), context.image.as_str());
             scan = search_in_container(helper, &container, &folders, marks).await?.scan;
         } else if !is_for_logs {
@@ -51,7 +51,7 @@ impl Member {
                 .filter(move |change| change.kind == kind)
                 .map(|change| Path::new(&change.path))
         };
-        let added = BTreeSet::from_iter(of_kind(ChangeType::_1));
+        let added: BTreeSet<_> = of_kind(ChangeType::_1).collect();
         let modified = of_kind(ChangeType::_0);
         let folders: BTreeSet<_> =
             changes.iter().filter_map(|change| Path::new(&change.path).parent()).collect();

@@ -29,7 +29,8 @@ pub(crate) async fn explain(api: &Api, options: &Options, error: TargetError) ->
         let is_own = options.compose.is_some();
         let waits_for_restart = found.state.restarting && found.state.exit_code != 0;
         let is_not_up = found.state.healthy == Some(false) || names_node(&error, &found.node);
-        if !waits_for_restart && !(is_own && is_not_up && restarts >= RESTARTS_MIN) {
+        let keeps_dying = is_own && is_not_up && restarts >= RESTARTS_MIN;
+        if !waits_for_restart && !keeps_dying {
             continue;
         }
 

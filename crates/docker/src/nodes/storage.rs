@@ -89,7 +89,7 @@ impl Member {
     /// The volume that `{data}` stands for.
     async fn data_volume(&self, context: &Context) -> Result<Volume, NodeError> {
         let mut all = self.volumes(context).await?;
-        let paths = Vec::from_iter(all.iter().map(|volume| volume.path.clone()));
+        let paths: Vec<_> = all.iter().map(|volume| volume.path.clone()).collect();
         match all.pop() {
             Some(volume) if all.is_empty() => Ok(volume),
             _ => Err(NodeError::NoSingleVolume { paths }),
@@ -116,9 +116,8 @@ impl Member {
         if volumes.is_empty() && keep.is_some() {
             return Err(NodeError::NoVolume);
         }
-        let mounts = Vec::from_iter(
-            volumes.into_iter().map(|v| (format!("{}:{}", self.id, v.path), v.name)),
-        );
+        let mounts: Vec<_> =
+            volumes.into_iter().map(|v| (format!("{}:{}", self.id, v.path), v.name)).collect();
         let helper = (&context.api, context.options.run.as_str(), context.image.as_str());
         let mut examined = examine(helper, &mounts, marks, keep.is_some()).await?;
         examined.scan.add(self.search_own_files(context, marks).await?);
@@ -136,7 +135,8 @@ impl Member {
             Some((format!("{}:{path}", self.id), source))
         });
         let helper = (api, context.options.run.as_str(), context.image.as_str());
-        let mut scan = examine(helper, &Vec::from_iter(mounts), marks, false).await?.scan;
+        let mut scan =
+            examine(helper, &mounts.into_iter().collect::<Vec<_>>(), marks, false).await?.scan;
         scan.add(self.search_own_files(context, marks).await?);
         Ok(scan)
     }

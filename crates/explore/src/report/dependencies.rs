@@ -31,7 +31,7 @@ pub(super) fn notes(search: &Exploration) -> Vec<String> {
                 share.or(outage.map(|failure| format!("`{}` failed", failure.check)))?
             ))
         });
-        let faults = Vec::from_iter(trials.iter().map(|(fault, _)| *fault)).join("; ");
+        let faults = trials.iter().map(|(fault, _)| *fault).collect::<Vec<_>>().join("; ");
         match harm {
             Some(harm) => Some(format!("the service cannot do without {name}: {harm}")),
             None => {

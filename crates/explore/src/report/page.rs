@@ -15,7 +15,7 @@ pub fn page(search: &Exploration) -> Result<String, ReportError> {
             "recurrence": sentences::recurrence(finding),
             "url": sentences::url(&finding.folder),
             "file": sentences::drill_file(search, index),
-            "lines": Vec::from_iter(finding.drill.lines()),
+            "lines": finding.drill.lines().collect::<Vec<_>>(),
         })
     });
     let rows = sentences::matrix(search).into_iter();
@@ -33,10 +33,10 @@ pub fn page(search: &Exploration) -> Result<String, ReportError> {
         "coverage": sentences::coverage(search),
         "problems": sentences::problems(search),
         "notes": super::dependencies::notes(search),
-        "findings": Vec::from_iter(findings),
+        "findings": findings.into_iter().collect::<Vec<_>>(),
         "columns": search.matrix.columns,
-        "rows": Vec::from_iter(rows),
+        "rows": rows.into_iter().collect::<Vec<_>>(),
         "exclusions": sentences::exclusions(search),
-        "trials": Vec::from_iter(trials),
+        "trials": trials.into_iter().collect::<Vec<_>>(),
     }))
 }

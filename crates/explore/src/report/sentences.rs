@@ -35,12 +35,12 @@ impl Entry {
                     }
                 });
                 let parts = time.into_iter().chain(after_outage.then(|| "(outage allowed)".into()));
-                (Status::Pass, "survived", Vec::from_iter(parts).join(" "))
+                (Status::Pass, "survived", parts.into_iter().collect::<Vec<_>>().join(" "))
             }
             Outcome::Failed(failures) => (
                 Status::Fail,
                 "failed",
-                Vec::from_iter(failures.iter().map(|f| f.check.as_str())).join(", "),
+                failures.iter().map(|f| f.check.as_str()).collect::<Vec<_>>().join(", "),
             ),
             Outcome::Inconclusive(_, reason) => {
                 (Status::Inconclusive, "inconclusive", reason.clone())
@@ -150,8 +150,8 @@ pub(super) fn coverage(search: &Exploration) -> String {
 
 /// What keeps the search from being complete.
 pub(super) fn problems(search: &Exploration) -> Vec<String> {
-    let mut all =
-        Vec::from_iter(search.left_behind.iter().map(|left| format!("NOT RESTORED: {left}")));
+    let mut all: Vec<_> =
+        search.left_behind.iter().map(|left| format!("NOT RESTORED: {left}")).collect();
     all.extend(search.stopped.iter().map(|reason| format!("Stopped: {reason}")));
     let missing =
         search.missing_shards().iter().map(u32::to_string).reduce(|a, b| format!("{a}, {b}"));
@@ -185,7 +185,7 @@ pub fn drill_name(scenario: &str, finding: &Weakness) -> String {
 
 /// The file of the regression drill of the finding with this index, in the folder of the search.
 pub fn drill_file(search: &Exploration, index: usize) -> String {
-    let names = Vec::from_iter(search.findings.iter().map(|f| drill_name(&search.scenario, f)));
+    let names: Vec<_> = search.findings.iter().map(|f| drill_name(&search.scenario, f)).collect();
     match names[..index].iter().filter(|name| **name == names[index]).count() {
         0 => format!("findings/{}.yaml", names[index]),
         earlier => format!("findings/{}-{}.yaml", names[index], earlier + 1),

@@ -19,7 +19,7 @@ pub fn preview(space: &Space, search: &Exploration, in_full: bool) -> String {
         space.lengths.high
     );
     let mut lines = wrap("", &format!("explore {scenario}, seed {seed}"));
-    lines.extend(wrap("  groups  ", &Vec::from_iter(groups).join(", ")));
+    lines.extend(wrap("  groups  ", &groups.into_iter().collect::<Vec<_>>().join(", ")));
     lines.extend(wrap("  faults  ", &faults));
     if in_full {
         let rows = matrix.rows.iter().enumerate().filter_map(|(row, name)| {
@@ -28,7 +28,7 @@ pub fn preview(space: &Space, search: &Exploration, in_full: bool) -> String {
             Some(vec![name.clone(), columns.reduce(|a, b| format!("{a}, {b}"))?])
         });
         lines.extend(
-            table(&Vec::from_iter(rows))
+            table(&rows.into_iter().collect::<Vec<_>>())
                 .lines()
                 .map(|line| format!("          {}", line.trim_start())),
         );

@@ -29,7 +29,7 @@ pub(super) fn add<'a>(
 ) {
     let is_latency = check.is_some_and(|check| matches!(check.spec, Spec::Latency(_)));
     let bad = bad_operations(run, analysis, check, is_latency).unwrap_or_default();
-    let mut bursts = Vec::from_iter(bad.chunk_by(|one, next| next[0] <= one[1] + PAUSE));
+    let mut bursts: Vec<_> = bad.chunk_by(|one, next| next[0] <= one[1] + PAUSE).collect();
     let largest = bursts.iter().map(|burst| burst.len()).max().unwrap_or_default();
     bursts.retain(|burst| burst.len() >= largest.min(bad.len().div_ceil(SHARE)));
     blame.kind = if is_latency { Kind::Delays } else { Kind::Errors };
@@ -119,7 +119,7 @@ fn bad_operations(
     };
     let all = || load.points.iter().filter(|point| phases.is_in_phase(point.at(), when));
     let took = |point: &Point| point.returned().since(point.due());
-    let mut times = Vec::from_iter(all().map(took));
+    let mut times: Vec<_> = all().map(took).collect();
     let rank = times.len().checked_sub(1)? * 99 / 100;
     let slow = *times.select_nth_unstable(rank).1 / SLOW_FACTOR;
     let bad = all().filter(|point| if is_latency { took(point) >= slow } else { !point.is_ok() });

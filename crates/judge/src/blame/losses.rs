@@ -91,14 +91,16 @@ fn follow(record: &Record, write: &Operation) -> Option<LostWrite> {
     };
     let value = written(write)?;
     let acknowledged_at = latest_effect(write);
-    let reads = Vec::from_iter(answers(record, write).filter_map(|(o, reply)| match reply {
-        Reply::Value(found) if latest_effect(o) > acknowledged_at => Some((o, *found)),
-        _ => None,
-    }));
+    let reads: Vec<_> = answers(record, write)
+        .filter_map(|(o, reply)| match reply {
+            Reply::Value(found) if latest_effect(o) > acknowledged_at => Some((o, *found)),
+            _ => None,
+        })
+        .collect();
     let sighting = reads.iter().rfind(|(_, found)| *found == Some(value));
     let seen_at = sighting.map_or(acknowledged_at, |(read, _)| read.invoked.max(acknowledged_at));
     let newer = answers(record, write).filter(|(o, _)| o.invoked > write.invoked);
-    let newer = Vec::from_iter(newer.filter_map(|(o, _)| written(o)));
+    let newer: Vec<_> = newer.filter_map(|(o, _)| written(o)).collect();
     // A register has lost a write if it has an older value. A queue may hand an element out again much later.
     let is_queue = matches!(write.call, Call::Enqueue { .. });
     let shows_loss = |(read, found): &&(&Operation, Option<i64>)| {
@@ -113,11 +115,12 @@ fn follow(record: &Record, write: &Operation) -> Option<LostWrite> {
 
 /// The time from the last total of a counter that had all additions to the next one.
 fn drop_of(record: &Record, final_read: &Operation) -> Option<Period> {
-    let mut additions =
-        Vec::from_iter(answers(record, final_read).filter_map(|(o, _)| match o.call {
+    let mut additions: Vec<_> = answers(record, final_read)
+        .filter_map(|(o, _)| match o.call {
             Call::Add { delta, .. } => Some((latest_effect(o), i128::from(delta))),
             _ => None,
-        }));
+        })
+        .collect();
     additions.sort_unstable();
     let mut good_at: Time = additions.first()?.0;
     let mut additions = additions.into_iter().peekable();

@@ -114,7 +114,7 @@ impl<'a> Blame<'a> {
 
     /// All faults that it names, each once, the most likely first.
     pub fn named(&self) -> Vec<&'a FaultSpan> {
-        let mut all = Vec::from_iter(self.faults.iter().map(|(fault, _)| *fault));
+        let mut all: Vec<_> = self.faults.iter().map(|(fault, _)| *fault).collect();
         let is_new = |fault: &&FaultSpan| self.faults.iter().all(|(one, _)| one.id != fault.id);
         all.extend(self.written_during.iter().copied().filter(is_new));
         all

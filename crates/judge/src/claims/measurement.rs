@@ -99,7 +99,7 @@ impl Measurement {
         record: &'a Record,
         operations: impl IntoIterator<Item = &'a Operation>,
     ) -> Measurement {
-        let operations = Vec::from_iter(operations);
+        let operations: Vec<_> = operations.into_iter().collect();
         self.operations.extend(operations.iter().map(|operation| operation.id));
         self.operations.sort_unstable();
         self.operations.dedup();

@@ -31,8 +31,8 @@ fn merge(devices: &[Subscriber]) -> Subscriber {
     user.role = devices[0].role;
     user.deliveries = devices.iter().flat_map(|one| one.deliveries.iter().copied()).collect();
     user.deliveries.sort_by_key(|delivery| delivery.at);
-    let connections = Vec::from_iter(devices.iter().flat_map(|one| Connections::of(one).all));
-    let mut events = Vec::from_iter(devices.iter().flat_map(|one| one.events.iter().cloned()));
+    let connections: Vec<_> = devices.iter().flat_map(|one| Connections::of(one).all).collect();
+    let mut events: Vec<_> = devices.iter().flat_map(|one| one.events.iter().cloned()).collect();
     // The other devices may have lost their connections too, and not know it yet. So after a disconnection, the user
     // is connected again only with a sign of life.
     let mut proofs = vec![];
@@ -51,7 +51,7 @@ fn merge(devices: &[Subscriber]) -> Subscriber {
     events.extend(proofs);
     events.sort_by_key(|(at, _)| *at);
     // A failed attempt of one device does not end the connection of another one.
-    let ends = Vec::from_iter(connections.iter().filter_map(|one| Some(one.end?.0)));
+    let ends: Vec<_> = connections.iter().filter_map(|one| Some(one.end?.0)).collect();
     let mut is_connected = false;
     events.retain(|(at, event)| match event {
         SubscriberEvent::Subscribed { .. } => !std::mem::replace(&mut is_connected, true),
@@ -83,11 +83,10 @@ pub fn reach_all_devices(all: &Subscriptions, before: Time) -> bool {
 pub fn serves_only_newest(all: &Subscriptions) -> bool {
     let mut is_seen = false;
     for devices in by_user(all) {
-        let connections = Vec::from_iter(
-            devices
-                .iter()
-                .flat_map(|one| Connections::of(one).all.into_iter().map(move |c| (one, c))),
-        );
+        let connections: Vec<_> = devices
+            .iter()
+            .flat_map(|one| Connections::of(one).all.into_iter().map(move |c| (one, c)))
+            .collect();
         for (device, old) in connections.iter().filter(|(_, one)| one.node.is_some()) {
             for (other, new) in
                 connections.iter().filter(|(_, new)| new.node == old.node && new.from > old.from)

@@ -171,8 +171,8 @@ impl<'a> Observer<'a> {
             let later = later.chain(silences.map(|from| measure(from, None)));
             let is_owed = self.first_unanswered(subscriber, NEVER).is_some();
             let least = self.spec.within.0.min(if is_owed { UNINTERRUPTED } else { Duration::MAX });
-            let later =
-                Vec::from_iter(later.filter(|other| other.to.is_some() || other.least > least));
+            let later: Vec<_> =
+                later.filter(|other| other.to.is_some() || other.least > least).collect();
             if self.spec.from == Since::Injection && recovery.helped_by.is_none() {
                 let is_silent_at = |heal: Time| {
                     let mut begun = later.iter().filter(|other| other.from + UNINTERRUPTED < heal);

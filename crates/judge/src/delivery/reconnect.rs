@@ -34,7 +34,8 @@ pub fn judge(facts: &Facts, spec: &ReconnectCheck) -> Measurement {
     let last_sent = record.operations.last().map(|operation| operation.invoked);
     let load_end = record.load.and_then(|load| load.ended).or(last_sent).unwrap_or_default();
     let online = facts.online().into_iter();
-    let online = &Vec::from_iter(online.map(|(number, one)| (number, one, Connections::of(one))));
+    let online =
+        &online.map(|(number, one)| (number, one, Connections::of(one))).collect::<Vec<_>>();
     let observer = Observer { facts, spec, online, load_end };
     let mut times = vec![];
     let mut unmeasured = None;

@@ -42,9 +42,8 @@ pub(crate) fn faults_without_backlog(run: &Run) -> Vec<&FaultSpan> {
     let Some(subscriptions) = &run.subscriptions else { return vec![] };
     let facts = Facts::new(run, &run.record, subscriptions);
     let offline = facts.subscribers().map(|(_, one)| one).filter(|one| one.role == Role::Offline);
-    let all = Vec::from_iter(
-        offline.flat_map(|one| absences(one).into_iter().map(|times| (one.key, times))),
-    );
+    let all: Vec<_> =
+        offline.flat_map(|one| absences(one).into_iter().map(|times| (one.key, times))).collect();
     let has_backlog = |at: Time| {
         all.iter().any(|(key, [from, to])| at < *to && has_message(&facts, *key, [*from, at]))
     };

@@ -14,7 +14,7 @@ fn missing<'a>(
     facts: &'a Facts,
     Listing { key, stored, .. }: &Listing,
 ) -> impl Iterator<Item = &'a Publication<'a>> + use<'a> {
-    let all = HashSet::from_iter(stored.messages().iter().copied());
+    let all: HashSet<_> = stored.messages().iter().copied().collect();
     let channel = facts.publications.channel(*key);
     // Messages that were sent at the same time may be stored in any order.
     let oldest = stored.messages().first().and_then(|first| facts.publications.get(*key, *first));

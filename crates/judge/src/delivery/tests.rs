@@ -323,7 +323,7 @@ fn stall_of_the_publishers_prevents_a_pass() {
     let mut run = correct_run(&mut ChaCha8Rng::seed_from_u64(1));
     let operations = &mut run.record.operations;
     operations.retain(|o| !(ms(6000.0)..ms(6700.0)).contains(&o.invoked));
-    let sent = Vec::from_iter(operations.iter().map(published));
+    let sent: Vec<_> = operations.iter().map(published).collect();
     for subscriber in &mut run.subscriptions.as_mut().unwrap().subscribers {
         subscriber.deliveries.retain(|delivery| sent.contains(&(delivery.key, delivery.message)));
     }

@@ -417,7 +417,7 @@ pub fn untested_nodes(untested: BTreeMap<&str, Option<&str>>) -> String {
         Some(error) => format!("last error: {error}"),
         None => "the load ended too soon".into(),
     };
-    let nodes = Vec::from_iter(untested.into_keys()).join(", ");
+    let nodes = untested.into_keys().collect::<Vec<_>>().join(", ");
     format!("; restored or added, but untested by new subscribers: {nodes} ({reason})")
 }
 

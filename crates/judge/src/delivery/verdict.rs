@@ -91,8 +91,8 @@ fn taken_by_own_connections<'a>(
 ) -> Taken {
     let is_missing = |kind: &Kind| matches!(kind, Kind::Lost | Kind::Missed | Kind::MissedOffline);
     let missing = violations.clone().filter(|(kind, _)| is_missing(kind));
-    let missing = HashSet::from_iter(missing.flat_map(|(_, tally)| &tally.messages));
-    let acknowledged = HashSet::from_iter(&facts.subscriptions.acknowledged);
+    let missing: HashSet<_> = missing.flat_map(|(_, tally)| &tally.messages).collect();
+    let acknowledged: HashSet<_> = facts.subscriptions.acknowledged.iter().collect();
     if missing.is_disjoint(&acknowledged) {
         return Taken::None;
     }
@@ -147,7 +147,11 @@ fn with_figures(
     let messages = |kind| tally(kind).map_or(0, |tally| tally.messages.len());
     // Each message counts once, for its worst kind of loss.
     let union = |kinds: &[Kind]| {
-        HashSet::from_iter(kinds.iter().filter_map(|kind| tally(*kind)).flat_map(|t| &t.messages))
+        kinds
+            .iter()
+            .filter_map(|kind| tally(*kind))
+            .flat_map(|t| &t.messages)
+            .collect::<HashSet<_>>()
             .len()
     };
     // Where losses are allowed, those of the history and of offline subscribers would hide the others.

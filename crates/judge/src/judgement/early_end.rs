@@ -38,7 +38,7 @@ pub fn loss_by_heal(run: &Run, fault: &FaultSpan, checks: &[RunCheck], at: Time)
     let open = all.filter(|check| {
         !matches!(check.subject(), Subject::Service | Subject::Data(_) | Subject::Results)
     });
-    let open = Vec::from_iter(open.map(|check| check.case_name()));
+    let open: Vec<_> = open.map(|check| check.case_name()).collect();
     (!open.is_empty() || !has_clients).then(|| text::need_whole_fault(&open))
 }
 

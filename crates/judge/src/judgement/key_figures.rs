@@ -152,9 +152,9 @@ impl KeyFigures {
             let from = if probe.from == Some(Since::Heal) { "heal" } else { "injection" };
             format!("probe {} from the {from}", probe.name)
         });
-        self.set_condition("recovery", Vec::from_iter(rules).join(", "));
-        let all =
-            Vec::from_iter(probes.map(|probe| crate::monitoring::probe::returns(probe, record)));
+        self.set_condition("recovery", rules.into_iter().collect::<Vec<_>>().join(", "));
+        let all: Vec<_> =
+            probes.map(|probe| crate::monitoring::probe::returns(probe, record)).collect();
         let fault_count = record.faults.len();
         self.recovery_by_fault = if fault_count > 1 {
             (0..fault_count).map(|at| slowest(all.iter().map(|times| times[at]))).collect()
@@ -345,7 +345,7 @@ mod tests {
         );
         assert_eq!(figures.conditions["recovery"], "probe page from the injection");
         assert_eq!(
-            Vec::from_iter(figures.recovery_by_fault.iter().flatten().map(|f| f.value)),
+            figures.recovery_by_fault.iter().flatten().map(|f| f.value).collect::<Vec<_>>(),
             [0.0, 4e3]
         );
     }

@@ -65,7 +65,7 @@ pub(crate) fn of_one_load(run: &Run, analysis: &Analysis, rule: &spec::Recovery)
 /// The entries of a fault in the region where it had the longest time.
 fn of_slowest<'a>(regions: impl Iterator<Item = &'a Vec<Entry>>, fault: u64) -> Vec<Entry> {
     let is_own = |entry: &Entry| entry.map_or_else(|number| number, |time| time.fault) == fault;
-    let regions = regions.map(|entries| Vec::from_iter(entries.iter().copied().filter(is_own)));
+    let regions = regions.map(|entries| entries.iter().copied().filter(is_own).collect::<Vec<_>>());
     let rank = |own: &Vec<Entry>| longest(own).map(|time| (time.at_least, time.value as u64));
     regions.max_by_key(rank).unwrap_or_default()
 }
@@ -78,7 +78,7 @@ pub fn longest(times: &[Entry]) -> Option<Figure> {
 /// The longest time, which is a lower bound if any is. An unknown time may be the longest, unless another one never
 /// ended.
 pub(super) fn slowest(times: impl Iterator<Item = Option<Figure>>) -> Option<Figure> {
-    let times = Vec::from_iter(times);
+    let times: Vec<_> = times.into_iter().collect();
     let known = || times.iter().flatten();
     let at_least = known().any(|time| time.at_least);
     if times.contains(&None) && !at_least {

@@ -36,10 +36,11 @@ pub(super) struct Limit {
 impl Limit {
     /// `None`: there are no figures.
     pub fn new(metric: Metric, tolerance: Ratio, earlier: &[Figure]) -> Option<Limit> {
-        let costs = Vec::from_iter(earlier.iter().map(|figure| metric.cost(figure.value)));
+        let costs: Vec<_> = earlier.iter().map(|figure| metric.cost(figure.value)).collect();
         let middle = median(&costs)?.value;
-        let resolution = median(&Vec::from_iter(earlier.iter().map(|one| one.resolution)))?.value;
-        let deviations = Vec::from_iter(costs.iter().map(|cost| (cost - middle).abs()));
+        let resolution =
+            median(&earlier.iter().map(|one| one.resolution).collect::<Vec<_>>())?.value;
+        let deviations: Vec<_> = costs.iter().map(|cost| (cost - middle).abs()).collect();
         let deviation = median(&deviations)?.value;
         let allowance = metric.allowance();
         let tolerated = match metric {

@@ -181,7 +181,10 @@ fn fitting_check_covers_the_runs_and_leaves_out_a_scattered_latency() {
         let all = noise::Noise::of(&check(runs.map(run)).contents.unwrap());
         let noisy = all.iter().filter(|noise| noise.exceeds_tolerance()).count();
         let fields = noise::fitting_tolerances(&[all]).into_iter();
-        (noisy, Vec::from_iter(fields.map(|(name, ratio)| format!("{name}: {ratio}"))).join(", "))
+        (
+            noisy,
+            fields.map(|(name, ratio)| format!("{name}: {ratio}")).collect::<Vec<_>>().join(", "),
+        )
     };
     assert_eq!(
         fitting([(2_000.0, 10.0), (2_000.0, 10.0), (2_300.0, 12.0)]),

@@ -164,17 +164,21 @@ fn polls_by_load(run: &Run, group: &GroupRecord) -> Vec<NodeEvent> {
     let curve = run.record.planned_rate();
     let first_fault = first_injection(&run.record).unwrap_or_default();
     let end = run.record.load.and_then(|load| load.ended).unwrap_or(first_fault);
-    let mut polls = Vec::from_iter(group.nodes.iter().map(|node| {
-        let kind = NodeEventKind::Stands {
-            standing: MemberStatus::Unknown(traffic::text::LIGHT_LOAD.into()),
-            after: end,
-        };
-        let share = Share::of(node, &run.traffic, curve.as_ref(), [first_fault, end]);
-        share.map_or_else(
-            || vec![NodeEvent { at: end, node: node.clone(), kind }],
-            |share| share.polls(),
-        )
-    }));
+    let mut polls: Vec<_> = group
+        .nodes
+        .iter()
+        .map(|node| {
+            let kind = NodeEventKind::Stands {
+                standing: MemberStatus::Unknown(traffic::text::LIGHT_LOAD.into()),
+                after: end,
+            };
+            let share = Share::of(node, &run.traffic, curve.as_ref(), [first_fault, end]);
+            share.map_or_else(
+                || vec![NodeEvent { at: end, node: node.clone(), kind }],
+                |share| share.polls(),
+            )
+        })
+        .collect();
     let until = polls.iter().filter_map(|all| all.last()).map(|last| last.at).min().unwrap_or(end);
     polls.iter_mut().flatten().for_each(|poll| poll.at = poll.at.min(until));
     polls.concat()

@@ -16,7 +16,7 @@ pub fn length(interval: &Range<Time>) -> Duration {
 
 impl FromIterator<Range<Time>> for Intervals {
     fn from_iter<I: IntoIterator<Item = Range<Time>>>(all: I) -> Intervals {
-        let mut all = Vec::from_iter(all.into_iter().filter(|one| !one.is_empty()));
+        let mut all: Vec<_> = all.into_iter().filter(|one| !one.is_empty()).collect();
         all.sort_unstable_by_key(|one| one.start);
         all.dedup_by(|next, last| {
             let touches = next.start <= last.end;

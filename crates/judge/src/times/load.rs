@@ -174,7 +174,7 @@ impl<'a> Load<'a> {
 
     /// Returns the load of some of its operations. The rate and the steady state remain those of all.
     pub fn select(&self, is_kept: impl Fn(&Point) -> bool) -> Load<'a> {
-        let points = Vec::from_iter(self.points.iter().copied().filter(is_kept));
+        let points: Vec<_> = self.points.iter().copied().filter(is_kept).collect();
         Load {
             answers: OnceCell::new(),
             points,
@@ -239,7 +239,7 @@ impl<'a> Load<'a> {
         self.answers.get_or_init(|| {
             // A history of more than 2^32 operations does not fit into memory anyway.
             let successes = self.points.iter().zip(0..u32::MAX).filter(|(point, _)| point.is_ok());
-            let mut answers = Vec::from_iter(successes.map(|(point, at)| (point.returned(), at)));
+            let mut answers: Vec<_> = successes.map(|(point, at)| (point.returned(), at)).collect();
             answers.sort_unstable();
             answers.iter().map(|(_, at)| *at).collect()
         })

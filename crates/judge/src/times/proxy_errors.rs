@@ -22,7 +22,7 @@ pub fn best_case(errors: &[(Time, ProxyError)], record: &Record) -> Option<Recor
         errors.get(index).filter(|(at, _)| *at <= to).map(|(_, error)| (index, *error))
     };
     let end_of = |operation: &Operation| operation.returned.unwrap_or(operation.invoked + timeout);
-    let mut load = Vec::from_iter(best.operations.iter_mut().filter(|o| o.stage == Stage::Load));
+    let mut load: Vec<_> = best.operations.iter_mut().filter(|o| o.stage == Stage::Load).collect();
     // The operation that ends first has the fewest errors to choose from.
     load.sort_by_key(|operation| end_of(operation));
     for operation in load {

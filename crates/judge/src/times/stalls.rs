@@ -106,7 +106,7 @@ pub fn blind(record: &Record) -> Intervals {
     if !all.clone().any(|(_, is_missed)| is_missed) {
         return Intervals::default();
     }
-    let mut all = Vec::from_iter(all);
+    let mut all: Vec<_> = all.into_iter().collect();
     let began = record.load.map_or(Time::ZERO, |load| load.began);
     all.sort_unstable();
     let runs = all.chunk_by(|a, b| a.1 == b.1).filter(|run| run[0].1);

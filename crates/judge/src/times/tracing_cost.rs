@@ -23,22 +23,24 @@ pub fn best_case(run: &Run, record: &Record) -> Option<Record> {
     let mut best = None;
     for window in Window::all(record) {
         let facts = run.disks.iter().filter(|observation| observation.fault == window.fault.id);
-        let costs = Vec::from_iter(facts.filter_map(|observation| match observation.fact {
-            DiskFact::Traced { cost, .. } => Some(cost),
-            _ => None,
-        }));
+        let costs: Vec<_> = facts
+            .filter_map(|observation| match observation.fact {
+                DiskFact::Traced { cost, .. } => Some(cost),
+                _ => None,
+            })
+            .collect();
         let Some(highest) = costs.iter().max() else { continue };
         let best = best.get_or_insert_with(|| record.clone());
 
         let time = window.time();
         if *highest > length(&time).mul_f64(OVERLOAD_SHARE) {
-            *best = without_stalls(best, &Intervals::from_iter([time]))?;
+            *best = without_stalls(best, &[time].into_iter().collect::<Intervals>())?;
             continue;
         }
         let is_affected = |operation: &&mut Operation| {
             operation.stage == Stage::Load && time.contains(&operation.invoked)
         };
-        let affected = Vec::from_iter(best.operations.iter_mut().filter(is_affected));
+        let affected: Vec<_> = best.operations.iter_mut().filter(is_affected).collect();
         let share = costs.iter().sum::<Duration>().div_f64(affected.len().max(1) as f64);
         for operation in affected {
             let earlier = operation.returned.map(|at| at - share * QUEUEING_FACTOR);

@@ -58,7 +58,7 @@ pub(super) fn doubt(run: &Run, analysis: &Analysis) -> Option<Doubt> {
         let affects = |window: &Window| {
             run.changes.iter().any(|c| c.fault == window.fault.id && group.nodes.contains(&c.node))
         };
-        let faults = Vec::from_iter(Window::all(&run.record).filter(affects));
+        let faults: Vec<_> = Window::all(&run.record).filter(affects).collect();
         faults.first()?;
         if let Some(is_reached) = is_reached(run, group) {
             return (!is_reached).then(|| text::unreached(run, group));

@@ -385,9 +385,9 @@ fn connections_count_as_kept_if_they_are_as_old_as_the_silence() {
         run.traffic.samples[9].reading.quiet.push((route(caller, server), quiet));
         let fault = FaultSpan { healed: None, ..run.record.faults[0].clone() };
         let all = kept_connections(&run, &fault, ms(11e3));
-        String::from_iter(
-            all.iter().map(|one| format!("{} {} {}", one.caller, one.server, one.count)),
-        )
+        all.iter()
+            .map(|one| format!("{} {} {}", one.caller, one.server, one.count))
+            .collect::<String>()
     };
     assert_eq!(kept("n2", "n1", 9), "n2 n1 2");
     assert_eq!(kept("n2", "service", 9), "n2 n1 2");

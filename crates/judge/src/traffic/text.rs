@@ -42,7 +42,7 @@ pub(super) fn total<'a>(all: Period, faults: impl Iterator<Item = NetworkFault<'
     format!(
         "the nodes had {}{}",
         volume(all.flows().into_values().sum()),
-        String::from_iter(faults)
+        faults.into_iter().collect::<String>()
     )
 }
 
@@ -123,7 +123,7 @@ pub(super) fn silent(fault: &FaultSpan, group: &GroupRecord, all: Period) -> Str
             },
         )
     });
-    let traffic = match BTreeSet::from_iter(peers) {
+    let traffic = match peers.into_iter().collect::<BTreeSet<_>>() {
         peers if peers.is_empty() => "had no traffic with others in the whole drill".into(),
         peers => format!("never used these links, and talked only with {}", names(peers)),
     };

@@ -89,8 +89,8 @@ fn patch(pod: &Pod, extent: Extent, suffix: &str, mark: Option<String>) -> Value
     json!({
         "metadata": {"uid": pod.metadata.uid, "annotations": {MARK_ANNOTATION: mark}},
         "spec": {
-            "containers": Vec::from_iter(containers.map(change)),
-            "initContainers": Vec::from_iter(pod.spec.iter().flat_map(sidecars).map(change)),
+            "containers": containers.map(change).collect::<Vec<_>>(),
+            "initContainers": pod.spec.iter().flat_map(sidecars).map(change).collect::<Vec<_>>(),
         },
     })
 }

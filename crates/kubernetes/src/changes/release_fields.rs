@@ -100,8 +100,8 @@ mod tests {
     fn only_the_fields_of_the_deploy_are_taken_back() {
         let containers = |image: &str, variables: &str| {
             let pairs = variables.split(' ').filter_map(|text| text.split_once('='));
-            let env =
-                Vec::from_iter(pairs.map(|(name, value)| json!({"name": name, "value": value})));
+            let env: Vec<_> =
+                pairs.map(|(name, value)| json!({"name": name, "value": value})).collect();
             json!([{"name": "web", "image": image, "env": env}])
         };
         let known = [containers("v1", "A=1 B=1"), containers("v2", "A=2 B=2 ADDED=2")];

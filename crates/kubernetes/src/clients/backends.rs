@@ -161,9 +161,8 @@ impl Backends {
             nodes.push(Node { id, zone, endpoints });
         }
         self.publish_backends();
-        let pods = Vec::from_iter(
-            self.context.members.values().map(|m| (&m.id, m.current.borrow().clone())),
-        );
+        let pods: Vec<_> =
+            self.context.members.values().map(|m| (&m.id, m.current.borrow().clone())).collect();
         Ok(Inventory::new(nodes).with_aliases(aliases(pods.iter().map(|(id, pod)| (*id, pod)))))
     }
 

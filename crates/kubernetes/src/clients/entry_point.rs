@@ -136,7 +136,9 @@ impl EntryRequest {
         let host = match (&self.host, hosts.first()) {
             (Some(_), _) | (None, None) => None,
             (None, Some(host)) if hosts.len() == 1 && !host.starts_with('*') => Some(host.clone()),
-            (None, Some(_)) => return Err(EntryPointError::UnclearHost(Vec::from_iter(hosts))),
+            (None, Some(_)) => {
+                return Err(EntryPointError::UnclearHost(hosts.into_iter().collect::<Vec<_>>()));
+            }
         };
         let used = self.host.as_ref().or(host.as_ref()).and_then(|host| host.split(':').next());
         let used = used.unwrap_or_default();

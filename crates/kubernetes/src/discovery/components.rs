@@ -104,7 +104,7 @@ async fn pods_of_service(
     let (roles, labels): (Vec<_>, Vec<_>) = selected_labels(&service)
         .partition(|label| is_role(*label, &LEADER_ROLES) || is_role(*label, &FOLLOWER_ROLES));
     let mut selector =
-        Vec::from_iter(labels.iter().map(|(key, value)| format!("{key}={value}"))).join(",");
+        labels.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(",");
     let pods = cluster
         .dynamic_api("v1", "Pod", "pods")
         .list(&ListParams::default().labels(&selector))
@@ -258,8 +258,9 @@ fn component(name: &str, spec: &Value, services: &[(String, Value)]) -> Componen
         labels: labels.filter_map(|(key, value)| Some((key.clone(), text(value)?))).collect(),
         env: env.collect(),
         restart: "always".into(),
-        health_check: health_check.unwrap_or_else(|| Vec::from_iter(probe_words).join(" ")),
-        aliases: Vec::from_iter(text(&spec["serviceName"])),
+        health_check: health_check
+            .unwrap_or_else(|| probe_words.into_iter().collect::<Vec<_>>().join(" ")),
+        aliases: text(&spec["serviceName"]).into_iter().collect(),
         mounts: items(container, "volumeMounts").filter_map(|m| text(&m["mountPath"])).collect(),
         ..Component::default()
     }

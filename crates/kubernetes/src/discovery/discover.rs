@@ -113,7 +113,8 @@ pub(crate) async fn find(
                 rollout_blockers.insert(id.clone(), blocker);
             }
             let templates = spec.volume_claim_templates.iter();
-            let claims = Vec::from_iter(templates.filter_map(|claim| claim.metadata.name.clone()));
+            let claims: Vec<_> =
+                templates.filter_map(|claim| claim.metadata.name.clone()).collect();
             if spec.persistent_volume_claim_retention_policy.when_scaled == "Delete"
                 && !claims.is_empty()
             {
@@ -144,7 +145,7 @@ pub(crate) async fn find(
         }
     }
 
-    let pods = Vec::from_iter(pods.into_values());
+    let pods: Vec<_> = pods.into_values().collect();
     let named = keep_apart(name_nodes(&pods, selection), &cluster.namespace_id());
     if let Some([(node, _), _]) = named.windows(2).find(|pair| pair[0].0 == pair[1].0) {
         return Err(SetupError::DuplicateNode(node.clone()));
@@ -172,7 +173,7 @@ pub(crate) async fn find(
         rollout_blockers,
         managers,
         deleted_claims,
-        terminating_pods: Vec::from_iter(terminating_pods),
+        terminating_pods: terminating_pods.into_iter().collect(),
     })
 }
 
@@ -438,11 +439,10 @@ mod tests {
         );
         let selection = only(PodSelector::Labels(String::new()));
         let named = keep_apart(name_nodes(&pods, &selection), &NamespaceId::new("chat"));
-        let nodes = Vec::from_iter(
-            named.iter().map(|(name, pod)| (NodeId::new(name), selection.state(pod))),
-        );
+        let nodes: Vec<_> =
+            named.iter().map(|(name, pod)| (NodeId::new(name), selection.state(pod))).collect();
         let aliases = aliases(nodes.iter().map(|(node, state)| (node, state)));
-        let aliases = Vec::from_iter(aliases.iter().map(|(pod, node)| format!("{pod}={node}")));
+        let aliases: Vec<_> = aliases.iter().map(|(pod, node)| format!("{pod}={node}")).collect();
         let expected = "proxy-x1.chat=proxy-1 proxy-x1.edge=proxy-1.edge proxy-x2=proxy-2 proxy-x2.edge=proxy-2";
         assert_eq!(aliases.join(" "), expected);
     }

@@ -48,12 +48,15 @@ pub(crate) fn of_pod(pod: &Pod) -> BTreeSet<ServiceName> {
     let namespace = NamespaceId::of(&pod.metadata);
     let mut found = BTreeSet::new();
     for Container { env, command, args, .. } in containers(pod) {
-        let variables = Vec::from_iter(items(env).filter_map(|variable| {
-            let is_namespace =
-                variable["valueFrom"]["fieldRef"]["fieldPath"] == "metadata.namespace";
-            let value = if is_namespace { &namespace.name } else { variable["value"].as_str()? };
-            Some((variable["name"].as_str()?, value))
-        }));
+        let variables: Vec<_> = items(env)
+            .filter_map(|variable| {
+                let is_namespace =
+                    variable["valueFrom"]["fieldRef"]["fieldPath"] == "metadata.namespace";
+                let value =
+                    if is_namespace { &namespace.name } else { variable["value"].as_str()? };
+                Some((variable["name"].as_str()?, value))
+            })
+            .collect();
         // The kubelet replaces `$(NAME)`.
         let expand = |text: &str| {
             variables.iter().fold(text.to_string(), |text, (name, value)| {
@@ -97,7 +100,7 @@ pub(crate) fn of_text(key: &str, text: &str, namespace: &NamespaceId) -> Vec<Ser
 
 /// The Services that a name in DNS may stand for: SERVICE or POD.SERVICE, each also with `.NAMESPACE` and `.svc`.
 fn of_host(host: &str, is_host: bool, own: &NamespaceId) -> Vec<ServiceName> {
-    let labels = Vec::from_iter(host.trim_end_matches('.').split('.'));
+    let labels: Vec<_> = host.trim_end_matches('.').split('.').collect();
     let end = labels.iter().position(|label| *label == "svc");
     let service = |name: &str, namespace: NamespaceId, is_likely| ServiceName {
         namespace,
@@ -136,7 +139,7 @@ mod tests {
         let describe = |one: ServiceName| {
             format!("{}/{}{}", one.namespace, one.name, if one.is_likely { "!" } else { "" })
         };
-        Vec::from_iter(all.into_iter().map(describe)).join(" ")
+        all.into_iter().map(describe).collect::<Vec<_>>().join(" ")
     }
 
     #[test]

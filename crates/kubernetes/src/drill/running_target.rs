@@ -102,7 +102,7 @@ impl RunningTarget {
         let timeout = self.context.options.ready_timeout;
         let deadline = Instant::now() + timeout;
         let with_port = self.context.members.values().filter(|m| ports.ready.contains_key(&m.id));
-        let mut closed = Vec::from_iter(with_port);
+        let mut closed: Vec<_> = with_port.into_iter().collect();
         let mut serving = BTreeSet::new();
         let container = |member: &Member| member.current.borrow().container.name.clone();
         loop {

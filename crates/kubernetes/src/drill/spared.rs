@@ -118,7 +118,7 @@ impl UsedPods {
             .conditions
             .iter()
             .filter(|(_, one)| has_commands && one.machine.power == Power::Off);
-        let off = BTreeSet::from_iter(off.filter_map(|(node, _)| machine(node)));
+        let off: BTreeSet<_> = off.filter_map(|(node, _)| machine(node)).collect();
         let is_spared = |Used { zone, machine, .. }: &&Used| match zone {
             Some(zone) => {
                 zone == loss.zone && machine.as_ref().is_none_or(|name| !off.contains(name))
@@ -128,7 +128,7 @@ impl UsedPods {
         let spared = |used: &Used| {
             Spared::new(loss.zone, used.name.clone(), used.zone.is_some(), used.remedy.clone())
         };
-        BTreeSet::from_iter(self.0.iter().filter(is_spared).map(spared)).into_iter().collect()
+        self.0.iter().filter(is_spared).map(spared).collect::<BTreeSet<_>>().into_iter().collect()
     }
 }
 
@@ -154,12 +154,14 @@ impl Search<'_> {
         let is_certain = |one: &&ServiceName| {
             one.is_likely || self.selection.namespaces().contains(&one.namespace)
         };
-        let guessed = BTreeSet::from_iter(names.iter().map(|one| &one.namespace))
+        let guessed = names
+            .iter()
+            .map(|one| &one.namespace)
+            .collect::<BTreeSet<_>>()
             .into_iter()
             .take(LOOKUPS_MAX);
-        let namespaces = BTreeSet::from_iter(
-            names.iter().filter(is_certain).map(|one| &one.namespace).chain(guessed),
-        );
+        let namespaces: BTreeSet<_> =
+            names.iter().filter(is_certain).map(|one| &one.namespace).chain(guessed).collect();
         let lists = namespaces.iter().map(async |namespace| {
             self.cluster.at(namespace).endpoint_slices().list(&ListParams::default()).await
         });
@@ -229,16 +231,19 @@ impl Search<'_> {
                 .into_iter()
                 .map(|name| (NamespaceId::of(&pod.metadata), name))
         });
-        let read = BTreeSet::from_iter(maps).into_iter().map(async |(namespace, name)| {
-            let map = self.cluster.at(&namespace).config_maps().get(name).await.ok()?;
-            let texts = map.data["data"]
-                .as_object()?
-                .iter()
-                .filter_map(|(key, text)| Some((key, text.as_str()?)));
-            Some(Vec::from_iter(
-                texts.flat_map(|(key, text)| host_names::of_text(key, text, &namespace)),
-            ))
-        });
+        let read =
+            maps.into_iter().collect::<BTreeSet<_>>().into_iter().map(async |(namespace, name)| {
+                let map = self.cluster.at(&namespace).config_maps().get(name).await.ok()?;
+                let texts = map.data["data"]
+                    .as_object()?
+                    .iter()
+                    .filter_map(|(key, text)| Some((key, text.as_str()?)));
+                Some(
+                    texts
+                        .flat_map(|(key, text)| host_names::of_text(key, text, &namespace))
+                        .collect::<Vec<_>>(),
+                )
+            });
         nodes
             .iter()
             .flat_map(host_names::of_pod)
@@ -252,9 +257,8 @@ impl Search<'_> {
         called: &BTreeSet<SocketAddr>,
         nodes: &[Pod],
     ) -> Vec<ServiceName> {
-        let called = BTreeSet::from_iter(
-            called.iter().filter(|at| at.port() != DNS_PORT).map(SocketAddr::ip),
-        );
+        let called: BTreeSet<_> =
+            called.iter().filter(|at| at.port() != DNS_PORT).map(SocketAddr::ip).collect();
         if called.is_empty() {
             return vec![];
         }
@@ -269,13 +273,16 @@ impl Search<'_> {
             }
         }
         let addresses = |service: &Service| {
-            Vec::from_iter(
-                service.spec.cluster_ips.iter().filter_map(|ip| ip.parse::<IpAddr>().ok()),
-            )
+            service
+                .spec
+                .cluster_ips
+                .iter()
+                .filter_map(|ip| ip.parse::<IpAddr>().ok())
+                .collect::<Vec<_>>()
         };
-        let known = BTreeSet::from_iter(services.iter().flat_map(addresses));
-        let of_pods =
-            BTreeSet::from_iter(nodes.iter().flat_map(|pod| read_state(pod, None).addresses));
+        let known: BTreeSet<_> = services.iter().flat_map(addresses).collect();
+        let of_pods: BTreeSet<_> =
+            nodes.iter().flat_map(|pod| read_state(pod, None).addresses).collect();
         for address in called.difference(&known).take(LOOKUPS_MAX) {
             let params = ListParams::default().fields(&format!("status.podIP={address}"));
             let pods = match self.cluster.everywhere::<Pod>().list(&params).await {
@@ -313,7 +320,7 @@ impl Search<'_> {
         let endpoints = slices.flat_map(|slice| slice.endpoints.iter().flatten());
         let zones = endpoints
             .filter_map(|one| Some((one.target_ref.as_ref()?.uid.as_ref()?, one.zone.as_ref())));
-        let zones = BTreeMap::from_iter(zones);
+        let zones: BTreeMap<_, _> = zones.into_iter().collect();
         if zones.is_empty() {
             return;
         }
@@ -370,7 +377,15 @@ impl Search<'_> {
             Some((key, value)) => format!("selector: {key}={value}"),
             None => {
                 let names = all.clone().filter(is_sibling).chain([pod]).map(Pod::name_any);
-                format!("pods: [{}]", Vec::from_iter(BTreeSet::from_iter(names)).join(", "))
+                format!(
+                    "pods: [{}]",
+                    names
+                        .into_iter()
+                        .collect::<BTreeSet<_>>()
+                        .into_iter()
+                        .collect::<Vec<_>>()
+                        .join(", ")
+                )
             }
         }
     }
@@ -447,7 +462,7 @@ mod tests {
         };
         let names = |has_commands| {
             let spared = all.spared(loss, has_commands, |_| Some("n1".into()));
-            Vec::from_iter(spared.into_iter().map(|one| one.name)).join(" ")
+            spared.into_iter().map(|one| one.name).collect::<Vec<_>>().join(" ")
         };
         assert_eq!([names(false), names(true)], ["cache db unseen", "cache"]);
     }

@@ -250,7 +250,7 @@ impl Kubernetes {
             let late_waits = late_waits.map(|text| format!("{}: {text}", member.id));
             let limit = target.context.options.lease + AGENT_EXIT_TIMEOUT;
             let agents = member.wait_for_agents_to_exit(&target.context, limit).await;
-            Vec::from_iter(late_waits.chain(agents))
+            late_waits.chain(agents).collect::<Vec<_>>()
         });
         let added_pods = target.context.added_pods.all();
         let added_leftovers = added_pods.iter().map(|added_pod| async {
@@ -603,7 +603,7 @@ impl Orchestrator for Kubernetes {
     fn kubectl_clusters(&self) -> BTreeMap<String, BTreeSet<String>> {
         let Ok(target) = self.handle.up() else { return BTreeMap::new() };
         let Context { members, machine_zones, .. } = &*target.context;
-        let mut zones = BTreeSet::from_iter(members.values().map(Member::zone));
+        let mut zones: BTreeSet<_> = members.values().map(Member::zone).collect();
         zones.extend(machine_zones.values().cloned());
         for id in self.options.pods.sources.iter().filter_map(|source| source.controller()) {
             if members.values().all(|member| member.origin.controller.as_ref() != Some(&id)) {

@@ -217,7 +217,7 @@ impl Rollouts<'_> {
                  {namespace} rollout history {resource}/{name}"
             )
         };
-        BTreeSet::from_iter(all).into_iter().map(describe).collect()
+        all.into_iter().collect::<BTreeSet<_>>().into_iter().map(describe).collect()
     }
 
     /// Whether a pod of this node's controller has the drill's release.
@@ -254,7 +254,7 @@ impl Rollouts<'_> {
                 Err(_) => continue,
                 Ok((status, pods)) => (
                     status,
-                    Vec::from_iter(pods.iter().map(|pod| self.context.options.pods.state(pod))),
+                    pods.iter().map(|pod| self.context.options.pods.state(pod)).collect::<Vec<_>>(),
                 ),
             };
             let has_version =
@@ -271,9 +271,10 @@ impl Rollouts<'_> {
                 }
                 return Ok(());
             }
-            let starting = Vec::from_iter(
-                pods.iter().filter(|pod| has_version(pod) && !pod.ready && !pod.terminating),
-            );
+            let starting: Vec<_> = pods
+                .iter()
+                .filter(|pod| has_version(pod) && !pod.ready && !pod.terminating)
+                .collect();
             for pod in &starting {
                 // The time of a download does not count.
                 let since = *waiting
@@ -283,7 +284,8 @@ impl Rollouts<'_> {
                     self.explain(member, pod, since.elapsed()).await?;
                 }
             }
-            let current = Vec::from_iter(pods.iter().map(|pod| (pod.uid.clone(), pod.terminating)));
+            let current: Vec<_> =
+                pods.iter().map(|pod| (pod.uid.clone(), pod.terminating)).collect();
             if std::mem::replace(&mut progress, current) != progress || !starting.is_empty() {
                 changed_at = Instant::now();
             } else if changed_at.elapsed() >= limit + status.min_ready {

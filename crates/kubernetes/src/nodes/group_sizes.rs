@@ -95,7 +95,7 @@ async fn group_size(
     }));
     let workloads = pods.iter().map(|pod| ((&pod.namespace, &pod.workload), &pod.owner));
     let mut desired = vec![];
-    for ((namespace, workload), owner) in BTreeMap::from_iter(workloads) {
+    for ((namespace, workload), owner) in workloads.into_iter().collect::<BTreeMap<_, _>>() {
         let created = count(&|pod| pod.namespace == *namespace && pod.workload == *workload);
         let Some((workload, owner)) = workload.as_ref().zip(owner.as_ref()) else {
             desired.push(Some(created));

@@ -254,7 +254,8 @@ pub(super) fn required_permissions(facts: &DrillFacts) -> Vec<Permission> {
         }
     }
     if let Some(purpose) = purpose_of(&|condition| !condition.version.is_original()) {
-        for kind in BTreeSet::from_iter(facts.changed_controllers.iter().map(|(kind, _)| *kind)) {
+        for kind in facts.changed_controllers.iter().map(|(kind, _)| *kind).collect::<BTreeSet<_>>()
+        {
             permissions.push(Permission::new("list", "apps", kind.history().1, &purpose));
             if kind == Kind::StatefulSet && purpose_of(&deletes_pod).is_none() {
                 permissions.push(Permission::new("delete", "", "pods", &purpose).named(names));
@@ -383,7 +384,7 @@ fn mark_permissions(facts: &DrillFacts) -> Vec<Permission> {
     permissions.extend(machines.then(|| optional(for_cluster("create", "events", events_purpose))));
     permissions.extend((!facts.machines).then(|| optional(for_cluster("list", "nodes", heal))));
     let changed = facts.changed_controllers.iter().map(|(kind, _)| *kind);
-    for kind in BTreeSet::from_iter(changed.chain([Kind::StatefulSet, Kind::Deployment])) {
+    for kind in changed.chain([Kind::StatefulSet, Kind::Deployment]).collect::<BTreeSet<_>>() {
         permissions.push(optional(Permission::new("list", "apps", kind.plural(), heal)));
     }
     permissions
@@ -395,7 +396,8 @@ pub(super) fn namespace_roles<'a>(
     name: &str,
     own: &'a str,
 ) -> Vec<(&'a str, String)> {
-    let others = BTreeSet::from_iter(permissions.iter().filter_map(|one| one.namespace.as_deref()));
+    let others: BTreeSet<_> =
+        permissions.iter().filter_map(|one| one.namespace.as_deref()).collect();
     let others = others.into_iter().map(|namespace| (namespace, cluster_role(name, own)));
     [(own, name.into())].into_iter().chain(others).collect()
 }
@@ -416,9 +418,11 @@ pub(super) fn roles(permissions: &[Permission], name: &str, namespace: &str) -> 
             scalar(place)
         )
     };
-    let mut text =
-        Vec::from_iter(namespace_roles(permissions, name, namespace).into_iter().map(role))
-            .join("---\n");
+    let mut text = namespace_roles(permissions, name, namespace)
+        .into_iter()
+        .map(role)
+        .collect::<Vec<_>>()
+        .join("---\n");
     if in_scope(true).next().is_some() {
         text += &format!(
             "---\n{head}kind: ClusterRole\nmetadata: {{name: {}}}\nrules:\n{}",

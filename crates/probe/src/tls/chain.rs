@@ -60,7 +60,7 @@ make root root 90; make short middle 2 root; make long middle 60 root; make serv
         assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
         let read = |names: &str| {
             let one = |name| CertificateDer::from_pem_file(folder.path().join(name)).unwrap();
-            Vec::from_iter(names.split(' ').map(one))
+            names.split(' ').map(one).collect::<Vec<_>>()
         };
         let days = |sent, trusted| {
             let (at, is_authority) = first_expiry(&read(sent), &read(trusted)).unwrap();

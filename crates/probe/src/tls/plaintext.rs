@@ -219,7 +219,7 @@ impl NodeTest<'_> {
         }
         drop(stream);
         let answers = self.identify(false).await?;
-        let all = Vec::from_iter(answers.iter().map(|(one, answer)| one.judge(answer, None)));
+        let all: Vec<_> = answers.iter().map(|(one, answer)| one.judge(answer, None)).collect();
         let is_other_protocol = matches!(flaw, TlsFlaw::NotTls);
         if all.contains(&PlainAnswer::Redirected) {
             if self.options.refuses_plaintext && !self.options.needs_certificate {

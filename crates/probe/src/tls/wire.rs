@@ -16,7 +16,7 @@ fn with_length(bytes: &[u8], size: usize) -> Vec<u8> {
 }
 
 fn list(numbers: &[u16]) -> Vec<u8> {
-    with_length(&Vec::from_iter(numbers.iter().flat_map(|number| number.to_be_bytes())), 2)
+    with_length(&numbers.iter().flat_map(|number| number.to_be_bytes()).collect::<Vec<_>>(), 2)
 }
 
 /// A ClientHello that allows all versions up to 3.`minor`. TLS 1.1 is 3.2.

@@ -260,7 +260,7 @@ impl Calls {
             CallFact::Call(call) if call.to == name => Some((node, call)),
             _ => None,
         });
-        let mut all = Vec::from_iter(all);
+        let mut all: Vec<_> = all.into_iter().collect();
         all.sort_by_key(|(_, call)| call.at);
         all
     }
@@ -303,11 +303,15 @@ impl Calls {
 
     /// The errors that proxies have caused, in the order of their times.
     pub fn proxy_errors(&self) -> Vec<(Time, ProxyError)> {
-        let mut all = Vec::from_iter(self.facts.iter().filter_map(|(_, fact)| match fact {
-            CallFact::ProxyError { at, error } => Some((*at, *error)),
-            CallFact::NotDecrypted { at, .. } => Some((*at, ProxyError::NotDecrypted)),
-            _ => None,
-        }));
+        let mut all: Vec<_> = self
+            .facts
+            .iter()
+            .filter_map(|(_, fact)| match fact {
+                CallFact::ProxyError { at, error } => Some((*at, *error)),
+                CallFact::NotDecrypted { at, .. } => Some((*at, ProxyError::NotDecrypted)),
+                _ => None,
+            })
+            .collect();
         all.sort_by_key(|(at, _)| *at);
         all
     }

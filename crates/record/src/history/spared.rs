@@ -33,11 +33,11 @@ impl Spared {
 
 /// Names these things with their zones, and says how to include them. `None`: there are none.
 pub fn describe(all: &[Spared]) -> Option<String> {
-    let things =
-        BTreeSet::from_iter(all.iter().map(|one| (!one.is_certain, &one.name, &one.remedy)));
+    let things: BTreeSet<_> =
+        all.iter().map(|one| (!one.is_certain, &one.name, &one.remedy)).collect();
     let describe = |(is_unknown, name, remedy): (bool, &String, &String)| {
         let zones = all.iter().filter(|one| one.name == *name).map(|one| &one.zone);
-        let zones = shorten::list(BTreeSet::from_iter(zones), LISTED_MAX);
+        let zones = shorten::list(zones.into_iter().collect::<BTreeSet<_>>(), LISTED_MAX);
         format!("{name} {} in {zones} ({remedy})", if is_unknown { "may run" } else { "runs" })
     };
     (!things.is_empty()).then(|| shorten::list(things.into_iter().map(describe), LISTED_MAX))

@@ -381,7 +381,8 @@ mod tests {
     fn samples_at_the_edges_are_around_a_time_but_not_within_it() {
         let sample = |at: u64| TrafficSample::new(Time(at), Time(at + 10), Reading::default());
         let traffic = Traffic { samples: [0, 10, 20, 30].map(sample).into(), ..Traffic::default() };
-        let starts = |period: Period| Vec::from_iter(period.0.iter().map(|sample| sample.from.0));
+        let starts =
+            |period: Period| period.0.iter().map(|sample| sample.from.0).collect::<Vec<_>>();
         assert_eq!(starts(traffic.around(Time(10), Time(31))), [10, 20, 30]);
         assert_eq!(starts(traffic.within(Time(5), Time(31))), [10, 20]);
         assert!(traffic.within(Time(12), Time(18)).0.is_empty());

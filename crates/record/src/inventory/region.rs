@@ -27,7 +27,7 @@ impl Region {
 
     /// The entries of all regions, each once.
     pub fn all_entries(all: &[Region]) -> Vec<&EntryPoint> {
-        let mut entries = Vec::from_iter(all.iter().flat_map(|region| &region.entries));
+        let mut entries: Vec<_> = all.iter().flat_map(|region| &region.entries).collect();
         entries.sort_by_key(|entry| &entry.name);
         entries.dedup();
         entries

@@ -5,7 +5,7 @@ const SITES: &str = "sites (";
 
 /// The name of such a target in plans and records, from the name and the kind of each site.
 pub fn name_of_sites(sites: impl Iterator<Item = (String, String)>) -> String {
-    let sites = Vec::from_iter(sites.map(|(name, kind)| format!("{name}: {kind}")));
+    let sites: Vec<_> = sites.map(|(name, kind)| format!("{name}: {kind}")).collect();
     format!("{SITES}{})", sites.join(", "))
 }
 

@@ -92,7 +92,7 @@ mod tests {
         let codes = codes.map(|code| (code.name().into(), Status::from(code.verdict()).name()));
         let not_tested = NotTestedCode::ALL.iter().map(|code| (code.name().into(), "not tested"));
         let mut expected: Vec<(String, &str)> = codes.chain(not_tested).collect();
-        let mut found = Vec::from_iter(entries().map(|entry| (entry.code.into(), entry.result)));
+        let mut found: Vec<_> = entries().map(|entry| (entry.code.into(), entry.result)).collect();
         expected.sort();
         found.sort();
         assert_eq!(found, expected);

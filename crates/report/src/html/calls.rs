@@ -12,7 +12,7 @@ const ERROR_COLOURS: [&str; 3] = ["red", "brown", "ink"];
 
 pub(super) fn rows(axis: &Axis, run: &Run, limit: usize) -> Vec<Row> {
     let faulted = run.calls.rules.values().map(|(_, name)| name);
-    let names = BTreeSet::from_iter(run.calls.watches.keys().chain(faulted));
+    let names: BTreeSet<_> = run.calls.watches.keys().chain(faulted).collect();
     let load = load_time(&run.record);
     let chart = |name: &String| {
         let mut kinds = BTreeMap::<_, Vec<usize>>::new();

@@ -17,8 +17,8 @@ pub(super) fn deploys(run: &Run) -> Vec<Value> {
         let steps = deploy.steps.iter().filter_map(|step| {
             Some([crate::layout::instant(step.from.as_secs_f64()), describe_step(step)?.0])
         });
-        let rows = Vec::from_iter(rows);
-        let steps = Vec::from_iter(steps);
+        let rows: Vec<_> = rows.into_iter().collect();
+        let steps: Vec<_> = steps.into_iter().collect();
         let fault = deploy.fault;
         json!({"number": fault.number(), "what": fault.what, "phases": rows, "steps": steps})
     };

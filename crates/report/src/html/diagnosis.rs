@@ -42,7 +42,7 @@ pub(super) fn stories(case: &CaseReport, run: &Run, diagnosis: &Diagnosis) -> Ve
             "facts": diagnosis.story(run, operation),
             "trace": diagnosis.trace_link(operation),
             "has_value": diagnosis.exchanges.get(&operation.id).map(|e| !e.value.is_empty()),
-            "entries": Vec::from_iter(mentions.map(|excerpt| entry(&run.record, excerpt))),
+            "entries": mentions.map(|excerpt| entry(&run.record, excerpt)).collect::<Vec<_>>(),
         })
     };
     diagnosis::violations(case, &run.record).into_iter().map(story).collect()
@@ -87,7 +87,7 @@ pub(super) fn logs(Run { record, .. }: &Run, diagnosis: &Diagnosis, limit: usize
         })
     };
     let nodes = nodes.iter().take(limit).map(|(node, all)| {
-        let shown = Vec::from_iter(all.iter().take(PATTERNS_MAX.min(limit / 4 + 1)).map(pattern));
+        let shown: Vec<_> = all.iter().take(PATTERNS_MAX.min(limit / 4 + 1)).map(pattern).collect();
         json!({"name": node, "hidden": all.len() - shown.len(), "patterns": shown})
     });
     let changes = record.faults.iter().flat_map(|fault| {
@@ -101,13 +101,13 @@ pub(super) fn logs(Run { record, .. }: &Run, diagnosis: &Diagnosis, limit: usize
     let step = super::LIST_LIMITS[0] / limit;
     let sample =
         logs.sample.iter().step_by(step).map(|excerpt| (excerpt.at, entry(record, excerpt)));
-    let mut entries = Vec::from_iter(changes.flatten().take(limit).chain(sample));
+    let mut entries: Vec<_> = changes.flatten().take(limit).chain(sample).collect();
     entries.sort_by_key(|(at, _)| *at);
     let omitted = logs.omitted.iter().map(|(node, n)| format!("{} of {node}", count(*n as u64)));
     Some(json!({
-        "nodes": Vec::from_iter(nodes),
+        "nodes": nodes.into_iter().collect::<Vec<_>>(),
         "has_faults": record.faults.iter().any(|fault| fault.injected.is_some()),
-        "entries": Vec::from_iter(entries.into_iter().map(|(_, entry)| entry)),
+        "entries": entries.into_iter().map(|(_, entry)| entry).collect::<Vec<_>>(),
         "omitted": shorten::list(omitted, 10),
         "step": step,
         "has_coarse_times": logs.has_coarse_times,

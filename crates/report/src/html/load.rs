@@ -74,9 +74,11 @@ pub(super) fn charts(axis: &Axis, page: Page, run: &Run, is_live: bool) -> Vec<C
     let time = load_time(&run.record);
     let offered = workload.rate.per_second();
     let curve = run.record.planned_rate();
-    let offered = Vec::from_iter(
-        curve.is_none().then(|| (offered, format!("planned {}/s", number(offered)))),
-    );
+    let offered: Vec<_> = curve
+        .is_none()
+        .then(|| (offered, format!("planned {}/s", number(offered))))
+        .into_iter()
+        .collect();
     let comparison = curve.map(|curve| offered_and_useful(axis, &run.record, &curve));
     let uncounted = "before or after the plan";
     let successes = [("successful", "blue", load.ok), (uncounted, "grey", load.uncounted)].map(

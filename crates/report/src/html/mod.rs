@@ -121,8 +121,8 @@ pub fn page(page: Page) -> Result<String, ReportError> {
             "deploys": page.run.map(deploys::deploys),
             "restores": page.run.map(restores::restores),
             "runbooks": page.run.map(runbooks::tables),
-            "regions": Vec::from_iter(page.report.regions.iter().map(|one| (one, one.cells()))),
-            "sides": Vec::from_iter(crate::regions::describe_sides(&page.report.sides)),
+            "regions": page.report.regions.iter().map(|one| (one, one.cells())).collect::<Vec<_>>(),
+            "sides": crate::regions::describe_sides(&page.report.sides).collect::<Vec<_>>(),
         "audit": audit::audit(page, limit),
         });
         text = render("run.html", &context)?;
@@ -208,7 +208,7 @@ pub(crate) fn render(name: &str, context: &impl Serialize) -> Result<String, Rep
 /// Splits a text at its backticks, if they are in pairs. Redacts first, because a secret may have one.
 fn spans(text: &str) -> Vec<String> {
     let text = clean(text);
-    let parts = Vec::from_iter(text.split('`').map(String::from));
+    let parts: Vec<_> = text.split('`').map(String::from).collect();
     if parts.len() % 2 == 1 { parts } else { vec![text] }
 }
 

@@ -58,7 +58,7 @@ pub(super) fn rows(axis: &Axis, page: Page, run: &Run, limit: usize) -> Vec<Row>
             |delay: &Delay| by == DelaySource::Runner || delay.length >= CLIENT_DELAY_MIN;
         let delays = run.record.delays(by).filter(is_shown);
         let times = delays.map(|delay| (delay.from.as_secs_f64(), delay.to.as_secs_f64()));
-        let mut times = Vec::from_iter(times);
+        let mut times: Vec<_> = times.into_iter().collect();
         times.dedup_by(|next, last| {
             let touches = next.0 <= last.1;
             last.1 = if touches { last.1.max(next.1) } else { last.1 };

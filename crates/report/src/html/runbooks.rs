@@ -53,7 +53,7 @@ pub(super) fn tables(run: &Run) -> Vec<Value> {
         let has_fence =
             steps.clone().any(|step| step.phase == Phase::Failover && !step.fenced.is_empty());
         let has_open_way = steps.clone().any(|step| step.could_reach_lost_zone);
-        let rows = Some(Vec::from_iter(steps.map(row))).filter(|rows| !rows.is_empty())?;
+        let rows = Some(steps.map(row).collect::<Vec<_>>()).filter(|rows| !rows.is_empty())?;
         let [injected, healed] = [&fault.injected, &fault.healed]
             .map(|change| utc(change.as_ref().map(|c| c.effective)));
         let number = fault.number();

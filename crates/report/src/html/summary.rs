@@ -180,7 +180,7 @@ pub(super) fn summary(page: Page, limit: usize) -> Value {
         "cases": listed.iter().map(describe).collect::<Vec<_>>(),
         "routine": routine.iter().map(|case| [&case.name, &case.summary]).collect::<Vec<_>>(),
         "following": following.iter().map(|case| [&case.name, &case.summary]).collect::<Vec<_>>(),
-        "not_tested": Vec::from_iter(report.not_tested.iter().map(|gap| explain::find(&gap.code))),
+        "not_tested": report.not_tested.iter().map(|gap| explain::find(&gap.code)).collect::<Vec<_>>(),
         "can_heal": !is_only_unfinished(&report.left_behind),
         "heal": report.folder.as_deref().map(firedrill_record::shell::shell_quote),
     })

@@ -129,7 +129,7 @@ fn first_tile_is_the_failed_check() {
     let headlines = vec![headline("Data loss", vec![]), headline("Outage", vec![limit])];
     let mut report = RunReport { headlines, ..fixtures::failed() };
     let labels =
-        |report: &RunReport| Vec::from_iter(tiles::tiles(report).into_iter().map(|t| t.label));
+        |report: &RunReport| tiles::tiles(report).into_iter().map(|t| t.label).collect::<Vec<_>>();
     assert_eq!(labels(&report), ["Recovery time", "Data loss"]);
     report.cases.insert(0, CaseReport::new("linearizable", Status::Fail, "stale"));
     assert_eq!(labels(&report), ["linearizable", "Data loss", "Recovery time"]);

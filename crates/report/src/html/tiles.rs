@@ -8,7 +8,7 @@ use firedrill_record::shorten;
 /// The headlines, with the check that failed first. Empty if the load never began.
 pub(super) fn tiles(report: &RunReport) -> Vec<Headline> {
     let titled = |figure: &Headline| Headline { label: figure.title().into(), ..figure.clone() };
-    let mut tiles = Vec::from_iter(report.headlines.iter().map(titled));
+    let mut tiles: Vec<_> = report.headlines.iter().map(titled).collect();
     if let Some(tests) = tests_tile(report) {
         // Without clients, only a check measures anything.
         tiles.retain(|tile| report.workload.is_some() || !tile.limits.is_empty());

@@ -46,7 +46,7 @@ pub(super) fn timeline(page: Page, run: &Run, limit: usize, is_live: bool) -> Op
     let recoveries = page.report.recoveries.iter().map(|time| recovery_bar(&axis, time));
     let lanes = |label, bars| Lane::captioned(label, bars).into_iter().take(limit).map(Row::Lane);
     let mut charts = load::charts(&axis, page, run, is_live).into_iter().map(Row::Chart);
-    let mut rows = Vec::from_iter(charts.next());
+    let mut rows: Vec<_> = charts.next().into_iter().collect();
     rows.extend(lanes("Faults", faults));
     rows.extend(
         run.tests.iter().filter_map(|test| test_lane(&axis, test)).take(limit).map(Row::Lane),

@@ -184,7 +184,7 @@ impl Search {
         texts.dedup_by(|a, b| a.text == b.text);
         let record = &run.record;
         let changes = record.faults.iter().flat_map(|f| [&f.injected, &f.healed]).flatten();
-        let mut changes = Vec::from_iter(changes.map(|change| change.issued));
+        let mut changes: Vec<_> = changes.map(|change| change.issued).collect();
         changes.sort();
         let first = record.operations.iter().find(|o| o.stage == history::Stage::Load);
         let load = first.map(|o| o.invoked).or(record.load.map(|load| load.began));
@@ -264,7 +264,7 @@ impl Search {
 
     fn excerpt(&self, node: &str, entry: &Entry, severity: Option<Severity>) -> Excerpt {
         let (first, rest) = entry.lines.split_at(entry.lines.len().min(TRACE_MAX));
-        let mut lines = Vec::from_iter(first.iter().map(|line| self.shown(line.text)));
+        let mut lines: Vec<_> = first.iter().map(|line| self.shown(line.text)).collect();
         if let Some(last) = rest.last() {
             lines.push(format!("[...]\n{}", self.shown(last.text)));
         }
@@ -283,7 +283,8 @@ impl Logs {
         let mut omitted = 0;
         for entry in entries::split(lines).filter(|entry| !entry.title.is_empty()) {
             let at = entry.lines[0].at;
-            let texts = Vec::from_iter(entry.lines.iter().flat_map(|line| search.find(line.text)));
+            let texts: Vec<_> =
+                entry.lines.iter().flat_map(|line| search.find(line.text)).collect();
             let severity = node_patterns.add(&entry, !texts.is_empty());
             for text in texts {
                 let all = self.mentions.entry(text.clone()).or_default();
@@ -350,8 +351,8 @@ impl Logs {
             .find(|new| new.weight > 1 && new.in_focus.is_some() && !new.is_from_start);
         self.patterns.iter().filter_map(move |pattern| {
             // A pattern that several nodes have is listed only once.
-            let mut same =
-                Vec::from_iter(self.patterns.iter().filter(|other| other.hash == pattern.hash));
+            let mut same: Vec<_> =
+                self.patterns.iter().filter(|other| other.hash == pattern.hash).collect();
             if same.first() != Some(&pattern) || !self.is_telling(pattern, new_leader) {
                 return None;
             }

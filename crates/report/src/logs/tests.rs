@@ -12,7 +12,7 @@ fn logs(all: &[(u64, &str)], texts: &[&str]) -> Logs {
     let search =
         Search::new(&fixtures::record().into(), texts.iter().map(|t| (*t).into()).collect());
     let mut logs = Logs::default();
-    logs.add("n1", &Vec::from_iter(lines), &search);
+    logs.add("n1", &lines.into_iter().collect::<Vec<_>>(), &search);
     logs
 }
 
@@ -79,7 +79,7 @@ fn stack_traces_stay_together() {
         "Error: connect ECONNREFUSED\n    at connect (node:net:1:2) {\n  errno: -111\n}",
     ];
     let logs = logs(&traces.map(|trace| (11, trace)), &[]);
-    assert_eq!(Vec::from_iter(logs.patterns.iter().map(|new| &new.first.text)), traces);
+    assert_eq!(logs.patterns.iter().map(|new| &new.first.text).collect::<Vec<_>>(), traces);
     assert_eq!(logs.patterns[0].title, "KeyError: 'room'");
 }
 
@@ -93,7 +93,7 @@ fn line_with_the_value_is_found_and_most_telling() {
         (14, &long),
     ];
     let logs = logs(&all, &["fdv0-14"]);
-    let found = Vec::from_iter(logs.mentions["fdv0-14"].iter().map(|excerpt| &excerpt.text));
+    let found: Vec<_> = logs.mentions["fdv0-14"].iter().map(|excerpt| &excerpt.text).collect();
     assert!(
         found.len() == 2
             && found[0] == "dropping fdv0-14, token=<redacted>"
@@ -105,7 +105,7 @@ fn line_with_the_value_is_found_and_most_telling() {
 
 #[test]
 fn long_log_is_sampled_over_its_whole_time() {
-    let mut all = Vec::from_iter((0..60_000).map(|n| (n / 1_000, "ok")));
+    let mut all: Vec<_> = (0..60_000).map(|n| (n / 1_000, "ok")).collect();
     all[30_999].1 = "WARN rare";
     let logs = logs(&all, &[]);
     assert!(logs.sample.len() <= SAMPLE_MAX / 3 && logs.sample.len() + logs.omitted[0].1 == 60_000);
@@ -147,7 +147,7 @@ fn lines_from_the_time_of_the_failure_are_shown_with_a_promotion_first() {
     let lines = all.map(|(at, text)| Line { at: Time(at * 1_000_000_000), text: text.as_bytes() });
     let mut logs = Logs::default();
     logs.add("n1", &lines, &search);
-    let shown = Vec::from_iter(logs.most_telling().map(|one| one.pattern.shown().1));
+    let shown: Vec<_> = logs.most_telling().map(|one| one.pattern.shown().1).collect();
     assert_eq!(shown, ["INFO: promoted self to leader", "ERROR no route to pg3"]);
 }
 

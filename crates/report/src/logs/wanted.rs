@@ -45,7 +45,7 @@ pub(crate) fn wanted(exchange: &Exchange) -> Vec<Wanted> {
     }
     let path = exchange.request.split([' ', '?']).nth(1).unwrap_or_default();
     let resource = path.rsplit('/').find(|part| part.starts_with(char::is_alphabetic));
-    let parts = Vec::from_iter(exchange.answer.split("\":"));
+    let parts: Vec<_> = exchange.answer.split("\":").collect();
     let ids = parts.windows(2).filter_map(|pair| {
         let name = pair[0].rsplit('"').next()?;
         let noun = match name {

@@ -244,9 +244,9 @@ impl Receiver {
     /// its requests depend on its answers.
     pub fn requests(&self, notice: &Notice) -> Vec<Request> {
         match self {
-            Receiver::Webhook(webhook) => Vec::from_iter(webhook.request(notice)),
-            Receiver::Slack(slack) => Vec::from_iter(slack.request(notice)),
-            Receiver::Grafana(grafana) => Vec::from_iter(grafana.request(notice)),
+            Receiver::Webhook(webhook) => webhook.request(notice).into_iter().collect::<Vec<_>>(),
+            Receiver::Slack(slack) => slack.request(notice).into_iter().collect::<Vec<_>>(),
+            Receiver::Grafana(grafana) => grafana.request(notice).into_iter().collect::<Vec<_>>(),
             Receiver::Elasticsearch(elasticsearch) => vec![elasticsearch.request(notice)],
             Receiver::Pushgateway => pushgateway::requests(notice),
             Receiver::Jira(_) | Receiver::Confluence(_) => vec![],

@@ -114,8 +114,13 @@ pub fn compare(a: &[&KeyFigures], b: &[&KeyFigures]) -> Vec<Comparison> {
 /// Describes each fault whose own recovery is far worse. The longest recovery time can hide that.
 pub fn slower_faults(a: &[&KeyFigures], b: &[&KeyFigures]) -> Vec<String> {
     let describe = |position| {
-        let [a, b] = [a, b].map(|set| Vec::from_iter(set.iter().map(|run| run.of_fault(position))));
-        let found = compare_figure(Metric::Recovery, &Vec::from_iter(&a), &Vec::from_iter(&b))?;
+        let [a, b] =
+            [a, b].map(|set| set.iter().map(|run| run.of_fault(position)).collect::<Vec<_>>());
+        let found = compare_figure(
+            Metric::Recovery,
+            &a.iter().collect::<Vec<_>>(),
+            &b.iter().collect::<Vec<_>>(),
+        )?;
         let (a, b) = (found.a?.median, found.b?.median);
         (found.result != Difference::NoDifferenceSeen
             && found.interval.is_some()
@@ -202,7 +207,7 @@ mod tests {
         let mut differs = || {
             let a: Vec<_> = (0..runs[0]).map(|_| run(1.0)).collect();
             let b: Vec<_> = (0..runs[1]).map(|_| run(factor)).collect();
-            let all = compare(&Vec::from_iter(&a), &Vec::from_iter(&b));
+            let all = compare(&a.iter().collect::<Vec<_>>(), &b.iter().collect::<Vec<_>>());
             all.iter().any(|c| matches!(c.result, Difference::Worse | Difference::Better))
         };
         (0..1_500).filter(|_| differs()).count() as f64 / 1_500.0
@@ -266,7 +271,7 @@ mod tests {
         };
         let a = runs([500.0, 98.0, 2.0], true);
         let b = runs([900.0, 99.0, 2.4], false);
-        let all = compare(&Vec::from_iter(&a), &Vec::from_iter(&b));
+        let all = compare(&a.iter().collect::<Vec<_>>(), &b.iter().collect::<Vec<_>>());
         insta::assert_snapshot!(text([("old", 5), ("new", 5)], &[(None, &all)], &[]), @r"
         A  old: 5 runs
         B  new: 5 runs

@@ -62,7 +62,8 @@ pub(super) fn systems(runs: &[RunSummary], options: &Options) -> Vec<System> {
         by_system.entry((&coverage.system, &run.target)).or_default().push((run, &coverage.parts));
     }
     let system = |((name, target), runs): ((&String, &String), RunsWithParts)| {
-        let latest = BTreeMap::from_iter(runs.iter().map(|(run, parts)| (&run.scenario, *parts)));
+        let latest: BTreeMap<_, _> =
+            runs.iter().map(|(run, parts)| (&run.scenario, *parts)).collect();
         let mut tables = BTreeMap::<_, BTreeMap<_, _>>::new();
         for part in latest.values().copied().flatten() {
             let cell = |(failure, fault): &(&'static str, &str)| {
@@ -138,8 +139,8 @@ pub fn text(runs: &[RunSummary], options: &Options) -> String {
         let mut gaps = vec![];
         for Table { kind, parts } in &tables {
             let names = kind.failures().iter().map(|(name, _)| name.to_string());
-            let header =
-                Vec::from_iter([format!("{kind:?}").to_lowercase()].into_iter().chain(names));
+            let header: Vec<_> =
+                [format!("{kind:?}").to_lowercase()].into_iter().chain(names).collect();
             let rows = parts.iter().map(|Row { name, cells }| {
                 gaps.extend(
                     (0..).zip(cells).filter_map(|(at, cell)| Some((at, cell.yaml.as_ref()?))),
@@ -149,7 +150,7 @@ pub fn text(runs: &[RunSummary], options: &Options) -> String {
                     .chain(cells.iter().map(|cell| cell.state.into()))
                     .collect()
             });
-            out += &format!("\n{}", table(&Vec::from_iter([header].into_iter().chain(rows))));
+            out += &format!("\n{}", table(&[header].into_iter().chain(rows).collect::<Vec<_>>()));
         }
         // The first columns find the most defects.
         gaps.sort_by_key(|(column, _)| *column);
@@ -162,7 +163,7 @@ pub fn text(runs: &[RunSummary], options: &Options) -> String {
         }
         out
     };
-    Vec::from_iter(systems(runs, options).into_iter().map(render)).join("\n")
+    systems(runs, options).into_iter().map(render).collect::<Vec<_>>().join("\n")
 }
 
 #[cfg(test)]

@@ -285,15 +285,15 @@ pub fn page(
                 let word = trend.changes.last().map(|_| trend.trend);
                 serde_json::json!({"place": place, "word": word, "bars": trend.bars})
             });
-            serde_json::json!({"latest": latest, "charts": Vec::from_iter(charts)})
+            serde_json::json!({"latest": latest, "charts": charts.into_iter().collect::<Vec<_>>()})
         });
         serde_json::json!({
             "overview": overview,
             "count": runs.len(),
             "changes": overview.changes(),
-            "figures": Vec::from_iter(figures),
-            "strip": Vec::from_iter(latest(runs).iter().map(entry)),
-            "runs": Vec::from_iter(runs.iter().rev().take(options.last).map(entry)),
+            "figures": figures.into_iter().collect::<Vec<_>>(),
+            "strip": latest(runs).iter().map(entry).collect::<Vec<_>>(),
+            "runs": runs.iter().rev().take(options.last).map(entry).collect::<Vec<_>>(),
         })
     };
     let context = serde_json::json!({

@@ -47,7 +47,7 @@ pub struct Change {
 /// The changes of a series of costs, the oldest first. Two levels differ by more than `allowance`.
 pub fn changes(costs: &[f64], allowance: f64) -> Vec<Change> {
     let scale = Scale { allowance };
-    let logs = Vec::from_iter(costs.iter().map(|cost| scale.log(*cost)));
+    let logs: Vec<_> = costs.iter().map(|cost| scale.log(*cost)).collect();
     // The start of each level, and the run that revealed it.
     let mut levels = vec![(0, 0)];
     for latest in 0..logs.len() {
@@ -180,7 +180,7 @@ mod tests {
     #[test]
     fn repair_is_a_second_change() {
         let all = changes(&series(&[(2e3, 12), (6e3, 4), (2e3, 8)]), 250.0);
-        let levels = Vec::from_iter(all.iter().map(|one| (one.since, one.from, one.to)));
+        let levels: Vec<_> = all.iter().map(|one| (one.since, one.from, one.to)).collect();
         assert_eq!(levels, [(12, 2e3, 6e3), (16, 6e3, 2e3)]);
     }
 
@@ -198,7 +198,7 @@ mod tests {
 
     #[test]
     fn slow_drift_shows() {
-        let drift = Vec::from_iter((0..200).map(|night| (2e3 * 1.004_f64.powi(night), 1)));
+        let drift: Vec<_> = (0..200).map(|night| (2e3 * 1.004_f64.powi(night), 1)).collect();
         let all = changes(&series(&drift), 250.0);
         assert!(!all.is_empty() && all.iter().all(|one| one.to > one.from), "{all:?}");
     }

@@ -80,7 +80,8 @@ pub(super) struct Change {
 /// order of their start.
 pub fn newly_worse(runs: &[RunSummary]) -> Vec<String> {
     let Some(latest) = runs.last() else { return vec![] };
-    let trends = series(&Vec::from_iter(runs)).into_iter().take(1).flat_map(|one| one.trends);
+    let trends =
+        series(&runs.iter().collect::<Vec<_>>()).into_iter().take(1).flat_map(|one| one.trends);
     let changes = trends.flat_map(|trend| trend.changes);
     changes.filter(|one| one.is_worse && one.seen_in == latest.run).map(|one| one.text).collect()
 }
@@ -143,7 +144,7 @@ fn trend(metric: Metric, runs: &[&RunSummary]) -> Option<Trend> {
     });
     let (runs, costs): (Vec<&RunSummary>, Vec<f64>) = measured.unzip();
     let found = levels::changes(&costs, metric.allowance());
-    let changes = Vec::from_iter(found.iter().map(|one| describe(metric, label, one, &runs)));
+    let changes: Vec<_> = found.iter().map(|one| describe(metric, label, one, &runs)).collect();
     let direction = match changes.last() {
         Some(change) if change.is_worse => Difference::Worse,
         Some(_) => Difference::Better,
@@ -167,7 +168,7 @@ fn describe(metric: Metric, label: &str, change: &levels::Change, runs: &[&RunSu
     let (from, to) = (metric.cost(change.from), metric.cost(change.to));
     let day: String = first.began.chars().take("2027-01-04".len()).collect();
     let mut text = format!("{label} {} -> {} since {day}", metric.format(from), metric.format(to));
-    let mut shown = Vec::from_iter(&labels);
+    let mut shown: Vec<_> = labels.iter().collect();
     shown.sort_by_key(|(name, _)| !RELEASE_LABELS.contains(&name.as_str()));
     for (name, [old, new]) in shown.into_iter().take(LABELS_MAX) {
         text += &format!(", {name} {} -> {}", short(old), short(new));
@@ -220,8 +221,8 @@ mod tests {
 
     /// Ten runs with an outage of 2 s, and then three with 6.4 s, which `change` alters.
     fn runs(change: impl Fn(&mut RunSummary)) -> Vec<RunSummary> {
-        let mut runs =
-            Vec::from_iter((1..=13).map(|day| summary(day, if day > 10 { 6.4e3 } else { 2e3 })));
+        let mut runs: Vec<_> =
+            (1..=13).map(|day| summary(day, if day > 10 { 6.4e3 } else { 2e3 })).collect();
         runs[10..].iter_mut().for_each(change);
         runs
     }

@@ -123,7 +123,8 @@ mod tests {
             ("pppff", "pppff", NoDifferenceSeen),
             ("fffff", "ppppp", Better),
         ] {
-            let [of_a, of_b] = [a, b].map(|letters| Vec::from_iter(letters.chars().map(status)));
+            let [of_a, of_b] =
+                [a, b].map(|letters| letters.chars().map(status).collect::<Vec<_>>());
             assert_eq!(Verdicts::compare(&of_a, &of_b).result, expected, "{a} {b}");
         }
     }

@@ -56,5 +56,5 @@ pub(super) fn uncached_names(scenario: &Scenario) -> Vec<String> {
     let names = hosts.filter(|host| {
         !host.contains(['[', '{']) && *host != "localhost" && host.parse::<IpAddr>().is_err()
     });
-    BTreeSet::from_iter(names).into_iter().map(String::from).collect()
+    names.into_iter().collect::<BTreeSet<_>>().into_iter().map(String::from).collect()
 }

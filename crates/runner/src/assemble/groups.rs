@@ -112,7 +112,8 @@ pub(super) fn redundancy_by_load(scenario: &Scenario) -> Vec<(NodeId, Duration)>
 pub(super) fn scaling(scenario: &Scenario) -> crate::drill::scaling::Options {
     let checks: Vec<_> = scenario.scaling_checks().map(|(_, check)| check.clone()).collect();
     let named = scenario.members.keys().chain(checks.iter().map(|check| &check.group));
-    let mut groups = Vec::from_iter(std::collections::BTreeSet::from_iter(named.cloned()));
+    let mut groups: Vec<_> =
+        named.cloned().collect::<std::collections::BTreeSet<_>>().into_iter().collect();
     if groups.is_empty() {
         groups.push(firedrill_record::history::scaling::ALL_NODES.into());
     }

@@ -63,9 +63,9 @@ pub(super) fn create(
     let http = spec.client(scenario).and_then(ClientSpec::http).into_iter();
     let requests = http.flat_map(|http| http.all_requests().map(|(_, request)| request.target().1));
     let paths = requests.chain(["/"]).filter(|path| path.starts_with('/'));
-    let paths = BTreeSet::from_iter(
-        paths.map(|path| path.replace(|c: char| !c.is_ascii_graphic() || "{}".contains(c), "")),
-    );
+    let paths: BTreeSet<_> = paths
+        .map(|path| path.replace(|c: char| !c.is_ascii_graphic() || "{}".contains(c), ""))
+        .collect();
     let mut options = spec.options();
     // A server that demands a certificate answers no request without one.
     if options.cert.is_none()

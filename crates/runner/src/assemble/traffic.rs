@@ -27,9 +27,8 @@ pub(super) fn options(prepared: &Prepared) -> Options {
     let entries = prepared.scenario.workload.iter().flat_map(|load| load.entry_urls());
     let of_load = http.iter().flat_map(|http| http.operations.values().chain(&http.requests));
     let others = of_load.filter_map(|request| request.url.as_ref()).chain(common);
-    let urls = BTreeSet::from_iter(
-        entries.map(|url| url.as_str()).chain(others.filter_map(|url| url.reveal())),
-    );
+    let urls: BTreeSet<_> =
+        entries.map(|url| url.as_str()).chain(others.filter_map(|url| url.reveal())).collect();
     // A command may act on any system.
     let is_of_node =
         |all: Condition| !Condition { commands: Default::default(), ..all }.is_healthy();

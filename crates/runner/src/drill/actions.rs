@@ -106,7 +106,7 @@ impl Actions<'_> {
             timeline.skip(fault);
             self.context.record_action(Some(by), ActionKind::Skip { fault });
         }
-        for fault in Vec::from_iter(timeline.active().map(|fault| fault.id)) {
+        for fault in timeline.active().map(|fault| fault.id).collect::<Vec<_>>() {
             if timeline.release(fault, now) {
                 self.context.record_action(Some(by), ActionKind::Heal { fault });
             }

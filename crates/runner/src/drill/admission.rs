@@ -150,7 +150,7 @@ impl Admission<'_> {
     ) -> Option<PlanError> {
         let prepared =
             self.prepared.filter(|all| all.scenario.blast_radius != Default::default())?;
-        let active = Vec::from_iter(timeline.active());
+        let active: Vec<_> = timeline.active().collect();
         let at = timeline.elapsed(now);
         plan::exceeds_blast_radius(
             &prepared.scenario,

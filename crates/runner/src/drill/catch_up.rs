@@ -54,7 +54,7 @@ impl<'a> CatchUp<'a> {
         if !watches.is_empty() && healed.is_some() {
             context.emit(EventKind::Stage(Stage::CatchUp));
         }
-        let reads = Vec::from_iter(final_calls.iter().filter(|call| call.is_read()).cloned());
+        let reads: Vec<_> = final_calls.iter().filter(|call| call.is_read()).cloned().collect();
         watches.iter().for_each(|(watch, _)| watch.end_load(&reads));
         let waits = watches.into_iter().map(|(mut watch, within)| async move {
             let Some(healed) = healed else {
@@ -91,7 +91,9 @@ fn watch(context: &Context, system: &System, workload: &WorkloadFacts) -> Watch 
     let roster = system.roster.clone();
     let driver = system.driver.clone();
     let reads = match (&system.group, workload.model.as_str()) {
-        (Some(_), _) => Vec::from_iter(system.marker_key().map(|key| Call::Elements { key })),
+        (Some(_), _) => {
+            system.marker_key().map(|key| Call::Elements { key }).into_iter().collect::<Vec<_>>()
+        }
         (None, "set") => (0..workload.keys).map(|key| Call::Elements { key }).collect(),
         (None, "log") => (0..workload.keys).map(|key| Call::ReadLog { key, from: 0 }).collect(),
         (None, "register") => (0..workload.keys).map(|key| Call::Read { key }).collect(),

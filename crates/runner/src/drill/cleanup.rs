@@ -38,7 +38,7 @@ impl Cleanup<'_> {
         }
         let Some(journal) = self.context.journal.as_ref() else { return };
         let written = systems.with_clients().filter(|system| system.is_written());
-        for data in Vec::from_iter(written.filter_map(|system| system.driver.data())) {
+        for data in written.filter_map(|system| system.driver.data()).collect::<Vec<_>>() {
             journal.set_client_data(&data, true).await;
         }
     }

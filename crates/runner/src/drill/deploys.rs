@@ -191,7 +191,7 @@ impl<'a> Deploys<'a> {
         self.review(Some(nodes)).await;
         self.nodes.replaced.lock().retain(|node, _| !nodes.contains(node));
         let before = join_all(nodes.iter().map(|node| self.version(node))).await;
-        let mut before = BTreeMap::from_iter(nodes.iter().zip(before));
+        let mut before: BTreeMap<_, _> = nodes.iter().zip(before).collect();
         let from = self.context.now();
         let effect = rollout.effect.clone();
         let is_new = !rollout.is_rollback;
@@ -273,7 +273,7 @@ impl<'a> Deploys<'a> {
                 () = sleep(POLL_INTERVAL) => None,
             };
             let count = waiting.len();
-            for node in Vec::from_iter(waiting.keys().copied()) {
+            for node in waiting.keys().copied().collect::<Vec<_>>() {
                 let after = self.version(node).await.filter(|v| v.is_deployed == is_new);
                 let Some(after) = after else { continue };
                 let fact = self.note_replaced(rollout, node, waiting.remove(node).flatten(), after);
@@ -321,7 +321,7 @@ impl<'a> Deploys<'a> {
     /// Records the nodes that have failed since their replacement. Called before they are replaced again, and for all
     /// nodes (`None`) before each other fault and after the load.
     pub async fn review(&self, only: Option<&[NodeId]>) {
-        let deploys = Vec::from_iter(self.started.lock().iter().map(|(id, _)| *id));
+        let deploys: Vec<_> = self.started.lock().iter().map(|(id, _)| *id).collect();
         let is_calm = self.reconciler.active_faults().iter().all(|id| deploys.contains(id));
         let mut all = self.nodes.replaced.lock().clone();
         all.retain(|node, _| only.is_none_or(|only| only.contains(node)));

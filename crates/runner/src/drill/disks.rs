@@ -410,7 +410,7 @@ impl<'a> DiskFaults<'a> {
     /// Heals a fault, if it is one of these.
     pub async fn heal(&self, id: u32) -> Option<Change> {
         let Active { drive, is_traced, nodes } = self.active.lock().remove(&id)?;
-        let mut restarted = Vec::from_iter(nodes.keys().cloned());
+        let mut restarted: Vec<_> = nodes.keys().cloned().collect();
         let mut change = None;
         if !drive.stall.is_healthy() {
             restarted.clear();

@@ -48,12 +48,11 @@ impl<'a> Entries<'a> {
         let regions = system.book.regions();
         let nodes = inventory.only(&system.book.serving("client"));
         let mut all = match regions {
-            [] => Vec::from_iter(
-                nodes
-                    .zones()
-                    .into_iter()
-                    .map(|zone| EntryPoint::new(zone, nodes.in_zone(zone).cloned().collect())),
-            ),
+            [] => nodes
+                .zones()
+                .into_iter()
+                .map(|zone| EntryPoint::new(zone, nodes.in_zone(zone).cloned().collect()))
+                .collect::<Vec<_>>(),
             _ => Region::all_entries(regions).into_iter().cloned().collect(),
         };
         let is_each_server = options.is_some_and(|options| options.is_each_server);

@@ -248,7 +248,7 @@ impl Faults<'_> {
             return self.observers.audience.test_restored(nodes);
         }
         let all = self.inventory.ids().filter(|node| nodes.is_empty() || nodes.contains(node));
-        let up = Vec::from_iter(all.filter(|node| !down.contains(*node)).cloned());
+        let up: Vec<_> = all.filter(|node| !down.contains(*node)).cloned().collect();
         if !up.is_empty() {
             self.observers.audience.test_restored(&up);
         }

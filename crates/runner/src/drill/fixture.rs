@@ -111,7 +111,7 @@ impl Fixture {
 pub(super) fn effect(nodes: &[&str], change: impl FnOnce(&mut Condition)) -> Effect {
     let mut condition = Condition::default();
     change(&mut condition);
-    let victims = Vec::from_iter(nodes.iter().copied().map(NodeId::from));
+    let victims: Vec<_> = nodes.iter().copied().map(NodeId::from).collect();
     let conditions = victims.iter().map(|node| (node.clone(), condition.clone())).collect();
     Effect { what: "fault".into(), victims, conditions }
 }

@@ -333,7 +333,7 @@ impl Systems {
         let used = options.all.iter().find(|g| Some(&g.name) == options.of_workload.as_ref());
         // Next to other sites, external nodes are what the system uses, and not where its clients connect.
         let inner = inventory.ids().filter(|node| inventory.kind_of_site(node) != "external");
-        let inner = Some(Vec::from_iter(inner.cloned()))
+        let inner = Some(inner.cloned().collect::<Vec<_>>())
             .filter(|all| (1..inventory.nodes().len()).contains(&all.len()));
         let workload_book =
             used.map_or_else(|| book.view(inner.as_deref(), "client"), |group| view(group));

@@ -208,7 +208,7 @@ impl Poller {
         let mut members = self.nodes.iter().filter(|node| !is(node, Membership::Outsider));
         if members.all(|node| states.get(node) == Some(&MemberStatus::Full)) {
             let replicas = self.nodes.iter().filter(|node| is(node, Membership::Replica));
-            let replicas = Vec::from_iter(replicas.cloned());
+            let replicas: Vec<_> = replicas.cloned().collect();
             let lacking = self
                 .comparison
                 .poll(self.driver.as_ref(), &replicas, reads, full_before.is_some())

@@ -40,7 +40,7 @@ impl Pause {
         self.moved_until = Some(now);
         // A runbook cannot be cut short, so its fault keeps its length.
         let active = timeline.active().filter(|fault| fault.steps().next().is_none());
-        for id in Vec::from_iter(active.map(|fault| fault.id)) {
+        for id in active.map(|fault| fault.id).collect::<Vec<_>>() {
             self.has_cut_short |= timeline.release(id, now);
         }
         if timeline.active().next().is_some() {

@@ -64,7 +64,7 @@ impl Pods<'_> {
         let Some(last_heal) = heals.max() else { return };
         let healed_at = self.context.clock.instant(last_heal);
 
-        let mut nodes = Vec::from_iter(cluster.pod_names().into_keys());
+        let mut nodes: Vec<_> = cluster.pod_names().into_keys().collect();
         // The cases of deploys and runbooks judge these nodes.
         let states = &self.reconciler.states;
         nodes.retain(|node| !states.is_excused(node) && !states.replaced.lock().contains_key(node));

@@ -49,7 +49,7 @@ impl ReachTest<'_> {
     }
 
     async fn owner(&self, address: &str) -> Option<String> {
-        let all = Vec::from_iter(tokio::net::lookup_host(address).await.ok()?);
+        let all: Vec<_> = tokio::net::lookup_host(address).await.ok()?.collect();
         let local = all.iter().find(|address| address.ip().is_loopback());
         let container = match local.zip(self.network) {
             Some((address, network)) => network.owner_of_port(address.port()).await,

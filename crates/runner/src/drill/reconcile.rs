@@ -228,7 +228,7 @@ impl Reconciler {
 
     /// Applies conditions that are no faults, until the target stops.
     pub async fn hold(&self, conditions: BTreeMap<NodeId, Condition>) -> Result<(), ApplyError> {
-        let nodes = Vec::from_iter(conditions.keys().cloned());
+        let nodes: Vec<_> = conditions.keys().cloned().collect();
         self.active().insert(u32::MAX, Effect { what: String::new(), victims: vec![], conditions });
         self.keep(u32::MAX);
         join_all(nodes.iter().map(|node| self.apply(node, None))).await.into_iter().collect()
@@ -238,7 +238,7 @@ impl Reconciler {
     pub async fn set_distances(&self, new: BTreeMap<NodeId, Condition>) -> Option<Change> {
         let mut all = std::mem::replace(&mut *self.distances.lock(), new.clone());
         all.extend(new);
-        let nodes = Vec::from_iter(all.into_keys());
+        let nodes: Vec<_> = all.into_keys().collect();
         nodes.first()?;
         for state in nodes.iter().filter_map(|node| self.nodes.get(node)) {
             state.lock().await.failed = true; // so that its condition is applied again
@@ -285,7 +285,7 @@ impl Reconciler {
 
     /// The IDs of the active faults.
     pub fn active_faults(&self) -> BTreeSet<u32> {
-        &BTreeSet::from_iter(self.active().keys().copied()) - &self.kept.lock()
+        &self.active().keys().copied().collect::<BTreeSet<_>>() - &self.kept.lock()
     }
 
     /// The victims of the active faults.
@@ -337,9 +337,11 @@ impl Reconciler {
             return Ok(());
         }
         let mut failures = self.heal_commands(&mut applied, &desired).await?;
-        let new = Vec::from_iter(
-            desired.commands.into_iter().filter(|new| !applied.commands.contains_key(new)),
-        );
+        let new: Vec<_> = desired
+            .commands
+            .into_iter()
+            .filter(|new| !applied.commands.contains_key(new))
+            .collect();
         for new in &new {
             let entry = self.journal_heal(new).await?;
             applied.commands.insert(new.clone(), entry);
@@ -388,7 +390,8 @@ impl Reconciler {
             .into_iter()
             .for_each(|own| desired.links.add_distances(&own.links));
         let restores = self.target.restores(node, desired).await;
-        let new = Vec::from_iter(restores.iter().filter(|new| !applied.restores.contains_key(new)));
+        let new: Vec<_> =
+            restores.iter().filter(|new| !applied.restores.contains_key(new)).collect();
         let mut ids = self
             .record(new.iter().map(|new| Undo::from((*new).clone())).collect())
             .await?
@@ -463,10 +466,9 @@ impl Reconciler {
         let (condition, active, healed, ended_early) = {
             let mut state = state.lock().await;
             let active = state.commands.keys().filter(|custom| !state.injecting.contains(custom));
-            let active =
-                Vec::from_iter(active.map(|custom| {
-                    (custom.clone(), !state.failed && !state.proven.contains(custom))
-                }));
+            let active: Vec<_> = active
+                .map(|custom| (custom.clone(), !state.failed && !state.proven.contains(custom)))
+                .collect();
             let healed = std::mem::take(&mut state.healed);
             (state.condition.clone(), active, healed, std::mem::take(&mut state.ended_early))
         };

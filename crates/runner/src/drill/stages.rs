@@ -171,7 +171,7 @@ impl Drill {
         if matches!(abort, Abort::Interrupted) {
             return abort;
         }
-        let ended = BTreeSet::from_iter(self.nodes.exits.lock().keys().cloned());
+        let ended: BTreeSet<_> = self.nodes.exits.lock().keys().cloned().collect();
         for node in &ended - &self.nodes.kept_down() {
             if let Some(failure) = self.target.failure(&node).await {
                 return Abort::AfterDeath { node, failure, then: Box::new(abort) };
@@ -195,9 +195,9 @@ impl Drill {
         // These tasks run in the background.
         let rosters = systems.with_clients().map(|s| s.roster.watch(s.driver.clone()));
         let rosters = join_all(rosters).await;
-        let _leaders = Vec::from_iter(systems.all().filter_map(|s| s.watch_leader(context)));
+        let _leaders: Vec<_> = systems.all().filter_map(|s| s.watch_leader(context)).collect();
         let (catch_up, members) = self.watch_members(systems);
-        let markers = Vec::from_iter(systems.with_clients().filter_map(markers::write));
+        let markers: Vec<_> = systems.with_clients().filter_map(markers::write).collect();
 
         let mut healed = None;
         let parts = self.parts();

@@ -116,7 +116,7 @@ impl SteadyGate<'_> {
             return Ok(true);
         }
         let why = if steady.held {
-            format!("{} died", Vec::from_iter(dead.iter().map(NodeId::as_str)).join(", "))
+            format!("{} died", dead.iter().map(NodeId::as_str).collect::<Vec<_>>().join(", "))
         } else if load_held {
             missed.unwrap_or_default()
         } else {

@@ -51,7 +51,7 @@ impl Tail {
         let began = attempts.first().map_or(Time::ZERO, |first| first.invoked);
 
         let successes = attempts.iter().filter(|attempt| attempt.is_ok);
-        let mut latencies = Vec::from_iter(successes.map(|one| one.returned.since(one.invoked)));
+        let mut latencies: Vec<_> = successes.map(|one| one.returned.since(one.invoked)).collect();
         latencies.sort_unstable();
         let slow = latencies.get(latencies.len() * 99 / 100).copied().unwrap_or_default();
         let hanging = in_flight.filter(|one| now.since(one.invoked) > HANGING.max(2 * slow));

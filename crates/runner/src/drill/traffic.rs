@@ -299,7 +299,7 @@ impl<'a> TrafficRecorder<'a> {
             let has_others = !links.from_others.is_healthy() || !links.to_others.is_healthy();
             let is_applied = links.confined || has_others && self.target.orchestrator().is_some();
             let named = links.peers().into_iter().map(|peer| Some(party(peer)));
-            Vec::from_iter(named.chain(is_applied.then_some(None)))
+            named.chain(is_applied.then_some(None)).collect::<Vec<_>>()
         };
         let locations = self.book.locations();
         let number_at = |node: &NodeId, name: &str| match locations.get(node) {
@@ -370,7 +370,7 @@ mod tests {
             let TrafficObservation::Sample(sample) = observation else { panic!() };
             [sample.from, sample.to].map(|at| at.0 / 100_000_000)
         });
-        assert_eq!(Vec::from_iter(times), [[0, 10], [10, 15], [15, 25], [25, 27]]);
+        assert_eq!(times.into_iter().collect::<Vec<_>>(), [[0, 10], [10, 15], [15, 25], [25, 27]]);
     }
 
     #[test]

@@ -50,7 +50,7 @@ impl Journal {
             open.into_iter().partition(|(_, how)| matches!(how, Undo::ReapProcesses { .. }));
         // A site that does not answer must not delay the others.
         let has_sites =
-            BTreeSet::from_iter(others.iter().filter_map(|(_, how)| how.platform())).len() > 1;
+            others.iter().filter_map(|(_, how)| how.platform()).collect::<BTreeSet<_>>().len() > 1;
         let is_refused = |id: &u32| self.state().failed.contains_key(id);
         let (retried, others): (Vec<_>, Vec<_>) = others.into_iter().partition(|(id, how)| {
             how.is_worth_retrying() || has_sites && how.platform().is_some() && !is_refused(id)
@@ -222,11 +222,11 @@ fn revert_concurrently(
     let reverted = std::thread::scope(|scope| {
         let start =
             |open| (open, std::thread::Builder::new().spawn_scoped(scope, move || revert(open)));
-        let threads = Vec::from_iter(platforms.values().map(Vec::as_slice).map(start));
+        let threads: Vec<_> = platforms.values().map(Vec::as_slice).map(start).collect();
         let results = threads.into_iter().flat_map(|(open, thread)| {
             thread.ok().and_then(|one| one.join().ok()).unwrap_or_else(|| revert(open))
         });
-        Vec::from_iter(results)
+        results.into_iter().collect::<Vec<_>>()
     });
     platforms
         .into_values()

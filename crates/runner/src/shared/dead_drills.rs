@@ -353,7 +353,7 @@ impl Healer {
     async fn update_copy(&self, id: &str, scope: &Scope, remaining: &[Change]) {
         let Some(store) = Store::open(&self.providers, Scope::Machine) else { return };
         let Some(mut entry) = store.own_entry(id) else { return };
-        let has_sites = BTreeSet::from_iter(entry.elsewhere().map(Scope::platform)).len() > 1;
+        let has_sites = entry.elsewhere().map(Scope::platform).collect::<BTreeSet<_>>().len() > 1;
         for change in &mut entry.changes {
             if let Change::Elsewhere(other, copy) = change
                 && (other == scope || !has_sites && other.namespace() == scope.namespace())

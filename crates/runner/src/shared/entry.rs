@@ -248,7 +248,7 @@ impl Change {
     ) -> (Vec<Change>, Vec<Vec<Change>>) {
         let is_first =
             |at: &usize| targets[..*at].iter().all(|one| one.platform() != targets[*at].platform());
-        let firsts = Vec::from_iter([0].into_iter().chain((1..targets.len()).filter(is_first)));
+        let firsts: Vec<_> = [0].into_iter().chain((1..targets.len()).filter(is_first)).collect();
         let all = open.iter().flat_map(|undo| {
             let mut found = targets
                 .iter()
@@ -280,10 +280,9 @@ impl Change {
                 .iter()
                 .filter(|other| *other != scope)
                 .partition(|other| other.platform() == scope.platform());
-            let others = BTreeSet::from_iter(
-                near.into_iter().filter_map(Scope::namespace).map(String::from),
-            );
-            let sites = BTreeSet::from_iter(far.into_iter().map(Scope::option));
+            let others: BTreeSet<_> =
+                near.into_iter().filter_map(Scope::namespace).map(String::from).collect();
+            let sites: BTreeSet<_> = far.into_iter().map(Scope::option).collect();
             changes.extend((!sites.is_empty()).then_some(Change::Sites(sites)));
             changes.extend((!others.is_empty()).then_some(Change::Namespaces(others)));
             local.extend((!changes.is_empty()).then_some(copy));

@@ -116,7 +116,7 @@ impl Fence {
     fn id(&self) -> String {
         let digest = Sha256::digest(json(&(&self.scope, &self.object)));
         let digits = digest.iter().take(8).map(|byte| format!("{byte:02x}"));
-        format!("{ID_PREFIX}{}", String::from_iter(digits))
+        format!("{ID_PREFIX}{}", digits.into_iter().collect::<String>())
     }
 }
 

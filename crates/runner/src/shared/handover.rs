@@ -168,7 +168,7 @@ impl Handover {
                 _ => all.retain(|(_, state)| *state == State::Dead),
             }
             for (entry, _) in &all {
-                let changes = Vec::from_iter(entry.changes.iter().map(ToString::to_string));
+                let changes: Vec<_> = entry.changes.iter().map(ToString::to_string).collect();
                 let left =
                     format!("The dead drill {entry} has left behind: {}", changes.join("; "));
                 if !(rules.confirm)(&plain(&left)) {
@@ -192,7 +192,7 @@ pub(crate) fn restore_nodes(
     let is_closed = !rules.ignores_calendar
         && scenario.calendar.admit(Timestamp::now(), Duration::ZERO).is_err();
     let stores = [Scope::Machine].into_iter().chain(scopes);
-    let stores = Vec::from_iter(stores.filter_map(|scope| Store::open(providers, scope)));
+    let stores: Vec<_> = stores.filter_map(|scope| Store::open(providers, scope)).collect();
     let (false, Ok(runtime)) = (is_closed, Runtime::current_thread()) else { return true };
     let mut handover = Handover::new(providers, &scenario.name, names);
     handover.healer.runs_commands = false;

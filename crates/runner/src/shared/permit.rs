@@ -99,9 +99,8 @@ impl Permit {
             } else {
                 BTreeSet::new()
             };
-            let members = BTreeSet::from_iter(
-                prepared.plan.inventory.ids().filter_map(name).chain(own.clone()),
-            );
+            let members: BTreeSet<_> =
+                prepared.plan.inventory.ids().filter_map(name).chain(own.clone()).collect();
             Some(Claim {
                 store: Store::open(&runner.providers, scope.clone())?,
                 handover: Handover::new(&runner.providers, &scenario.name, members.clone()),
@@ -230,7 +229,7 @@ impl Applicant {
 
     /// Checks the switches and the calendar. An account that may not read a switch gets a warning.
     async fn check_rules(&mut self, prepared: &Prepared, rules: Rules<'_>) -> Result<(), Refusal> {
-        for store in Vec::from_iter(self.claims.iter().map(|claim| claim.store.clone())) {
+        for store in self.claims.iter().map(|claim| claim.store.clone()).collect::<Vec<_>>() {
             match store.halt().await {
                 Ok(None) => {}
                 Ok(Some(halt)) => {
@@ -324,7 +323,7 @@ impl Claim {
                 State::Dead => return None,
             };
             let common = common.filter(|name| self.is_at_target() || self.own.contains(*name));
-            let common = Vec::from_iter(common.map(String::as_str));
+            let common: Vec<_> = common.map(String::as_str).collect();
             (!common.is_empty()).then(|| (common.join(", "), other.clone()))
         }))
     }

@@ -113,7 +113,7 @@ impl Registration {
     /// Links the entries and the run in this folder.
     pub fn attach(&self, folder: &Path) {
         self.edit(|draft| draft.entry.folder = Some(folder.into()));
-        let scopes = Vec::from_iter(self.slots.iter().map(|slot| slot.store.pinned()));
+        let scopes: Vec<_> = self.slots.iter().map(|slot| slot.store.pinned()).collect();
         let link = serde_json::json!([self.draft.borrow().entry.id, scopes]);
         let _ = fs::write(folder.join(FILE), link.to_string());
     }
@@ -259,12 +259,12 @@ impl Mirror for Registration {
             // The changes of other nodes then share the write.
             tokio::task::yield_now().await;
             let _ = self.flush_platform(&Scope::Machine).await;
-            let mut platforms = Vec::from_iter(self.targets.iter().map(Scope::platform));
+            let mut platforms: Vec<_> = self.targets.iter().map(Scope::platform).collect();
             platforms.dedup();
             let is_changed = |platform: &&Scope| {
                 changes.iter().any(|one| one.platform().as_ref() == Some(platform))
             };
-            let changed = Vec::from_iter(platforms.iter().filter(is_changed));
+            let changed: Vec<_> = platforms.iter().filter(is_changed).collect();
             if !changed.is_empty() {
                 return try_join_all(changed.into_iter().map(|one| self.flush_platform(one)))
                     .await
@@ -313,7 +313,7 @@ impl RunEntries {
     /// Ends the locks of a dead run, and removes from its entries what a replay of its journal has reverted.
     pub(super) async fn follow_journal(&self, folder: &Path) {
         let Ok(found) = journal::find(folder) else { return };
-        let open = Vec::from_iter(found.open.into_iter().map(|(_, undo)| undo));
+        let open: Vec<_> = found.open.into_iter().map(|(_, undo)| undo).collect();
         let (local, shared) = Change::split(&open, &BTreeSet::new(), &targets(self.stores.iter()));
         let at_targets = shared.concat();
         let has_links = at_targets.iter().any(|change| !change.is_link());

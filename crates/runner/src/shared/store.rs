@@ -87,7 +87,7 @@ impl Store {
     async fn read(&self) -> Result<Vec<DrillEntry>, StoreError> {
         let texts = limited(self.store.entries()).await?;
         let valid = texts.iter().filter(|(id, _)| id.bytes().all(|b| b.is_ascii_alphanumeric()));
-        let mut all = Vec::from_iter(valid.map(|(id, text)| DrillEntry::decode(id, text)));
+        let mut all: Vec<_> = valid.map(|(id, text)| DrillEntry::decode(id, text)).collect();
         all.sort_by_key(|entry| {
             (entry.began, entry.id.clone(), std::cmp::Reverse((entry.revision, entry.expires)))
         });

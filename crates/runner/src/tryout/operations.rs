@@ -16,7 +16,7 @@ pub(super) fn show(scenario: &Scenario) -> Subscriber {
     // The client `http` shows its requests instead.
     let model =
         scenario.workload.as_ref().filter(|load| load.http().is_none()).map(|load| load.model);
-    let probes = Vec::from_iter(scenario.probes.iter().map(|probe| probe.name.value.clone()));
+    let probes: Vec<_> = scenario.probes.iter().map(|probe| probe.name.value.clone()).collect();
     let mut open = HashMap::new();
     Box::new(move |event: &Event| match &event.kind {
         EventKind::Invoked { id, invocation } => _ = open.insert(*id, invocation.clone()),

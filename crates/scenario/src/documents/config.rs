@@ -227,7 +227,8 @@ pub(crate) fn rebase(scenario: &mut Scenario) {
 impl Scenario {
     /// The TLS options of the client, the probes and the receivers, to change them.
     pub fn tls_options(&mut self) -> impl Iterator<Item = &mut TlsOptions> {
-        let mut clients = Vec::from_iter(self.workload.as_mut().map(|w| &mut w.client.value));
+        let mut clients: Vec<_> =
+            self.workload.as_mut().map(|w| &mut w.client.value).into_iter().collect();
         let mut leaders = vec![];
         for group in self.groups.values_mut() {
             clients.extend(group.value.client.as_mut().map(|client| &mut client.value));

@@ -159,7 +159,7 @@ impl PerNodeFault for DnsFault {
     }
     fn condition(&self) -> Condition {
         let names = self.names.iter().map(|name| (name.clone(), self.resolution));
-        let dns = Dns { names: BTreeMap::from_iter(names) };
+        let dns = Dns { names: names.into_iter().collect::<BTreeMap<_, _>>() };
         Condition { dns, ..Condition::default() }
     }
 }

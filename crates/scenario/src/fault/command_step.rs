@@ -146,7 +146,7 @@ impl CommandStep {
 
     /// Describes all that it does.
     pub fn describe(&self) -> String {
-        let mut parts = Vec::from_iter(self.nodes.iter().map(|nodes| format!("in {nodes}")));
+        let mut parts: Vec<_> = self.nodes.iter().map(|nodes| format!("in {nodes}")).collect();
         parts.extend(self.actions());
         parts.extend(self.until.iter().map(|until| format!("until {}", until.join(" "))));
         scrub(&parts.join(", ")).into()

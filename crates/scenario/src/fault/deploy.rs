@@ -101,7 +101,7 @@ impl Deploy {
         let variables = self.env.keys().map(|name| format!("${name}"));
         let parts = self.image.iter().map(ToString::to_string).chain(command).chain(variables);
         let how = if self.at_once { " at once" } else { "" };
-        format!("deploy {} to {nodes}{how}", Vec::from_iter(parts).join(", "))
+        format!("deploy {} to {nodes}{how}", parts.into_iter().collect::<Vec<_>>().join(", "))
     }
 
     pub(super) fn effect(&self, selector: &mut Selector) -> Result<Effect, FaultError> {

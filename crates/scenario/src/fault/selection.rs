@@ -66,8 +66,8 @@ impl Selector<'_> {
         nodes: &Nodes,
         lost: &[NodeId],
     ) -> Result<Vec<NodeId>, FaultError> {
-        let survivors =
-            Vec::from_iter(self.inventory.ids().filter(|id| !lost.contains(id)).cloned());
+        let survivors: Vec<_> =
+            self.inventory.ids().filter(|id| !lost.contains(id)).cloned().collect();
         self.choose_among(nodes, &survivors).or_else(|_| self.choose(nodes))
     }
 

@@ -412,10 +412,10 @@ fn each_network_fault_can_affect_only_the_clients() {
         let spec: Spec = serde_json::from_value(fault.clone()).unwrap();
         assert_eq!(serde_json::from_value::<Spec>(serde_json::json!(spec)).unwrap(), spec);
         let conditions = effect_of(fault, None, 1).unwrap().conditions;
-        let [(_, Condition { links, .. })] = &Vec::from_iter(conditions)[..] else {
+        let [(_, Condition { links, .. })] = &conditions.into_iter().collect::<Vec<_>>()[..] else {
             panic!("{text}")
         };
-        let peers = BTreeSet::from_iter(links.from.keys().chain(links.to.keys()));
+        let peers: BTreeSet<_> = links.from.keys().chain(links.to.keys()).collect();
         assert_eq!(peers, [&Peer::Clients].into(), "{text}");
         assert!(links.from_others.is_healthy() && links.to_others.is_healthy(), "{text}");
     }

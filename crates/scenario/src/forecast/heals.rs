@@ -19,7 +19,7 @@ pub fn needs_heal(fault: &PlannedFault, plan: &Plan) -> bool {
     let mut conditions = effects.iter().flat_map(|effect| effect.conditions.values());
     let is_oom_kill = conditions.any(|condition| condition.is_out_of_memory);
     let kind = if is_oom_kill { FaultKind::Crash } else { fault.kind() };
-    let victims = Vec::from_iter(effects.into_iter().flat_map(|effect| effect.victims));
+    let victims: Vec<_> = effects.into_iter().flat_map(|effect| effect.victims).collect();
     !ends_by_itself(kind, &plan.target, &victims)
         && fault.by_runner.as_ref().is_none_or(|spec| spec.needs_length())
         // Whether a restart policy brings a container back shows only in the drill.
@@ -29,7 +29,7 @@ pub fn needs_heal(fault: &PlannedFault, plan: &Plan) -> bool {
 /// When the heal of a fault takes effect at the earliest, if the faults that overlap it find the same leaders.
 pub fn effect_time(fault: &PlannedFault, plan: &Plan, groups: &Groups) -> Duration {
     let heal = fault.end();
-    let active = Vec::from_iter(plan.faults.iter().filter(|f| f.at < heal && heal < f.end()));
+    let active: Vec<_> = plan.faults.iter().filter(|f| f.at < heal && heal < f.end()).collect();
     if active.is_empty() {
         return heal;
     }
@@ -43,7 +43,7 @@ pub fn effect_time(fault: &PlannedFault, plan: &Plan, groups: &Groups) -> Durati
     };
     let time = |leaders: &Leaders| {
         let bind = |fault: &PlannedFault| fault.bind(&plan.inventory, leaders).ok();
-        let others = Vec::from_iter(active.iter().filter_map(|f| Some((f.end(), bind(f)?))));
+        let others: Vec<_> = active.iter().filter_map(|f| Some((f.end(), bind(f)?))).collect();
         let runs_at = |node: &NodeId| {
             let stops = others.iter().filter(|(_, effect)| {
                 effect.conditions.get(node).is_some_and(|condition| stays_down(node, condition))

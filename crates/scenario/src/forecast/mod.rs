@@ -64,7 +64,7 @@ pub struct Warning {
 
 /// Returns the warnings for a plan of a scenario: at most one for each check and cause, about the worst fault.
 pub fn warnings(scenario: &Scenario, plan: &Plan) -> Vec<Warning> {
-    let mut all = Vec::from_iter(lost_zones::warning(scenario, plan));
+    let mut all: Vec<_> = lost_zones::warning(scenario, plan).into_iter().collect();
     let Some(workload) = scenario.workload.as_ref() else { return all };
     let mut add = |cause, check, place: Place, text: Option<String>| {
         let message = text.map(|text| format!("{}: {text}", scenario.sources.label(place)));

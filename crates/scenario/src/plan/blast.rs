@@ -57,7 +57,7 @@ pub fn excess(
         let in_group = |(name, limit): (&String, &At<u32>)| {
             let members = groups.get(name)?;
             let parts: Vec<Footprint> = active.iter().map(|fault| fault.among(members)).collect();
-            let (count, _) = worst_case(&Vec::from_iter(&parts), inventory);
+            let (count, _) = worst_case(&parts.iter().collect::<Vec<_>>(), inventory);
             let unit = if count == 1 { "node" } else { "nodes" };
             exceeded(&format!("{unit} of group {name}"), count.min(members.len()), Some(**limit))
         };

@@ -11,7 +11,7 @@ pub(super) fn check(
     inventory: &Inventory,
     unsupported: &UnsupportedReason,
 ) -> Vec<(Place, PlanError)> {
-    let known = Vec::from_iter(inventory.zones().into_iter().map(String::from));
+    let known: Vec<_> = inventory.zones().into_iter().map(String::from).collect();
     let mut errors = vec![];
     let entries = || scenario.workload.iter().flat_map(|workload| workload.entry_zones());
     let zones = scenario.links.iter().flat_map(|link| &link.between).chain(scenario.clients_in());

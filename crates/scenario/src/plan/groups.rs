@@ -104,10 +104,13 @@ pub(super) fn check(scenario: &Scenario, inventory: &Inventory) -> Vec<(Place, P
     let probes = scenario.probes.iter().filter_map(|probe| probe.value.tls.as_ref());
     let probed = probes.map(|probe| At { value: probe.nodes.clone(), place: probe.place });
     let selections = selections().cloned().chain(probed);
-    let of_faults = Vec::from_iter(scenario.all_faults().filter_map(|(place, fault)| {
-        let Spec::Command(command) = &fault.value else { return None };
-        Some(At { value: command.inside.clone()?, place })
-    }));
+    let of_faults: Vec<_> = scenario
+        .all_faults()
+        .filter_map(|(place, fault)| {
+            let Spec::Command(command) = &fault.value else { return None };
+            Some(At { value: command.inside.clone()?, place })
+        })
+        .collect();
     let steered =
         fences().chain(commands.iter().filter_map(|one| one.nodes.as_ref())).chain(&of_faults);
     errors

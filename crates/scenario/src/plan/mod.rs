@@ -293,7 +293,7 @@ impl Runbook {
     /// Gives the failover to the first injection of a fault, and the failback to the last. A rolling restart has
     /// several.
     pub fn assign<'a>(&self, injections: impl IntoIterator<Item = &'a mut PlannedFault>) {
-        let mut all = Vec::from_iter(injections.into_iter().map(|fault| &mut fault.runbook));
+        let mut all: Vec<_> = injections.into_iter().map(|fault| &mut fault.runbook).collect();
         all.first_mut().into_iter().for_each(|first| first.failover = self.failover.clone());
         all.last_mut().into_iter().for_each(|last| last.failback = self.failback.clone());
     }

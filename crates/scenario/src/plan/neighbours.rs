@@ -116,7 +116,14 @@ fn exceeds_blast_radius(
         what: String::new(),
     };
     let limits = &scenario.blast_radius;
-    excess(&own, &Vec::from_iter(others), limits, &plan.inventory, &scenario.members).is_some()
+    excess(
+        &own,
+        &others.into_iter().collect::<Vec<_>>(),
+        limits,
+        &plan.inventory,
+        &scenario.members,
+    )
+    .is_some()
 }
 
 /// Says which neighbours the faults of a plan would affect or spare if no pod moved.
@@ -149,7 +156,7 @@ pub fn describe_neighbours(
             ));
         }
         if !spared.is_empty() {
-            let spared = Vec::from_iter(spared).join(", ");
+            let spared = spared.into_iter().collect::<Vec<_>>().join(", ");
             notes
                 .push(format!("{name} (line {line}) spares what a real one would evict: {spared}"));
         }
@@ -158,7 +165,7 @@ pub fn describe_neighbours(
 }
 
 fn names<'a>(nodes: impl IntoIterator<Item = &'a NodeId>) -> String {
-    Vec::from_iter(nodes.into_iter().map(NodeId::as_str)).join(", ")
+    nodes.into_iter().map(NodeId::as_str).collect::<Vec<_>>().join(", ")
 }
 
 #[cfg(test)]
@@ -190,7 +197,7 @@ mod tests {
         let fault = &plan.faults[0];
         let mut effect = fault.possible_effects(&inventory).remove(0);
         let found = add_neighbours((&scenario, &plan), fault, &mut effect, &placements, &[].into());
-        [names(&effect.victims), Vec::from_iter(found.spared).join(", ")]
+        [names(&effect.victims), found.spared.into_iter().collect::<Vec<_>>().join(", ")]
     }
 
     fn fault(inject: &str) -> String {

@@ -33,8 +33,8 @@ impl Scenario {
             Scenario { target, site, targets: vec![], members: BTreeMap::new(), ..self.clone() };
         let is_elsewhere =
             |group: &str| self.site_of_group(group).is_some_and(|(site, _)| site != name);
-        let mut groups =
-            Vec::from_iter(self.groups.iter().filter(|(group, _)| !is_elsewhere(group)));
+        let mut groups: Vec<_> =
+            self.groups.iter().filter(|(group, _)| !is_elsewhere(group)).collect();
         // The settings for this site replace those for all.
         groups.sort_by_key(|(group, _)| self.site_of_group(group).is_some());
         let groups = groups
@@ -87,7 +87,7 @@ impl Scenario {
             _ => None,
         });
         let used = self.workload.iter().filter_map(|load| Some(load.group.as_ref()?.value.clone()));
-        for name in Vec::from_iter(leaders.chain(checked).chain(used)) {
+        for name in leaders.chain(checked).chain(used).collect::<Vec<_>>() {
             let whole = self.site_of_group(&name).and_then(|(_, group)| self.groups.get(group));
             if let Some(settings) = whole.cloned() {
                 self.groups.entry(name).or_insert(settings);

@@ -43,7 +43,7 @@ impl Scenario {
     pub fn all_commands(&self) -> Vec<RunnableCommand> {
         let mut steps = self.steps();
         steps.retain(|(kind, _)| !matches!(kind, StepKind::Setup | StepKind::Teardown));
-        let mut all = Vec::from_iter(steps.into_iter().flat_map(|(_, step)| step.commands()));
+        let mut all: Vec<_> = steps.into_iter().flat_map(|(_, step)| step.commands()).collect();
         all.extend(self.invariants.iter().map(|invariant| invariant.command.clone()));
         all.extend(self.backup.iter().map(|backup| backup.command()));
         all

@@ -31,7 +31,7 @@ pub(crate) fn command_nodes(root: &Node) -> Vec<Node> {
     let Some(Node { value: Value::List(checks), .. }) = field(root, "checks") else {
         return vec![];
     };
-    let mut all = Vec::from_iter(checks.iter().filter_map(|check| field(check, "invariant")));
+    let mut all: Vec<_> = checks.iter().filter_map(|check| field(check, "invariant")).collect();
     for node in &mut all {
         if let Value::Map(fields) = &mut node.value {
             fields.retain(|one| ["run", "in"].contains(&one.key.to_lowercase().as_str()));

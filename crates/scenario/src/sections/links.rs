@@ -53,7 +53,7 @@ impl ZoneLink {
 
 impl fmt::Display for ZoneLink {
     fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
-        let zones = Vec::from_iter(self.between.iter().map(|zone| zone.as_str()));
+        let zones: Vec<_> = self.between.iter().map(|zone| zone.as_str()).collect();
         write!(f, "{} between {}", self.latency, zones.join(" and "))
     }
 }

@@ -91,12 +91,12 @@ fn scalar(text: &str, is_plain: bool) -> String {
 }
 
 fn list(items: impl Iterator<Item = String>) -> String {
-    format!("[{}]", Vec::from_iter(items).join(", "))
+    format!("[{}]", items.into_iter().collect::<Vec<_>>().join(", "))
 }
 
 fn mapping<'a>(entries: impl Iterator<Item = (&'a String, String)>) -> String {
     let entries = entries.map(|(key, value)| format!("{}: {value}", scalar(key, true)));
-    format!("{{{}}}", Vec::from_iter(entries).join(", "))
+    format!("{{{}}}", entries.into_iter().collect::<Vec<_>>().join(", "))
 }
 
 fn flow(node: &Node) -> String {

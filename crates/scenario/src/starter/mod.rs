@@ -58,7 +58,7 @@ fn quote(text: &str) -> String {
 /// The name of a scenario whose file has this name, without its extension.
 fn name_of(stem: &str) -> String {
     let allowed = stem.trim_start_matches('.').chars().filter(|c| name::is_allowed(*c));
-    let name = String::from_iter(allowed.take(name::LENGTH_MAX));
+    let name: String = allowed.take(name::LENGTH_MAX).collect();
     if name.is_empty() { "first-drill".into() } else { quote(&name) }
 }
 

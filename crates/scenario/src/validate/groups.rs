@@ -78,7 +78,7 @@ impl Rules<'_> {
             .parts()
             .into_iter()
             .filter(|(name, _)| groups.iter().any(|own| *name == Some(own)));
-        let parts = Vec::from_iter(parts.map(|(_, part)| part.inventory()));
+        let parts: Vec<_> = parts.map(|(_, part)| part.inventory()).collect();
         let is_shared =
             |zone: &str| parts.iter().filter(|part| part.zones().contains(zone)).count() > 1;
         let has_own_groups =
@@ -185,7 +185,11 @@ impl Rules<'_> {
                     Target::Kubernetes(pods) => pods.ports.into_keys().collect(),
                     _ => vec!["client".into()],
                 };
-                BTreeSet::from_iter(target.platforms().into_iter().flat_map(names))
+                target
+                    .platforms()
+                    .into_iter()
+                    .flat_map(names)
+                    .collect::<BTreeSet<_>>()
                     .into_iter()
                     .collect()
             }

@@ -181,7 +181,7 @@ mod tests {
                  inject_only: true\nfaults: [{{at: 1s, for: 1s, inject: {{kill: {{nodes: one}}}}}}]"
             );
             let errors = Scenario::parse("s.yaml", &text, &[]).err().unwrap_or_default();
-            String::from_iter(errors.iter().map(|error| error.render()))
+            errors.iter().map(|error| error.render()).collect::<String>()
         };
         let pods = "kubernetes: {groups: {db: {selector: a}}}";
         assert_eq!(errors(pods, "label: role=primary") + &errors(pods, "lease: data/db"), "");

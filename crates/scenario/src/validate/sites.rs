@@ -33,7 +33,7 @@ impl Rules<'_> {
         for (name, place) in
             members.chain(placed).filter(|(name, _)| !external.nodes.contains_key(*name))
         {
-            let known = Vec::from_iter(external.nodes.keys().cloned()).join(", ");
+            let known = external.nodes.keys().cloned().collect::<Vec<_>>().join(", ");
             self.refuse_site(place, SiteError::UnknownNode(name.clone(), known));
         }
         if scenario.site.is_some() {

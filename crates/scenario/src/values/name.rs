@@ -21,7 +21,7 @@ pub fn ascii_name(name: &str) -> String {
     if name.is_ascii() {
         return name.into();
     }
-    let plain = String::from_iter(name.chars().filter(char::is_ascii).take(60));
+    let plain: String = name.chars().filter(char::is_ascii).take(60).collect();
     let plain = plain.trim_matches(['-', '_', '.']);
     format!("{}-{:08x}", if plain.is_empty() { "drill" } else { plain }, name_hash(name))
 }

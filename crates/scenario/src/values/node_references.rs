@@ -35,10 +35,12 @@ impl NodeReference {
         };
         let found = match text.strip_prefix("nodes.") {
             // The name of a node may contain dots.
-            Some(text) => Vec::from_iter(inventory.names()).into_iter().rev().find_map(|name| {
-                let node = ReferencedNode::Named(inventory.get(name)?.id.clone());
-                reference(node, text.strip_prefix(name)?)
-            }),
+            Some(text) => {
+                inventory.names().collect::<Vec<_>>().into_iter().rev().find_map(|name| {
+                    let node = ReferencedNode::Named(inventory.get(name)?.id.clone());
+                    reference(node, text.strip_prefix(name)?)
+                })
+            }
             None => {
                 let (group, rest) = text.split_once("/leader")?;
                 reference(ReferencedNode::Leader(group.into()), rest)

@@ -96,9 +96,12 @@ impl Network for Sites {
                 all.iter_mut().for_each(|report| report.node = report.node.qualified(&site.name));
                 Some(all)
             };
-            let mut all = Vec::from_iter(
-                join_all(self.sites().iter().map(of_site)).await.into_iter().flatten().flatten(),
-            );
+            let mut all: Vec<_> = join_all(self.sites().iter().map(of_site))
+                .await
+                .into_iter()
+                .flatten()
+                .flatten()
+                .collect();
             let known = self.call_faults.lock();
             for fact in all.iter_mut().flat_map(|report| &mut report.facts) {
                 let CallFact::Call(call) = fact else { continue };
@@ -354,7 +357,7 @@ impl Orchestrator for Sites {
     fn labelled(&self, nodes: &[NodeId], selector: &str) -> Result<Vec<NodeId>, TargetError> {
         let mut all = vec![];
         for site in self.sites().iter().filter(|site| site.gone.borrow().is_none()) {
-            let own = Vec::from_iter(nodes.iter().filter_map(|node| node.within(&site.name)));
+            let own: Vec<_> = nodes.iter().filter_map(|node| node.within(&site.name)).collect();
             if own.is_empty() {
                 continue;
             }

@@ -172,8 +172,9 @@ impl Between {
         let Some(agent) = self.idle_agent(node).await else { return false };
         let lookups = self.layout.destinations.iter().map(async |destination| {
             let names = (0..LOOKUPS).flat_map(|_| &destination.addresses);
-            let answers = join_all(Vec::from_iter(names.map(|name| resolve(&agent, name)))).await;
-            BTreeSet::from_iter(answers.into_iter().flatten().flatten())
+            let answers =
+                join_all(names.map(|name| resolve(&agent, name)).collect::<Vec<_>>()).await;
+            answers.into_iter().flatten().flatten().collect::<BTreeSet<_>>()
         });
         let all = join_all(lookups).await;
 
@@ -214,7 +215,7 @@ impl Between {
         let sites = [a.min(b), a.max(b)];
         let [first, second] = sites.map(|site| self.layout.sites[site].name.clone());
         let addresses = sites.into_iter().flat_map(|site| self.layout.addresses_of(site));
-        let addresses = Vec::from_iter(addresses.map(ToString::to_string));
+        let addresses: Vec<_> = addresses.map(ToString::to_string).collect();
         Unsupported::NoPath(first, second, addresses.join(", "))
     }
 
@@ -255,7 +256,7 @@ impl Between {
         pairs: &BTreeSet<(usize, usize)>,
     ) -> Result<(), Unsupported> {
         let Some(agent) = self.agent(node).await else { return Ok(()) };
-        let faulted = Vec::from_iter(pairs.iter().filter(|(from, _)| *from == site));
+        let faulted: Vec<_> = pairs.iter().filter(|(from, _)| *from == site).collect();
         if !agent.hello.knows_gateways && !faulted.is_empty() {
             return Err(Unsupported::OldAgent(node.clone()));
         }
@@ -296,9 +297,10 @@ impl Between {
         let has_faults = |all: &RemoteLinks, to: &usize| {
             all.get(to).is_some_and(|links| links.iter().any(Link::has_faults))
         };
-        let new = Vec::from_iter(
-            remote.keys().filter(|to| has_faults(&remote, to) && !has_faults(&before, to)),
-        );
+        let new: Vec<_> = remote
+            .keys()
+            .filter(|to| has_faults(&remote, to) && !has_faults(&before, to))
+            .collect();
         if !new.is_empty()
             && let Some(agent) = self.agent(node).await
         {

@@ -77,7 +77,7 @@ impl Layout {
         let mut layout = Layout::default();
         let Target::Sites(specs) = target else { return layout };
         for (site, ((name, spec), nodes)) in specs.iter().zip(nodes).enumerate() {
-            let nodes = Vec::from_iter(nodes.iter().map(|node| node.qualified(name)));
+            let nodes: Vec<_> = nodes.iter().map(|node| node.qualified(name)).collect();
             if let Some(external) = &spec.external {
                 for (node, address) in external.nodes.iter() {
                     layout.destinations.push(Destination {
@@ -225,7 +225,7 @@ impl Layout {
             });
         }
         let site = &self.sites[site].name;
-        let here = BTreeSet::from_iter(servers.iter().filter_map(|server| server.within(site)));
+        let here: BTreeSet<_> = servers.iter().filter_map(|server| server.within(site)).collect();
         if here.is_empty() {
             return Err(Unsupported::DependencyElsewhere(to.name.clone(), node.clone()));
         }
@@ -274,8 +274,8 @@ faults: [{at: 1s, for: 1s, inject: {kill: {nodes: one}}}]";
         let scenario = Scenario::parse("drill.yaml", text, &[]).unwrap();
         let nodes =
             [["api", "db"], ["cache", "db"], ["api", "db"]].map(|all| all.map(NodeId::from).into());
-        let cut =
-            BTreeMap::from_iter(peers.iter().map(|name| (Peer::Node((*name).into()), Link::CUT)));
+        let cut: BTreeMap<_, _> =
+            peers.iter().map(|name| (Peer::Node((*name).into()), Link::CUT)).collect();
         let links = Links { from: cut.clone(), to: cut, ..Links::default() };
         Layout::new(&scenario.target, nodes.into_iter()).split(
             0,
@@ -288,7 +288,7 @@ faults: [{at: 1s, for: 1s, inject: {kill: {nodes: one}}}]";
     fn site_gets_its_own_names_and_the_rest_becomes_destinations() {
         let Split { local, remote } =
             split(&["east-db", "users-db", "west-api", "west-db"]).unwrap();
-        assert_eq!(Vec::from_iter(local.links.to.into_keys()), [Peer::Node("db".into())]);
+        assert_eq!(local.links.to.into_keys().collect::<Vec<_>>(), [Peer::Node("db".into())]);
         assert_eq!(remote, [2, 3].map(|at| (at, [Link::CUT; 2])).into());
     }
 

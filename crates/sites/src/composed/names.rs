@@ -51,6 +51,6 @@ mod tests {
         for address in [old, new, standby] {
             history.add(0, [address].into());
         }
-        assert_eq!(Vec::from_iter(history.of(0)), [&old, &new]);
+        assert_eq!(history.of(0).collect::<Vec<_>>(), [&old, &new]);
     }
 }

@@ -37,7 +37,7 @@ impl Paths {
     /// `servers`: where the destination's nodes listen, for gateways without a port.
     pub async fn refresh(&mut self, agent: &Agent, addresses: &[Address], servers: &[SocketAddr]) {
         let resolved = join_all(addresses.iter().map(|address| resolve(agent, address))).await;
-        let mut all = BTreeSet::from_iter(resolved.iter().flatten().flatten().copied());
+        let mut all: BTreeSet<_> = resolved.iter().flatten().flatten().copied().collect();
         if resolved.contains(&None) {
             all.extend(&self.gateways);
         }
@@ -54,11 +54,13 @@ impl Paths {
             });
             let addresses =
                 addresses.chain(single.map(|ip| SocketAddr::new(ip, gateway.port.unwrap_or(443))));
-            BTreeSet::from_iter(addresses.filter(|to| gateway.contains(*to)))
+            addresses
+                .filter(|to| gateway.contains(*to))
+                .collect::<BTreeSet<_>>()
                 .into_iter()
                 .take(PATHS_MAX)
         });
-        let new = BTreeSet::from_iter(candidates.filter(|to| !self.tested.contains_key(to)));
+        let new: BTreeSet<_> = candidates.filter(|to| !self.tested.contains_key(to)).collect();
         let tests = new.into_iter().map(async |to| {
             let answer = connect(agent, to, FIRST_ANSWER).await.ok();
             (to, answer.filter(|(how, _)| *how != Connect::Silent).map(|(_, took)| took))

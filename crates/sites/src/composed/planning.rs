@@ -274,7 +274,7 @@ fn describe_shaping(all: Vec<(String, String)>) -> Option<String> {
     Some(if all.iter().all(|(_, how)| how == first) {
         first.clone()
     } else {
-        Vec::from_iter(all.iter().map(|(site, how)| format!("in {site}, {how}"))).join("; ")
+        all.iter().map(|(site, how)| format!("in {site}, {how}")).collect::<Vec<_>>().join("; ")
     })
 }
 
@@ -290,7 +290,9 @@ impl Platform for SitesPlatform {
     }
 
     fn describe(&self) -> String {
-        Vec::from_iter(self.platforms().map(|(_, name, one)| format!("{name}: {}", one.describe())))
+        self.platforms()
+            .map(|(_, name, one)| format!("{name}: {}", one.describe()))
+            .collect::<Vec<_>>()
             .join("; ")
     }
 

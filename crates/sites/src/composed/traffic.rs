@@ -103,8 +103,8 @@ impl Servers {
                     .map(|port| (node.clone(), *port)),
             );
         }
-        let served =
-            Vec::from_iter(self.served.iter().filter(|(node, _)| nodes.contains(node)).cloned());
+        let served: Vec<_> =
+            self.served.iter().filter(|(node, _)| nodes.contains(node)).cloned().collect();
         let same_port = served.iter().filter(|(_, port)| *port == to.port()).cloned().collect();
         let any = nodes.iter().map(|node| (node.clone(), to.port())).collect();
         let candidates = [published, same_port, declared, served, any]
@@ -145,9 +145,11 @@ mod tests {
         let east = ["east-api", "east-db"].map(NodeId::from);
         Servers::default()
             .join(&mut reading, &[].into(), |_, to, _| (to.port() == 15432).then_some(&east[..]));
-        let routes = Vec::from_iter(
-            reading.flows.iter().map(|(r, _)| format!("{} {}:{}", r.caller, r.server, r.port)),
-        );
+        let routes: Vec<_> = reading
+            .flows
+            .iter()
+            .map(|(r, _)| format!("{} {}:{}", r.caller, r.server, r.port))
+            .collect();
         assert_eq!(
             routes,
             ["west-api 192.0.2.7:443", "west-db east-db:5432", "192.0.2.9 east-api:80"]

@@ -576,7 +576,7 @@ impl Driver for Http {
     fn notes(&self) -> Vec<String> {
         let count = self.service.repeated.load(Ordering::Relaxed);
         let what = "requests sent again, after a closed idle connection or a refused stream";
-        Vec::from_iter((count > 0).then(|| format!("{what}: {count}")))
+        (count > 0).then(|| format!("{what}: {count}")).into_iter().collect()
     }
 
     fn prepare_final_reads(&self) -> BoxFuture<'_, Result<(), ClientError>> {

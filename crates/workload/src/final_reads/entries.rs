@@ -38,8 +38,8 @@ impl Reader {
         AtEntries { mut entries, until, matters, .. }: AtEntries<'_>,
     ) {
         let results = self.results.lock().clone().into_iter().enumerate();
-        let mut open =
-            Vec::from_iter(results.filter_map(|(at, (call, outcome))| outcome.map(|_| (at, call))));
+        let mut open: Vec<_> =
+            results.filter_map(|(at, (call, outcome))| outcome.map(|_| (at, call))).collect();
         let until = until.max(self.clock.now() + CATCH_UP_TIMEOUT);
         let mut pause = BACKLOG_PAUSE;
         while !entries.is_empty() {

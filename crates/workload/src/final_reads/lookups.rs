@@ -56,7 +56,7 @@ pub(super) fn missing(results: &[(Call, Option<Outcome>)], are_all_needed: bool)
         }
         _ => false,
     };
-    let all = Vec::from_iter((0..results.len()).filter(is_missing));
+    let all: Vec<_> = (0..results.len()).filter(is_missing).collect();
     let step = if are_all_needed { 1 } else { all.len().div_ceil(SAMPLE).max(1) };
     all.into_iter().step_by(step).collect()
 }

@@ -267,7 +267,7 @@ async fn incomplete_read_is_repeated_while_it_gains_values() {
 #[tokio::test(start_paused = true)]
 async fn refused_reads_keep_to_the_rate() {
     let system = System { refusals: Arc::new(u32::MAX.into()), ..System::default() };
-    let calls = Vec::from_iter((0..20).map(|key| Call::Read { key }));
+    let calls: Vec<_> = (0..20).map(|key| Call::Read { key }).collect();
     let interval = Duration::from_millis(100);
     let timeout = Duration::from_secs(1);
     let options =

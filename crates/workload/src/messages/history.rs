@@ -62,8 +62,8 @@ pub(super) async fn record_stored(driver: &dyn Driver, keys: Key, recording: &Re
     let read = |key| async move {
         let at_nodes = driver.histories().into_iter();
         let at_nodes = at_nodes.map(|(node, history)| (Some(node.to_string()), history));
-        let all =
-            Vec::from_iter(driver.history().map(|any| (None, any)).into_iter().chain(at_nodes));
+        let all: Vec<_> =
+            driver.history().map(|any| (None, any)).into_iter().chain(at_nodes).collect();
         // One at a time, because a reader's own text would shift the pages of another one.
         for (node, mut history) in all {
             let mut retries = 0..if node.is_some() { NODE_RETRIES } else { u32::MAX };

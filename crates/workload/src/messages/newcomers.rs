@@ -95,7 +95,7 @@ impl Newcomers {
     /// Replaces the late joiners of these channels.
     pub fn add_late_joiners(&self, keys: impl Iterator<Item = Key>, is_for_cursors: bool) {
         let new = keys.map(|key| (Arc::new(Trial { is_for_cursors, ..self.new_trial(None) }), key));
-        let new = Vec::from_iter(new);
+        let new: Vec<_> = new.into_iter().collect();
         let mut late = self.late.lock();
         late.drain(..).for_each(|trial| trial.end.cancel());
         late.extend(new.iter().map(|(trial, _)| Arc::clone(trial)));
@@ -216,7 +216,7 @@ impl Newcomers {
         let new = servers.iter().filter(|server| servers.len() > 1 && is_new(server));
         let new =
             new.map(|server| (server.name.clone(), Arc::new(self.new_trial(Some(server.clone())))));
-        let new = BTreeMap::from_iter(new);
+        let new: BTreeMap<_, _> = new.into_iter().collect();
         trials.extend(new.clone());
         restored.clear();
         new.into_values().collect()

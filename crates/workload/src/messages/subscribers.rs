@@ -361,7 +361,7 @@ impl Subscribers {
         let at = clock.now();
         self.disconnect().await?;
         let subscriptions = self.driver.subscriptions().into_iter();
-        let acknowledged = Vec::from_iter(subscriptions.flat_map(|all| all.acknowledged()));
+        let acknowledged: Vec<_> = subscriptions.flat_map(|all| all.acknowledged()).collect();
         self.recording
             .flush(|_| (!acknowledged.is_empty()).then_some(Entry::Acknowledged(acknowledged)));
         let leaks = self.driver.subscriptions().map(|all| all.leaks()).unwrap_or_default();

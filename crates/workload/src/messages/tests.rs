@@ -212,7 +212,7 @@ async fn newcomers_join_added_and_restored_servers_until_these_are_gone() {
             matches!(last, Some(SubscriberEvent::Subscribed { .. })),
         )
     });
-    assert_eq!(Vec::from_iter(states), [("b", true), ("c", false), ("a", true)]);
+    assert_eq!(states.into_iter().collect::<Vec<_>>(), [("b", true), ("c", false), ("a", true)]);
 }
 
 #[test]

@@ -81,7 +81,11 @@ pub async fn serve(
                 let started = Part::new(*start, sender.clone(), factory).map(Arc::new);
                 answer(id, result(started.as_ref()));
                 part = started.ok();
-                tasks = Vec::from_iter(part.clone().map(|part| spawn(part.send_batches())));
+                tasks = part
+                    .clone()
+                    .map(|part| spawn(part.send_batches()))
+                    .into_iter()
+                    .collect::<Vec<_>>();
             }
             (Order::Addresses(snapshot), Some(part)) => part.book.load(snapshot),
             (Order::Tick(time), Some(part)) => part.outbox.tick(time),

@@ -204,7 +204,8 @@ impl RemoteLoad {
             state.pace = pace.clone();
             (state.delay, state.delayed_since, state.width) = Default::default();
         }
-        let corners = pace.iter().flat_map(|pace| Vec::from_iter(pace.curve().corners())).collect();
+        let corners =
+            pace.iter().flat_map(|pace| pace.curve().corners().collect::<Vec<_>>()).collect();
         let retries = pace.as_ref().map(|pace| pace.retries).unwrap_or_default();
         self.generators.send(&Order::Load { from: options.from, corners, retries });
         let mut stopped = std::pin::pin!(async {

@@ -101,7 +101,7 @@ impl Generators {
         order: impl Fn(u32, u64) -> Order,
     ) -> Result<(), GeneratorError> {
         let asked = (0..).zip(self.links()).map(|(index, link)| link.ask(|id| order(index, id)));
-        let answers = join_all(Vec::from_iter(asked)).await;
+        let answers = join_all(asked.into_iter().collect::<Vec<_>>()).await;
         for (link, answer) in self.links().zip(answers) {
             if let Ok(Answer::Failed(cause)) = answer {
                 return Err(GeneratorError::Start { name: link.name.clone(), cause });

@@ -158,7 +158,7 @@ impl Trials<'_> {
             }
         };
         let new = report.notes.iter().filter(|note| !self.state.notes.contains(note));
-        self.state.notes.extend(Vec::from_iter(new.cloned()));
+        self.state.notes.extend(new.cloned().collect::<Vec<_>>());
         let mut trial = Trial::new(
             self.space,
             proposal,

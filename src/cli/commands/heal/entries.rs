@@ -53,7 +53,7 @@ impl Entries {
         self.errors = vec![];
         let (machine, targets): (Vec<_>, Vec<_>) =
             self.scopes.stores.iter().cloned().partition(|store| store.scope == Scope::Machine);
-        let pinned = Vec::from_iter(targets.iter().map(Store::pinned));
+        let pinned: Vec<_> = targets.iter().map(Store::pinned).collect();
         let leads_there = |entry: &DrillEntry| entry.elsewhere().any(|s| pinned.contains(s));
         let local = Store::open(&crate::providers(), Scope::Machine)
             .map(|store| self.survey(&store, |entry| !machine.is_empty() || leads_there(entry)));

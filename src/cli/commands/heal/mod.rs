@@ -60,7 +60,7 @@ pub fn heal(args: HealArgs) -> Result<Exit, CliError> {
         || !args.scopes.namespace.is_empty();
     let out = args.out.clone().unwrap_or(DEFAULT_OUT.into());
     let folders = match run {
-        Some(run) => Some(Vec::from_iter(folder_of(run, &out))),
+        Some(run) => Some(folder_of(run, &out).into_iter().collect::<Vec<_>>()),
         None => runs(&out)?,
     };
     let mut exit = Exit::Pass;
@@ -206,11 +206,14 @@ fn heal_runs(
 /// `empty`: the folder of runs, if it has none.
 fn say_nothing_to_heal(entries: &Entries, empty: Option<&PathBuf>) {
     let running = entries.found.iter().filter(|found| found.is_running);
-    let running =
-        Vec::from_iter(BTreeSet::from_iter(running.map(|found| printable(found.entry.run()))));
+    let running: Vec<_> = running
+        .map(|found| printable(found.entry.run()))
+        .collect::<BTreeSet<_>>()
+        .into_iter()
+        .collect();
     let is_read = |scope: &&Scope| entries.errors.iter().all(|(other, _)| other != *scope);
     let scopes = entries.stores().iter().map(|store| &store.scope).filter(is_read);
-    let scopes = Vec::from_iter(scopes.map(ToString::to_string)).join(" and ");
+    let scopes = scopes.map(ToString::to_string).collect::<Vec<_>>().join(" and ");
     terminal::say(&match (empty, running.is_empty()) {
         (_, false) => format!("nothing to heal; still running: {}", running.join(", ")),
         (Some(out), _) => {
@@ -256,7 +259,7 @@ pub fn runs(out: &Path) -> Result<Option<Vec<PathBuf>>, CliError> {
     let mut found: Vec<PathBuf> = entries.filter_map(|e| Some(e.ok()?.path())).collect();
     let trials =
         found.iter().flat_map(|search| fs::read_dir(search.join(firedrill_explore::TRIALS)));
-    found.extend(Vec::from_iter(trials.flatten().flatten().map(|entry| entry.path())));
+    found.extend(trials.flatten().flatten().map(|entry| entry.path()).collect::<Vec<_>>());
     found.retain(|folder| folder.join(journal::FILE).is_file());
     found.sort();
     Ok(Some(found))

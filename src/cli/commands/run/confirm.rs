@@ -123,10 +123,9 @@ fn summary(prepared: &Prepared, until: Option<&str>) -> Impact {
             Span(fault.length)
         )
     };
-    let mut victims = Vec::from_iter(plan.certain_faults().iter().map(planned));
-    let later = std::collections::BTreeSet::from_iter(
-        plan.faults[victims.len()..].iter().map(PlannedFault::what),
-    );
+    let mut victims: Vec<_> = plan.certain_faults().iter().map(planned).collect();
+    let later: std::collections::BTreeSet<_> =
+        plan.faults[victims.len()..].iter().map(PlannedFault::what).collect();
     victims.extend(
         later.into_iter().map(|what| format!("{what}: again and again while the tests run")),
     );

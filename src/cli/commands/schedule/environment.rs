@@ -93,7 +93,8 @@ fn variables(args: &ScheduleArgs, scenarios: &[Scenario]) -> Result<Variables, C
     }
     // A folder may get scenarios of other targets later.
     let has_folder = args.scenarios.iter().any(|path| path.is_dir());
-    let targets = Vec::from_iter(scenarios.iter().flat_map(|scenario| scenario.target.platforms()));
+    let targets: Vec<_> =
+        scenarios.iter().flat_map(|scenario| scenario.target.platforms()).collect();
     let may_use = |kind| has_folder || targets.iter().any(|target| target.kind() == kind);
     // A service of systemd runs as root, and without HOME.
     let home = if is_on_this_machine { std::env::home_dir() } else { None };
@@ -147,7 +148,9 @@ fn add_engine(variables: &mut Variables, address: docker_client::Address) {
 fn absolute(name: &str, value: OsString) -> std::io::Result<OsString> {
     let socket = value.to_str().and_then(|host| host.strip_prefix("unix://"));
     if let Some(socket) = socket.filter(|socket| name == "DOCKER_HOST" && !socket.is_empty()) {
-        Ok(OsString::from_iter(["unix://".into(), path::absolute(socket)?.into_os_string()]))
+        Ok(["unix://".into(), path::absolute(socket)?.into_os_string()]
+            .into_iter()
+            .collect::<OsString>())
     } else if PATHS.contains(&name) {
         path::absolute(value).map(PathBuf::into_os_string)
     } else if PATH_LISTS.contains(&name) {

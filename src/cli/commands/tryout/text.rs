@@ -55,8 +55,8 @@ pub fn ready(findings: &Findings, file: &str) -> String {
     for (label, state) in
         [("reached", Some(true)), ("not reached", Some(false)), ("traffic not measured", None)]
     {
-        let names =
-            Vec::from_iter(reached.iter().filter(|group| group.1 == state).map(|group| &*group.0));
+        let names: Vec<_> =
+            reached.iter().filter(|group| group.1 == state).map(|group| &*group.0).collect();
         lines.extend((!names.is_empty()).then(|| format!("{label}: {}", names.join(", "))));
     }
     lines.extend(warnings.iter().map(|warning| format!("warning: {warning}")));

@@ -20,7 +20,7 @@ pub fn nodes(args: &NodesArgs, verbosity: Verbosity, logs: &Logs) -> Result<Exit
     let rows = planned.plan.inventory.nodes().iter().map(|node| {
         let groups =
             planned.scenario.members.iter().filter(|(_, members)| members.contains(&node.id));
-        let groups = Vec::from_iter(groups.map(|(name, _)| name.as_str())).join(", ");
+        let groups = groups.map(|(name, _)| name.as_str()).collect::<Vec<_>>().join(", ");
         [node.id.as_str(), &node.zone, &groups].map(plain).to_vec()
     });
     let header = ["node", "zone", "groups"].map(String::from).to_vec();

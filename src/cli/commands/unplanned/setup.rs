@@ -69,7 +69,7 @@ pub(super) fn scenario(name: &str, args: &NodeArgs, faults: Option<&str>) -> (Pa
             json!({
                 "project": project,
                 "containers": Some(containers).filter(|all| !all.is_empty()),
-                "selector": selector.as_ref().map(|labels| Vec::from_iter(labels.split(','))),
+                "selector": selector.as_ref().map(|labels| labels.split(',').collect::<Vec<_>>()),
             }),
         )
     };

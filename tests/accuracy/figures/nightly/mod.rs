@@ -16,7 +16,7 @@ use rand_chacha::ChaCha8Rng;
 fn runs(system: &str) -> BTreeMap<&'static str, Vec<KeyFigures>> {
     let mut drills = BTreeMap::<_, Vec<_>>::new();
     for line in include_str!("runs.csv").lines().skip(1) {
-        let cells = Vec::from_iter(line.split(','));
+        let cells: Vec<_> = line.split(',').collect();
         let number = |at: usize| cells[at].parse::<f64>().unwrap();
         let mut figures = KeyFigures::default();
         figures.comparable = true;
@@ -79,7 +79,7 @@ fn repetitions_pass_most_unchanged_runs_against_five_others() {
 
 fn changes(nights: &[&KeyFigures], metric: Metric) -> Vec<levels::Change> {
     let costs = nights.iter().map(|run| metric.cost(run.get(metric).unwrap().value));
-    levels::changes(&Vec::from_iter(costs), metric.allowance())
+    levels::changes(&costs.into_iter().collect::<Vec<_>>(), metric.allowance())
 }
 
 fn nights<'a>(

@@ -235,9 +235,11 @@ impl Simulation for Setup {
                 .then(|| "guarantee: exactly-once, idempotency_key: {header: Key}".into()),
             (!self.loses_answers).then(|| "retry_after: true".into()),
         ];
-        let checks = String::from_iter(
-            checks.into_iter().flatten().map(|check| format!("  - calls: {{to: push, {check}}}\n")),
-        );
+        let checks: String = checks
+            .into_iter()
+            .flatten()
+            .map(|check| format!("  - calls: {{to: push, {check}}}\n"))
+            .collect();
         format!(
             "name: simulated\nseed: {seed}\n\
              target: {{local: {{groups: {{api: {{command: [a]}}, push: {{command: [b]}}}}}}}}\n\

@@ -101,8 +101,8 @@ impl Behavior for Service {
 
     fn serves(&self, now: Millis) -> bool {
         let state = &mut *self.1.lock().unwrap();
-        let mut up =
-            Vec::from_iter(state.servers.values_mut().filter(|server| server.ready_at <= now));
+        let mut up: Vec<_> =
+            state.servers.values_mut().filter(|server| server.ready_at <= now).collect();
         if self.0.balancer == Balancer::Forgets && up.iter().any(|server| server.replacements == 0)
         {
             up.retain(|server| server.replacements == 0);

@@ -98,10 +98,9 @@ impl Server {
     fn route(&self, user: Key, entry: Entry, state: &mut State) {
         let routing = self.setup.routing;
         let all = state.devices.iter_mut().filter(|device| device.user == user);
-        let mut targets =
-            Vec::from_iter(all.filter(|device| {
-                routing == Routing::Every || device.connected_in == Some(entry.2)
-            }));
+        let mut targets: Vec<_> = all
+            .filter(|device| routing == Routing::Every || device.connected_in == Some(entry.2))
+            .collect();
         match routing {
             _ if targets.is_empty() && self.has(Defect::NoOfflineStorage) => {}
             _ if targets.is_empty() => state.waiting.entry(user).or_default().push(entry),

@@ -305,7 +305,7 @@ impl Containers for Platform {
         &'a self,
         _: &'a [String],
     ) -> BoxFuture<'a, Result<Vec<GroupSize>, TargetError>> {
-        Box::pin(async { Ok(Vec::from_iter(self.behavior.size(self))) })
+        Box::pin(async { Ok(self.behavior.size(self).into_iter().collect::<Vec<_>>()) })
     }
 
     fn execute<'a>(

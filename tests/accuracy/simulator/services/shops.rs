@@ -219,7 +219,7 @@ mod tests {
                     drill.checks[index].as_record(),
                     &all[index],
                 );
-                let named = Vec::from_iter(blame.named().into_iter().map(|fault| &fault.what));
+                let named: Vec<_> = blame.named().into_iter().map(|fault| &fault.what).collect();
                 assert_eq!(named, ["kill db"], "{setup:?}: {:?}", blame.periods);
             }
         }

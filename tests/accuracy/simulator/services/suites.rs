@@ -57,7 +57,11 @@ fn same_faults_go_on_for_as_long_as_the_suite_and_keep_their_length() {
         let (run, codes) = run(seconds, 0, "", ENDLESS);
         assert_eq!(codes, []);
         let due = longest.record.faults.iter().filter(|one| start(one).as_secs_f64() < seconds);
-        assert_eq!(Vec::from_iter(&run.record.faults), Vec::from_iter(due), "{seconds} s");
+        assert_eq!(
+            run.record.faults.iter().collect::<Vec<_>>(),
+            due.into_iter().collect::<Vec<_>>(),
+            "{seconds} s"
+        );
         let last = run.record.faults.last().unwrap();
         let end = seconds.max((start(last) + last.planned_for).as_secs_f64());
         assert!((end..end + 0.3).contains(&load_seconds(&run)), "{seconds} s");

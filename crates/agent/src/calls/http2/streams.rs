@@ -122,7 +122,10 @@ impl<'c> Streams<'c> {
             forward_other(frame, &mut self.out.server, &mut self.out.caller);
             if let Some(last) = last {
                 self.last_served = last;
-                Vec::from_iter(self.open.keys().copied())
+                self.open
+                    .keys()
+                    .copied()
+                    .collect::<Vec<_>>()
                     .into_iter()
                     .for_each(|id| self.remove_if_over(id));
             }
@@ -144,7 +147,7 @@ impl<'c> Streams<'c> {
     pub fn abandon(&mut self) {
         self.is_abandoned = true;
         self.open.values_mut().for_each(Exchange::abandon);
-        for id in Vec::from_iter(self.open.keys().copied()) {
+        for id in self.open.keys().copied().collect::<Vec<_>>() {
             self.wait(id, Timer::Abandoned);
         }
     }

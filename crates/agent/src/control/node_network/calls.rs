@@ -92,9 +92,13 @@ impl NodeNetwork {
 
     /// Whether the agent holds the requested rules. Only the node's own calls show that the rules match.
     pub(super) fn prove_calls(&self) -> Option<Measurement> {
-        let names =
-            Vec::from_iter(self.calls.dependencies().into_iter().map(|to| to.name.as_str()))
-                .join(", ");
+        let names = self
+            .calls
+            .dependencies()
+            .into_iter()
+            .map(|to| to.name.as_str())
+            .collect::<Vec<_>>()
+            .join(", ");
         if names.is_empty() {
             return None;
         }

@@ -72,13 +72,13 @@ impl CallCollector {
     /// Returns the facts since the previous call. `is_last`: also those of the calls that have not ended.
     pub async fn take(&self, topology: &impl Topology, is_last: bool) -> Vec<Report> {
         let has_no_node = |source: &Source| Arc::strong_count(&source.agent) == 1;
-        let all = Vec::from_iter(
-            self.state
-                .lock()
-                .sources
-                .iter()
-                .map(|source| (has_no_node(source), source.agent.clone())),
-        );
+        let all: Vec<_> = self
+            .state
+            .lock()
+            .sources
+            .iter()
+            .map(|source| (has_no_node(source), source.agent.clone()))
+            .collect();
         let read = |(is_left, agent): (bool, Arc<Agent>)| async move {
             let batch = match agent.request(Order::TakeCalls { is_last: is_last || is_left }).await
             {
@@ -87,8 +87,8 @@ impl CallCollector {
             };
             self.state.lock().add(&agent, batch, is_left)
         };
-        let mut reports =
-            Vec::from_iter(join_all(all.into_iter().map(read)).await.into_iter().flatten());
+        let mut reports: Vec<_> =
+            join_all(all.into_iter().map(read)).await.into_iter().flatten().collect();
         reports.extend(self.receivers.take(topology, is_last).await);
         let mut ended =
             if is_last { self.state.lock().known_until.clone() } else { BTreeMap::new() };
@@ -114,7 +114,8 @@ impl State {
         let now = Instant::now();
         let node = source.node.clone();
         let since = source.read_at;
-        let mut reports = Vec::from_iter(batch.is_none().then(|| gap(node.clone(), since, now)));
+        let mut reports: Vec<_> =
+            batch.is_none().then(|| gap(node.clone(), since, now)).into_iter().collect();
         if let Some(mut report) = batch.map(|batch| Report::new(node.clone(), batch)) {
             report.origin = *source
                 .origin

@@ -63,7 +63,7 @@ impl Receivers {
 
     /// Updates the agents, and returns their facts since the previous call.
     pub async fn take(&self, topology: &impl Topology, is_last: bool) -> Vec<Report> {
-        let nodes = Vec::from_iter(self.0.lock().keys().cloned());
+        let nodes: Vec<_> = self.0.lock().keys().cloned().collect();
         let reports = nodes.iter().map(|id| async move {
             // A node that is being changed must not delay the facts of the others.
             let node = topology.network_node(id);

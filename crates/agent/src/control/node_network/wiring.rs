@@ -58,7 +58,7 @@ impl NodeAddresses {
         }
         stopped.remove(node);
         let before = all.insert(node.clone(), now.clone()).unwrap_or_default();
-        let new = Vec::from_iter(now.difference(&before).copied());
+        let new: Vec<_> = now.difference(&before).copied().collect();
         for (_, last) in all.iter_mut().filter(|(id, _)| stopped.contains(*id)) {
             last.retain(|address| !new.contains(address));
         }

@@ -109,7 +109,7 @@ impl Tracing {
 
     /// Returns the interruptions of the faults since the last call.
     pub fn take_lapses(&mut self) -> Vec<String> {
-        Vec::from_iter(std::mem::take(&mut self.lapses))
+        std::mem::take(&mut self.lapses).into_iter().collect()
     }
 
     /// Returns the counts since the last call.
@@ -121,7 +121,7 @@ impl Tracing {
     pub async fn measure(&mut self) -> TracedThreads {
         self.finish().await;
         self.refresh().await;
-        let late_processes = Vec::from_iter(std::mem::take(&mut self.late_processes));
+        let late_processes: Vec<_> = std::mem::take(&mut self.late_processes).into_iter().collect();
         TracedThreads { count: self.threads, is_suspended: self.is_suspended, late_processes }
     }
 

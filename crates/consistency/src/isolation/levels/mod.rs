@@ -146,7 +146,7 @@ pub fn check(history: &Transactions, level: Level, budget: &Budget) -> Report {
     Report {
         verdict: Verdict::Invalid,
         anomalies,
-        not: Models::from_iter([level.model()]),
+        not: [level.model()].into_iter().collect(),
         also_not: Models::default(),
         evidence,
         why: None,

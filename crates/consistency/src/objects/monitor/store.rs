@@ -229,7 +229,7 @@ impl<'a> History<'a> {
         read: usize,
     ) -> Result<(), TextViolation> {
         let violation = |other: usize, cause| {
-            let mut culprits = Vec::from_iter(links[other].shown_by.into_iter().chain([read]));
+            let mut culprits: Vec<_> = links[other].shown_by.into_iter().chain([read]).collect();
             culprits.dedup();
             Err(TextViolation { culprits, cause })
         };
@@ -296,7 +296,7 @@ impl<'a> History<'a> {
         }
         // Only a read says to which chain an append belongs.
         let appends = culprits.iter().filter(|op| !self.is_put(**op));
-        culprits.extend(Vec::from_iter(appends.filter_map(|op| links[*op].shown_by)));
+        culprits.extend(appends.filter_map(|op| links[*op].shown_by).collect::<Vec<_>>());
         culprits.sort_unstable_by_key(|op| self.spans[*op].0);
         culprits.dedup();
         let value = self.text(new.root);

@@ -27,7 +27,7 @@ fn escapes_in_texts_and_keys_are_decoded() {
         {:process 0, :type :invoke, :f :get, :key "é", :value nil}
         {:process 0, :type :ok, :f :get, :key "é", :value "é/"}"#;
     let History::Store(ops) = parse_one(text).history else { panic!("{text}") };
-    let calls = Vec::from_iter(ops.into_iter().map(|op| op.call));
+    let calls: Vec<_> = ops.into_iter().map(|op| op.call).collect();
     assert_eq!(calls, [TextCall::Put("é/".into()), TextCall::Get("é/".into())]);
 }
 

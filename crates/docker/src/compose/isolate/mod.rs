@@ -177,7 +177,7 @@ fn replace_name_with_alias(service: &mut Map<String, Value>) {
             let names = names.iter().filter_map(Value::as_str);
             names.map(|name| (name.to_string(), Value::Null)).collect()
         }
-        _ => Map::from_iter([("default".to_string(), Value::Null)]),
+        _ => [("default".to_string(), Value::Null)].into_iter().collect::<Map<_, _>>(),
     };
     for network in networks.values_mut() {
         if network.is_null() {

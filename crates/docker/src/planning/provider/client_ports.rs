@@ -12,14 +12,14 @@ fn of_workload(spec: &Docker, prepared: &Prepared) -> Option<Vec<(NodeId, String
     let ports = groups::ports(spec, scenario.numbered_ports(), &scenario.members);
     let group = scenario.workload.as_ref()?.group.as_ref();
     let members = group.and_then(|name| scenario.members.get(name.as_str()));
-    let nodes =
-        Vec::from_iter(plan.inventory.ids().filter(|n| members.is_none_or(|m| m.contains(n))));
+    let nodes: Vec<_> =
+        plan.inventory.ids().filter(|n| members.is_none_or(|m| m.contains(n))).collect();
     let has = |node: &NodeId, name: &str| match ports.get(name) {
         Some(PortNumber::Of(numbers)) => numbers.keys().any(|service| belongs_to(service, node)),
         other => other.is_some(),
     };
     let names = spec.ports.keys().filter(|name| nodes.iter().any(|node| has(node, name)));
-    let port = scenario.workload_port(&Vec::from_iter(names))?;
+    let port = scenario.workload_port(&names.into_iter().collect::<Vec<_>>())?;
     Some(nodes.into_iter().filter(|n| has(n, &port)).map(|n| (n.clone(), port.clone())).collect())
 }
 
@@ -50,7 +50,7 @@ pub(super) fn check(spec: &Docker, prepared: &Prepared) -> Result<(), Vec<Diagno
 pub(super) fn needed(spec: &Docker, prepared: &Prepared) -> Vec<(NodeId, String)> {
     let Prepared { scenario, plan, .. } = prepared;
     let mut all = of_workload(spec, prepared).unwrap_or_default();
-    let leaders = Vec::from_iter(plan.faults.iter().flat_map(|fault| fault.leaders()).flatten());
+    let leaders: Vec<_> = plan.faults.iter().flat_map(|fault| fault.leaders()).flatten().collect();
     for (name, group) in scenario.groups.iter().filter(|(name, _)| leaders.contains(name)) {
         if group.leader_request().is_some() || group.leader.is_none() && group.client.is_some() {
             let members = scenario.members.get(name).into_iter().flatten();

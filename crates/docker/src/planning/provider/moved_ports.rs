@@ -100,7 +100,7 @@ fn rewrite_addresses(scenario: &mut Scenario, changes: &mut AddressChanges) -> R
         step.nodes.is_some() || !matches!(kind, StepKind::Initialize | StepKind::Test)
     });
     let values = others.into_iter().flat_map(|(_, step)| step.env.values());
-    let unchanged = Vec::from_iter(values.map(|value| value.place));
+    let unchanged: Vec<_> = values.map(|value| value.place).collect();
     for located in
         scenario.secrets().into_iter().filter(|located| !located.path.starts_with("notify."))
     {

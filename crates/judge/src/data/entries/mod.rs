@@ -56,16 +56,17 @@ pub fn measure_losses(
         finals.get(key).is_none_or(|other| other.outcome.has_same_data(&read.outcome))
     };
     let all = entries.iter().map(|entry| (entry, answers(record, |o| is_at(entry, o))));
-    let all = Vec::from_iter(all.filter(|(_, own)| !own.is_empty()));
+    let all: Vec<_> = all.filter(|(_, own)| !own.is_empty()).collect();
     if all.iter().all(|(_, own)| own.iter().all(is_usual)) {
         return usual.with_evidence(text::same_data(all.iter().map(|(entry, _)| *entry)));
     }
     let lost = |measured: &Measurement| {
         measured.figures.get("lost_writes").map_or(0, |count| *count as u64)
     };
-    let mut results =
-        Vec::from_iter(all.iter().map(|(entry, own)| measure(&seen_from(record, entry, own))));
-    let counts = Vec::from_iter(all.iter().map(|(entry, _)| *entry).zip(results.iter().map(lost)));
+    let mut results: Vec<_> =
+        all.iter().map(|(entry, own)| measure(&seen_from(record, entry, own))).collect();
+    let counts: Vec<_> =
+        all.iter().map(|(entry, _)| *entry).zip(results.iter().map(lost)).collect();
     if record.header.workload.model == "set"
         && counts.iter().filter(|(_, count)| *count > 0).count() > 1
     {
@@ -116,7 +117,7 @@ pub fn as_replicas(run: &Run) -> Option<Record> {
     if entries.is_empty() || run.record.header.workload.client != "http" {
         return None;
     }
-    let unread = Vec::from_iter(unread(run));
+    let unread: Vec<_> = unread(run).collect();
     let kept =
         entries.iter().filter(|entry| !unread.contains(entry) || entries.len() < unread.len() + 2);
     let servers = kept.flat_map(|entry| entry.servers.clone());

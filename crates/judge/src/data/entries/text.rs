@@ -3,7 +3,7 @@
 use firedrill_record::inventory::EntryPoint;
 
 pub fn same_data<'a>(entries: impl Iterator<Item = &'a EntryPoint>) -> Option<String> {
-    let names = Vec::from_iter(entries.map(|entry| entry.name.as_str()));
+    let names: Vec<_> = entries.map(|entry| entry.name.as_str()).collect();
     (names.len() > 1).then(|| format!("these entries have the same data: {}", names.join(", ")))
 }
 
@@ -13,5 +13,5 @@ pub fn places(counts: &[(&EntryPoint, u64)]) -> String {
         0 => format!("{} has all", entry.name),
         _ => format!("{} lacks {count}", entry.name),
     };
-    format!("; {}", Vec::from_iter(counts.iter().map(place)).join(", "))
+    format!("; {}", counts.iter().map(place).collect::<Vec<_>>().join(", "))
 }

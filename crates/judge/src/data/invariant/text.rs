@@ -33,7 +33,7 @@ pub fn cannot_run(why: &str) -> String {
 
 /// The last lines of an output.
 pub fn output(text: &str) -> Vec<String> {
-    let lines = Vec::from_iter(text.lines().filter(|line| !line.trim().is_empty()));
+    let lines: Vec<_> = text.lines().filter(|line| !line.trim().is_empty()).collect();
     lines[lines.len().saturating_sub(LINES_MAX)..]
         .iter()
         .map(|line| format!("output: {line}"))

@@ -36,7 +36,7 @@ pub(super) fn lost_writes<'a>(
         })
     };
     let lost = writes.missing.iter().filter(is_own).map(|missing| missing.write);
-    let mut lost = Vec::from_iter(lost.filter(is_inside));
+    let mut lost: Vec<_> = lost.filter(is_inside).collect();
     lost.sort_by_key(|write| write.acknowledged_at);
     lost
 }

@@ -205,9 +205,8 @@ pub(crate) fn lost_writes(run: &Run, fault: Option<u32>) -> (Vec<LostWrite>, Vec
     let writes::Writes { surviving, mut missing, mut newest, replaced, .. } =
         writes::follow(run, &injected(&run.record), None);
     let all = surviving.iter().chain(missing.iter().map(|one| &one.write));
-    let acknowledged = std::collections::HashMap::<_, _>::from_iter(
-        all.map(|write| (write.key, write.acknowledged_at)),
-    );
+    let acknowledged: std::collections::HashMap<_, _> =
+        all.map(|write| (write.key, write.acknowledged_at)).collect();
     let counts = |one: &writes::Missing| match (fault, one.faults) {
         (Some(id), all) => all.is_some_and(|all| all.iter().any(|one| one.span.id == id)),
         (None, all) => all.is_none_or(|[first, _]| !first.is_disaster()),

@@ -26,9 +26,9 @@ pub(super) fn add(run: &Run, check: &Deadline, of_api: Measurement) -> Measureme
             erased.entry((*key, *element)).or_insert(*to);
         }
     }
-    let places = BTreeSet::from_iter(check.places.iter().copied());
+    let places: BTreeSet<_> = check.places.iter().copied().collect();
     let of_storage = places.iter().filter_map(|place| judge(run, *place, &erased, check.within.0));
-    let mut all = Vec::from_iter([of_api].into_iter().chain(of_storage));
+    let mut all: Vec<_> = [of_api].into_iter().chain(of_storage).collect();
     let figures: Vec<_> = all.iter().flat_map(|measured| measured.figures.clone()).collect();
     all.sort_by_key(|measured| std::cmp::Reverse(measured.evaluation.rank()));
     let mut worst = all.remove(0);

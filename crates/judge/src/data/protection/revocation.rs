@@ -31,8 +31,8 @@ pub(super) fn check(run: &Run, within: Span) -> Measurement {
             _ => {}
         }
     }
-    let lives =
-        Vec::from_iter(granted.iter().filter_map(|(key, at)| Some((*at, *revoked.get(key)?))));
+    let lives: Vec<_> =
+        granted.iter().filter_map(|(key, at)| Some((*at, *revoked.get(key)?))).collect();
     granted.retain(|key, _| !revoked.contains_key(key) && !in_doubt.contains(key));
     uses.sort_by_key(|used| used.operation.invoked);
     let faults = injected(&run.record);
@@ -51,7 +51,7 @@ pub(super) fn check(run: &Run, within: Span) -> Measurement {
     let last: BTreeMap<_, _> = last.collect();
     let is_lost = |used: &&Use| !used.is_accepted && granted.contains_key(&used.credential);
     let refused: Vec<&Use> = last.values().filter(is_lost).collect();
-    let refused_keys = BTreeSet::from_iter(refused.iter().map(|used| used.credential));
+    let refused_keys: BTreeSet<_> = refused.iter().map(|used| used.credential).collect();
     let kept = granted.iter().filter(|(key, _)| !refused_keys.contains(key));
     let kept: Vec<Time> = kept.map(|(_, at)| *at).collect();
     let (newer, lost): (Vec<&Use>, Vec<&Use>) = refused

@@ -174,7 +174,7 @@ pub(super) fn follow<'a>(
             writes.iter().map(|w| (w.item, w.operation.invoked)).collect();
         let newest =
             |read: &Read| read.items.iter().filter_map(|item| starts.get(item)).max().copied();
-        let newest = Vec::from_iter(reads.iter().map(newest));
+        let newest: Vec<_> = reads.iter().map(newest).collect();
         all.newest
             .extend(reads.iter().zip(&newest).filter_map(|(read, at)| Some((read.to, (*at)?))));
         let (surviving, missing): (Vec<_>, Vec<_>) =

@@ -42,7 +42,7 @@ pub(crate) fn needed_time(
         is_demanded || added.contains(at)
     };
     let instants = (0..STEPS).map(|step| began + length / STEPS * step);
-    let instants = Vec::from_iter(instants.filter(|at| phases.is_in_phase(*at, when)));
+    let instants: Vec<_> = instants.filter(|at| phases.is_in_phase(*at, when)).collect();
     let [time, total] = [instants.iter().filter(|at| is_added(**at)).count(), instants.len()]
         .map(|count| length / STEPS * count as u32);
     // Outages that are planned one after the other may have become one.
@@ -77,8 +77,8 @@ fn added(run: &Run, began: Time, end: Time) -> Option<Intervals> {
     let changes = planned.iter().flat_map(|fault| {
         [(&fault.injected, fault.planned_at), (&fault.healed, fault.planned_at + fault.planned_for)]
     });
-    let mut changes =
-        Vec::from_iter(changes.filter_map(|(change, at)| Some((change.as_ref()?, at))));
+    let mut changes: Vec<_> =
+        changes.filter_map(|(change, at)| Some((change.as_ref()?, at))).collect();
     changes.sort_by_key(|(change, _)| change.issued);
     let mut all = vec![];
     let mut last = began;

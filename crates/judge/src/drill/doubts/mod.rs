@@ -142,7 +142,7 @@ impl Doubts<'_> {
         }
 
         let hidden = stalls::hidden_faults(whole, stalls);
-        let mut times = Vec::from_iter(hidden.into_iter().map(|(_, time)| time));
+        let mut times: Vec<_> = hidden.into_iter().map(|(_, time)| time).collect();
         if !is_monitoring {
             // Without load, replicas and queues catch up, so a fault right after a stall has nothing to lose.
             for window in Window::all(whole) {
@@ -207,7 +207,7 @@ impl Doubts<'_> {
         }
 
         let long_stalls = self.stalls.iter().filter(|stall| length(stall) > run.tolerated_stall);
-        let stalls = Intervals::from_iter(long_stalls);
+        let stalls: Intervals = long_stalls.into_iter().collect();
         let errors = run.calls.proxy_errors();
         let clients = ClientDelays::from_record(&run.record);
         let reason = if is_explained_by(&|record| saturation::without_stalls(record, &stalls)) {

@@ -107,7 +107,7 @@ fn under(faults: Option<&[Window]>) -> String {
 }
 
 fn labels(programs: &[&TestProgram]) -> String {
-    Vec::from_iter(programs.iter().map(|program| program.label())).join(", ")
+    programs.iter().map(|program| program.label()).collect::<Vec<_>>().join(", ")
 }
 
 pub(super) fn without_fault(programs: &[&TestProgram]) -> String {

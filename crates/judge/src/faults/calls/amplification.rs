@@ -47,9 +47,9 @@ pub(super) fn judge(facts: &Facts, limit: f64) -> Measurement {
     let Some(baseline) = Baseline::of(facts) else {
         return Measurement::new(Code::NoCalls, text::no_baseline(facts.unit, &facts.check.to));
     };
-    let mut all = Vec::from_iter(
-        Window::all(facts.load.record).flat_map(|window| periods(facts, &baseline, window)),
-    );
+    let mut all: Vec<_> = Window::all(facts.load.record)
+        .flat_map(|window| periods(facts, &baseline, window))
+        .collect();
     all.sort_by(|a, b| b.factor(b.expected.middle).total_cmp(&a.factor(a.expected.middle)));
     let (doubt, reason) = facts.doubt_of_load().unzip();
     let judge = |period: &Period| {

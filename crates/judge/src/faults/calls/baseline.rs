@@ -56,7 +56,7 @@ fn first_calls(facts: &Facts) -> Vec<Time> {
 /// The least time from an operation to its call. Without values, only the start of the load shows it.
 fn delay(facts: &Facts, all: &[&Operation]) -> Duration {
     let starts = all.iter().filter_map(|one| Some((value_of(&one.call)?, one.invoked)));
-    let starts = HashMap::<_, _>::from_iter(starts);
+    let starts: HashMap<_, _> = starts.into_iter().collect();
     let calls = facts.between(facts.load.started_at, facts.ended);
     let delays = calls.iter().flat_map(|call| {
         call.values.iter().filter_map(|value| Some(call.at.since(*starts.get(value)?)))
@@ -73,13 +73,17 @@ impl Baseline {
     /// `None`: the steady state has no call or no operation.
     pub fn of(facts: &Facts) -> Option<Baseline> {
         let (from, to) = (facts.load.started_at, facts.load.first_fault);
-        let all = Vec::from_iter(facts.load.points.iter().filter_map(Point::operation));
+        let all: Vec<_> = facts.load.points.iter().filter_map(Point::operation).collect();
         let delay = delay(facts, &all);
         let steady = &all[..all.partition_point(|operation| operation.invoked + delay < to)];
         let calls = facts.between(from + delay, to);
         let kind = |operation: &Operation| facts.run.operation_name(&operation.call);
-        let kinds =
-            Vec::from_iter(BTreeSet::from_iter(steady.iter().map(|operation| kind(operation))));
+        let kinds: Vec<_> = steady
+            .iter()
+            .map(|operation| kind(operation))
+            .collect::<BTreeSet<_>>()
+            .into_iter()
+            .collect();
         let bit = |operation: &Operation| {
             kinds
                 .iter()
@@ -87,13 +91,12 @@ impl Baseline {
                 .filter(|at| *at < KINDS_MAX)
                 .map_or(0, |at| 1 << at)
         };
-        let bits = Vec::from_iter(
-            steady.iter().map(|operation| (operation.invoked + delay, bit(operation))),
-        );
+        let bits: Vec<_> =
+            steady.iter().map(|operation| (operation.invoked + delay, bit(operation))).collect();
         // By how many calls the counts of a combination differ, beyond those that may still be on their way.
         let fit = |mask: u32| {
-            let starts =
-                Vec::from_iter(bits.iter().filter(|(_, bit)| bit & mask != 0).map(|(at, _)| *at));
+            let starts: Vec<_> =
+                bits.iter().filter(|(_, bit)| bit & mask != 0).map(|(at, _)| *at).collect();
             let factor = (calls.len() as f64 / starts.len() as f64).round();
             let owed = |at: Time| factor * starts.partition_point(|start| *start <= at) as f64;
             let times = calls.iter().map(|call| call.at).chain([to]);
@@ -116,9 +119,11 @@ impl Baseline {
                 (operation.invoked + delay, operation.returned.unwrap_or(facts.ended) + delay)
             })
             .collect();
-        let times = Vec::from_iter(
-            [from + delay].into_iter().chain(calls.iter().map(|call| call.at)).chain([to]),
-        );
+        let times: Vec<_> = [from + delay]
+            .into_iter()
+            .chain(calls.iter().map(|call| call.at))
+            .chain([to])
+            .collect();
         let pause = if sample.is_some() {
             times.windows(2).map(|pair| pair[1].since(pair[0])).max()
         } else {

@@ -93,7 +93,7 @@ fn hidden_duplicates(facts: &Facts, writes: &[Write]) -> Option<Doubt> {
     let accepted = facts.calls.iter().filter(|call| call.acceptance == Acceptance::Yes);
     let last = accepted.flat_map(|call| call.values.iter().map(move |value| (value, call)));
     let has_lost_answers =
-        HashMap::<_, _>::from_iter(last).values().any(|call| call.has_lost_answer());
+        last.into_iter().collect::<HashMap<_, _>>().values().any(|call| call.has_lost_answer());
     let is_short = Window::all(&facts.run.record)
         .any(|window| facts.ended.since(window.end()) < facts.check.observation(has_lost_answers));
     let is_recent = |write: &Write| facts.ended < write.operation.invoked + facts.check.within();
@@ -152,12 +152,12 @@ pub(super) fn judge(facts: &Facts, guarantee: DeliveryGuarantee) -> Measurement 
     let record = &facts.run.record;
     let acknowledged = writes.iter().filter(|write| write.operation.outcome.is_ok()).count();
     let (mut lost, mut doubt) = losses(facts, &writes);
-    let mut repeated = Vec::from_iter(writes.iter().filter(|write| write.accepted().count() > 1));
+    let mut repeated: Vec<_> = writes.iter().filter(|write| write.accepted().count() > 1).collect();
     // A call with another content is a repetition only if the caller had a reason for one.
     let has_several = facts.can_have_several_calls();
     let candidates = repeated.len();
     repeated.retain(|write| {
-        let contents = HashSet::<_>::from_iter(write.accepted().map(|call| call.hash));
+        let contents: HashSet<_> = write.accepted().map(|call| call.hash).collect();
         contents.len() < write.accepted().count()
             || !has_several && write.accepted().any(|call| call.has_lost_answer())
     });

@@ -47,6 +47,6 @@ impl Write<'_> {
             return self.calls.len();
         }
         let keys = self.calls.iter().map(|call| call.key);
-        BTreeSet::from_iter(keys.clone().flatten()).len() + keys.filter(Option::is_none).count()
+        keys.clone().flatten().collect::<BTreeSet<_>>().len() + keys.filter(Option::is_none).count()
     }
 }

@@ -330,7 +330,7 @@ impl Requirement for CallsCheck {
             at_most.map(amplification),
             self.retry_after.then(|| waits::judge(&facts)),
         ];
-        let parts = Vec::from_iter(parts.into_iter().flatten());
+        let parts: Vec<_> = parts.into_iter().flatten().collect();
         let (evaluation, deciding) = combine(&parts, |part| part.evaluation);
         let worst = parts.iter().filter(|part| part.evaluation.rank() == evaluation.rank());
         let mut measured =

@@ -96,7 +96,7 @@ pub(crate) fn all() -> Vec<Finding> {
 #[test]
 fn each_caller_has_its_verdict() {
     let lines = all().into_iter().map(|finding| format!("{}: {}", finding.code, finding.summary));
-    insta::assert_snapshot!(Vec::from_iter(lines).join("\n"), @r"
+    insta::assert_snapshot!(lines.into_iter().collect::<Vec<_>>().join("\n"), @r"
     calls-unreadable: a write can cause several different calls, so a lost or repeated one would not show; select one with `path`, or let each write have one recipient
     ok: 1.00x the calls of the steady state during and after fault 1: kill n1: 28 in place of 28, limit 1.5x
     too-uncertain: between 0.0x and 3.5x the calls of the steady state during and after fault 1: kill n1, limit 1.5x; a higher rate, or a longer time before the fault, narrows that

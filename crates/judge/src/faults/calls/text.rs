@@ -40,7 +40,7 @@ pub fn case_name(to: &str, path: Option<&str>) -> String {
 pub fn joined<'a>(parts: impl Iterator<Item = &'a str>, resets: usize) -> String {
     let resets = (resets > 0)
         .then(|| format!("to see the calls, firedrill reset {}", count(resets, "open connection")));
-    Vec::from_iter(parts.map(String::from).chain(resets)).join("; ")
+    parts.map(String::from).chain(resets).collect::<Vec<_>>().join("; ")
 }
 
 pub fn of_writes(summary: &str) -> String {
@@ -283,7 +283,8 @@ fn lost_calls(facts: &Facts, lost: &[&Write]) -> String {
 }
 
 pub fn example(record: &Record, write: &Write) -> String {
-    let times = Vec::from_iter(write.accepted().take(EXAMPLES_MAX).map(|call| call.at.to_string()));
+    let times: Vec<_> =
+        write.accepted().take(EXAMPLES_MAX).map(|call| call.at.to_string()).collect();
     let calls = if times.is_empty() {
         "no call accepted".into()
     } else {

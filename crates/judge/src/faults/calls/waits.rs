@@ -62,10 +62,10 @@ fn end_of_wait(told: &DependencyCall) -> Time {
 
 pub(super) fn judge(facts: &Facts) -> Measurement {
     let told = facts.calls.iter().copied().filter(|call| call.retry_after.is_some());
-    let told = Vec::from_iter(told.filter(|call| call.at >= facts.load.started_at));
+    let told: Vec<_> = told.filter(|call| call.at >= facts.load.started_at).collect();
     let uses_values = !facts.can_have_several_calls();
     let retries = retries(facts, uses_values);
-    let early = Vec::from_iter(retries.iter().filter(|(told, next)| next.at < end_of_wait(told)));
+    let early: Vec<_> = retries.iter().filter(|(told, next)| next.at < end_of_wait(told)).collect();
     if let Some(first) = early.first() {
         let fault = describe::overlapping(facts.load.record, first.0.at, first.0.ended);
         let summary = text::too_early(early.len(), told.len(), first);

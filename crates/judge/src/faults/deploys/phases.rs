@@ -74,7 +74,7 @@ fn is_part_of_group(Deploy { run, fault, .. }: &Deploy) -> bool {
 fn measure(load: &Load, name: &'static str, from: Time, to: Time) -> Phase {
     let points = load.between(from, to);
     let answered = points.iter().filter(|point| point.is_ok());
-    let mut times = Vec::from_iter(answered.map(|point| point.returned().since(point.due())));
+    let mut times: Vec<_> = answered.map(|point| point.returned().since(point.due())).collect();
     times.sort_unstable();
     let percentile = |percent: usize| {
         Some(times.get((times.len() * percent).div_ceil(100).checked_sub(1)?)?.as_secs_f64() * 1e3)

@@ -35,7 +35,8 @@ fn add_replacements(faults: &mut Vec<FaultSpan>, deploy: &Deploy) {
         let what = text::replacement(&deploy.fault.what, steps);
         FaultSpan { what, injected, healed, ..deploy.fault.clone() }
     };
-    let [rollout, rollback] = [false, true].map(|back| Vec::from_iter(deploy.replacements(back)));
+    let [rollout, rollback] =
+        [false, true].map(|back| deploy.replacements(back).collect::<Vec<_>>());
     let together = |a: &&DeployStep, b: &&DeployStep| a.from == b.from;
     // The deploy itself stands for its first step, which may be a migration.
     faults
@@ -51,7 +52,7 @@ fn add_replacements(faults: &mut Vec<FaultSpan>, deploy: &Deploy) {
 /// Moves the slow injection of each fault `command` to the start of the first outage meanwhile, or else to its end.
 fn start_commands_at_their_effect(faults: &mut [FaultSpan], record: &Record) {
     let commands = faults.iter_mut().filter(|fault| fault.kind().is_command());
-    let mut slow = Vec::from_iter(commands.filter_map(|fault| fault.injected.as_mut()));
+    let mut slow: Vec<_> = commands.filter_map(|fault| fault.injected.as_mut()).collect();
     slow.retain(|change| change.effective.since(change.issued) > NOTICEABLE);
     if slow.is_empty() {
         return;
@@ -70,8 +71,8 @@ fn start_commands_at_their_effect(faults: &mut [FaultSpan], record: &Record) {
 /// Returns a record in which a deploy without a rollback lasts until the end of the load, because the new version does.
 /// `None`: the record needs no change.
 pub(crate) fn without_end(run: &Run, record: &Record) -> Option<Record> {
-    let kept =
-        Vec::from_iter(Deploy::all(run).filter(Deploy::is_kept).map(|deploy| deploy.fault.id));
+    let kept: Vec<_> =
+        Deploy::all(run).filter(Deploy::is_kept).map(|deploy| deploy.fault.id).collect();
     if kept.is_empty() {
         return None;
     }

@@ -98,7 +98,7 @@ pub(crate) fn all() -> Vec<Finding> {
 #[test]
 fn each_outcome_has_its_verdict() {
     let lines = all().into_iter().map(|finding| format!("{}: {}", finding.code, finding.summary));
-    insta::assert_snapshot!(Vec::from_iter(lines).join("\n"), @r"
+    insta::assert_snapshot!(lines.into_iter().collect::<Vec<_>>().join("\n"), @r"
     ok: replaced 2 nodes in 2.100 s, rolled back in 100 ms; errors: 1 in phase mixed
     version-unused: the new version got no traffic while both ran; look for errors or a failing health check, raise `pause` if the callers need more time, or set it to 0s if only one node is ever active
     version-unused: the new version got no traffic; look for errors or a failing health check, or raise `for` if the callers need more time
@@ -117,7 +117,8 @@ fn each_outcome_has_its_verdict() {
 fn errors_belong_to_the_phase_of_their_start() {
     let run = balanced();
     let all = phases(&Deploy::all(&run).next().unwrap());
-    let all = Vec::from_iter(all.iter().map(|phase| (phase.name, phase.operations, phase.errors)));
+    let all: Vec<_> =
+        all.iter().map(|phase| (phase.name, phase.operations, phase.errors)).collect();
     assert_eq!(
         all,
         [

@@ -113,7 +113,7 @@ pub fn unused(requirement: Requirement, failed: &[&Operation]) -> String {
 
 pub fn replacement(deploy: &str, steps: &[&DeployStep]) -> String {
     let nodes =
-        Vec::from_iter(steps.iter().filter_map(|step| Some(step.node()?.as_str()))).join(", ");
+        steps.iter().filter_map(|step| Some(step.node()?.as_str())).collect::<Vec<_>>().join(", ");
     let is_rollback = steps.iter().any(|step| step.is_rollback);
     format!("{deploy}: {} of {nodes}", if is_rollback { "rollback" } else { "replacement" })
 }
@@ -127,8 +127,8 @@ pub fn done(deploy: &Deploy) -> String {
         time(false).map_or("replaced no node".into(), |time| format!("replaced {nodes} in {time}"));
     let rollback = time(true).map(|time| format!(", rolled back in {time}")).unwrap_or_default();
     let failed = phases(deploy).into_iter().filter(|phase| phase.errors > 0);
-    let failed =
-        Vec::from_iter(failed.map(|phase| format!("{} in phase {}", phase.errors, phase.name)));
+    let failed: Vec<_> =
+        failed.map(|phase| format!("{} in phase {}", phase.errors, phase.name)).collect();
     let errors =
         if failed.is_empty() { String::new() } else { format!("; errors: {}", failed.join(", ")) };
     let other = if failed.is_empty() { String::new() } else { overlap(deploy) };
@@ -189,7 +189,8 @@ pub fn describe_step(step: &DeployStep) -> Option<(String, bool)> {
 }
 
 pub fn same_version(faults: &[&FaultSpan]) -> String {
-    let numbers = Vec::from_iter(faults.iter().map(|fault| fault.number().to_string())).join(", ");
+    let numbers =
+        faults.iter().map(|fault| fault.number().to_string()).collect::<Vec<_>>().join(", ");
     format!(
         "a change of the version: fault {numbers} deployed what the nodes already ran, which is \
          a rolling replacement"

@@ -76,11 +76,10 @@ fn term<'a>(run: &Run, step: &'a DeployStep) -> Option<Term<'a>> {
 fn uses<'a>(deploy: &Deploy<'a>) -> Vec<(Requirement<'a>, Use)> {
     let run = deploy.run;
     let rollout = deploy.replacements(false);
-    let old = Vec::from_iter(
-        rollout.clone().filter_map(|step| Some((step.node()?, Time::ZERO..step.from))),
-    );
-    let new = Vec::from_iter(rollout.filter_map(|step| term(run, step)));
-    let back = Vec::from_iter(deploy.replacements(true).filter_map(|step| term(run, step)));
+    let old: Vec<_> =
+        rollout.clone().filter_map(|step| Some((step.node()?, Time::ZERO..step.from))).collect();
+    let new: Vec<_> = rollout.filter_map(|step| term(run, step)).collect();
+    let back: Vec<_> = deploy.replacements(true).filter_map(|step| term(run, step)).collect();
     let within = |terms: &[Term], time: &Range<Time>| {
         let parts = terms
             .iter()
@@ -96,7 +95,7 @@ fn uses<'a>(deploy: &Deploy<'a>) -> Vec<(Requirement<'a>, Use)> {
     let is_used = within(&new, &always);
     // A standby may have had no traffic before, and the peers of a canary run the old version, too.
     let needs_old = old.len() > 1 || is_used == Use::None;
-    let mut all = Vec::from_iter(needs_old.then_some((Requirement::Old, was_used)));
+    let mut all: Vec<_> = needs_old.then_some((Requirement::Old, was_used)).into_iter().collect();
     all.push((Requirement::New, is_used));
     let pauses =
         deploy.steps.iter().filter(|step| !step.is_rollback && step.fact == DeployFact::Pause);
@@ -167,11 +166,18 @@ fn failed_requests<'a>(deploy: &Deploy<'a>, requirement: Requirement) -> Vec<&'a
         _ => return vec![],
     };
     let terms = deploy.replacements(is_rollback).filter_map(|step| term(deploy.run, step));
-    let terms = Vec::from_iter(terms.filter(|(node, _)| only.is_none_or(|only| only == *node)));
-    let sent = Vec::from_iter(deploy.run.record.operations.iter().filter(|o| {
-        let has = |(node, time): &Term| o.node.as_ref() == Some(*node) && time.contains(&o.invoked);
-        o.stage == Stage::Load && terms.iter().any(has)
-    }));
+    let terms: Vec<_> = terms.filter(|(node, _)| only.is_none_or(|only| only == *node)).collect();
+    let sent: Vec<_> = deploy
+        .run
+        .record
+        .operations
+        .iter()
+        .filter(|o| {
+            let has =
+                |(node, time): &Term| o.node.as_ref() == Some(*node) && time.contains(&o.invoked);
+            o.stage == Stage::Load && terms.iter().any(has)
+        })
+        .collect();
     if sent.iter().any(|o| o.outcome.is_ok()) { vec![] } else { sent }
 }
 

@@ -77,7 +77,7 @@ pub(crate) fn all() -> Vec<Finding> {
 #[test]
 fn each_kind_of_facts_has_its_verdict() {
     let lines = all().into_iter().map(|finding| format!("{}: {}", finding.code, finding.summary));
-    insta::assert_snapshot!(Vec::from_iter(lines).join("\n"), @r"
+    insta::assert_snapshot!(lines.into_iter().collect::<Vec<_>>().join("\n"), @r"
     ok: no file has lost any bytes
     ok: 2 files lost 20 kB that were not synced, most of all wal of n1
     data-elsewhere: the nodes wrote no data to their disks under load, so the power loss could discard none; let them keep their data in `{data}`, or in a volume of their own

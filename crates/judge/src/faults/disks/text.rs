@@ -111,7 +111,7 @@ pub fn evidence(node: &NodeId, fact: &DiskFact) -> Vec<String> {
         DiskFact::Restarted => {
             vec!["ended while its syncs failed; the heal started it again".into()]
         }
-        _ => Vec::from_iter(damage(fact)),
+        _ => damage(fact).into_iter().collect::<Vec<_>>(),
     };
     lines.into_iter().map(|line: String| format!("{node}: {line}")).collect()
 }

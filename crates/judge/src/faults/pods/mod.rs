@@ -90,10 +90,12 @@ pub(crate) fn explain_delay(run: &Run, analysis: &Analysis, finding: &mut Findin
 }
 
 fn delay(run: &Run, load: &Load, window: Window) -> Option<String> {
-    let lost = Vec::from_iter(facts(run, window.fault).filter_map(|(node, fact)| match fact {
-        ClusterFact::MachineLost(pod) => Some((node, pod)),
-        _ => None,
-    }));
+    let lost: Vec<_> = facts(run, window.fault)
+        .filter_map(|(node, fact)| match fact {
+            ClusterFact::MachineLost(pod) => Some((node, pod)),
+            _ => None,
+        })
+        .collect();
     let (_, first) = lost.first()?;
     let start = window.injected.issued;
     let heal = window.fault.healed.as_ref().map_or(load.ended_at, |heal| heal.issued);
@@ -146,9 +148,13 @@ pub(crate) fn not_imitated(run: &Run, checks_data: bool) -> Option<String> {
 
 /// Names what the drains have left on their machines.
 pub(crate) fn spared_by_drains(run: &Run) -> Option<String> {
-    let spared = BTreeSet::from_iter(run.cluster.iter().filter_map(|one| match &one.fact {
-        ClusterFact::Spared(name) => Some(name),
-        _ => None,
-    }));
+    let spared: BTreeSet<_> = run
+        .cluster
+        .iter()
+        .filter_map(|one| match &one.fact {
+            ClusterFact::Spared(name) => Some(name),
+            _ => None,
+        })
+        .collect();
     (!spared.is_empty()).then(|| text::spared(spared))
 }

@@ -64,7 +64,7 @@ pub(crate) fn all() -> Vec<Finding> {
 #[test]
 fn findings_are_described() {
     let lines = all().into_iter().map(|finding| format!("{}: {}\n", finding.code, finding.summary));
-    insta::assert_snapshot!(String::from_iter(lines), @r"
+    insta::assert_snapshot!(lines.into_iter().collect::<String>(), @r"
     ok: failback step `rejoin` succeeded in 2.000 s
     runbook-failed: failback step `rejoin` failed after 2.000 s: no quorum
     not-applicable: failback step `rejoin` did not run

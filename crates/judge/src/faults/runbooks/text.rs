@@ -31,8 +31,8 @@ pub(super) fn evidence(step: &StepRecord) -> Option<String> {
 /// Says which primaries a system has at the end.
 pub fn describe_primaries(Primaries { group, nodes, silent, .. }: &Primaries) -> String {
     let system = group.as_ref().map_or("the system".into(), |name| format!("group {name}"));
-    let names = Vec::from_iter(nodes.iter().map(NodeId::as_str)).join(", ");
-    let silent = Vec::from_iter(silent.iter().map(NodeId::as_str)).join(", ");
+    let names = nodes.iter().map(NodeId::as_str).collect::<Vec<_>>().join(", ");
+    let silent = silent.iter().map(NodeId::as_str).collect::<Vec<_>>().join(", ");
     match nodes.len() {
         0 | 1 if !silent.is_empty() => {
             format!("the primaries of {system} cannot be counted: {silent} did not answer")

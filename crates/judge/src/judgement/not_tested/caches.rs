@@ -53,11 +53,11 @@ pub(crate) fn cached_reads(run: &Run, analysis: &Analysis) -> Option<String> {
         };
         let later = Window::all(&run.record)
             .filter(|other| other.injected.issued >= window.injected.issued);
-        let later = Vec::from_iter(later.map(|other| other.fault.id));
+        let later: Vec<_> = later.map(|other| other.fault.id).collect();
         let kept = groups
             .iter()
             .filter(|group| group.nodes.iter().any(serves) && !end_group(run, &later, group));
-        let kept = Vec::from_iter(kept.map(|group| group.name.as_str()));
+        let kept: Vec<_> = kept.map(|group| group.name.as_str()).collect();
         (!kept.is_empty()).then(|| text::cached_reads(&down.name, window.fault, &kept))
     })
 }

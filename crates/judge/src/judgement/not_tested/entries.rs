@@ -162,7 +162,7 @@ pub(super) fn unread_damage(Pass { run, checks_durability, .. }: &Pass) -> Optio
 pub(super) fn silent_loss(Pass { run, .. }: &Pass) -> Option<String> {
     let Traffic { killed_by_default, reset_for_clients, reset_by_host, .. } = &run.traffic;
     let describe = |ids: &BTreeSet<u32>, text: fn(&[&FaultSpan]) -> String| {
-        let mut faults = Vec::from_iter(injected(run).map(|(fault, _)| fault));
+        let mut faults: Vec<_> = injected(run).map(|(fault, _)| fault).collect();
         faults.retain(|fault| ids.contains(&fault.id));
         (!faults.is_empty()).then(|| text(&faults))
     };
@@ -172,14 +172,14 @@ pub(super) fn silent_loss(Pass { run, .. }: &Pass) -> Option<String> {
 }
 
 pub(super) fn old_agent(Pass { run, .. }: &Pass) -> Option<String> {
-    let mut faults = Vec::from_iter(injected(run).map(|(fault, _)| fault));
+    let mut faults: Vec<_> = injected(run).map(|(fault, _)| fault).collect();
     faults.retain(|fault| run.traffic.by_old_agents.contains(&fault.id));
     (!faults.is_empty()).then(|| text::old_agent(&faults))
 }
 
 pub(super) fn same_version(Pass { run, .. }: &Pass) -> Option<String> {
     let same = deploys::Deploy::all(run).filter(deploys::Deploy::is_same_version);
-    let faults = Vec::from_iter(same.map(|deploy| deploy.fault));
+    let faults: Vec<_> = same.map(|deploy| deploy.fault).collect();
     (!faults.is_empty()).then(|| deploys::text::same_version(&faults))
 }
 
@@ -227,8 +227,8 @@ pub(super) fn part_of_tls(Pass { run, .. }: &Pass) -> Option<String> {
             all.entry(limit).or_default().insert(node);
         }
     }
-    let parts =
-        Vec::from_iter(all.into_iter().map(|(limit, nodes)| text::part_of_tls(limit, nodes)));
+    let parts: Vec<_> =
+        all.into_iter().map(|(limit, nodes)| text::part_of_tls(limit, nodes)).collect();
     (!parts.is_empty()).then(|| parts.join("; "))
 }
 

@@ -16,7 +16,7 @@ pub(super) fn offline_users(Pass { run, passed, .. }: &Pass) -> Option<String> {
     let faults = Some(faults_without_backlog(run)).filter(|faults| !faults.is_empty())?;
     let subscriptions = run.subscriptions.as_ref()?;
     let all = subscriptions.subscribers.iter().chain(&subscriptions.additional);
-    let offline = Vec::from_iter(all.filter(|one| one.role == Role::Offline));
+    let offline: Vec<_> = all.filter(|one| one.role == Role::Offline).collect();
     let has_left =
         |one: &&Subscriber| one.events.iter().any(|(_, event)| *event == SubscriberEvent::Left);
     let reason = if offline.is_empty() {
@@ -41,6 +41,6 @@ pub(super) fn event_source(Pass { run, .. }: &Pass) -> Option<String> {
         })
     };
     let subscribers = &run.subscriptions.as_ref()?.subscribers;
-    let statuses = Vec::from_iter(subscribers.iter().filter_map(rejection));
+    let statuses: Vec<_> = subscribers.iter().filter_map(rejection).collect();
     Some(text::event_source(statuses.len(), subscribers.len(), *statuses.first()?))
 }

@@ -67,7 +67,7 @@ pub(super) fn unmeasured(Pass { run, analysis, .. }: &Pass) -> Option<String> {
     let idle = NetworkFault::all(run).filter(|fault| {
         if fault.scope.links.is_empty() { fault.failed_queries() == 0 } else { fault.is_idle() }
     });
-    let nodes = BTreeSet::from_iter(idle.flat_map(|fault| fault.unmeasured()));
+    let nodes: BTreeSet<_> = idle.flat_map(|fault| fault.unmeasured()).collect();
     let all = [
         ("the system felt each network fault", nodes),
         ("the load used each version", crate::faults::deploys::unmeasured_nodes(run)),
@@ -128,7 +128,7 @@ fn acts_within_node(kind: FaultKind) -> bool {
 /// The nodes that had at most health checks whenever a fault stopped them, and those that served only before it.
 fn unused_around_stops(run: &Run) -> Option<String> {
     let mut before = BTreeSet::new();
-    let mut after = BTreeSet::from_iter(untested_nodes(run));
+    let mut after: BTreeSet<_> = untested_nodes(run).into_iter().collect();
     let mut used = BTreeSet::new();
     // Other clients follow a leader, so a node that returns as a follower gets no operation.
     let is_balanced = run.record.header.workload.client == "http";
@@ -136,7 +136,7 @@ fn unused_around_stops(run: &Run) -> Option<String> {
         let issued = window.injected.issued;
         let healed = window.end();
         let earlier = run.traffic.around(issued - RECENT, issued);
-        let nodes = Vec::from_iter(stopped(run, window.fault).filter(|n| earlier.measures(n)));
+        let nodes: Vec<_> = stopped(run, window.fault).filter(|n| earlier.measures(n)).collect();
         if nodes.is_empty() {
             continue;
         }

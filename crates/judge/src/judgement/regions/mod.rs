@@ -22,7 +22,7 @@ const SEVERITY: [(&str, f64); 3] =
 
 /// Analyzes a run and each of its regions, and lends the result to `work`.
 pub fn analyze<T>(run: &Run, work: impl FnOnce(&Analysis) -> T) -> T {
-    let parts = Vec::from_iter(split(run));
+    let parts: Vec<_> = split(run).collect();
     let mut analysis = Analysis::new(&run.record);
     analysis.regions = parts.iter().map(|part| (part, Analysis::new(&part.record))).collect();
     work(&analysis)
@@ -62,13 +62,15 @@ pub(super) fn decide(check: &RunCheck, drill: Drill) -> Finding {
     }
     let judged = parts(drill.run, drill.whole)
         .filter(|(region, ..)| only.is_none_or(|name| *name == region.name));
-    let results = Vec::from_iter(judged.map(|(region, run, analysis)| {
-        let mut finding = doubts::decide(requirement, drill.with_run(run, analysis));
-        if only.is_none() {
-            finding.summary = format!("{}: {}", region.name, finding.summary);
-        }
-        finding.about(&region.name)
-    }));
+    let results: Vec<_> = judged
+        .map(|(region, run, analysis)| {
+            let mut finding = doubts::decide(requirement, drill.with_run(run, analysis));
+            if only.is_none() {
+                finding.summary = format!("{}: {}", region.name, finding.summary);
+            }
+            finding.about(&region.name)
+        })
+        .collect();
     // A short fault needs witnesses in only one region.
     let has_pass = results.iter().any(|one| one.verdict == Verdict::Pass);
     let counts =

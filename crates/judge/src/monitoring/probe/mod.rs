@@ -91,7 +91,8 @@ pub(crate) fn without_stalls(spec: &spec::Probe, record: &Record) -> Option<Reco
             let end = stall.end + length(&stall) * CATCH_UP;
             stall.start..next_injection(record, stall.end).map_or(end, |next| next.min(end)) + lag
         });
-    let affected = Some(Intervals::from_iter(affected)).filter(|all| !all.is_empty())?;
+    let affected =
+        Some(affected.into_iter().collect::<Intervals>()).filter(|all| !all.is_empty())?;
     let mut best = record.clone();
     best.samples
         .retain(|one| one.probe != spec.name || affected.touching(one.at, one.returned).is_empty());

@@ -129,7 +129,7 @@ fn windows(
         When::Recovered if end == end_of_phase => start + lag..end + lag,
         When::Recovered => start + lag..end,
     });
-    Intervals::from_iter(windows).within(Time::ZERO, ended_at)
+    windows.into_iter().collect::<Intervals>().within(Time::ZERO, ended_at)
 }
 
 /// Returns why good readings do not show that the probe was good during a fault.
@@ -154,9 +154,8 @@ fn sampling_doubt(
 impl StateDurations {
     fn measure(all: &[Reading], windows: &Intervals, readings: &Readings) -> StateDurations {
         let mut times = StateDurations { all: windows.total(), ..StateDurations::default() };
-        let stalls = Vec::from_iter(
-            readings.stalls.iter().map(|stall| windows.within(stall.start, stall.end)),
-        );
+        let stalls: Vec<_> =
+            readings.stalls.iter().map(|stall| windows.within(stall.start, stall.end)).collect();
         // Before the first reading and after the last one, the state may have been good.
         let mut previous = (readings.started_at, Some(true));
         let last = (readings.ended_at, readings.ended_at, Some(true));

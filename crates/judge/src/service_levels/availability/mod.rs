@@ -97,9 +97,9 @@ fn dropped(load: &Load) -> usize {
 /// Counts the operations in flight at the start or end of a fault, plus one on each side of each such boundary.
 fn count_at_boundaries(load: &Load) -> usize {
     let changes = load.record.faults.iter().flat_map(|f| [f.injected.as_ref(), f.healed.as_ref()]);
-    let changes =
-        Vec::from_iter(changes.flatten().map(|c| c.issued..c.effective + Duration::from_nanos(1)));
-    let edges = Intervals::from_iter(changes.iter().cloned());
+    let changes: Vec<_> =
+        changes.flatten().map(|c| c.issued..c.effective + Duration::from_nanos(1)).collect();
+    let edges: Intervals = changes.iter().cloned().collect();
     let crosses = |p: &&Point| !p.is_dropped() && !edges.touching(p.at(), p.returned()).is_empty();
     (load.points.iter().filter(crosses).count() + 2 * changes.len()).min(load.points.len())
 }

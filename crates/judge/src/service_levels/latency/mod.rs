@@ -182,7 +182,7 @@ impl Latency {
             reported.iter().map(|percentile| percentile.evaluation).max_by_key(|one| one.rank());
         let mut evaluation = worst.unwrap_or(Code::NoLimit.into());
         let code = evaluation.code();
-        let figures = Vec::from_iter(reported.iter().map(|p| (p.name, p.ms)));
+        let figures: Vec<_> = reported.iter().map(|p| (p.name, p.ms)).collect();
         reported.retain(|percentile| percentile.evaluation == code);
         let mut summary = text::summary(&reported, self.0.when) + phases::explain(code);
         if code == Code::TooUncertain && all.unanswered == 0 {

@@ -38,7 +38,8 @@ impl Recovery {
             return Measurement::new(Code::NoOperations, text::NO_OPERATION);
         };
         let singles = service.results(self.0.from);
-        let results = Vec::from_iter(singles.iter().map(|one| sums::add_up(one, &service.outages)));
+        let results: Vec<_> =
+            singles.iter().map(|one| sums::add_up(one, &service.outages)).collect();
         if results.is_empty() {
             return Measurement::new(Code::NoFault, text::no_fault(self.0.fault.as_deref()));
         }

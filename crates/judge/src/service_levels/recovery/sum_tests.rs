@@ -70,7 +70,7 @@ fn flapping(mut record: Record, is_one_every: bool) -> Run {
     };
     record.faults = (0..7).map(flap).collect();
     let mut run = Run::from(record);
-    run.series.extend(is_one_every.then(|| Vec::from_iter(0..7)));
+    run.series.extend(is_one_every.then(|| (0..7).collect::<Vec<_>>()));
     run
 }
 

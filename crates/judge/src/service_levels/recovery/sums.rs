@@ -60,7 +60,7 @@ pub fn by_earlier_rule<'a>(singles: &FaultResult<'a>, outages: &Outages) -> Faul
         .retain(|time| time.outage.is_some_and(|one| one.outage.symptom != Symptom::Slowness));
     for change in [Since::Injection, Since::Heal] {
         let further = singles.later.iter().filter(|time| time.has_role(Role::Further));
-        let mut parts = Vec::from_iter(further.filter(|time| time.since == change).copied());
+        let mut parts: Vec<_> = further.filter(|time| time.since == change).copied().collect();
         let pauses = parts.windows(2).map(|two| two[1].start.at.since(two[0].end));
         let Some(longest_pause) = pauses.max() else { continue };
         if let Ok(first) = singles.first

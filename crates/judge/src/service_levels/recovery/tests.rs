@@ -157,7 +157,7 @@ fn later_outages_are_added_to_a_recovery_after_the_heal() {
     // The fault is healed at 16 s, and service is back at 17 s.
     let code = |later: &[[f64; 2]]| {
         let all = [[6000.0, 17_000.0]].iter().chain(later).map(|[from, to]| *from..*to);
-        let record = with_outages(mix(2, 0.0..0.0), &Vec::from_iter(all));
+        let record = with_outages(mix(2, 0.0..0.0), &all.into_iter().collect::<Vec<_>>());
         let spec = Recovery { from: Since::Heal, ..Recovery::within(Span::secs(2)) };
         Spec::Recovery(spec).build().check(&record).code
     };
@@ -436,7 +436,7 @@ fn check_key_figure_list_and_blame_have_the_same_outages() {
     let all = key_figures::recoveries(&run, &rule);
     assert_eq!(finding.figures["recovery_ms"], 16_000.0);
     assert_eq!(key_figures::longest(&all.times).unwrap().value, 16_000.0);
-    let periods = Vec::from_iter(all.outages.iter().map(|outage| outage.period()));
+    let periods: Vec<_> = all.outages.iter().map(|outage| outage.period()).collect();
     assert_eq!(periods, [(ms(5000.0), ms(7000.0)), (ms(13_000.0), ms(27_000.0))]);
     let check = ScopedCheck::new(Spec::Recovery(rule), Scope::All, None);
     assert_eq!(

@@ -107,7 +107,7 @@ impl Writer<'_> {
     /// Describes a fault with each of its outages.
     pub fn evidence(&self, result: &FaultResult) -> String {
         let mut parts = vec![result.first.map_or_else(no_figure, |time| self.first(&time))];
-        let others = Vec::from_iter(result.later.iter().filter(|time| is_listed(time)));
+        let others: Vec<_> = result.later.iter().filter(|time| is_listed(time)).collect();
         parts.extend(others.iter().take(UNSTABLE).map(|time| self.later(time)));
         if others.len() > UNSTABLE {
             parts.push(describe::count(others.len() - UNSTABLE, "further outage"));
@@ -155,7 +155,7 @@ impl Writer<'_> {
             _ => None,
         };
         let detail = |range: Option<String>| {
-            let remarks = Vec::from_iter(range.into_iter().chain(share.clone())).join("; ");
+            let remarks = range.into_iter().chain(share.clone()).collect::<Vec<_>>().join("; ");
             if remarks.is_empty() { subject.clone() } else { format!("{subject} ({remarks})") }
         };
         let length = ms(time.length);

@@ -42,7 +42,7 @@ pub fn find(load: &Load, rule: &Rule, allowance: Allowance, source: Source) -> V
         let first = position + offset;
         position = first + series_length(&load.points[first..], allowance.share, rule.window);
         let series = &load.points[first..position];
-        let failures = Vec::from_iter(series.iter().filter(|point| !point.is_ok()));
+        let failures: Vec<_> = series.iter().filter(|point| !point.is_ok()).collect();
         if failures.len() as f64 <= allowance.count {
             continue;
         }

@@ -19,7 +19,7 @@ const DISTANCES_MAX: u32 = 5;
 /// The latency above which an operation is slow: a window, and three times the 99th percentile of the steady state.
 pub fn slow_latency(load: &Load, rule: &Rule) -> Duration {
     let steady = load.answers().take_while(|point| point.returned() <= load.first_fault);
-    let mut latencies = Vec::from_iter(steady.map(Point::duration));
+    let mut latencies: Vec<_> = steady.map(Point::duration).collect();
     if latencies.is_empty() {
         return rule.window;
     }
@@ -128,7 +128,7 @@ fn to_hang(load: &Load, rule: &Rule, slowest: &[Point]) -> Option<Outage> {
     let distance = slowest.last()?.at().since(start) / (slowest.len() as u32 - 1);
     let pause = distance * DISTANCES_MAX;
     let sent = load.between(start, released - NOTICEABLE).iter();
-    let held = Vec::from_iter(sent.filter(|point| is_held(point)).map(Point::at));
+    let held: Vec<_> = sent.filter(|point| is_held(point)).map(Point::at).collect();
     let held = held.chunk_by(|one, next| next.since(*one) <= pause.max(rule.window)).next()?;
     let last_held = *held.last()?;
     if rule.tolerates(held.len(), load.between(start, last_held).len(), 1.0) {

@@ -137,7 +137,7 @@ impl<'a> Kind<'a> {
 
     /// Returns its outages. `common` are the gaps of the whole load, whose operations say nothing about a kind.
     pub fn outages(&self, rule: &Rule, common: &[Gap]) -> Vec<Outage> {
-        let common = Intervals::from_iter(common.iter().map(|gap| gap.from..gap.to));
+        let common: Intervals = common.iter().map(|gap| gap.from..gap.to).collect();
         let load = self.load.select(|point| !common.contains(point.at()));
         let source = Source::Kind(self.number);
 

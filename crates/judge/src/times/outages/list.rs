@@ -53,7 +53,7 @@ impl OutageList {
 
         // Stray errors must not tie two waits together, so each joins the other outages in a turn of its own.
         for symptom in [Symptom::Wait, Symptom::StrayErrors] {
-            let waiting = Vec::from_iter(all.extract_if(.., |outage| outage.symptom == symptom));
+            let waiting: Vec<_> = all.extract_if(.., |outage| outage.symptom == symptom).collect();
             join_overlapping(&mut all);
             all.extend(waiting);
         }

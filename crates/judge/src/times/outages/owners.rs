@@ -24,7 +24,7 @@ pub fn assign(outages: &Outages, heals: &Heals, since: Since) -> Vec<OwnedOutage
 
     // Each outage gets its owner. Each owner then loses its excused errors, and gains its longest slowness.
     let owned = outages.all.iter().filter_map(|outage| own(outage, &owners, rule.window, since));
-    let mut all = Vec::from_iter(owned);
+    let mut all: Vec<_> = owned.into_iter().collect();
     let mut alone = vec![];
     for &owner in &owners {
         let time = [owner.issued, next_change(owner.issued)];

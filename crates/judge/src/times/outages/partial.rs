@@ -31,11 +31,15 @@ pub struct PartialOutage {
 impl PartialOutage {
     /// Examines the operations that were sent and answered in this interval.
     pub fn find(load: &Load, rule: &Rule, from: Time, to: Time) -> Option<PartialOutage> {
-        let points = Vec::from_iter(load.between(from, to).iter().filter(|point| {
-            let is_certain = point.is_ok() || !load.has_met_stall(point);
-            is_certain && !point.is_dropped() && point.returned() <= to
-        }));
-        let failed = Vec::from_iter((0..points.len()).filter(|at| !points[*at].is_ok()));
+        let points: Vec<_> = load
+            .between(from, to)
+            .iter()
+            .filter(|point| {
+                let is_certain = point.is_ok() || !load.has_met_stall(point);
+                is_certain && !point.is_dropped() && point.returned() <= to
+            })
+            .collect();
+        let failed: Vec<_> = (0..points.len()).filter(|at| !points[*at].is_ok()).collect();
         let (last, earlier) = failed.split_last()?;
         let successes = points.len() - 1 - last;
 
@@ -95,7 +99,7 @@ pub fn follow(load: &Load, rule: &Rule, outage: &mut Outage, bound: Time) {
 /// in a few rows.
 fn recent_share(points: &[Point]) -> Option<f64> {
     let failed = (0..points.len()).rev().filter(|at| !points[*at].is_ok());
-    let recent = Vec::from_iter(failed.take(RECENT_FAILURES));
+    let recent: Vec<_> = failed.take(RECENT_FAILURES).collect();
     let rows = recent.chunk_by(|later, earlier| *later == earlier + 1).count();
     if recent.len() <= SCATTERED_MAX || rows <= DISTANCES_MIN {
         return None;

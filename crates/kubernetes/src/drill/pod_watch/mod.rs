@@ -56,14 +56,14 @@ async fn watch_pods(target: Arc<RunningTarget>) {
     let context = &target.context;
     let config = watcher::Config::default().labels(&context.label_selector);
     let namespaces = context.options.pods.namespaces();
-    let mut watches =
-        Vec::from_iter(namespaces.iter().map(|namespace| PodWatch::new(target.clone(), namespace)));
+    let mut watches: Vec<_> =
+        namespaces.iter().map(|namespace| PodWatch::new(target.clone(), namespace)).collect();
     let mut events = select_all(namespaces.iter().enumerate().map(|(at, namespace)| {
         let events = watcher::watcher(context.pods_at(namespace), config.clone());
         events.backoff(WatchBackoff::default()).map(move |event| (at, event)).boxed()
     }));
     let mut interrupted = BTreeSet::new();
-    let mut unlisted = BTreeSet::from_iter(0..namespaces.len());
+    let mut unlisted: BTreeSet<_> = (0..namespaces.len()).collect();
     while let Some((at, event)) = events.next().await {
         match event {
             Ok(event) => {

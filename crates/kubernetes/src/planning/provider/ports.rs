@@ -33,8 +33,11 @@ pub(super) fn read(scenario: &Scenario, spec: &Kubernetes) -> Ports {
     }
     let group = scenario.workload.as_ref().and_then(|workload| workload.group.as_deref());
     let has_entry_point = spec.service.is_some() || spec.ingress.is_some();
-    let names =
-        if group.is_some() || has_entry_point { vec![] } else { Vec::from_iter(spec.ports.keys()) };
+    let names = if group.is_some() || has_entry_point {
+        vec![]
+    } else {
+        spec.ports.keys().collect::<Vec<_>>()
+    };
     ports.workload = scenario.workload_port(&names);
     ports.workload_group = group.cloned();
     ports

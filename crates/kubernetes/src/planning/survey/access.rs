@@ -71,7 +71,7 @@ impl Survey {
         let namespaces = [&own]
             .into_iter()
             .chain(self.pods.namespaces().into_iter().filter(|namespace| **namespace != own));
-        let namespaces = Vec::from_iter(namespaces);
+        let namespaces: Vec<_> = namespaces.into_iter().collect();
         for namespace in &namespaces {
             let faults = self.faults_at(namespace, faults);
             add(namespace, self.namespace_permissions(namespace, &faults, keeps_name));
@@ -261,14 +261,15 @@ fn permission_notes(
 ) -> Vec<String> {
     let actions = |cluster: bool, namespace: Option<&str>| {
         let needed = permissions.iter().filter(|one| !one.optional && one.cluster_wide == cluster);
-        Vec::from_iter(
-            needed.filter(|one| one.namespace.as_deref() == namespace).map(Permission::action),
-        )
-        .join(", ")
+        needed
+            .filter(|one| one.namespace.as_deref() == namespace)
+            .map(Permission::action)
+            .collect::<Vec<_>>()
+            .join(", ")
     };
     let mut line = format!("needed in namespace {own}, and allowed: {}", actions(false, None));
     for namespace in
-        BTreeSet::from_iter(permissions.iter().filter_map(|one| one.namespace.as_deref()))
+        permissions.iter().filter_map(|one| one.namespace.as_deref()).collect::<BTreeSet<_>>()
     {
         line += &format!("; in namespace {namespace}: {}", actions(false, Some(namespace)));
     }

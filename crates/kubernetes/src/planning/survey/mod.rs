@@ -220,7 +220,7 @@ impl Survey {
     /// The nodes, without endpoints.
     pub(crate) fn inventory(&self) -> Inventory {
         let aliases = discover::aliases(self.found.iter().map(|found| (&found.node, &found.state)));
-        managed::inventory(&Vec::from_iter(self.nodes())).with_aliases(aliases)
+        managed::inventory(&self.nodes().collect::<Vec<_>>()).with_aliases(aliases)
     }
 
     /// What the loss of a zone would leave running. `has_commands`: Kubernetes nodes can be switched off.
@@ -304,7 +304,7 @@ impl Survey {
         let Some(templates) = self.deleted_claims.get(controller) else { return vec![] };
         let siblings =
             self.found.iter().filter(|one| one.origin.controller.as_ref() == Some(controller));
-        let mut pods = Vec::from_iter(siblings.map(|found| &found.state.pod));
+        let mut pods: Vec<_> = siblings.map(|found| &found.state.pod).collect();
         // A StatefulSet removes the pods with the highest numbers.
         pods.sort_by_key(|pod| (pod.len(), *pod));
         let removed = pods.into_iter().skip(replicas as usize);

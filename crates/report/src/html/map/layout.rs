@@ -164,7 +164,7 @@ impl Layout {
             });
             (sides.into_iter().flatten().next().unwrap_or(ideal), y)
         };
-        BTreeSet::from_iter(rows).into_iter().map(pass).collect()
+        rows.into_iter().collect::<BTreeSet<_>>().into_iter().map(pass).collect()
     }
 }
 
@@ -186,11 +186,11 @@ fn arc_depth(a: &Rectangle, b: &Rectangle) -> i32 {
 
 /// Rows of clusters. A cluster has the units of a frame, or one without a frame.
 fn rows(units: &[Unit], links: &BTreeSet<(usize, usize)>) -> Vec<Vec<Vec<usize>>> {
-    let all = Vec::from_iter(0..units.len());
+    let all: Vec<_> = (0..units.len()).collect();
     let shares_frame =
         |a: &usize, b: &usize| units[*a].frame.is_some() && units[*a].frame == units[*b].frame;
-    let clusters = Vec::from_iter(all.chunk_by(shares_frame));
-    let mut ranked = Vec::from_iter(ranks(&clusters, links).into_iter().zip(clusters));
+    let clusters: Vec<_> = all.chunk_by(shares_frame).collect();
+    let mut ranked: Vec<_> = ranks(&clusters, links).into_iter().zip(clusters).collect();
     ranked.sort_by_key(|(rank, _)| *rank);
     let mut rows: Vec<(usize, Vec<Vec<usize>>)> = vec![];
     for (rank, cluster) in ranked {
@@ -216,15 +216,15 @@ fn ranks(clusters: &[&[usize]], links: &BTreeSet<(usize, usize)>) -> Vec<usize> 
     let calls = |&(a, b): &(usize, usize)| {
         links.iter().any(|(from, to)| clusters[a].contains(from) && clusters[b].contains(to))
     };
-    let mut reaches = BTreeSet::from_iter(pairs().filter(calls));
+    let mut reaches: BTreeSet<_> = pairs().filter(calls).collect();
     for via in 0..count {
         let indirect =
             |&(a, b): &(_, _)| reaches.contains(&(a, via)) && reaches.contains(&(via, b));
-        let found = Vec::from_iter(pairs().filter(indirect));
+        let found: Vec<_> = pairs().filter(indirect).collect();
         reaches.extend(found);
     }
     let is_idle = |at| reaches.iter().all(|&(a, b)| a != at && b != at);
-    let mut ranks = Vec::from_iter((0..count).map(|at| if is_idle(at) { count } else { 0 }));
+    let mut ranks: Vec<_> = (0..count).map(|at| if is_idle(at) { count } else { 0 }).collect();
     for _ in 0..count {
         for &(a, b) in reaches.iter().filter(|&&(a, b)| !reaches.contains(&(b, a))) {
             ranks[b] = ranks[b].max(ranks[a] + 1);
@@ -235,10 +235,10 @@ fn ranks(clusters: &[&[usize]], links: &BTreeSet<(usize, usize)>) -> Vec<usize> 
 
 /// Cuts the middle out of a text that is too wide, because the names of pods differ at their ends.
 pub(super) fn shorten(text: &str, width: i32) -> String {
-    let characters = Vec::from_iter(clean(text).chars());
+    let characters: Vec<_> = clean(text).chars().collect();
     let limit = (f64::from(width - 2) / CHARACTER_WIDTH) as usize;
     if characters.len() <= limit {
-        return String::from_iter(characters);
+        return characters.into_iter().collect::<String>();
     }
     let start = limit.saturating_sub(1) / 2;
     let end = characters.len() - limit / 2;

@@ -62,10 +62,10 @@ pub(super) fn map(run: &Run, limit: usize, is_live: bool) -> Option<Map> {
     let units = Units::new(run, &flows);
     let layout = Layout::new(&units.all, &flows.keys().filter_map(|r| units.ends(r)).collect());
     let painter = Painter::new(run, &units, &layout);
-    let mut faults = Vec::from_iter(run.record.faults.iter().filter(|f| f.injected.is_some()));
+    let mut faults: Vec<_> = run.record.faults.iter().filter(|f| f.injected.is_some()).collect();
     faults.sort_by_key(|fault| fault.injected.as_ref().map(|change| change.issued));
     if is_live {
-        faults = Vec::from_iter(faults.pop());
+        faults = faults.pop().into_iter().collect::<Vec<_>>();
     }
     let mut scenes = vec![];
     let mut shapes = 0;

@@ -109,7 +109,7 @@ impl<'a> Painter<'a> {
     /// Draws phases on one scale, and compares each with the first.
     pub fn paint(&self, phases: &[Phase]) -> Vec<Picture> {
         let Some(first) = phases.first().map(|phase| self.period(phase)) else { return vec![] };
-        let links = Vec::from_iter(phases.iter().map(|phase| self.links(phase, first)));
+        let links: Vec<_> = phases.iter().map(|phase| self.links(phase, first)).collect();
         // Later phases do not set the scale, because a replica that copies its data would dwarf all other traffic.
         let busiest = links[0].values().map(|link| link.earlier_rate).fold(1.0, f64::max);
         let picture = |(phase, links): (&Phase, &BTreeMap<(usize, usize), Link>)| {
@@ -122,17 +122,20 @@ impl<'a> Painter<'a> {
             }
             let leaders = self.leaders(phase.to);
             let boxes = (0..self.units.all.len()).map(|at| self.state(at, phase, links, &leaders));
-            let boxes = Vec::from_iter(boxes);
-            let mut arrows = Vec::from_iter(links.iter().map(|(&ends, link)| {
-                let rate = per_second(link.volume.bytes(), period);
-                let is_dead = |at: usize| matches!(boxes[at].kind, "down" | "paused");
-                let is_new = link.earlier_rate == 0.0 && !first.0.is_empty();
-                let has_grown = is_new
-                    || link.earlier_rate > 0.0
-                        && rate > (GROWTH * link.earlier_rate).max(SHARE_MIN * busiest);
-                let kind = link.kind(is_dead(ends.0) || is_dead(ends.1), has_grown);
-                self.arrow(ends, link, kind, (rate, busiest))
-            }));
+            let boxes: Vec<_> = boxes.into_iter().collect();
+            let mut arrows: Vec<_> = links
+                .iter()
+                .map(|(&ends, link)| {
+                    let rate = per_second(link.volume.bytes(), period);
+                    let is_dead = |at: usize| matches!(boxes[at].kind, "down" | "paused");
+                    let is_new = link.earlier_rate == 0.0 && !first.0.is_empty();
+                    let has_grown = is_new
+                        || link.earlier_rate > 0.0
+                            && rate > (GROWTH * link.earlier_rate).max(SHARE_MIN * busiest);
+                    let kind = link.kind(is_dead(ends.0) || is_dead(ends.1), has_grown);
+                    self.arrow(ends, link, kind, (rate, busiest))
+                })
+                .collect();
             // Later arrows are drawn on top.
             arrows.sort_by(|a, b| a.kind.cmp(&b.kind).then(a.width.total_cmp(&b.width)));
             let omitted = arrows.len().saturating_sub(ARROWS_MAX);
@@ -235,7 +238,10 @@ impl<'a> Painter<'a> {
         let Unit { name, nodes, ports, .. } = &self.units.all[at];
         let period = self.period(phase);
         let states_since = |from: Time| {
-            Vec::from_iter(nodes.iter().filter_map(|node| self.worst_state(node, from, phase.to)))
+            nodes
+                .iter()
+                .filter_map(|node| self.worst_state(node, from, phase.to))
+                .collect::<Vec<_>>()
         };
         // An orchestrator may have replaced a node long before the heal.
         let mut states = states_since(phase.from);
@@ -270,7 +276,7 @@ impl<'a> Painter<'a> {
             (!ports.is_empty()).then(|| port_list(ports)),
             is_measured.then_some(rate),
         ];
-        let notes = Vec::from_iter(notes.into_iter().flatten());
+        let notes: Vec<_> = notes.into_iter().flatten().collect();
         // The note has a smaller font than the name.
         let note = notes.first().map(|note| shorten(note, self.layout.boxes[at].width * 9 / 8));
         let title = format!("{name}: {}", notes.join(", "));
@@ -317,10 +323,13 @@ impl Link {
 fn port_list(ports: &BTreeSet<u16>) -> String {
     match ports.len() {
         count if count > PORTS_MAX => format!("{count} ports"),
-        _ => Vec::from_iter(ports.iter().map(|port| match *port {
-            Route::UNIX_SOCKET => "Unix socket".into(),
-            port => format!(":{port}"),
-        }))
-        .join(" "),
+        _ => ports
+            .iter()
+            .map(|port| match *port {
+                Route::UNIX_SOCKET => "Unix socket".into(),
+                port => format!(":{port}"),
+            })
+            .collect::<Vec<_>>()
+            .join(" "),
     }
 }

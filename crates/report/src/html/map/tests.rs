@@ -25,7 +25,7 @@ fn measured(groups: &[(&str, usize)], routes: impl Fn(u64) -> Vec<Route>) -> Run
     let mut run = Run::from(fixtures::record());
     let mut nodes = vec![];
     for (name, size) in groups {
-        let ids = Vec::from_iter((1..=*size).map(|n| NodeId::new(format!("{name}{n}"))));
+        let ids: Vec<_> = (1..=*size).map(|n| NodeId::new(format!("{name}{n}"))).collect();
         nodes.extend(ids.iter().enumerate().map(|(at, id)| Node {
             id: id.clone(),
             zone: format!("dc{}", at % 3 + 1),
@@ -72,9 +72,9 @@ fn large() -> Run {
         let host = format!("10.0.0.{n}");
         [route("clients", &web), route(&web, &api), route(&api, &db), route(&api, &host)]
     };
-    let routes = Vec::from_iter((0..200).flat_map(calls));
+    let routes: Vec<_> = (0..200).flat_map(calls).collect();
     let mut run = measured(&[("web", 30), ("api", 61), ("db", 9)], |_| routes.clone());
-    let api = Vec::from_iter((1..=61).map(|n| format!("api{n}")));
+    let api: Vec<_> = (1..=61).map(|n| format!("api{n}")).collect();
     ["db1", "db4", "db7"].iter().for_each(|victim| cut(&mut run, victim, &api));
     run
 }
@@ -154,7 +154,7 @@ fn table_has_requests_errors_and_gaps() {
 fn large_system_shows_groups() {
     let mut run = large();
     let Map { layout, scenes, .. } = map(&run, 500, false).unwrap();
-    assert_eq!(Vec::from_iter(layout.frames.iter().map(|f| &f.label)), ["web", "api", "db"]);
+    assert_eq!(layout.frames.iter().map(|f| &f.label).collect::<Vec<_>>(), ["web", "api", "db"]);
     assert_eq!((layout.boxes.len(), layout.boxes[13].label.as_str()), (14, "197 hosts"));
     assert!(scenes[0].pictures[1].boxes.iter().any(|each| each.note == "3 cut off"));
     run.record.faults = vec![run.record.faults[0].clone(); 300];

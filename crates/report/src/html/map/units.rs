@@ -62,7 +62,7 @@ impl<'a> Units<'a> {
                 ports.extend(is_server.then_some(route.port));
             }
         }
-        let mut parties = Vec::from_iter(parties);
+        let mut parties: Vec<_> = parties.into_iter().collect();
         parties.sort_by_key(|(party, (bytes, _))| (**party != Party::Clients, Reverse(*bytes)));
         let first = self.all.len();
         let count = parties.len();

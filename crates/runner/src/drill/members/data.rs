@@ -77,7 +77,7 @@ fn differences(first: &Answers, now: &Answers, leader: Option<&NodeId>, is_quiet
         let values = values(before).zip(values(reply)).map(|(before, now)| &before & &now);
         (values.is_some() || !is_quiet || before == reply).then_some((node, reply, values))
     });
-    let lasting = Vec::from_iter(lasting);
+    let lasting: Vec<_> = lasting.into_iter().collect();
     let status = |node, answer: &Result<Reply, String>| {
         let reply = match answer {
             Ok(reply) => reply,
@@ -180,11 +180,11 @@ mod tests {
     fn under_load_a_value_must_stand_still_to_be_behind() {
         let answers = |values: [i64; 2]| {
             let replies = values.map(|value| Ok(Reply::Value(Some(value))));
-            Answers::from_iter(["a", "b"].map(NodeId::from).into_iter().zip(replies))
+            ["a", "b"].map(NodeId::from).into_iter().zip(replies).collect::<Answers>()
         };
         let behind = |first, now| {
             let found = differences(&answers(first), &answers(now), Some(&"a".into()), false);
-            String::from_iter(found.keys().map(NodeId::as_str))
+            found.keys().map(NodeId::as_str).collect::<String>()
         };
         assert_eq!(behind([2, 1], [3, 1]), "b");
         assert_eq!(behind([2, 1], [2, 1]), "b");

@@ -252,7 +252,7 @@ impl<'a> Restored<'a> {
         let own = self.target.clone();
         let target = own.as_deref().unwrap_or(backups.commands.target);
         let nodes = if self.is_local() {
-            Vec::from_iter(target.inventory().ids().cloned())
+            target.inventory().ids().cloned().collect::<Vec<_>>()
         } else {
             vec![]
         };

@@ -86,7 +86,7 @@ pub(super) fn observation(
     let removed =
         found.into_iter().map(|((key, element), file)| (key, element, file.clone())).collect();
     let others = others.len() as u64;
-    let skipped = Vec::from_iter(scan.skipped);
+    let skipped: Vec<_> = scan.skipped.into_iter().collect();
     Observation::Remains { place, from, removed, others, skipped }
 }
 

@@ -204,8 +204,8 @@ impl Search {
 
     fn record_scans(&self) {
         for (place, Scan { bytes, found, skipped, .. }) in std::mem::take(&mut *self.scans.lock()) {
-            let found = Vec::from_iter(found);
-            let skipped = Vec::from_iter(skipped);
+            let found: Vec<_> = found.into_iter().collect();
+            let skipped: Vec<_> = skipped.into_iter().collect();
             let observation = Observation::Scan { place, bytes, found, skipped };
             self.context.emit(EventKind::Protection(observation));
         }

@@ -98,7 +98,7 @@ impl LostZones {
 fn kubeconfig_files() -> Vec<PathBuf> {
     match env::var_os(KUBECONFIG) {
         Some(list) if !list.is_empty() => env::split_paths(&list).collect(),
-        _ => Vec::from_iter(env::home_dir().map(|home| home.join(".kube/config"))),
+        _ => env::home_dir().map(|home| home.join(".kube/config")).into_iter().collect::<Vec<_>>(),
     }
 }
 
@@ -114,7 +114,8 @@ mod tests {
             let text = fs::read_to_string(zones.overlay.lock().as_ref().unwrap()).unwrap();
             let config: Value = serde_json::from_str(&text).unwrap();
             let all = config["clusters"].as_array().unwrap().iter();
-            Vec::from_iter(all.map(|one| one["cluster"]["server"].as_str().unwrap().to_string()))
+            all.map(|one| one["cluster"]["server"].as_str().unwrap().to_string())
+                .collect::<Vec<_>>()
         };
         let hidden = format!("https://{LOST_SERVER}");
         assert_eq!(servers(&["east".into()]), [hidden.as_str()]);

@@ -157,7 +157,7 @@ impl<'a> Runbooks<'a> {
     }
 
     async fn run_steps(&self, fault: &PlannedFault, phase: Phase) -> Result<(), Abort> {
-        let steps = Vec::from_iter(fault.steps().enumerate().filter(|(_, step)| step.0 == phase));
+        let steps: Vec<_> = fault.steps().enumerate().filter(|(_, step)| step.0 == phase).collect();
         for (index, step) in steps {
             if self.commands.ending.is_cancelled() {
                 return Err(Abort::Interrupted);

@@ -15,7 +15,8 @@ const LOOKUP: &str = r#"command -v "$0" >/dev/null || echo missing"#;
 impl Runbooks<'_> {
     /// Fails if a program is certainly missing.
     pub async fn find_programs(&self) -> Result<(), Abort> {
-        let steps = Vec::from_iter(self.scenario().into_iter().flat_map(|all| all.runbook_steps()));
+        let steps: Vec<_> =
+            self.scenario().into_iter().flat_map(|all| all.runbook_steps()).collect();
         for (_, phase, step) in steps {
             for command in step.commands() {
                 let program = &command.run[0];

@@ -34,7 +34,7 @@ impl Runbooks<'_> {
         index: usize,
         is_done: bool,
     ) -> Result<(), Abort> {
-        let steps = Vec::from_iter(fault.steps());
+        let steps: Vec<_> = fault.steps().collect();
         let has_changes = steps[..=index].iter().any(|(.., step)| !step.only_waits());
         if !self.outlives_drill() || !has_changes {
             return Ok(());
@@ -129,5 +129,5 @@ fn describe(label: &str, nodes: BTreeSet<NodeId>) -> String {
     if nodes.is_empty() {
         return format!("{label}: none that firedrill sees");
     }
-    format!("{label}: {}", Vec::from_iter(nodes.iter().map(NodeId::as_str)).join(", "))
+    format!("{label}: {}", nodes.iter().map(NodeId::as_str).collect::<Vec<_>>().join(", "))
 }

@@ -27,8 +27,8 @@ pub(super) fn is_out_of_reach(effect: &Effect, all: &[NodeId], entries: &[NodeId
                     .any(|link| link.delivery != Delivery::Pass)
         })
     };
-    let mut open = Vec::from_iter(entries.iter().filter(|node| !cuts(node, &Peer::Clients)));
-    let mut reached = BTreeSet::from_iter(open.iter().copied());
+    let mut open: Vec<_> = entries.iter().filter(|node| !cuts(node, &Peer::Clients)).collect();
+    let mut reached: BTreeSet<_> = open.iter().copied().collect();
     while let Some(node) = open.pop() {
         for other in all {
             if !reached.contains(other)

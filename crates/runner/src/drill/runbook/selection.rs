@@ -51,7 +51,8 @@ impl Runbooks<'_> {
             lost.extend(gone.clone());
             let wait =
                 nodes.is_leader().then(|| deadline.saturating_duration_since(Instant::now()));
-            let chosen = self.select(nodes, wait, &Vec::from_iter(lost.keys().cloned())).await?;
+            let chosen =
+                self.select(nodes, wait, &lost.keys().cloned().collect::<Vec<_>>()).await?;
 
             if let Some(why) = chosen.iter().find_map(|node| lost.get(node)) {
                 if wait.is_none_or(|time| time.is_zero()) {

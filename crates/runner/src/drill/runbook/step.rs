@@ -108,7 +108,9 @@ impl Runbooks<'_> {
             return;
         }
         let objects = nodes.iter().filter_map(|node| prepared.platform.fenced_object(node));
-        let records = BTreeSet::from_iter(objects)
+        let records = objects
+            .into_iter()
+            .collect::<BTreeSet<_>>()
             .into_iter()
             .map(|(scope, object)| journal.set_fence(scope, object, run));
         join_all(records).await;

@@ -48,7 +48,7 @@ pub(crate) fn note(prepared: &Prepared) -> Option<String> {
     Some(format!(
         "the address of {} may change, so for each of its ports, the tests get a forwarded one of \
          this machine, which refuses connections while the node is down",
-        shorten::list(Vec::from_iter(nodes.iter().map(NodeId::as_str)), 5)
+        shorten::list(nodes.iter().map(NodeId::as_str).collect::<Vec<_>>(), 5)
     ))
 }
 

@@ -64,7 +64,7 @@ pub(super) fn read(
     run: LastRun,
     periods: &[Period],
 ) -> (Vec<SuiteCase>, Vec<String>) {
-    let files = Vec::from_iter(glob::glob(pattern).into_iter().flatten().flatten());
+    let files: Vec<_> = glob::glob(pattern).into_iter().flatten().flatten().collect();
     if files.is_empty() {
         return (vec![], vec![format!("it has written no file {}", clean(pattern))]);
     }
@@ -250,7 +250,7 @@ fn add_failure(case: &mut SuiteCase, text: &str) {
     // Go marks the start and the end of a test's output.
     let is_marker = |line: &str| line.starts_with("=== ") || line.starts_with("--- FAIL");
     let lines = text.lines().filter(|line| !line.trim().is_empty() && !is_marker(line.trim()));
-    let mut lines = Vec::from_iter(lines);
+    let mut lines: Vec<_> = lines.into_iter().collect();
     // Jest has no message, and gotestsum always the same.
     if matches!(case.message.as_str(), "" | "Failed") && !lines.is_empty() {
         case.message = clean(lines.remove(0).trim());
@@ -300,7 +300,13 @@ mod tests {
             let time = if case.time.is_some() { "timed" } else { "untimed" };
             format!("{} {:?} {time} {}", case.name, case.result, case.message).trim().to_string()
         };
-        Vec::from_iter(cases.iter().map(describe).chain(problems)).join("\n").replace(folder, "")
+        cases
+            .iter()
+            .map(describe)
+            .chain(problems)
+            .collect::<Vec<_>>()
+            .join("\n")
+            .replace(folder, "")
     }
 
     #[test]

@@ -123,7 +123,7 @@ impl<'a> TestPrograms<'a> {
     /// Fails if a program has not succeeded. That ends a tryout.
     pub fn require_success(&self) -> Result<(), Abort> {
         let Some(program) = self.failure.lock().take() else { return Ok(()) };
-        let output = String::from_iter(program.output.iter().map(|line| format!("\n  | {line}")));
+        let output: String = program.output.iter().map(|line| format!("\n  | {line}")).collect();
         Err(Abort::Test { name: program.label(), why: describe(&program) + &output })
     }
 
@@ -349,7 +349,7 @@ fn outcome_of(error: &GroupError) -> TestOutcome {
 
 /// A name for a file, such as `1-import`.
 fn log_name(number: usize, program: &TestProgram) -> String {
-    let name = String::from_iter(program.name.chars().take(60));
+    let name: String = program.name.chars().take(60).collect();
     let node = program.node.as_ref().map(|node| format!("-{node}")).unwrap_or_default();
     format!("{number}-{name}{node}").replace(|c: char| !c.is_ascii_alphanumeric(), "-")
 }

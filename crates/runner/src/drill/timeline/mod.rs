@@ -175,7 +175,8 @@ impl Timeline {
     /// Moves the heals that follow the plan.
     fn move_heals(&mut self, new_time: impl Fn(&Timeline, &Entry, Time) -> Time) {
         let heals = self.heals().filter(|(entry, _)| self.follows_plan(entry.fault.id));
-        for (id, at) in Vec::from_iter(heals.map(|(e, at)| (e.fault.id, new_time(self, e, at)))) {
+        for (id, at) in heals.map(|(e, at)| (e.fault.id, new_time(self, e, at))).collect::<Vec<_>>()
+        {
             self.apply(id, Transition::MoveHeal(at));
         }
     }
@@ -339,11 +340,14 @@ impl Timeline {
 
     /// When the active faults are healed, unless people act. The earliest heal is first.
     pub fn heal_times(&self) -> Vec<(Time, u32)> {
-        let mut times = Vec::from_iter(self.heals().map(|(entry, at)| {
-            let id = entry.fault.id;
-            let waits = matches!(entry.state, State::FailingOver(_, end) if !end.is_released);
-            (if waits || self.is_held(id) { self.heal_limit(entry) } else { at }, id)
-        }));
+        let mut times: Vec<_> = self
+            .heals()
+            .map(|(entry, at)| {
+                let id = entry.fault.id;
+                let waits = matches!(entry.state, State::FailingOver(_, end) if !end.is_released);
+                (if waits || self.is_held(id) { self.heal_limit(entry) } else { at }, id)
+            })
+            .collect();
         times.sort_unstable();
         times
     }
@@ -451,7 +455,7 @@ impl Timeline {
     }
 
     fn reschedule_waiting(&mut self) {
-        for id in Vec::from_iter(self.select(|state| state == State::Waiting).map(|f| f.id)) {
+        for id in self.select(|state| state == State::Waiting).map(|f| f.id).collect::<Vec<_>>() {
             self.reschedule(id);
         }
     }

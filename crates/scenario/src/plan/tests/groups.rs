@@ -33,7 +33,7 @@ fn effect(fault: &str, seed: u64) -> Effect {
 }
 
 fn victims(fault: &str, seed: u64) -> String {
-    Vec::from_iter(effect(fault, seed).victims.iter().map(NodeId::as_str)).join(" ")
+    effect(fault, seed).victims.iter().map(NodeId::as_str).collect::<Vec<_>>().join(" ")
 }
 
 #[test]

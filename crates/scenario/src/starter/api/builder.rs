@@ -33,14 +33,13 @@ pub(super) struct Creators<'a> {
 
 impl<'a> Creators<'a> {
     pub fn new(endpoints: &Endpoints<'a>) -> Creators<'a> {
-        let mut all = Vec::from_iter(
-            endpoints
-                .all
-                .iter()
-                .copied()
-                .filter(|one| one.can_create() && !one.ends_with_parameter())
-                .filter(|one| one.body().is_some() && Harm::of(one).is_none()),
-        );
+        let mut all: Vec<_> = endpoints
+            .all
+            .iter()
+            .copied()
+            .filter(|one| one.can_create() && !one.ends_with_parameter())
+            .filter(|one| one.body().is_some() && Harm::of(one).is_none())
+            .collect();
         all.sort_by_key(|one| (variables(one.path).count(), one.path.len()));
         let mut creators = Creators::default();
         for create in all {
@@ -117,7 +116,7 @@ impl<'a> Builder<'a> {
     pub fn create(&mut self, endpoint: &Endpoint<'a>, roles: Option<&Roles>) -> Request {
         self.begun.push(endpoint.path);
         // The longest path first, because one request may create what several parameters name.
-        for (_, item) in Vec::from_iter(variables(endpoint.path)).into_iter().rev() {
+        for (_, item) in variables(endpoint.path).collect::<Vec<_>>().into_iter().rev() {
             let creator = self.creators.by_item.get(&shape(item));
             if let Some(creator) = creator
                 && !self.bound.contains_key(&shape(item))
@@ -176,7 +175,8 @@ impl<'a> Builder<'a> {
         }
         let mut target = format!("{}{path}{}", self.prefix, &endpoint.path[done..]);
         let pair = |name: &str, value: &str| format!("{}={value}", url_text(&name.into()));
-        let mut pairs = Vec::from_iter(filter.map(|filter| pair(filter.name, &filter.value)));
+        let mut pairs: Vec<_> =
+            filter.map(|filter| pair(filter.name, &filter.value)).into_iter().collect();
         let mut headers = vec![];
         for one in endpoint.parameters().filter(|one| one.is_required) {
             if one.place == "header" {
@@ -228,8 +228,9 @@ impl<'a> Builder<'a> {
             }
             let linked = link[name].as_str().or(link[format!("path.{name}")].as_str());
             let linked = linked.and_then(|source| source.strip_prefix("$response.body#/"));
-            let linked = linked
-                .map(|pointer| Sample::text(json_path("$", &Vec::from_iter(pointer.split('/')))));
+            let linked = linked.map(|pointer| {
+                Sample::text(json_path("$", &pointer.split('/').collect::<Vec<_>>()))
+            });
             let parameter = read.and_then(|read| read.parameters().find(|one| one.name == name));
             let schema = parameter.map(|one| one.schema);
             let selector = linked.unwrap_or_else(|| id_selector(create, name, schema.as_ref()));

@@ -237,7 +237,9 @@ pub(super) fn singular(name: &str) -> String {
 /// A path without the names of its parameters, and without a slash or `.json` at its end.
 pub(super) fn shape(path: &str) -> String {
     let parts = path.split(['{', '}']).zip([false, true].into_iter().cycle());
-    String::from_iter(parts.map(|(part, is_name)| if is_name { "{}" } else { part }))
+    parts
+        .map(|(part, is_name)| if is_name { "{}" } else { part })
+        .collect::<String>()
         .trim_end_matches('/')
         .trim_end_matches(".json")
         .into()
@@ -250,7 +252,7 @@ pub(super) fn variables(path: &str) -> impl Iterator<Item = (&str, &str)> {
 }
 
 fn has_paired_braces(path: &str) -> bool {
-    String::from_iter(path.matches(['{', '}'])).replace("{}", "").is_empty()
+    path.matches(['{', '}']).collect::<String>().replace("{}", "").is_empty()
 }
 
 /// All operations, and the reads by what leads to them.
@@ -272,18 +274,20 @@ impl<'a> Endpoints<'a> {
         };
         let paths =
             entries(document.resolve(&document.root["paths"])).filter(|(path, _)| is_valid(path));
-        let all = Vec::from_iter(paths.flat_map(|(path, item)| {
-            let path_item = document.resolve(item);
-            ["get", "post", "put"].into_iter().filter_map(move |method| {
-                Some(Endpoint {
-                    document,
-                    method,
-                    path,
-                    operation: document.resolve(path_item.get(method)?),
-                    path_item,
+        let all: Vec<_> = paths
+            .flat_map(|(path, item)| {
+                let path_item = document.resolve(item);
+                ["get", "post", "put"].into_iter().filter_map(move |method| {
+                    Some(Endpoint {
+                        document,
+                        method,
+                        path,
+                        operation: document.resolve(path_item.get(method)?),
+                        path_item,
+                    })
                 })
             })
-        }));
+            .collect();
         let reads = || all.iter().copied().filter(|one| one.method == "get");
         let mut reads_by_noun = HashMap::<_, Vec<_>>::new();
         for read in reads().filter(|one| one.ends_with_parameter() || one.id_parameter().is_some())

@@ -105,7 +105,7 @@ fn of_body(request: &Endpoint) -> Option<Harm> {
     let required = object.required();
     // A post can have an optional password, and a message has the role of its author.
     let is_content = is_content(&request.subject());
-    let names = Vec::from_iter(object.properties().into_keys().map(str::to_lowercase));
+    let names: Vec<_> = object.properties().into_keys().map(str::to_lowercase).collect();
     let has_recipient =
         names.iter().any(|name| ["to", "recipients", "destination"].contains(&name.as_str()));
     // A message to a telephone leaves the service.

@@ -62,9 +62,9 @@ fn choices<'a>(endpoint: &Endpoint<'a>) -> Vec<Vec<&'a Value>> {
     let defined = root.get("securityDefinitions").unwrap_or(&root["components"]["securitySchemes"]);
     let choices = items(endpoint.operation.get("security").unwrap_or(&root["security"]));
     let choices = choices.map(|choice| {
-        Vec::from_iter(entries(choice).map(|(name, _)| document.resolve(&defined[name])))
+        entries(choice).map(|(name, _)| document.resolve(&defined[name])).collect::<Vec<_>>()
     });
-    let mut choices = Vec::from_iter(choices);
+    let mut choices: Vec<_> = choices.into_iter().collect();
     // Where a login is optional, anonymous clients can rarely write.
     choices.sort_by_key(|all| (all.is_empty(), all.iter().map(|scheme| kind_of(scheme)).max()));
     choices
@@ -77,7 +77,7 @@ fn label(scheme: &Value) -> &'static str {
         let is_quoted =
             ['"', '\'', '`'].iter().any(|quote| description.contains(&format!("{quote}{word}")));
         let is_example = description.split(['\n', ':']).any(|line| {
-            let parts = Vec::from_iter(line.split_whitespace());
+            let parts: Vec<_> = line.split_whitespace().collect();
             parts.len() == 2 && parts[0] == *word
         });
         scheme["type"] == "apiKey" && (is_quoted || is_example)

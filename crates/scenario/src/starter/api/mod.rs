@@ -71,7 +71,7 @@ fn server_of(document: &Document) -> Option<Url> {
     let of_swagger = host + root["basePath"].as_str().unwrap_or("/");
     let all = items(&root["servers"]).filter_map(of_server).chain([of_swagger]);
     let root = document.location.join("/").ok()?;
-    let mut all = Vec::from_iter(all.filter_map(|url| root.join(&url).ok()));
+    let mut all: Vec<_> = all.filter_map(|url| root.join(&url).ok()).collect();
     let declared = all.len().saturating_sub(1);
     let position = all[..declared].iter().position(is_loopback).unwrap_or(0);
     (position < all.len()).then(|| all.swap_remove(position))
@@ -101,7 +101,7 @@ fn choose(all: &[Resource], path: Option<&str>, prefix: &str) -> Result<usize, A
     if all.is_empty() {
         return Err(ApiError::NoResource);
     }
-    let labels = || Vec::from_iter(all.iter().map(Resource::label)).join(", ");
+    let labels = || all.iter().map(Resource::label).collect::<Vec<_>>().join(", ");
     let Some(path) = path else {
         return all
             .iter()
@@ -127,12 +127,11 @@ impl ApiWorkload {
         let repeats = endpoints.all.iter().filter(|one| one.path.starts_with(&start)).count();
         let prefix = if 2 * repeats > endpoints.all.len() { "" } else { prefix };
         let creators = Creators::new(&endpoints);
-        let mut all = Vec::from_iter(
-            endpoints
-                .all
-                .iter()
-                .filter_map(|one| Resource::of(*one, &endpoints, &creators, prefix)),
-        );
+        let mut all: Vec<_> = endpoints
+            .all
+            .iter()
+            .filter_map(|one| Resource::of(*one, &endpoints, &creators, prefix))
+            .collect();
         distrust_administrative_api(&mut all);
         let mentions = Mentions::new(&endpoints);
         all.sort_by_cached_key(|one| {
@@ -165,9 +164,14 @@ impl ApiWorkload {
         let whole = Sample::from(client.clone());
         let unnamed =
             whole.variables().filter(|name| !head.iter().any(|line| line.contains(*name)));
-        head.extend(Vec::from_iter(
-            BTreeSet::from_iter(unnamed).into_iter().map(|name| format!("set {name}")),
-        ));
+        head.extend(
+            unnamed
+                .into_iter()
+                .collect::<BTreeSet<_>>()
+                .into_iter()
+                .map(|name| format!("set {name}"))
+                .collect::<Vec<_>>(),
+        );
         let method = create.method.to_uppercase();
         let mut advice = vec![format!(
             "the drill writes with {method} {}, and reads with GET {}",
@@ -192,7 +196,10 @@ impl ApiWorkload {
         let fields = client.0.iter().flat_map(|(name, field)| field.lines(name));
         let lines =
             first.iter().cloned().chain(head).chain(fields).map(|line| format!("      {line}\n"));
-        format!("  model: set\n  keys: 1\n  client:\n    http:\n{}", String::from_iter(lines))
+        format!(
+            "  model: set\n  keys: 1\n  client:\n    http:\n{}",
+            lines.into_iter().collect::<String>()
+        )
     }
 
     /// The whole scenario for a system that firedrill does not run. `stem` is the name of its file.

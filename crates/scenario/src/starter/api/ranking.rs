@@ -44,7 +44,7 @@ impl Mentions {
     pub fn new(endpoints: &Endpoints) -> Mentions {
         let mut counts = HashMap::new();
         for endpoint in &endpoints.all {
-            let mut nouns = BTreeSet::from_iter(shape(endpoint.path).split('/').map(singular));
+            let mut nouns: BTreeSet<_> = shape(endpoint.path).split('/').map(singular).collect();
             nouns.insert(endpoint.noun());
             let fields = endpoint.payload().map(|one| one.schema.properties()).unwrap_or_default();
             for name in fields.into_keys().chain(endpoint.parameters().map(|one| one.name)) {

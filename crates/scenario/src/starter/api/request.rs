@@ -70,12 +70,12 @@ impl Sample {
             }
             Sample::Env(name) => format!("{{env: {name}}}"),
             Sample::List(items) => {
-                format!("[{}]", Vec::from_iter(items.iter().map(Sample::flow)).join(", "))
+                format!("[{}]", items.iter().map(Sample::flow).collect::<Vec<_>>().join(", "))
             }
             Sample::Object(fields) => {
                 let fields =
                     fields.iter().map(|(name, field)| format!("{}: {}", quote(name), field.flow()));
-                format!("{{{}}}", Vec::from_iter(fields).join(", "))
+                format!("{{{}}}", fields.into_iter().collect::<Vec<_>>().join(", "))
             }
         }
     }
@@ -88,7 +88,7 @@ impl Sample {
         let is_short = flow.len() < 70 && self.guesses().next().is_none();
         let inner = match self {
             Sample::Object(fields) if !is_short => {
-                Vec::from_iter(indent(Sample::of_fields(fields)))
+                indent(Sample::of_fields(fields)).collect::<Vec<_>>()
             }
             Sample::List(items) if !is_short => {
                 items.iter().flat_map(|item| indent(item.item_lines())).collect()

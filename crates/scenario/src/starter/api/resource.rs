@@ -222,9 +222,10 @@ fn row_filter<'a>(
     text: &'a str,
 ) -> Option<Filter<'a>> {
     let columns = create.body()?.schema.properties();
-    let keys = Vec::from_iter(
-        columns.into_iter().filter(|(_, column)| column.text("description").contains("<pk/>")),
-    );
+    let keys: Vec<_> = columns
+        .into_iter()
+        .filter(|(_, column)| column.text("description").contains("<pk/>"))
+        .collect();
     let (column, value) = match keys[..] {
         [(key, _)] => {
             (key, builder.capture(insert, &create.noun(), id_selector(create, key, None)))

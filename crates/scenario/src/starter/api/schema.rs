@@ -107,11 +107,11 @@ impl<'a> Schema<'a> {
     pub fn fields(&self) -> Vec<Field<'a>> {
         let children = |(path, schema): &Field<'a>| {
             let all = schema.properties().into_iter();
-            Vec::from_iter(all.map(|(name, field)| ([&path[..], &[name]].concat(), field)))
+            all.map(|(name, field)| ([&path[..], &[name]].concat(), field)).collect::<Vec<_>>()
         };
         let mut all = children(&(vec![], self.clone()));
         let objects = all.iter().filter(|(_, schema)| schema.kind() == "object").take(NESTED_MAX);
-        all.extend(Vec::from_iter(objects.flat_map(children)));
+        all.extend(objects.flat_map(children).collect::<Vec<_>>());
         let attributes = all.iter().find(|(path, _)| *path == ["data", "attributes"]);
         all.extend(attributes.map(children).unwrap_or_default());
         all
@@ -129,7 +129,7 @@ pub(super) fn json_path(start: &str, names: &[&str]) -> String {
             format!("['{}']", name.replace('\\', "\\\\").replace('\'', "\\'"))
         }
     };
-    start.to_string() + &String::from_iter(names.iter().map(step))
+    start.to_string() + &names.iter().map(step).collect::<String>()
 }
 
 /// The words of a name in lower case: `projectId` and `project_id` have `project` and `id`.

@@ -19,7 +19,7 @@ fn scenario_of(document: &Document, resource: Option<&str>) -> String {
     if let Err(errors) = Scenario::parse("s.yaml", &text, &[]) {
         panic!("{}\n{text}", errors[0].render());
     }
-    Vec::from_iter(text.split_whitespace()).join(" ")
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 #[track_caller]
@@ -36,7 +36,7 @@ fn content(schema: Value) -> Value {
 
 /// An object that requires all these fields.
 fn object(fields: Value) -> Value {
-    json!({"required": Vec::from_iter(fields.as_object().unwrap().keys()), "properties": fields})
+    json!({"required": fields.as_object().unwrap().keys().collect::<Vec<_>>(), "properties": fields})
 }
 
 fn stored() -> Value {
@@ -191,9 +191,10 @@ fn references_lead_to_files_but_not_to_other_hosts() {
     let api = notes(
         json!({"own": {"$ref": "types.yaml#/Size"}, "far": {"$ref": "http://other.example/types.yaml#/Size"}}),
     );
-    let utf16 = Vec::from_iter(
-        "\u{feff}Size: {type: integer, example: 7}\r\n".encode_utf16().flat_map(u16::to_le_bytes),
-    );
+    let utf16: Vec<_> = "\u{feff}Size: {type: integer, example: 7}\r\n"
+        .encode_utf16()
+        .flat_map(u16::to_le_bytes)
+        .collect();
     let document =
         load(&[("main.yaml", api.to_string().as_bytes()), ("types.yaml", &utf16)]).unwrap();
     let text = scenario_of(&document, Some("notes/"));
@@ -329,8 +330,8 @@ fn content_and_mentions_decide_the_rank() {
 
 #[test]
 fn all_candidates_are_printed() {
-    let paths = Vec::from_iter((10..30).map(|n| format!("/hats{n}")));
-    let api = resources(&Vec::from_iter(paths.iter().map(String::as_str)), json!({}));
+    let paths: Vec<_> = (10..30).map(|n| format!("/hats{n}")).collect();
+    let api = resources(&paths.iter().map(String::as_str).collect::<Vec<_>>(), json!({}));
     let advice = ApiWorkload::new(&document_of(&api), None).unwrap().advice.concat();
     assert!(paths.iter().all(|path| advice.contains(path)), "{advice}");
 }
@@ -471,6 +472,6 @@ fn path_of_the_server_is_not_repeated() {
 fn unknown_object_is_marked_and_among_many_settings_refused() {
     assert_has(&resources(&["/lamps", "/users"], json!({})), &["# CHECK: make sure"]);
     let paths = "/lamps /users /roles /keys /hosts /routes /zones /rules /pools";
-    let api = resources(&Vec::from_iter(paths.split(' ')), json!({}));
+    let api = resources(&paths.split(' ').collect::<Vec<_>>(), json!({}));
     assert_refused(&api, "/lamps (may change settings)");
 }

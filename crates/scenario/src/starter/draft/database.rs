@@ -112,7 +112,7 @@ impl Component {
         let variable = self.variable(&["PGPORT", "MYSQL_TCP_PORT"]).and_then(|(_, value)| value);
         let option = self.option("--port").or(self.option("-p")).map(String::from);
         let stated: Option<u16> = option.or(variable).and_then(|port| port.parse().ok());
-        let called = Vec::from_iter(all.iter().flat_map(|other| other.addresses_of(self)));
+        let called: Vec<_> = all.iter().flat_map(|other| other.addresses_of(self)).collect();
         let called_as = |kind: &Kind| called.iter().find(|at| has_word(at.scheme, kind.names));
         let checks_other = all.iter().any(|other| {
             self.calls(other) && words(&self.health_check).any(|word| word == other.name)

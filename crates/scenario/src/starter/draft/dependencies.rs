@@ -63,9 +63,8 @@ pub(super) fn suggest(groups: &[DraftGroup]) -> String {
         }
     }
     let Some(first) = all.keys().next().map(|name| quote(name)) else { return String::new() };
-    let lines = String::from_iter(
-        all.iter().map(|(name, fields)| format!("#   {}: {fields}\n", quote(name))),
-    );
+    let lines: String =
+        all.iter().map(|(name, fields)| format!("#   {}: {fields}\n", quote(name))).collect();
     format!(
         "\n# The services that the system calls. With them, a fault can be\n\
          # `dependency: {{to: {first}, latency: 5s}}`.\n# dependencies:\n{lines}"

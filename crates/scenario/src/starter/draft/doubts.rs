@@ -16,14 +16,15 @@ fn at(group: &DraftGroup, port: u16) -> String {
 pub(super) fn of_http(entries: &[(&DraftGroup, u16)], all: &[DraftGroup]) -> String {
     let [(group, port), others @ ..] = entries else { return String::new() };
     let mut text = String::new();
-    let components = Vec::from_iter(all.iter().flat_map(|group| group.components.iter().copied()));
+    let components: Vec<_> =
+        all.iter().flat_map(|group| group.components.iter().copied()).collect();
     if !group.components.iter().any(|one| one.shows_http(*port, &components)) {
         text += &format!(
             "    {CHECK}: nothing shows that port {port} speaks HTTP. For another protocol, start \
              from `firedrill new --client python`.\n"
         );
     }
-    let mut alternatives = Vec::from_iter(others.iter().map(|(group, port)| at(group, *port)));
+    let mut alternatives: Vec<_> = others.iter().map(|(group, port)| at(group, *port)).collect();
     if !HTTP_PORTS.contains(port) {
         let ports = group.components.iter().take(1).flat_map(|one| &one.ports);
         alternatives.extend(ports.filter(|other| *other != port).map(|other| at(group, *other)));

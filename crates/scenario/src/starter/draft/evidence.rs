@@ -69,7 +69,11 @@ pub(super) fn with_ports(all: &[Component]) -> Vec<Component> {
         let mut called = all.iter().flat_map(|other| other.addresses_of(one));
         let found = one.listening_port().or_else(|| called.find_map(|address| address.port));
         let found = found.or_else(|| Some(one.broker()?.port()));
-        let ports = if one.ports.is_empty() { Vec::from_iter(found) } else { one.ports.clone() };
+        let ports = if one.ports.is_empty() {
+            found.into_iter().collect::<Vec<_>>()
+        } else {
+            one.ports.clone()
+        };
         Component { ports, ..one.clone() }
     };
     all.iter().map(complete).collect()

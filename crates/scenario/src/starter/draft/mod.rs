@@ -139,7 +139,7 @@ fn stem_of(file: &Path) -> String {
 }
 
 fn list<'a>(texts: impl IntoIterator<Item = &'a String>) -> String {
-    format!("[{}]", Vec::from_iter(texts.into_iter().map(|text| quote(text))).join(", "))
+    format!("[{}]", texts.into_iter().map(|text| quote(text)).collect::<Vec<_>>().join(", "))
 }
 
 /// What to write.
@@ -409,8 +409,8 @@ impl Draft {
         for Component { name, selection, namespace, .. } in all {
             let fields = namespace.iter().map(|name| ("namespace", name));
             let fields = fields.chain(selection.iter().map(|(field, value)| (*field, value)));
-            let fields =
-                Vec::from_iter(fields.map(|(field, value)| format!("{field}: {}", quote(value))));
+            let fields: Vec<_> =
+                fields.map(|(field, value)| format!("{field}: {}", quote(value))).collect();
             self.text += &format!("      {}: {{{}}}\n", quote(name), fields.join(", "));
         }
         self.suggest_operators(all);

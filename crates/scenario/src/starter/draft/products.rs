@@ -169,7 +169,7 @@ impl Component {
     fn kafka_port(&self) -> Option<u16> {
         let listeners = |name| {
             let all = self.kafka_setting(name).unwrap_or_default().split(',');
-            Vec::from_iter(all.filter_map(|one| one.trim().split_once("://")))
+            all.filter_map(|one| one.trim().split_once("://")).collect::<Vec<_>>()
         };
         let mut advertised = listeners("ADVERTISED_LISTENERS");
         advertised.retain(|(name, _)| *name != "CONTROLLER");

@@ -52,7 +52,8 @@ impl Draft {
         server.replicas = 1;
         server.accepts_agent = true;
         let ports = [profile.port].into_iter().chain(server.management_port());
-        let ports = Vec::from_iter(ports.map(|port| format!("\"127.0.0.1::{port}\""))).join(", ");
+        let ports =
+            ports.map(|port| format!("\"127.0.0.1::{port}\"")).collect::<Vec<_>>().join(", ");
         let compose = format!("{}-compose.yaml", stem_of(file));
         let mut draft = Draft::new(
             file,

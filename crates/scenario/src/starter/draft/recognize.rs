@@ -61,7 +61,7 @@ impl Component {
 
     /// Whether it answers `GET /` with a file. `None`: its configuration does not show that.
     fn serves_files(&self) -> Option<bool> {
-        let text = String::from_iter(self.proxy_configuration().flat_map(|t| t.split_whitespace()));
+        let text: String = self.proxy_configuration().flat_map(|t| t.split_whitespace()).collect();
         if text.is_empty() {
             let has_pages = self.mounts.iter().any(|path| has_word(path, "html htdocs"));
             let is_file_server =
@@ -181,7 +181,7 @@ impl DraftGroup<'_> {
 
     /// The databases that it calls, directly or through groups that are no databases.
     fn databases<'a>(&self, all: &'a [DraftGroup<'a>]) -> Vec<&'a DraftGroup<'a>> {
-        let mut found = Vec::from_iter(all.iter().filter(|group| self.calls(group)));
+        let mut found: Vec<_> = all.iter().filter(|group| self.calls(group)).collect();
         while let Some(next) = all.iter().find(|group| {
             found.iter().all(|known| known.name != group.name)
                 && found.iter().any(|known| !known.is_database() && known.calls(group))
@@ -316,7 +316,7 @@ pub(super) fn entry_points<'a>(groups: &'a [DraftGroup]) -> Vec<(&'a DraftGroup<
         };
         Some((rank, group, port))
     });
-    let mut candidates = Vec::from_iter(candidates);
+    let mut candidates: Vec<_> = candidates.into_iter().collect();
     candidates.sort_by(|a, b| b.0.cmp(&a.0));
     let signs = |rank: &EntryRank| {
         (rank.is_for_users, rank.is_application, rank.is_dynamic, rank.is_published)

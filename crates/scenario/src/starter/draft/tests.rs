@@ -107,7 +107,8 @@ fn system_without_a_port_is_refused() {
 #[test]
 fn large_project_starts_with_the_groups_that_matter_most() {
     let worker = |name: &str| Component { restart: "always".into(), ..service(name, "app", &[]) };
-    let mut all = Vec::from_iter(["mail", "sms", "push", "index", "resize"].map(worker));
+    let mut all: Vec<_> =
+        ["mail", "sms", "push", "index", "resize"].map(worker).into_iter().collect();
     all.extend([
         service("dashboards", "grafana/grafana", &[3000]),
         service("db-init", "postgres", &[]),
@@ -122,7 +123,9 @@ fn large_project_starts_with_the_groups_that_matter_most() {
     let text = draft(&all).text;
     let victims = |start: &str| {
         let lines = text.lines().filter(|line| line.starts_with(start));
-        Vec::from_iter(lines.filter_map(|line| line.rsplit(' ').next()?.split('/').next()))
+        lines
+            .filter_map(|line| line.rsplit(' ').next()?.split('/').next())
+            .collect::<Vec<_>>()
             .join(" ")
     };
     assert_eq!(victims("  - {at"), "api queue db mail sms push");

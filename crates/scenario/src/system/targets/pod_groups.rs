@@ -96,7 +96,8 @@ impl Kubernetes {
     /// this is only the default and has no nodes.
     pub fn namespaces(&self) -> Vec<String> {
         let of_nodes = self.pod_sets().into_iter().map(|(_, set)| self.namespace_of(&set).into());
-        let mut all = Vec::from_iter(BTreeSet::<String>::from_iter(of_nodes));
+        let mut all: Vec<_> =
+            of_nodes.into_iter().collect::<BTreeSet<String>>().into_iter().collect();
         if self.namespace != DEFAULT_NAMESPACE || all.is_empty() || all.contains(&self.namespace) {
             all.retain(|other| *other != self.namespace);
             all.insert(0, self.namespace.clone());

@@ -239,7 +239,7 @@ impl HttpClient {
             let is_known = |name: &String| earlier.iter().any(|one| one.capture.contains_key(name));
             step.capture.iter().filter(move |(name, _)| is_known(name)).map(|(_, at)| at.place)
         });
-        let renewals = Vec::from_iter(renewals);
+        let renewals: Vec<_> = renewals.into_iter().collect();
         let mut names = vec![];
         for (name, selector) in all.filter(|(_, selector)| !renewals.contains(&selector.place)) {
             let is_taken =
@@ -353,8 +353,8 @@ impl HttpClient {
         if !self.has_run() {
             return;
         }
-        let known =
-            Vec::from_iter(self.captures().map(|(name, _)| name).chain(self.session_values()));
+        let known: Vec<_> =
+            self.captures().map(|(name, _)| name).chain(self.session_values()).collect();
         let known = [&known[..], &["id", "uuid", "key", "run"]].concat();
         for header in self.headers.values() {
             let mut names = literal_text(header).into_iter().flat_map(placeholders);

@@ -69,7 +69,7 @@ impl RateFile {
         cells: &[&Cell],
         usual: Option<Decimal>,
     ) -> Result<Decimal, RateError> {
-        let texts = Vec::from_iter(cells.iter().map(|cell| cell.text.as_str()));
+        let texts: Vec<_> = cells.iter().map(|cell| cell.text.as_str()).collect();
         let choose = || numbers::choose(&texts, || numbers::only_reading(table.values()), usual);
         self.decimal.map_or_else(choose, Ok).map_err(|at| {
             let Cell { line, text } = cells[at].clone();
@@ -101,7 +101,7 @@ impl RateFile {
             text.contains("mm:ss") && !text.contains("h:mm")
         });
         let times = if cells.first().is_some_and(is_number) && !has_packed_times {
-            let decimal = self.decimal(table, &Vec::from_iter(cells), usual)?;
+            let decimal = self.decimal(table, &cells.iter().collect::<Vec<_>>(), usual)?;
             // A spreadsheet has cut off the digits of a time such as 1.76726E+12.
             let is_cut =
                 |text: &str| text.split_once("E+").is_some_and(|(digits, _)| digits.len() < 10);

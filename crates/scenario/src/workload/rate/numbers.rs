@@ -87,7 +87,7 @@ impl Decimal {
             text.chars().filter(|c| !c.is_whitespace() && !['\'', '’'].contains(c)).collect();
         let (whole, fraction) = text.split_once(sign).unwrap_or((&text, ""));
         // India has groups of two digits before the last one.
-        let groups = Vec::from_iter(whole.trim_start_matches('-').split(separator));
+        let groups: Vec<_> = whole.trim_start_matches('-').split(separator).collect();
         let is_grouped = match groups[..] {
             [first, ref middle @ .., last] => {
                 (1..=3).contains(&first.len())
@@ -162,7 +162,7 @@ pub fn choose(
         .iter()
         .filter_map(|cell| digits(cell).parse::<u64>().ok())
         .filter(|number| *number > 0);
-    let whole = Vec::from_iter(whole);
+    let whole: Vec<_> = whole.into_iter().collect();
     // A program that writes `800` writes `1.2`, and not `1.200`.
     let has_zeros = cells.iter().any(|cell| is_ambiguous(cell) && digits(cell).ends_with('0'));
     let by_neighbours = match whole.iter().max() {

@@ -56,8 +56,8 @@ pub fn delimiters(text: &str) -> Vec<u8> {
     if let Some([delimiter, ..]) = text.strip_prefix("sep=").map(str::as_bytes) {
         return vec![*delimiter];
     }
-    let lines =
-        Vec::from_iter(text.lines().filter(|line| line.contains(char::is_numeric)).take(SAMPLE));
+    let lines: Vec<_> =
+        text.lines().filter(|line| line.contains(char::is_numeric)).take(SAMPLE).collect();
     let counts = [b'\t', b';', b'|', b',']
         .map(|sign| (sign, lines.iter().filter(|line| line.as_bytes().contains(&sign)).count()));
     let most = counts.iter().map(|(_, count)| *count).max().unwrap_or(0);
@@ -125,7 +125,7 @@ impl Table {
             line += text[counted..start].matches('\n').count() as u64;
             counted = start;
             let cell = |text: &str| Cell { line, text: text.trim().trim_matches('"').into() };
-            let row = Vec::from_iter(record.iter().map(cell));
+            let row: Vec<_> = record.iter().map(cell).collect();
             let is_annotation = ["sep=", "#group", "#datatype", "#default"]
                 .iter()
                 .any(|start| row[0].text.starts_with(start));
@@ -175,7 +175,7 @@ impl Table {
     /// Whether a column has values, and at least half of them have a property.
     fn has_mostly(&self, column: usize, is_so: impl Fn(&str) -> bool) -> bool {
         let cells = (self.head..self.rows.len()).map(|row| self.text(row, column));
-        let cells = Vec::from_iter(cells.filter(|cell| !is_missing(cell)).take(SAMPLE));
+        let cells: Vec<_> = cells.filter(|cell| !is_missing(cell)).take(SAMPLE).collect();
         !cells.is_empty() && 2 * cells.iter().filter(|cell| is_so(cell)).count() >= cells.len()
     }
 
@@ -183,7 +183,7 @@ impl Table {
     fn is_index(&self, column: usize) -> bool {
         let numbers = (self.head..self.rows.len())
             .map_while(|row| self.text(row, column).parse::<u64>().ok());
-        let numbers = Vec::from_iter(numbers);
+        let numbers: Vec<_> = numbers.into_iter().collect();
         ["", "#", "no", "no.", "nr", "nr.", "id", "index", "row", "step"]
             .contains(&self.heading(column).to_lowercase().as_str())
             && numbers.first().is_some_and(|first| *first <= 1)
@@ -229,8 +229,8 @@ impl Table {
 
     /// Joins the cells of a row that make up its time.
     fn time(&self, row: usize, first: usize, others: &[usize]) -> String {
-        let parts =
-            Vec::from_iter([&first].into_iter().chain(others).map(|at| self.text(row, *at)));
+        let parts: Vec<_> =
+            [&first].into_iter().chain(others).map(|at| self.text(row, *at)).collect();
         match parts[..] {
             [date, clock] if clock.contains(':') => format!("{date} {clock}"),
             [hour, minute] if hour.len() < 3 => format!("{hour}:{minute:0>2}"),
@@ -259,13 +259,13 @@ impl Table {
             name.is_some_and(|name| self.heading(*at).eq_ignore_ascii_case(name.trim()))
         }));
         let (time, clock) = self.time_columns(width, named);
-        let others = Vec::from_iter((0..width).filter(|at| *at != time && !clock.contains(at)));
+        let others: Vec<_> = (0..width).filter(|at| *at != time && !clock.contains(at)).collect();
         let is_rate = |cell: &str| {
             !is_surely_time(cell)
                 && DECIMALS.iter().any(|decimal| decimal.rate(cell, 1.0).is_some())
         };
-        let mut numeric =
-            Vec::from_iter(others.iter().copied().filter(|at| self.has_mostly(*at, is_rate)));
+        let mut numeric: Vec<_> =
+            others.iter().copied().filter(|at| self.has_mostly(*at, is_rate)).collect();
         if numeric.len() > 1 {
             numeric.retain(|at| *at > time || !self.is_index(*at));
         }
@@ -338,13 +338,13 @@ impl Table {
 fn has_series_as_rows(rows: &[Vec<Cell>]) -> bool {
     let count = |row: &Vec<Cell>| row.iter().filter(|cell| is_surely_time(&cell.text)).count();
     let is_named = |row: &Vec<Cell>| {
-        let values = Vec::from_iter(row[1..].iter().filter(|cell| !cell.text.is_empty()));
+        let values: Vec<_> = row[1..].iter().filter(|cell| !cell.text.is_empty()).collect();
         is_time_heading(&row[0].text)
             && values.len() > 1
             && values.iter().all(|cell| is_time(&cell.text))
     };
     let rows = &rows[..rows.len().min(SAMPLE)];
-    let with_times = Vec::from_iter(rows.iter().filter(|row| row.len() > 2 && count(row) > 0));
+    let with_times: Vec<_> = rows.iter().filter(|row| row.len() > 2 && count(row) > 0).collect();
     let has_numbers_below = rows.last().is_some_and(|last| count(last) == 0);
     matches!(with_times[..], [only] if count(only) > 1 && has_numbers_below)
         || with_times.is_empty() && rows.iter().filter(|row| is_named(row)).count() == 1

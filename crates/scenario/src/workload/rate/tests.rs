@@ -85,9 +85,8 @@ fn local_times_continue_across_a_change_of_the_clocks() {
         ("2025-11-02", ["01:30", "01:00", "01:30", "02:00"]),
         ("2025-03-30", ["01:00", "01:30", "03:00", "03:30"]),
     ] {
-        let mut rows = Vec::from_iter(
-            times.iter().zip(1..).map(|(time, rate)| format!("{day} {time},{rate}\n")),
-        );
+        let mut rows: Vec<_> =
+            times.iter().zip(1..).map(|(time, rate)| format!("{day} {time},{rate}\n")).collect();
         for _ in ["oldest first", "newest first"] {
             let expected = vec![(0, 1.0), (30, 2.0), (60, 3.0), (90, 4.0)];
             assert_eq!(parse(&rows.concat()), Ok(expected), "{rows:?}");

@@ -147,8 +147,8 @@ fn dates(text: &str) -> Option<[Option<Date>; 2]> {
     };
     // The name of a day, such as `mardi`, comes before that of the month.
     let named = words.rev().find_map(month).map(|index| index as i16 + 1);
-    let parts =
-        Vec::from_iter(text.split(|c: char| !c.is_ascii_digit()).filter(|part| !part.is_empty()));
+    let parts: Vec<_> =
+        text.split(|c: char| !c.is_ascii_digit()).filter(|part| !part.is_empty()).collect();
     let numbers: Vec<i16> = parts.iter().map(|part| part.parse().ok()).collect::<Option<_>>()?;
     let date = |year: i16, month: i16, day: i16| {
         Date::new(
@@ -233,7 +233,7 @@ fn in_order(
     mut times: Vec<f64>,
     repair: impl Fn(&mut [f64], &dyn Fn(usize) -> usize),
 ) -> Result<Vec<f64>, Flaw> {
-    let mut reversed = Vec::from_iter(times.iter().rev().copied());
+    let mut reversed: Vec<_> = times.iter().rev().copied().collect();
     let last = times.len().saturating_sub(1);
     let falls = times.windows(2).filter(|pair| pair[1] < pair[0]).count();
     let is_newest_first = last > 1 && 2 * falls > last;
@@ -292,7 +292,7 @@ fn of_written_in(all: &[Written], order: usize) -> Result<Vec<f64>, Flaw> {
         Ok(day + one.clock.unwrap_or(0.0) - one.offset.unwrap_or(0.0))
     };
     let repair = |times: &mut [f64], row: &dyn Fn(usize) -> usize| {
-        let steps = Vec::from_iter(times.windows(2).map(|pair| pair[1] - pair[0]));
+        let steps: Vec<_> = times.windows(2).map(|pair| pair[1] - pair[0]).collect();
         let mut shift = 0.0;
         for (at, step) in steps.iter().enumerate() {
             let neighbours = [at.checked_sub(1), Some(at + 1)].map(|other| steps.get(other?));

@@ -78,7 +78,7 @@ impl de::Error for DecodeError {
             |name: &&str| EARLIER_NAMES.iter().any(|(old, new)| old == name && known.contains(new));
         let help = suggest::name_hint(
             field,
-            &Vec::from_iter(known.iter().copied().filter(|name| !is_earlier(name))),
+            &known.iter().copied().filter(|name| !is_earlier(name)).collect::<Vec<_>>(),
         );
         DecodeError { help, ..DecodeError::new(format!("unknown field `{field}`")) }
     }

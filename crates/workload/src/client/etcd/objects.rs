@@ -65,7 +65,7 @@ impl Objects {
     fn text_of(&self, key: Key, elements: &[i64]) -> String {
         let label = |element: &i64| labels::label(&self.prefix, key, *element);
         if self.has_labels {
-            text(&Vec::from_iter(elements.iter().map(label)))
+            text(&elements.iter().map(label).collect::<Vec<_>>())
         } else {
             text(&elements)
         }

@@ -43,7 +43,10 @@ fn members_are_found_by_their_urls_and_names() {
         json!({"ID": id, "name": name, "peerURLs": [peer], "clientURLs": ["http://proxy:2379"]})
     });
     let nodes = identity::nodes_of(&book.into_iter().collect(), &listed);
-    assert_eq!(Vec::from_iter(nodes.into_values()), [Some("n1".into()), Some("n2".into()), None]);
+    assert_eq!(
+        nodes.into_values().collect::<Vec<_>>(),
+        [Some("n1".into()), Some("n2".into()), None]
+    );
 }
 
 #[test]

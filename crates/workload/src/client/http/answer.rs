@@ -328,12 +328,12 @@ impl Selector {
         let hint = match (&self.source, answer.json()) {
             (Source::Json(query, _), Some(json)) => paths::hint(json, query, wants_written),
             (Source::Header(_), _) => {
-                let names = Vec::from_iter(answer.headers.keys().map(|name| name.as_str()));
+                let names: Vec<_> = answer.headers.keys().map(|name| name.as_str()).collect();
                 format!("; the headers are {}", names.join(", "))
             }
             (Source::Cookie(_), _) => {
-                let names = BTreeSet::from_iter(answer.cookies().map(|(name, _)| name));
-                match Vec::from_iter(names).join(", ") {
+                let names: BTreeSet<_> = answer.cookies().map(|(name, _)| name).collect();
+                match names.into_iter().collect::<Vec<_>>().join(", ") {
                     names if names.is_empty() => "; the user has no cookie".into(),
                     names => format!("; the cookies are {names}"),
                 }
@@ -358,9 +358,12 @@ impl Selector {
                 let values = answer.headers.get_all(name).into_iter();
                 values.map(|value| text(value.as_bytes()).into()).collect()
             }
-            Source::Cookie(name) => {
-                Vec::from_iter(answer.cookies().find(|one| one.0 == name).map(|one| one.1.into()))
-            }
+            Source::Cookie(name) => answer
+                .cookies()
+                .find(|one| one.0 == name)
+                .map(|one| one.1.into())
+                .into_iter()
+                .collect::<Vec<_>>(),
             Source::Regex(pattern) => {
                 let value =
                     |found: regex::Captures| Some(found.get(1).or(found.get(0))?.as_str().into());

@@ -16,7 +16,7 @@ pub(super) fn decode(text: &str, run: &str) -> Option<String> {
         let plain = String::from_utf8_lossy(&bytes);
         plain.contains(run).then(|| format!("{MARK}{plain}"))
     });
-    Some(Vec::from_iter(decoded).join(" ")).filter(|all| !all.is_empty())
+    Some(decoded.into_iter().collect::<Vec<_>>().join(" ")).filter(|all| !all.is_empty())
 }
 
 #[cfg(test)]

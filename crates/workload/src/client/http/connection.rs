@@ -220,8 +220,8 @@ impl Connection {
             }
         };
         self.latest = page.is_none().then(|| (text, Arc::clone(&to)));
-        let mut headers =
-            HeaderMap::from_iter(to.login.clone().map(|login| (AUTHORIZATION, login)));
+        let mut headers: HeaderMap =
+            to.login.clone().map(|login| (AUTHORIZATION, login)).into_iter().collect();
         // A header with a token is left out until the token is captured.
         let own = self.own(placeholders);
         let complete = request.headers.iter().filter(|(_, value)| value.is_complete(own));

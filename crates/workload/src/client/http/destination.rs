@@ -30,7 +30,7 @@ impl Destination {
         }
         let login = (!url.username().is_empty() || url.password().is_some()).then(|| {
             let pair = format!("{}:{}", url.username(), url.password().unwrap_or_default());
-            format!("Basic {}", STANDARD.encode(Vec::from_iter(percent_decode_str(&pair))))
+            format!("Basic {}", STANDARD.encode(percent_decode_str(&pair).collect::<Vec<_>>()))
         });
         let _ = (url.set_username(""), url.set_password(None)); // fails only without a host
         Ok(Destination {

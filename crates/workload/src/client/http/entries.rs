@@ -70,12 +70,12 @@ impl Entries {
                     && is_usable(&mut self.breakers[*at].lock().state)
             };
             if self.service.resolver.is_bypassed.load(Relaxed) {
-                let all = Vec::from_iter((0..self.breakers.len()).filter(is_usable));
+                let all: Vec<_> = (0..self.breakers.len()).filter(is_usable).collect();
                 return Some(all).filter(|all| !all.is_empty());
             }
             let entries = self.regions[user as usize % self.regions.len()].iter();
             entries
-                .map(|all| Vec::from_iter(all.iter().copied().filter(is_usable)))
+                .map(|all| all.iter().copied().filter(is_usable).collect::<Vec<_>>())
                 .find(|all| !all.is_empty())
         };
         let admits = |state: &mut State| match state {

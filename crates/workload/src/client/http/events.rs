@@ -79,7 +79,8 @@ impl Listener {
     }
 
     async fn request(&mut self, server: Option<&str>, inbox: &Inbox) -> Result<Response, Error> {
-        let headers = Vec::from_iter(self.last_event_id.as_deref().map(|id| ("last-event-id", id)));
+        let headers: Vec<_> =
+            self.last_event_id.as_deref().map(|id| ("last-event-id", id)).into_iter().collect();
         let (status, error) = match self.member.subscribe(server, &headers).await {
             Ok(response) if has_events(&response) || self.form != Some(Form::Events) => {
                 return Ok(response);

@@ -89,7 +89,7 @@ impl Exchange {
         } else {
             mask(&excerpt(&answer.body, true))
         };
-        let body = Vec::from_iter(body.split_whitespace()).join(" ");
+        let body = body.split_whitespace().collect::<Vec<_>>().join(" ");
         lines.extend((!text.is_empty()).then(|| format!("  < {body}")));
         if self.finish(&answer.status.to_string(), lines) {
             answer.shown = if self.is_login { Shown::WithoutValues } else { Shown::Whole };
@@ -121,7 +121,7 @@ impl Drop for Exchange {
 
 fn sent_cookies(session: &Session, url: &Url) -> Option<String> {
     let header = session.cookies(url)?;
-    let all = Vec::from_iter(header.to_str().ok()?.split("; ").map(hide_cookie));
+    let all: Vec<_> = header.to_str().ok()?.split("; ").map(hide_cookie).collect();
     Some(format!("  > cookie: {}", all.join("; ")))
 }
 

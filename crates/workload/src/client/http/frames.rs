@@ -71,7 +71,7 @@ impl<'a> Frame<'a> {
     fn new(text: &'a str, event: Option<&'a str>) -> Frame<'a> {
         let json = text[text.find(['{', '[']).unwrap_or(0)..].trim_end_matches(SEPARATOR);
         let mut values = serde_json::Deserializer::from_str(json).into_iter();
-        let documents = Vec::from_iter(values.by_ref().map_while(Result::ok));
+        let documents: Vec<_> = values.by_ref().map_while(Result::ok).collect();
         let is_json = !documents.is_empty() && values.byte_offset() == json.len();
         Frame { text, event, documents, is_json }
     }

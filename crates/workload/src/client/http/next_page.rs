@@ -130,7 +130,7 @@ impl Page {
 /// The names that lead to a field. Dots separate them, if the first one is an object of the body or GraphQL's
 /// `variables`. Otherwise they are a part of the name, as in `page.token`.
 fn field_path<'a>(body: &Value, name: &'a str) -> Vec<&'a str> {
-    let parts = Vec::from_iter(name.strip_prefix("$.").unwrap_or(name).split('.'));
+    let parts: Vec<_> = name.strip_prefix("$.").unwrap_or(name).split('.').collect();
     let is_nested = body[parts[0]].is_object() || parts[0] == "variables" || name.starts_with("$.");
     if is_nested && body.get(name).is_none() { parts } else { vec![name] }
 }

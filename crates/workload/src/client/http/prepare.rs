@@ -148,7 +148,7 @@ impl Http {
     pub(super) async fn run_prepare(&self) -> Result<(), Error> {
         let mut user = self.user_of(Arc::clone(&self.steps.sessions[0]), false);
         let limit = self.service.timeout.max(SLOW_REQUEST_LIMIT);
-        for (index, step, number, key) in Vec::from_iter(self.expand(&self.steps.prepare)) {
+        for (index, step, number, key) in self.expand(&self.steps.prepare).collect::<Vec<_>>() {
             self.switch_to(&mut user, number);
             let has_credentials = step.captures.iter().any(|capture| capture.is_secret);
             let attempts = Attempts::new(format!("prepare.{index}"));
@@ -201,7 +201,7 @@ impl Http {
         let limit = self.service.timeout.max(SLOW_REQUEST_LIMIT);
         let mut result = Ok(());
         for (index, Step { request, .. }, number, key) in
-            Vec::from_iter(self.expand(&self.steps.cleanup))
+            self.expand(&self.steps.cleanup).collect::<Vec<_>>()
         {
             self.switch_to(&mut user, number);
             let placeholders = self.service.placeholders(key);

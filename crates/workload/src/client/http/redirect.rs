@@ -137,7 +137,7 @@ mod tests {
                 is_safe: false,
             };
             redirect(&mut sent, status, destination(to));
-            let mut names = Vec::from_iter(sent.headers.keys().map(|name| name.as_str()));
+            let mut names: Vec<_> = sent.headers.keys().map(|name| name.as_str()).collect();
             names.sort_unstable();
             let body = String::from_utf8_lossy(&sent.body);
             assert_eq!(format!("{} {body} {}", sent.method, names.join(" ")), expected);

@@ -49,7 +49,7 @@ impl Resolver {
         if let Some(versions) = self.names.lock().get(host) {
             return Ok(self.cached(versions, user));
         }
-        let addresses = Vec::from_iter(lookup_host((host, 0)).await?);
+        let addresses: Vec<_> = lookup_host((host, 0)).await?.collect();
         self.names.lock().entry(host.into()).or_insert_with(|| {
             let versions = Arc::new(Mutex::new(vec![(Instant::now(), addresses.clone())]));
             runtime::spawn(follow(host.into(), Arc::downgrade(&versions)));
@@ -70,7 +70,8 @@ impl Resolver {
 async fn follow(host: String, versions: Weak<Versions>) {
     loop {
         sleep(PERIOD).await;
-        let addresses = Vec::from_iter(lookup_host((host.as_str(), 0)).await.into_iter().flatten());
+        let addresses: Vec<_> =
+            lookup_host((host.as_str(), 0)).await.into_iter().flatten().collect();
         let Some(versions) = versions.upgrade() else { return };
         let mut all = versions.lock();
         // A resolver keeps its answer while the name's servers give none (RFC 8767).

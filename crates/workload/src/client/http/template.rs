@@ -87,7 +87,7 @@ impl Placeholders<'_> {
     fn uuid(&self) -> String {
         let run = self.variables.get("run", self.key).unwrap_or_default();
         let hash = Sha256::digest(format!("{run}{}", self.id));
-        let hex = String::from_iter(hash[..16].iter().map(|byte| format!("{byte:02x}")));
+        let hex: String = hash[..16].iter().map(|byte| format!("{byte:02x}")).collect();
         format!("{}-{}-4{}-a{}-{}", &hex[..8], &hex[8..12], &hex[13..16], &hex[17..20], &hex[20..])
     }
 
@@ -269,7 +269,7 @@ mod tests {
                 .fill(values)
         };
         let uuid = fill("{uuid}", 7, 1);
-        assert_eq!(Vec::from_iter(uuid.split('-').map(str::len)), [8, 4, 4, 4, 12]);
+        assert_eq!(uuid.split('-').map(str::len).collect::<Vec<_>>(), [8, 4, 4, 4, 12]);
         assert!(uuid == fill("{uuid}", 7, 2) && uuid != fill("{uuid}", 8, 1));
         assert_eq!(fill("a={base64({value}{key})}&{key}", 0, 0), "a=Pz4%2FMg==&2");
     }

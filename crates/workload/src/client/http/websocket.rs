@@ -147,7 +147,7 @@ impl Socket {
         let replies = self.replies.iter().filter(|(to, _)| to.matches(frame));
         let (whole, for_parts): (Vec<_>, _) =
             replies.map(|(_, reply)| reply).partition(|reply| reply.for_each.is_none());
-        let mut answers = Vec::from_iter(self.fill_answer(&whole, frame, member)?);
+        let mut answers: Vec<_> = self.fill_answer(&whole, frame, member)?.into_iter().collect();
         for reply in for_parts {
             let path = member.with_placeholders(String::new(), |values| {
                 compile(reply.for_each.as_ref(), values)
@@ -367,7 +367,7 @@ impl Link {
         let ack = ack?;
         let refused = refused?;
         let refused = refused.iter().map(|refused| ("`refused`", refused));
-        let conditions = Vec::from_iter(refused.chain([("`ack`", &ack)]));
+        let conditions: Vec<_> = refused.chain([("`ack`", &ack)]).collect();
         self.socket.send(frame).await?;
         let (index, answer) = self.wait_for(&conditions).await?;
         if index + 1 == conditions.len() {

@@ -63,7 +63,9 @@ impl Directory {
         if primaries.len() < 2 || self.cluster.is_known() {
             return Ok(());
         }
-        Err(Failure::settings(RedisClientError::SeparatePrimaries(Vec::from_iter(primaries))))
+        Err(Failure::settings(RedisClientError::SeparatePrimaries(
+            primaries.into_iter().collect::<Vec<_>>(),
+        )))
     }
 
     /// Returns the membership of the nodes. Each has `limit` to answer. `sentinels`: the nodes that run

@@ -174,7 +174,7 @@ fn driver_without_nodes_is_refused() {
 async fn moved_node_is_found_at_its_new_address() {
     let done = Some(r#"{"ok":"done"}"#);
     let (first, requests) = node(vec![done]).await;
-    let book = AddressBook::from_iter([("n1".into(), first)]);
+    let book: AddressBook = [("n1".into(), first)].into_iter().collect();
     let driver = StoreDriver::new(&book, Duration::from_secs(6), 7, None);
     let mut client = driver.client(0).unwrap();
     assert_eq!(client.invoke(&WRITE).await, Outcome::Ok(Reply::Done));
@@ -193,7 +193,7 @@ async fn moved_node_is_found_at_its_new_address() {
 #[tokio::test]
 async fn address_that_belongs_to_another_node_is_not_used() {
     let (address, _) = node(vec![Some(r#"{"ok":"done"}"#)]).await;
-    let book = AddressBook::from_iter([("n1".into(), address.clone())]);
+    let book: AddressBook = [("n1".into(), address.clone())].into_iter().collect();
     let driver = StoreDriver::new(&book, Duration::from_millis(100), 7, None);
     book.write(&"n2".into(), [("client".to_string(), address)].into());
     let outcome = driver.client(0).unwrap().invoke(&WRITE).await;

@@ -82,17 +82,17 @@ impl Facts<'_> {
         let long = measure(&long);
         // Requests that a stalled store answers late need not show that it was down.
         let faults = self.faults.iter().map(|fault| fault.period());
-        let shortest = measure(&self.during(&Vec::from_iter(faults)));
+        let shortest = measure(&self.during(&faults.into_iter().collect::<Vec<_>>()));
         // Requests without an answer keep their workers after the outage, so that further operations are dropped.
         let blocked = periods.iter().map(|period| {
             let limit = period.end + self.setup.scenario.timeout;
             let drops = self.dropped.iter().filter(|due| **due <= limit).map(|due| due + 1.0);
             period.start..drops.fold(period.end, f64::max)
         });
-        let blocked = measure(&self.during(&Vec::from_iter(blocked)));
+        let blocked = measure(&self.during(&blocked.into_iter().collect::<Vec<_>>()));
         // A fault also meets the requests that are in flight.
         let earlier = periods.iter().map(|period| period.start - self.slowest_answer()..period.end);
-        let in_flight = measure(&self.during(&Vec::from_iter(earlier)));
+        let in_flight = measure(&self.during(&earlier.into_iter().collect::<Vec<_>>()));
         Truth {
             best: short.best.min(long.best).min(shortest.best),
             worst: short

@@ -46,7 +46,7 @@ pub(super) fn check(checker: &Checker<'_>, level: Level, budget: Budget) -> Repo
     Report {
         verdict: Verdict::Invalid,
         anomalies: [evidence.anomaly].into_iter().collect(),
-        not: Models::from_iter([level.model()]),
+        not: [level.model()].into_iter().collect(),
         also_not: Models::default(),
         evidence: vec![evidence],
         why: None,

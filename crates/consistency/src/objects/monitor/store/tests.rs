@@ -27,7 +27,7 @@ const NAMINGS: [Naming; 5] = [
 
 /// A history whose wrong reads are stale, or lack, swap or invent values.
 fn history(raw: &[Raw], name: Naming) -> Vec<Op<TextCall>> {
-    let mut order = Vec::from_iter(0..raw.len());
+    let mut order: Vec<_> = (0..raw.len()).collect();
     order.sort_by_key(|op| raw[*op].effect);
     let mut states: Vec<Vec<String>> = vec![vec![]];
     let mut ops = vec![None; raw.len()];

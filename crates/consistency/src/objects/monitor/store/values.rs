@@ -54,7 +54,7 @@ impl<'a> Values<'a> {
         writes.sort_unstable();
         for equal in writes.chunk_by(|one, other| one.0 == other.0) {
             let text = equal[0].0;
-            let writes = Vec::from_iter(equal.iter().map(|(_, op)| *op));
+            let writes: Vec<_> = equal.iter().map(|(_, op)| *op).collect();
             let is_appended = writes.iter().any(|op| matches!(ops[*op].call, TextCall::Append(_)));
             let prefix = values.longest_prefix(text, values.sorted.len());
             values.sorted.push(Value { text, writes, is_appended, prefix });

@@ -234,7 +234,10 @@ pub(super) fn step_failed(name: &str, error: &str) -> String {
 }
 
 pub(super) fn steps(all: &[Step]) -> String {
-    Vec::from_iter(all.iter().map(|step| format!("{} {}", step.name, time(step.time)))).join(", ")
+    all.iter()
+        .map(|step| format!("{} {}", step.name, time(step.time)))
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 pub(super) fn restore_time(fault: Injected, taken: Option<Duration>, limit: Span) -> String {

@@ -10,7 +10,7 @@ use firedrill_record::history::{Key, Time};
 pub fn plaintext(found: &BTreeSet<(Place, &str)>) -> String {
     let mut first: Vec<_> = found.iter().collect();
     first.dedup_by_key(|(place, _)| *place);
-    let first = Vec::from_iter(first.iter().map(|(place, name)| format!("{place} ({name})")));
+    let first: Vec<_> = first.iter().map(|(place, name)| format!("{place} ({name})")).collect();
     format!("the drill's values are in clear text in {}", first.join(", "))
 }
 
@@ -30,9 +30,8 @@ pub fn nothing_examined(place: Place) -> String {
 }
 
 pub fn no_plaintext(examined: &BTreeMap<Place, u64>) -> String {
-    let all = Vec::from_iter(
-        examined.iter().map(|(place, bytes)| format!("{} of {place}", size(*bytes))),
-    );
+    let all: Vec<_> =
+        examined.iter().map(|(place, bytes)| format!("{} of {place}", size(*bytes))).collect();
     format!(
         "found none of the drill's values in {}; this does not prove encryption: firedrill sees \
          only common encodings, gzip and zstd, and not whether disks are encrypted",
@@ -42,7 +41,7 @@ pub fn no_plaintext(examined: &BTreeMap<Place, u64>) -> String {
 
 /// Follows the summary of a pass.
 pub fn erased_from(places: &BTreeSet<Place>) -> String {
-    let names = Vec::from_iter(places.iter().map(Place::to_string));
+    let names: Vec<_> = places.iter().map(Place::to_string).collect();
     match names.len() {
         0 => {
             "; only the API was asked, so storage and backups may still have them, as after a soft \
