@@ -83,61 +83,100 @@ fn tables_of_fields_are_current() {
     }
 }
 
-fn arguments(command: &clap::Command, are_global: bool) -> String {
-    let shown =
-        command.get_arguments().filter(|a| !a.is_hide_set() && a.is_global_set() == are_global);
-    let row = |argument: &clap::Arg| {
-        let names = [
-            argument.get_short().map(|name| format!("-{name},")),
-            argument.get_long().map(|name| format!("--{name}")),
-        ];
-        let takes_value = argument.get_action().takes_values();
-        let value = match argument.get_value_names() {
-            Some(names) if takes_value => Some(names[0].to_string()),
-            _ => None,
-        };
-        let usage = names.into_iter().chain([value]).flatten().collect::<Vec<_>>().join(" ");
-        let values: Vec<_> = argument
-            .get_possible_values()
-            .iter()
-            .filter(|v| !v.is_hide_set())
-            .map(|v| v.get_name().to_string())
-            .collect();
-        let mut help = argument.get_long_help().or(argument.get_help()).unwrap().to_string();
-        if takes_value && !values.is_empty() {
-            help += &format!(" [values: {}]", values.join(", "));
-        }
-        let shows_default = takes_value && !argument.is_hide_default_value_set();
-        if shows_default && let Some(default) = argument.get_default_values().first() {
-            help += &format!(" [default: {}]", default.display());
-        }
-        format!("| `{usage}` | {} |\n", cell(&help))
-    };
-    let rows: String = shown.map(row).collect();
-    if rows.is_empty() { rows } else { format!("\n| argument | meaning |\n|---|---|\n{rows}") }
+/// An argument as the manual shows it.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Argument {
+    usage: String,
+    help: String,
 }
 
-fn commands(parent: &clap::Command, prefix: &str) -> String {
-    let describe = |command: &clap::Command| {
+impl Argument {
+    fn of(argument: &clap::Arg) -> Argument {
+        let mut words = vec![];
+        words.extend(argument.get_short().map(|name| format!("-{name},")));
+        words.extend(argument.get_long().map(|name| format!("--{name}")));
+        let mut help = argument.get_long_help().or(argument.get_help()).unwrap().to_string();
+        if !argument.get_action().takes_values() {
+            return Argument { usage: words.join(" "), help };
+        }
+        words.extend(argument.get_value_names().map(|names| names[0].to_string()));
+        let values = argument.get_possible_values();
+        let values: Vec<_> =
+            values.iter().filter(|one| !one.is_hide_set()).map(|one| one.get_name()).collect();
+        if !values.is_empty() {
+            help += &format!(" [values: {}]", values.join(", "));
+        }
+        if let Some(default) = argument.get_default_values().first()
+            && !argument.is_hide_default_value_set()
+        {
+            help += &format!(" [default: {}]", default.display());
+        }
+        Argument { usage: words.join(" "), help }
+    }
+}
+
+fn arguments(command: &clap::Command, are_global: bool) -> Vec<Argument> {
+    let all = command.get_arguments();
+    all.filter(|one| !one.is_hide_set() && one.is_global_set() == are_global)
+        .map(Argument::of)
+        .collect()
+}
+
+fn argument_table(arguments: &[Argument]) -> String {
+    if arguments.is_empty() {
+        return String::new();
+    }
+    let rows = arguments.iter().map(|one| format!("| `{}` | {} |\n", one.usage, cell(&one.help)));
+    format!("\n| argument | meaning |\n|---|---|\n{}", rows.collect::<String>())
+}
+
+/// The commands below one, each with its whole name.
+fn commands<'a>(parent: &'a clap::Command, prefix: &str) -> Vec<(String, &'a clap::Command)> {
+    let mut all = vec![];
+    for command in parent.get_subcommands().filter(|command| !command.is_hide_set()) {
         let name = format!("{prefix}{}", command.get_name());
-        let about = cell(&command.get_about().unwrap().to_string());
-        format!(
-            "\n## {name}\n\n{about}.\n{}{}",
-            arguments(command, false),
-            commands(command, &format!("{name} "))
-        )
-    };
-    parent.get_subcommands().filter(|command| !command.is_hide_set()).map(describe).collect()
+        all.push((name.clone(), command));
+        all.extend(commands(command, &format!("{name} ")));
+    }
+    all
+}
+
+/// The flags that three or more commands have. If a flag has several such meanings, only the most usual one.
+fn shared_flags(commands: &[(String, &clap::Command)]) -> Vec<Argument> {
+    let mut counts = BTreeMap::<Argument, usize>::new();
+    for argument in commands.iter().flat_map(|(_, command)| arguments(command, false)) {
+        *counts.entry(argument).or_default() += 1;
+    }
+    let mut shared: Vec<_> = counts
+        .into_iter()
+        .filter(|(one, count)| *count >= 3 && one.usage.starts_with('-'))
+        .collect();
+    shared.sort_by_key(|(one, count)| (one.usage.clone(), std::cmp::Reverse(*count)));
+    shared.dedup_by_key(|(one, _)| one.usage.clone());
+    shared.into_iter().map(|(one, _)| one).collect()
 }
 
 #[test]
 fn reference_of_commands_is_current() {
     let cli = Cli::command();
-    let head = "# Commands\n\n<!-- Generated from src/cli/args. -->\n\nEach command takes `--help`, and these flags:\n";
-    assert_current(
-        "commands.md",
-        &format!("{head}{}{}", arguments(&cli, true), commands(&cli, "")),
-    );
+    let commands = commands(&cli, "");
+    let shared = shared_flags(&commands);
+    let mut text = "# Commands\n\n<!-- Generated from src/cli/args. -->\n\nEach command takes `--help`, and these flags:\n".to_string();
+    text += &argument_table(&arguments(&cli, true));
+    for (name, command) in &commands {
+        let (common, own): (Vec<_>, Vec<_>) =
+            arguments(command, false).into_iter().partition(|one| shared.contains(one));
+        text += &format!("\n## {name}\n\n{}.\n", cell(&command.get_about().unwrap().to_string()));
+        text += &argument_table(&own);
+        if !common.is_empty() {
+            let flags =
+                common.iter().map(|one| one.usage.split(' ').find(|word| word.starts_with("--")));
+            let flags: Vec<_> = flags.flatten().collect();
+            text += &format!("\n[Shared flags](#shared-flags): `{}`\n", flags.join("`, `"));
+        }
+    }
+    text += &format!("\n## Shared flags\n{}", argument_table(&shared));
+    assert_current("commands.md", &text);
 }
 
 fn reference_drills() -> BTreeMap<String, Value> {

@@ -5,14 +5,14 @@
 
 mod address_book;
 mod region;
-pub(crate) mod sites;
-
 use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+
+use crate::abilities::{TargetKind, TargetLayout};
 
 pub use address_book::{AddressBook, Backend, Endpoints, Location, Snapshot};
 pub use region::{EntryPoint, Region};
@@ -103,9 +103,9 @@ pub struct Inventory {
     /// Further names of the nodes, such as those of their pods.
     #[serde(skip)]
     aliases: BTreeMap<String, NodeId>,
-    /// The name of the target, if it has sites.
+    /// The layout of the target, if it has sites.
     #[serde(skip)]
-    sites: String,
+    sites: TargetLayout,
 }
 
 impl Inventory {
@@ -119,17 +119,17 @@ impl Inventory {
     pub fn with_aliases(self, aliases: BTreeMap<String, NodeId>) -> Inventory {
         Inventory { aliases, ..self }
     }
-    /// Sets the name of a target of several sites, which has the kind of each. It is not recorded.
+    /// Sets the layout of a target of several sites. It is not recorded.
     #[doc(hidden)]
     #[must_use]
-    pub fn with_sites(self, sites: String) -> Inventory {
+    pub fn with_sites(self, sites: TargetLayout) -> Inventory {
         Inventory { sites, ..self }
     }
 
-    /// The kind of a node's site. Empty: the target has no sites.
+    /// The kind of a node's site. `None`: the target has no sites.
     #[doc(hidden)]
-    pub fn kind_of_site(&self, node: &NodeId) -> &str {
-        sites::kind_of_name(&self.sites, node.as_str())
+    pub fn kind_of_site(&self, node: &NodeId) -> Option<TargetKind> {
+        self.sites.kind_of(node)
     }
 
     /// Returns a copy with other descriptions of its nodes.

@@ -188,8 +188,7 @@ impl Coverage {
             parts.push(part(PartKind::Dependency, name, name, &|fault| {
                 let (rule, _) = run.calls.rules.get(&fault.id).filter(|(_, to)| to == name)?;
                 run.calls.to(name).iter().find(|(_, call)| call.rules.contains(rule))?;
-                let is_slow = fault.what.starts_with("delay ") || fault.what.starts_with("hold ");
-                Some(if is_slow { "latency" } else { "errors" })
+                Some(if fault.slows_calls() { "latency" } else { "errors" })
             }));
         }
         parts.push(part(PartKind::Data, "backups", "", &|fault| {

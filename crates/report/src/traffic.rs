@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::layout::{number, table};
 use crate::plain::one_line;
 use firedrill_core::secret::scrub;
+use firedrill_record::abilities::TargetKind;
 use firedrill_record::history::run::Run;
 use firedrill_record::history::traffic::{Party, Period, Route, Volume};
 use firedrill_record::inventory::NodeId;
@@ -37,7 +38,7 @@ pub fn text(run: &Run) -> Option<String> {
 /// The section `dependencies` for the servers that nodes have called, or nothing. A group's calls to itself do not
 /// count.
 fn dependencies(run: &Run) -> String {
-    let is_local = run.record.header.target == "local";
+    let is_local = run.record.header.layout().is_local();
     let group = |node: &NodeId| {
         run.groups
             .iter()
@@ -126,13 +127,29 @@ pub(crate) fn nodes(run: &Run) -> Rows {
 pub(crate) fn unmeasured(run: &Run) -> Option<String> {
     let header = &run.record.header;
     let all = run.traffic.all();
-    let count = header.inventory.ids().filter(|node| !all.measures(node)).count();
-    let reason = match header.target.as_str() {
-        "kubernetes" => "a pod is measured only while it has a network agent",
-        "docker" => "a container is measured only while it runs and its agent can count packets",
-        _ => "firedrill could not list the sockets of this machine",
-    };
-    (count > 0).then(|| format!("{} not measured: {reason}", crate::plural(count, "node")))
+    let layout = header.layout();
+    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+    for node in header.inventory.ids().filter(|node| !all.measures(node)) {
+        *counts.entry(why_unmeasured(layout.kind_of(node))).or_default() += 1;
+    }
+    let clauses: Vec<String> = counts
+        .into_iter()
+        .map(|(reason, count)| format!("{} not measured: {reason}", crate::plural(count, "node")))
+        .collect();
+    if clauses.is_empty() { None } else { Some(clauses.join("; ")) }
+}
+
+fn why_unmeasured(site: Option<TargetKind>) -> &'static str {
+    match site {
+        Some(TargetKind::Kubernetes) => "a pod is measured only while it has a network agent",
+        Some(TargetKind::Docker) => {
+            "a container is measured only while it runs and its agent can count packets"
+        }
+        Some(TargetKind::External) => "firedrill has no agent next to an external node",
+        Some(TargetKind::Local | TargetKind::Sites) | None => {
+            "firedrill could not list the sockets of this machine"
+        }
+    }
 }
 
 fn rates(volume: Volume, period: Period) -> [String; 3] {

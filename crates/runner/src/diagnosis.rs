@@ -4,7 +4,6 @@ use std::path::Path;
 
 use crate::{exchanges, node_logs};
 use firedrill_core::secret;
-use firedrill_record::abilities::Abilities;
 use firedrill_record::history::run::Run;
 use firedrill_report::diagnosis::Diagnosis;
 use firedrill_report::{RunReport, Status};
@@ -21,7 +20,7 @@ pub(crate) fn add(
     let has_secrets = scenario.as_mut().is_none_or(|scenario| {
         !scenario.secrets().is_empty() || scenario.sources.text().contains(secret::REDACTED)
     });
-    let is_redacted = run.record.end.is_some() || run.record.header.target != "local";
+    let is_redacted = run.record.end.is_some() || !run.record.header.layout().is_local();
     let mut diagnosis = Diagnosis {
         exchanges: exchanges::read(folder),
         trace_url: scenario.as_ref().and_then(|all| Some(all.traces.as_ref()?.url.clone())),
@@ -35,7 +34,7 @@ pub(crate) fn add(
     report.add_diagnosis(run, &diagnosis, shows_logs);
     let is_default = scenario.is_some_and(|all| all.show_logs.is_none());
     let needs_logs = report.verdict == Status::Fail || !report.dead_nodes.is_empty();
-    let has_logs = Abilities::of(&run.record.header.target).has_containers;
+    let has_logs = run.record.header.layout().abilities().has_containers;
     report.hides_logs = needs_logs && has_logs && is_default && !shows_logs;
     diagnosis
 }

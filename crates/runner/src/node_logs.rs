@@ -14,7 +14,6 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use firedrill_core::secret::files;
-use firedrill_record::abilities::Abilities;
 use firedrill_record::history::run::Run;
 use firedrill_record::history::test_programs::LOG_FOLDER;
 use firedrill_record::history::{Record, Time};
@@ -95,7 +94,7 @@ pub(crate) fn search(folder: &Path, Run { record, tests, .. }: &Run, search: &Se
         marks.lines().filter_map(|l| serde_json::from_str::<Mark>(l).ok()).collect();
     let mut logs = Logs::default();
     let began = record.header.began.parse().unwrap_or_default();
-    let has_times = Abilities::of(&record.header.target).has_containers;
+    let has_times = record.header.layout().abilities().has_containers;
     let is_coarse = !has_times && !marks.iter().any(|m| matches!(m.time, MarkTime::Unix { .. }));
     for node in record.header.inventory.ids().map(|node| node.as_str()) {
         let text = read_log(&folder.join("nodes"), node).unwrap_or_default();

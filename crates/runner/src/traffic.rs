@@ -5,7 +5,6 @@ use std::num::NonZeroU64;
 
 use firedrill_consistency::describe::count;
 use firedrill_core::model::Model;
-use firedrill_record::abilities::is_orchestrated;
 use firedrill_record::inventory::NodeId;
 use firedrill_record::quantity::Span;
 use firedrill_scenario::Workload;
@@ -204,8 +203,7 @@ pub fn notes(prepared: &Prepared) -> Vec<String> {
         }
         _ => {}
     }
-    let is_in_pods =
-        |node: &NodeId| is_orchestrated(&prepared.plan.target, std::slice::from_ref(node));
+    let is_in_pods = |node: &NodeId| prepared.plan.layout().abilities_at(node).has_orchestrator;
     if prepared.plan.upcoming().iter().any(|(node, own)| own.links.confined && is_in_pods(node)) {
         notes.push(CONFINED.into());
     }

@@ -102,8 +102,8 @@ pub use workload::http::{NextPage, Selector as AnswerSelector, operation_names};
 pub use workload::offline::{Offline, OfflineUsers};
 pub use workload::rate::{RateFile, RatePlan, Retries};
 pub use workload::{
-    ClientSpec, Conversations, EtcdClient, ExecClient, MysqlClient, PostgresClient, Reconnect,
-    RedisClient, SentinelLogin, Workload,
+    ClientFamily, ClientSpec, Conversations, EtcdClient, ExecClient, MysqlClient, PostgresClient,
+    Reconnect, RedisClient, SentinelLogin, Workload,
 };
 
 use crate::fault::{At, CommandStep, step_list};

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use crate::times::heals::Heals;
 use crate::times::load::Load;
-use firedrill_record::abilities::is_orchestrated;
+use firedrill_record::abilities::TargetLayout;
 use firedrill_record::history::{
     Change, FaultKind, FaultSpan, NodeEvent, NodeEventKind, Record, Time,
 };
@@ -12,9 +12,9 @@ use firedrill_record::inventory::NodeId;
 
 /// Whether the end of a fault belongs to the event, or the platform of this target brings its nodes back. The heal of
 /// such a fault is no help that a real incident would lack.
-pub fn ends_by_itself(fault: FaultKind, target: &str, nodes: &[NodeId]) -> bool {
+pub fn ends_by_itself(fault: FaultKind, target: &TargetLayout, nodes: &[NodeId]) -> bool {
     // The cluster replaces a pod at once, and the heal only waits for that.
-    let is_replaced = fault.ends_processes() && is_orchestrated(target, nodes);
+    let is_replaced = fault.ends_processes() && target.is_orchestrated(nodes);
     is_replaced || fault == FaultKind::Evict || fault.includes_its_end()
 }
 
@@ -60,7 +60,7 @@ impl<'a> Window<'a> {
             return true; // the kernel has killed one of several processes, and the heal starts none
         }
         let kind = if has_ended_nodes { FaultKind::Crash } else { self.fault.kind() };
-        ends_by_itself(kind, &self.record.header.target, &self.fault.nodes)
+        ends_by_itself(kind, &self.record.header.layout(), &self.fault.nodes)
             || kind == FaultKind::Crash && self.was_restarted_before_heal()
     }
 

@@ -42,7 +42,7 @@ pub mod traffic;
 pub mod transactions;
 
 pub use detail::{Delay, DelaySource, Detail, END_OF_PLAN, Timing};
-pub use fault_kind::FaultKind;
+pub use fault_kind::{DELAY_CALLS, FaultKind, HOLD_CALLS};
 pub use membership::{Members, Membership};
 pub use operation::{
     Call, Key, Message, OPENING_BALANCE, Operation, Outcome, Process, Reply, Stage, Step,

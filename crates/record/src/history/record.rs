@@ -7,8 +7,10 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::FaultKind;
+use super::fault_kind::describes_slow_calls;
 use super::orchestrator::Noticed;
 use super::{Operation, Sample, Time};
+use crate::abilities::TargetLayout;
 use crate::inventory::{Inventory, NodeId};
 use crate::parallel;
 use crate::quantity::{Rate, Ratio, Span};
@@ -123,6 +125,14 @@ pub struct Header {
     pub workload: WorkloadFacts,
 }
 
+impl Header {
+    /// The kind of its target, and of each site.
+    #[doc(hidden)]
+    pub fn layout(&self) -> TargetLayout {
+        TargetLayout::parse(&self.target)
+    }
+}
+
 /// The configuration of the clients.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct WorkloadFacts {
@@ -189,6 +199,12 @@ impl FaultSpan {
     /// Returns its kind.
     pub fn kind(&self) -> FaultKind {
         FaultKind::of(&self.fault)
+    }
+
+    /// For a fault `dependency`, whether it makes calls slow, and does not let them fail. Only `what` records that.
+    #[doc(hidden)]
+    pub fn slows_calls(&self) -> bool {
+        self.kind() == FaultKind::Dependency && describes_slow_calls(&self.what)
     }
 
     /// Returns the position in the plan, from 1, for display.

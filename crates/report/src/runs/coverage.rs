@@ -1,6 +1,7 @@
 //! What the drills of each system have tried, and what they never have. All functions take the runs in the order of
 //! their start.
 
+use firedrill_record::abilities::{TargetKind, TargetLayout};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -121,9 +122,9 @@ fn yaml(fault: &str, part: &Part, target: &str) -> String {
         && part.selector.chars().all(|c| c.is_ascii_alphanumeric() || "-_./".contains(c));
     let selector =
         if is_plain { part.selector.clone() } else { serde_json::json!(part.selector).to_string() };
-    let version = match target {
-        "local" => "command: [COMMAND]",
-        "kubernetes" => "image: IMAGE, rollback_is_safe: true",
+    let version = match TargetLayout::parse(target).kind() {
+        Some(TargetKind::Local) => "command: [COMMAND]",
+        Some(TargetKind::Kubernetes) => "image: IMAGE, rollback_is_safe: true",
         _ => "image: IMAGE",
     };
     let length = if part.kind == PartKind::Data { "" } else { " for: 15s," };

@@ -8,6 +8,7 @@ use super::{DriverOptions, make_driver, tls_config};
 use crate::drill::groups::{Group, GroupClient, LeaderQuery};
 use firedrill_judge::{Scope, Spec};
 use firedrill_record::inventory::NodeId;
+use firedrill_scenario::ClientFamily;
 use firedrill_scenario::{self as scenario, ClientSpec, Scenario};
 use firedrill_target::provider::Prepared;
 use firedrill_workload::Model;
@@ -45,10 +46,8 @@ pub(super) fn options(prepared: &Prepared, run: &str) -> Vec<Arc<Group>> {
 fn client(spec: ClientSpec, run: String) -> GroupClient {
     let name = spec.name();
     let key = if spec == ClientSpec::Store { STORE_KEY } else { 0 };
-    let prepare_writes = !matches!(
-        spec,
-        ClientSpec::Store | ClientSpec::Etcd(_) | ClientSpec::Redis(_) | ClientSpec::Exec(_)
-    );
+    let prepare_writes =
+        matches!(spec.family(), ClientFamily::Sql | ClientFamily::Web | ClientFamily::Broker);
     let options = DriverOptions {
         users: None,
         model: Model::Set,

@@ -25,6 +25,7 @@ use super::members::Roster;
 use crate::error::{Abort, GroupError};
 use firedrill_core::event::EventKind;
 use firedrill_core::{runtime, wait};
+use firedrill_record::abilities::TargetKind;
 use firedrill_record::history::geography::GeographyFact;
 use firedrill_record::history::run::GroupRecord;
 use firedrill_record::history::{MemberStatus, NodeEvent, NodeEventKind};
@@ -332,7 +333,9 @@ impl Systems {
         let view = |group: &Group| book.view(Some(&group.nodes), &group.port);
         let used = options.all.iter().find(|g| Some(&g.name) == options.of_workload.as_ref());
         // Next to other sites, external nodes are what the system uses, and not where its clients connect.
-        let inner = inventory.ids().filter(|node| inventory.kind_of_site(node) != "external");
+        let inner = inventory
+            .ids()
+            .filter(|node| inventory.kind_of_site(node) != Some(TargetKind::External));
         let inner = Some(inner.cloned().collect::<Vec<_>>())
             .filter(|all| (1..inventory.nodes().len()).contains(&all.len()));
         let workload_book =

@@ -238,17 +238,7 @@ impl Scenario {
                 leaders.extend(request.tls.as_mut());
             }
         }
-        let client = clients.into_iter().filter_map(|client| match client {
-            ClientSpec::Etcd(options) => options.tls.as_mut(),
-            ClientSpec::Redis(options) => options.tls.as_mut(),
-            ClientSpec::Postgres(options) => options.tls.as_mut(),
-            ClientSpec::Mysql(options) => options.tls.as_mut(),
-            ClientSpec::Http(options) => options.tls.as_mut(),
-            ClientSpec::Websocket(options) => options.0.tls.as_mut(),
-            ClientSpec::Mqtt(options) => options.tls.as_mut(),
-            ClientSpec::Nats(options) => options.tls.as_mut(),
-            ClientSpec::Store | ClientSpec::Exec(_) => None,
-        });
+        let client = clients.into_iter().filter_map(ClientSpec::tls_mut);
         let probes = self.probes.iter_mut().filter_map(|probe| probe.value.tls());
         let receivers = self.notify.iter_mut().filter_map(|receiver| receiver.value.tls());
         let preflight = self.preflight.iter_mut().filter_map(|question| question.value.tls());

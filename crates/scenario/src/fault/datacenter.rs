@@ -11,6 +11,7 @@ use super::partition::without;
 use super::selection::Selector;
 use crate::error::FaultError;
 use firedrill_core::condition::{Closed, Condition, Life, Link, Machine, Power};
+use firedrill_record::abilities::TargetKind;
 use firedrill_record::inventory::NodeId;
 
 /// Take down a whole datacenter.
@@ -64,8 +65,8 @@ impl DatacenterLoss {
         let how = self.how.unwrap_or_default();
         let inventory = selector.inventory;
         let is_cut = |node: &NodeId| match inventory.kind_of_site(node) {
-            "external" => true,
-            "kubernetes" if self.how.is_none() => true,
+            Some(TargetKind::External) => true,
+            Some(TargetKind::Kubernetes) if self.how.is_none() => true,
             _ => how == Loss::Cut,
         };
         let (cut, ended): (Vec<_>, Vec<_>) = victims.iter().cloned().partition(is_cut);

@@ -6,7 +6,6 @@ use crate::fault::{Effect, Leaders};
 use crate::plan::{Plan, PlannedFault, all_leaders};
 use firedrill_core::condition::{Condition, Life, Peer};
 use firedrill_judge::{ends_by_itself, heal_takes_effect};
-use firedrill_record::abilities::{Abilities, kind_of};
 use firedrill_record::history::FaultKind;
 use firedrill_record::inventory::{Groups, NodeId};
 
@@ -20,10 +19,10 @@ pub fn needs_heal(fault: &PlannedFault, plan: &Plan) -> bool {
     let is_oom_kill = conditions.any(|condition| condition.is_out_of_memory);
     let kind = if is_oom_kill { FaultKind::Crash } else { fault.kind() };
     let victims: Vec<_> = effects.into_iter().flat_map(|effect| effect.victims).collect();
-    !ends_by_itself(kind, &plan.target, &victims)
+    !ends_by_itself(kind, &plan.layout(), &victims)
         && fault.by_runner.as_ref().is_none_or(|spec| spec.needs_length())
         // Whether a restart policy brings a container back shows only in the drill.
-        && !(kind == FaultKind::Crash && Abilities::of(&plan.target).may_restart_crashes())
+        && !(kind == FaultKind::Crash && plan.layout().abilities().may_restart_crashes())
 }
 
 /// When the heal of a fault takes effect at the earliest, if the faults that overlap it find the same leaders.
@@ -34,7 +33,7 @@ pub fn effect_time(fault: &PlannedFault, plan: &Plan, groups: &Groups) -> Durati
         return heal;
     }
     // A cluster replaces a pod at once.
-    let target = |node: &NodeId| Abilities::of(kind_of(&plan.target, node));
+    let target = |node: &NodeId| plan.layout().abilities_at(node);
     let stays_down = |node: &NodeId, condition: &Condition| match condition.life {
         _ if condition.keeps_pod_down() => true,
         Life::Killed | Life::Stopped => !target(node).has_orchestrator,

@@ -8,7 +8,7 @@ use crate::error::{RuleError, SiteError};
 use crate::fault::{At, Nodes, Place, SeededRng, Spec};
 use crate::{LeaderQuery, NodeReference, ReferencedNode, Scenario};
 use firedrill_judge::Scope;
-use firedrill_record::abilities::kind_of;
+use firedrill_record::abilities::TargetKind;
 use firedrill_record::inventory::{Inventory, NodeId};
 
 /// Returns why nothing can find the leader that `user` needs.
@@ -126,9 +126,9 @@ fn out_of_reach(
     inventory: &Inventory,
     nodes: &At<Nodes>,
 ) -> Option<(Place, PlanError)> {
-    let target = scenario.target.name();
+    let layout = scenario.target.layout();
     let mut all = possible_nodes(scenario, inventory, nodes).into_iter().flatten();
-    let external = all.find(|node| kind_of(&target, node) == "external")?;
+    let external = all.find(|node| layout.kind_of(node) == Some(TargetKind::External))?;
     Some((nodes.place, PlanError::Rule(RuleError::Site(SiteError::NoAccess(external.to_string())))))
 }
 

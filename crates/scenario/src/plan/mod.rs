@@ -39,6 +39,7 @@ use crate::ZoneLink;
 use crate::fault::{At, CommandStep, Effect, Leaders, Runbook, SeededRng, Selector, Spec, runbook};
 use firedrill_core::condition::Condition;
 use firedrill_core::condition::decryption::Decryption;
+use firedrill_record::abilities::TargetLayout;
 use firedrill_record::history::FaultKind;
 use firedrill_record::history::runbook::Phase;
 use firedrill_record::inventory::{Groups, Inventory, NodeId};
@@ -303,6 +304,11 @@ impl Runbook {
 const BIND: &str = "bind";
 
 impl Plan {
+    /// The kind of its target, and of each site.
+    pub fn layout(&self) -> TargetLayout {
+        TargetLayout::parse(&self.target)
+    }
+
     /// The faults that start however soon the programs of `tests` end.
     pub fn certain_faults(&self) -> &[PlannedFault] {
         self.open_end.and_then(|end| self.faults.get(..end.faults)).unwrap_or(&self.faults)

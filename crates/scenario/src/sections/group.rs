@@ -11,6 +11,7 @@ use serde::Deserialize;
 
 use crate::fault::{Argv, At};
 use crate::values::tls::TlsOptions;
+use crate::workload::ClientFamily;
 use crate::{ClientSpec, ContainerPort, Scenario, Target};
 use firedrill_core::condition::Port;
 use firedrill_record::inventory::{Groups, NodeId};
@@ -131,7 +132,7 @@ impl Scenario {
                 named => named.is_none(),
             },
             (client, _) => {
-                matches!(client, ClientSpec::Store | ClientSpec::Mqtt(_) | ClientSpec::Nats(_))
+                matches!(client.family(), ClientFamily::DemoStore | ClientFamily::Broker)
             }
         };
         let uses_first_port = takes_any_port && client == CLIENT && !ports.contains(&&client);

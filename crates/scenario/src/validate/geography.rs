@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::Rules;
 use crate::error::{GeographyError as Invalid, RuleError};
 use crate::fault::{At, Clients, Place, Spec};
+use crate::workload::ClientFamily;
 use crate::{ClientSpec, Target, Workload, split_url};
 use firedrill_core::model::Model;
 use firedrill_record::quantity::Span;
@@ -101,7 +102,7 @@ impl Rules<'_> {
             let (scheme, host, _) = split_url(url).unwrap_or_default();
             let is_known =
                 workload.http().is_none() || ["http", "https", "ws", "wss"].contains(&scheme);
-            if matches!(workload.client.value, ClientSpec::Mqtt(_) | ClientSpec::Nats(_)) {
+            if workload.client.family() == ClientFamily::Broker {
                 self.refuse_place(url.place, Invalid::UrlOfBroker(workload.client.name()));
             } else if !is_known || host.is_empty() || url.contains(['@', '?', '#', '{', ' ']) {
                 self.refuse_place(url.place, Invalid::InvalidUrl);

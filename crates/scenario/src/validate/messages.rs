@@ -3,6 +3,7 @@
 use super::Rules;
 use crate::error::{MessageError, OperationError, RuleError};
 use crate::fault::{At, Place};
+use crate::workload::ClientFamily;
 use crate::{ClientSpec, Offline, Workload};
 use firedrill_core::model::Model;
 use firedrill_judge::RunCheck;
@@ -71,10 +72,9 @@ impl Rules<'_> {
         let Some(At { place, .. }) = workload.retries.filter(|retries| retries.resend) else {
             return;
         };
-        use ClientSpec::{Etcd, Mysql, Postgres, Redis};
         if !matches!(workload.model, Model::Messages | Model::Set | Model::Log) {
             self.refuse_message(place, MessageError::ResendWithModel(workload.model));
-        } else if matches!(workload.client.value, Etcd(_) | Mysql(_) | Postgres(_) | Redis(_)) {
+        } else if matches!(workload.client.family(), ClientFamily::KeyValue | ClientFamily::Sql) {
             self.refuse_message(place, MessageError::ResendWithoutIds(workload.client.name()));
         }
     }

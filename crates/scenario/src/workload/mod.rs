@@ -308,6 +308,23 @@ pub enum ClientSpec {
     Exec(ExecClient),
 }
 
+/// Clients for which the same rules hold.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ClientFamily {
+    /// The client of the demo store.
+    DemoStore,
+    /// A database that needs no tables.
+    KeyValue,
+    /// A database in which the client creates tables.
+    Sql,
+    /// An application whose requests the scenario describes.
+    Web,
+    /// A broker of messages.
+    Broker,
+    /// The user's own program.
+    Program,
+}
+
 impl ClientSpec {
     /// The options of the client, if it is `http` or `websocket`.
     pub fn http(&self) -> Option<&HttpClient> {
@@ -328,6 +345,33 @@ impl ClientSpec {
             ClientSpec::Postgres(client) => client.tls.as_ref(),
             ClientSpec::Mysql(client) => client.tls.as_ref(),
             _ => self.http()?.tls.as_ref(),
+        }
+    }
+
+    /// Like [`ClientSpec::tls`], to change the options.
+    pub fn tls_mut(&mut self) -> Option<&mut TlsOptions> {
+        match self {
+            ClientSpec::Etcd(client) => client.tls.as_mut(),
+            ClientSpec::Redis(client) => client.tls.as_mut(),
+            ClientSpec::Postgres(client) => client.tls.as_mut(),
+            ClientSpec::Mysql(client) => client.tls.as_mut(),
+            ClientSpec::Http(client) => client.tls.as_mut(),
+            ClientSpec::Websocket(client) => client.0.tls.as_mut(),
+            ClientSpec::Mqtt(client) => client.tls.as_mut(),
+            ClientSpec::Nats(client) => client.tls.as_mut(),
+            ClientSpec::Store | ClientSpec::Exec(_) => None,
+        }
+    }
+
+    /// The kind of system to which it connects.
+    pub fn family(&self) -> ClientFamily {
+        match self {
+            ClientSpec::Store => ClientFamily::DemoStore,
+            ClientSpec::Etcd(_) | ClientSpec::Redis(_) => ClientFamily::KeyValue,
+            ClientSpec::Postgres(_) | ClientSpec::Mysql(_) => ClientFamily::Sql,
+            ClientSpec::Http(_) | ClientSpec::Websocket(_) => ClientFamily::Web,
+            ClientSpec::Mqtt(_) | ClientSpec::Nats(_) => ClientFamily::Broker,
+            ClientSpec::Exec(_) => ClientFamily::Program,
         }
     }
 

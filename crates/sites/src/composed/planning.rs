@@ -90,8 +90,9 @@ impl Provider for SitesProvider {
             notes.extend(own.notes.iter().map(|note| format!("site {}: {note}", site.name)));
         }
         groups.values_mut().for_each(|members| members.sort());
-        let inventory =
-            Inventory::new(nodes).with_aliases(aliases).with_sites(request.scenario.target.name());
+        let inventory = Inventory::new(nodes)
+            .with_aliases(aliases)
+            .with_sites(request.scenario.target.layout());
         let platform = Arc::new(SitesPlatform { layout, parts: found });
         Ok(Inspection { inventory, groups, platform, notes, keeps_data: true })
     }
@@ -410,7 +411,8 @@ impl Platform for SitesPlatform {
 
     fn notes(&self, plan: &Plan) -> Vec<String> {
         let mut notes = self.collect(plan, |platform, plan| platform.notes(plan));
-        let is_external = |node: &NodeId| plan.inventory.kind_of_site(node) == "external";
+        let is_external =
+            |node: &NodeId| plan.inventory.kind_of_site(node) == Some(TargetKind::External);
         for (node, condition) in plan.upcoming().into_iter().filter(|(node, _)| is_external(node)) {
             let peers = condition.links.to.into_keys().filter_map(|peer| match peer {
                 Peer::Node(other) if node < other && is_external(&other) => Some(other),

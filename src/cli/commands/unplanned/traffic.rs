@@ -13,7 +13,7 @@ use crate::cli::steering::Session;
 use crate::cli::terminal::Show;
 use crate::cli::{CliError, UsageError, terminal};
 use firedrill_core::condition::Condition;
-use firedrill_record::abilities::kind_of;
+use firedrill_record::abilities::TargetKind;
 use firedrill_record::history::action::ActionKind;
 use firedrill_record::history::run::{Run, find_history};
 use firedrill_record::inventory::NodeId;
@@ -106,7 +106,7 @@ fn agent_conditions(prepared: &Prepared) -> Result<BTreeMap<NodeId, Condition>, 
         .plan
         .inventory
         .ids()
-        .filter(|node| kind_of(&prepared.plan.target, node) == "kubernetes")
+        .filter(|node| prepared.plan.layout().kind_of(*node) == Some(TargetKind::Kubernetes))
         .map(|node| (node.clone(), condition.clone()))
         .collect())
 }

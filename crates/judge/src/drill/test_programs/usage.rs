@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use crate::times::intervals::length;
 use crate::times::window::Window;
-use firedrill_record::abilities::{Abilities, kind_of};
 use firedrill_record::history::run::{NodeState, Run};
 use firedrill_record::history::test_programs::TestProgram;
 use firedrill_record::history::traffic::{Party, TrafficSample};
@@ -62,7 +61,7 @@ pub(super) fn during(run: &Run, program: &TestProgram, fault: &Window) -> Usage 
 
 /// How long after its heal the traffic of a fault's nodes may be missing.
 fn unseen_after_heal(run: &Run, fault: &Window) -> Duration {
-    let has_agent = |node| Abilities::of(kind_of(&run.record.header.target, node)).has_containers;
+    let has_agent = |node| run.record.header.layout().abilities_at(node).has_containers;
     if fault.fault.nodes.iter().any(has_agent) { AGENT_START } else { Duration::ZERO }
 }
 

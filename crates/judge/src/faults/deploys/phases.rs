@@ -64,8 +64,8 @@ fn is_part_of_group(Deploy { run, fault, .. }: &Deploy) -> bool {
     let header = &run.record.header;
     let groups =
         run.groups.iter().filter(|group| fault.nodes.iter().all(|n| group.nodes.contains(n)));
-    let all =
-        (run.groups.is_empty() && header.target == "local").then(|| header.inventory.nodes().len());
+    let all = (run.groups.is_empty() && header.layout().is_local())
+        .then(|| header.inventory.nodes().len());
     // Each Compose service is also a group.
     groups.map(|group| group.nodes.len()).filter(|size| *size > 1).min().or(all)
         > Some(fault.nodes.len())

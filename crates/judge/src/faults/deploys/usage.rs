@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use super::{Deploy, Requirement, text, until};
 use crate::traffic::busy_at_times;
-use firedrill_record::abilities::is_orchestrated;
 use firedrill_record::history::deliveries::SubscriberEvent;
 use firedrill_record::history::deploys::{DeployFact, DeployStep};
 use firedrill_record::history::run::Run;
@@ -132,7 +131,7 @@ fn last_uses<'a>(deploy: &Deploy<'a>) -> Vec<(Requirement<'a>, Use)> {
     let run = deploy.run;
     let start = deploy.steps.first().map_or(Time::ZERO, |step| step.from);
     let was_used = |node| use_of(run, &(node, start - LAST_PART..start)) == Use::Some;
-    if is_orchestrated(&run.record.header.target, &deploy.fault.nodes)
+    if run.record.header.layout().is_orchestrated(&deploy.fault.nodes)
         || !deploy.fault.nodes.iter().all(was_used)
     {
         return vec![];

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::describe::{self, count as count_of};
 use crate::traffic::text::{self, names};
+use firedrill_record::history::FaultKind;
 use firedrill_record::history::FaultSpan;
 use firedrill_record::history::protection::TlsLimit;
 use firedrill_record::inventory::EntryPoint;
@@ -119,7 +120,9 @@ pub fn silent_loss(all: &[&FaultSpan]) -> String {
 }
 
 pub fn unmoved_leader(fault: &FaultSpan, group: Option<&str>, leader: &NodeId) -> String {
-    let field = if fault.fault.starts_with("datacenter-") { "zone: " } else { "" };
+    let has_zone =
+        matches!(fault.kind(), FaultKind::DatacenterLoss | FaultKind::DatacenterPartition);
+    let field = if has_zone { "zone: " } else { "" };
     let selection = group.map_or("leader".into(), |name| format!("{name}/leader"));
     format!(
         "a promotion: fault {} spared the leader {leader}, and its failover moved none; \

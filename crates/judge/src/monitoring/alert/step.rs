@@ -11,7 +11,6 @@ use crate::claims::claim::Evaluation;
 use crate::claims::return_time::{Period, Seen};
 use crate::spec::Since;
 use crate::times::window;
-use firedrill_record::abilities::is_orchestrated;
 use firedrill_record::history::{
     Detail, FaultSpan, NodeEventKind, Record, Sample, SampleValue, Time,
 };
@@ -132,7 +131,7 @@ impl<'a> States<'a> {
         };
         // A pod's replacement can have another name.
         let is_replaced =
-            is_orchestrated(&record.header.target, &fault.nodes) && window.ends_by_itself();
+            record.header.layout().is_orchestrated(&fault.nodes) && window.ends_by_itself();
         let is_over = is_replaced || !fault.nodes.is_empty() && fault.nodes.iter().all(is_back);
         let doubt = is_firing(end).is_none().then(|| self.gap(end.at, end.returned)).flatten();
         (!is_over).then(|| EarlyEnd { fault, lead: healed.since(end.returned), doubt })

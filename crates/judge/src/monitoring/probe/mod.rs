@@ -87,7 +87,7 @@ pub(crate) fn without_stalls(spec: &spec::Probe, record: &Record) -> Option<Reco
     let of_runner = Saturation::from_record(record).stalls();
     let stalls = readings.stalls.iter().chain(of_runner.iter());
     let affected =
-        stalls.filter(|stall| record.header.target == "local" && was_good(stall)).map(|stall| {
+        stalls.filter(|stall| record.header.layout().is_local() && was_good(stall)).map(|stall| {
             let end = stall.end + length(&stall) * CATCH_UP;
             stall.start..next_injection(record, stall.end).map_or(end, |next| next.min(end)) + lag
         });

@@ -14,7 +14,7 @@ use crate::drill::context::Context;
 use crate::drill::groups::{System, Systems};
 use firedrill_core::event::EventKind;
 use firedrill_judge::runbooks::describe_primaries;
-use firedrill_record::abilities::kind_of;
+use firedrill_record::abilities::TargetKind;
 use firedrill_record::history::runbook::{Primaries, RunbookFact};
 use firedrill_record::inventory::NodeId;
 
@@ -89,7 +89,8 @@ impl Runbooks<'_> {
 
     /// Whether a node is external, and accepts no connection. That is all that firedrill sees of a fence there.
     async fn is_switched_off(&self, system: &System, node: &NodeId) -> bool {
-        self.prepared.is_some_and(|prepared| kind_of(&prepared.plan.target, node) == "external")
-            && is_closed(system, node).await
+        self.prepared.is_some_and(|prepared| {
+            prepared.plan.layout().kind_of(node) == Some(TargetKind::External)
+        }) && is_closed(system, node).await
     }
 }

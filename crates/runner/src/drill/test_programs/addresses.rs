@@ -10,7 +10,6 @@ use super::forward::Upstream;
 use crate::drill::groups::Systems;
 use crate::drill::nodes::NodeStates;
 use firedrill_core::condition::Condition;
-use firedrill_record::abilities::{Abilities, kind_of};
 use firedrill_record::inventory::{AddressBook, Endpoints, NodeId};
 use firedrill_record::shorten;
 use firedrill_scenario::fault::Leaders;
@@ -34,7 +33,7 @@ pub(super) fn moving_nodes(prepared: &Prepared, is_served: bool) -> BTreeSet<Nod
         !condition.life.has_process() || condition.version != Default::default()
     };
     let may_move = |node: &&NodeId| {
-        let platform = Abilities::of(kind_of(&plan.target, node));
+        let platform = plan.layout().abilities_at(*node);
         let may_restart = may_restart_any || upcoming.get(*node).is_some_and(restarts);
         platform.has_orchestrator || platform.has_containers && may_restart
     };

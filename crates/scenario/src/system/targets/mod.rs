@@ -10,7 +10,7 @@ use std::fmt;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer};
 use serde::de::{self, MapAccess, SeqAccess, Visitor};
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Deserializer};
 
 use crate::error::place::{At, Place};
 use crate::system::node_commands::NodeCommands;
@@ -19,6 +19,7 @@ use crate::values::placeholders::{Part, Template, Variable};
 use firedrill_core::secret::{Reference, Secret};
 use firedrill_core::store_bug::Bug;
 use firedrill_record::abilities::Abilities;
+pub use firedrill_record::abilities::TargetKind;
 use firedrill_record::inventory::{Inventory, Node, NodeId};
 use firedrill_record::quantity::Span;
 pub use groups::{ContainerGroup, LabelSelector, LocalGroup};
@@ -41,34 +42,6 @@ pub enum Target {
     Sites(BTreeMap<String, At<Site>>),
 }
 
-/// The kind of a target.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum TargetKind {
-    /// Processes on this machine.
-    Local,
-    /// Containers in a Docker engine.
-    Docker,
-    /// Pods in a Kubernetes cluster.
-    Kubernetes,
-    /// A system that firedrill does not run.
-    External,
-    /// Several clusters, engines and outside services.
-    Sites,
-}
-
-impl fmt::Display for TargetKind {
-    fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
-        f.pad(match self {
-            TargetKind::Local => "local",
-            TargetKind::Docker => "docker",
-            TargetKind::Kubernetes => "kubernetes",
-            TargetKind::External => "external",
-            TargetKind::Sites => "sites",
-        })
-    }
-}
-
 impl Target {
     /// The kind of this target.
     pub fn kind(&self) -> TargetKind {
@@ -83,7 +56,7 @@ impl Target {
 
     /// What a target of this kind does by itself.
     pub fn abilities(&self) -> Abilities {
-        Abilities::of(&self.kind().to_string())
+        self.kind().abilities()
     }
 
     /// The names of the groups that it declares, with their positions.

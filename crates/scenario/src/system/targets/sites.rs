@@ -8,6 +8,7 @@ use serde::Deserialize;
 use super::{Docker, Kubernetes, PodClients, Target};
 use crate::error::place::At;
 use crate::values::address::Address;
+use firedrill_record::abilities::TargetLayout;
 use firedrill_record::inventory::{Groups, Inventory, Node, NodeId};
 
 /// The node that stands for an external system whose scenario names none.
@@ -104,13 +105,14 @@ impl Target {
         }
     }
 
+    /// Its kind, and that of each site.
+    pub fn layout(&self) -> TargetLayout {
+        let sites = self.sites().into_iter().map(|(name, site)| (name.into(), site.kind()));
+        TargetLayout::new(self.kind(), sites.collect())
+    }
+
     /// Its name in plans and records.
     pub fn name(&self) -> String {
-        let sites =
-            self.sites().into_iter().map(|(name, site)| (name.into(), site.kind().to_string()));
-        match self {
-            Target::Sites(_) => firedrill_record::abilities::name_of_sites(sites),
-            other => other.kind().to_string(),
-        }
+        self.layout().to_string()
     }
 }
