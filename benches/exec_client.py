@@ -1,4 +1,4 @@
-"""A client whose counters are in its own memory, to measure the exec protocol (docs/figures.md)."""
+"""A client whose counters are in its own memory, to measure the exec protocol (benches/README.md)."""
 
 import asyncio
 import collections

@@ -38,6 +38,7 @@ mod services;
 mod shaping;
 mod sites;
 mod steering;
+mod suites_of_new;
 mod suite;
 mod system_calls;
 mod traffic;
