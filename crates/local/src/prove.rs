@@ -53,35 +53,10 @@ impl RunningTarget {
         Ok(Proof::of(life.into_iter().chain(links).collect(), vec![]))
     }
 
-    /// `control`: also measure one healthy link.
+    /// Measures the links of a node that have a fault or an unproven heal. `control`: also measure one healthy link.
     async fn prove_links(&self, id: &NodeId, control: bool) -> Vec<Measurement> {
-        let this = Peer::Node(id.clone());
-        let request = |from: &Peer, to: &Peer, port: Option<&Port>| LinkRequest {
-            from: from.clone(),
-            to: to.clone(),
-            port: port.cloned(),
-            link: self.switchboard.requested(from, to, port),
-        };
-        let both_ways =
-            |peer: &Peer, port| (request(peer, &this, port), request(&this, peer, port));
         let replaced = self.replaced().get(id).cloned().unwrap_or_default();
-        let is_unchanged = |(forward, reverse): &(LinkRequest, LinkRequest)| {
-            let healed = replaced.iter().any(|old| old.involves(&forward.from));
-            forward.link == Link::default() && reverse.link == Link::default() && !healed
-        };
-        let mut ports = self.switchboard.faulted_ports();
-        ports.extend(replaced.iter().flat_map(Links::ports).cloned());
-        let mut idle = vec![];
-        let mut due = vec![];
-        for peer in self.peers().filter(|peer| *peer != this) {
-            let whole = both_ways(&peer, None);
-            if is_unchanged(&whole) { &mut idle } else { &mut due }.push(whole);
-            let of_ports = ports.iter().map(|port| both_ways(&peer, Some(port)));
-            due.extend(of_ports.filter(|pair| !is_unchanged(pair)));
-        }
-        if control {
-            due.extend(idle.pop());
-        }
+        let due = self.links_to_measure(id, &replaced, control);
         let measured =
             due.iter().map(|(forward, reverse)| probe::measure(&self.fronts, forward, reverse));
         let findings: Vec<Measurement> = join_all(measured).await.into_iter().flatten().collect();
@@ -89,6 +64,49 @@ impl RunningTarget {
             self.replaced().entry(id.clone()).or_default().settle(replaced.revision());
         }
         findings
+    }
+
+    /// Selects the links for [`Self::prove_links`], each as the direction to the node and the one from it. `replaced`
+    /// has the node's earlier faults, whose heal is not proven yet.
+    fn links_to_measure(
+        &self,
+        id: &NodeId,
+        replaced: &Replaced<Links>,
+        control: bool,
+    ) -> Vec<(LinkRequest, LinkRequest)> {
+        let this = Peer::Node(id.clone());
+        let mut ports = self.switchboard.faulted_ports();
+        ports.extend(replaced.iter().flat_map(Links::ports).cloned());
+        let mut due = vec![];
+        let mut healthy = None;
+        for peer in self.peers().filter(|peer| *peer != this) {
+            let was_faulted = replaced.iter().any(|old| old.involves(&peer));
+            // `None` stands for the ports that have no faults of their own.
+            for port in [None].into_iter().chain(ports.iter().map(Some)) {
+                let forward = self.link_request(&peer, &this, port);
+                let reverse = self.link_request(&this, &peer, port);
+                let is_faulted = forward.link != Link::default() || reverse.link != Link::default();
+                if is_faulted || was_faulted {
+                    due.push((forward, reverse));
+                } else if port.is_none() {
+                    healthy = Some((forward, reverse));
+                }
+            }
+        }
+        if control {
+            due.extend(healthy);
+        }
+        due
+    }
+
+    /// What the faults request for one direction of a link.
+    fn link_request(&self, from: &Peer, to: &Peer, port: Option<&Port>) -> LinkRequest {
+        LinkRequest {
+            from: from.clone(),
+            to: to.clone(),
+            port: port.cloned(),
+            link: self.switchboard.requested(from, to, port),
+        }
     }
 }
 

@@ -28,51 +28,35 @@ impl Selection {
         let text = without_strings(query);
         let mut rest = text.trim_start();
         let mut previous = "";
-        let is_name = |c: char| c.is_alphanumeric() || matches!(c, '_' | ':' | '.');
         while let Some(first) = rest.chars().next() {
-            let length_through = |end: char| rest.find(end).map_or(rest.len(), |at| at + 1);
-            let length = match first {
-                '{' => length_through('}'),
-                '[' => length_through(']'),
-                '(' if is_one_of(previous, &GROUPINGS) => length_through(')'),
-                _ if is_name(first) => rest.find(|c| !is_name(c)).unwrap_or(rest.len()),
-                _ => first.len_utf8(),
-            };
             let start = text.len() - rest.len();
-            let original = query.get(start..start + length).unwrap_or_default();
-            let (token, after) = rest.split_at(length);
+            let (token, after) = rest.split_at(token_length(rest, first, previous));
             rest = after.trim_start();
-            let next = rest.split(|c| !is_name(c)).next().unwrap_or_default();
-            let is_call = rest.starts_with('(') || is_one_of(next, &GROUPINGS[..2]);
-            let is_word = |word: &str| word.starts_with(|c: char| c.is_alphabetic() || c == '_');
-            let is_metric = |word: &str| {
-                is_word(word) && !is_one_of(word, &KEYWORDS) && !is_one_of(word, &GROUPINGS)
-            };
-            match token.strip_prefix('[').map(|range| range.trim_end_matches(']')) {
-                Some(range) => selection.add_range(range),
-                None if is_one_of(previous, &["offset"]) => {
-                    selection.offsets.extend(duration(token))
-                }
-                None if first == '{' && is_metric(previous) => {
-                    selection
-                        .selectors
-                        .last_mut()
-                        .into_iter()
-                        .for_each(|name| name.push_str(original));
-                }
-                None if first == '{' => {
-                    selection.metrics.push(String::new());
-                    selection.selectors.push(original.into());
-                }
-                None if is_metric(token) && !is_call && !is_one_of(token, &["offset"]) => {
-                    selection.metrics.push(token.into());
-                    selection.selectors.push(token.into());
-                }
-                None => {}
+            if let Some(range) = token.strip_prefix('[') {
+                selection.add_range(range.trim_end_matches(']'));
+            } else if is_offset(previous) {
+                selection.offsets.extend(duration(token));
+            } else if first == '{' {
+                // Only the query has the values of the labels, at the same position.
+                let labels = query.get(start..start + token.len()).unwrap_or_default();
+                selection.add_labels(labels, previous);
+            } else if is_identifier(token) && !is_offset(token) && !continues_call(rest) {
+                selection.metrics.push(token.into());
+                selection.selectors.push(token.into());
             }
             previous = token;
         }
         selection
+    }
+
+    /// Adds labels in braces to the selector of the `previous` token if that is a metric, else as a new selector.
+    fn add_labels(&mut self, labels: &str, previous: &str) {
+        if !is_identifier(previous) {
+            self.metrics.push(String::new());
+            self.selectors.push(labels.into());
+        } else if let Some(selector) = self.selectors.last_mut() {
+            selector.push_str(labels);
+        }
     }
 
     fn add_range(&mut self, range: &str) {
@@ -102,6 +86,44 @@ impl Selection {
         }
         self.ranges.iter().min().copied().unwrap_or_default()
     }
+}
+
+/// The length in bytes of the first token of `text`, which starts with the character `first`. A range and a list of
+/// labels are one token each.
+fn token_length(text: &str, first: char, previous: &str) -> usize {
+    let length_through = |end: char| text.find(end).map_or(text.len(), |at| at + 1);
+    match first {
+        '{' => length_through('}'),
+        '[' => length_through(']'),
+        '(' if is_one_of(previous, &GROUPINGS) => length_through(')'),
+        _ if is_name_char(first) => leading_name(text).len(),
+        _ => first.len_utf8(),
+    }
+}
+
+/// The name or number at the start of `text`. Empty if it starts with something else.
+fn leading_name(text: &str) -> &str {
+    text.split(|c| !is_name_char(c)).next().unwrap_or_default()
+}
+
+fn is_name_char(c: char) -> bool {
+    c.is_alphanumeric() || matches!(c, '_' | ':' | '.')
+}
+
+/// Whether a token may name a metric or a function.
+fn is_identifier(token: &str) -> bool {
+    token.starts_with(|c: char| c.is_alphabetic() || c == '_')
+        && !is_one_of(token, &KEYWORDS)
+        && !is_one_of(token, &GROUPINGS)
+}
+
+fn is_offset(token: &str) -> bool {
+    token.eq_ignore_ascii_case("offset")
+}
+
+/// Whether the text after an identifier makes it a function or an aggregation, as in `rate(` and `sum by`.
+fn continues_call(rest: &str) -> bool {
+    rest.starts_with('(') || is_one_of(leading_name(rest), &["by", "without"])
 }
 
 fn is_one_of(word: &str, keywords: &[&str]) -> bool {

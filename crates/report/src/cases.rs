@@ -37,47 +37,71 @@ pub(super) fn render(
     room: Option<usize>,
     colour: Colour,
 ) -> Vec<String> {
-    let is_failed = |case: &&CaseReport| case.status == Status::Fail;
-    let mut logs = &run.log_lines[..];
-    let mut told = BTreeSet::new();
+    let failures = cases.iter().filter(|case| case.status == Status::Fail).count();
     let mut out = vec![];
-    let failures = cases.iter().filter(|case| is_failed(case)).count();
-    let mut examples = BTreeSet::new();
     // Next to a failure, the cases without a verdict matter little.
     if room.is_some() && failures > 0 {
-        out.extend(
-            cases.extract_if(.., |case| !is_failed(case)).flat_map(|case| head(case, 2, colour)),
-        );
-    }
-    let room = room.map(|room| ROOM_MIN.max(room.saturating_sub(out.len()) / failures.max(1)));
-    for case in cases {
-        let is_failed = is_failed(&case);
-        let room = if is_failed { room } else { None };
-        let limit = |lines: usize| room.map_or(usize::MAX, |_| lines);
-        let head = head(case, limit(SUMMARY_LINES), colour);
-        let hint = run.explanation(case).map(|entry| entry.hint(INDENT)).unwrap_or_default();
-        let blame = case.blame.iter().flat_map(|blame| &blame.lines).filter(|(label, text)| {
-            let is_in_summary = label == "cause"
-                && case.summary.contains(text.split(" (line").next().unwrap_or(text));
-            !is_in_summary && told.insert((label, text))
-        });
-        let blame = blame.map(|(label, text)| labelled(label, text, limit(LABELLED_LINES)));
-        let logs = if is_failed { std::mem::take(&mut logs) } else { &[] };
-        let logs = logs.iter().zip(labels("logs"));
-        let logs = logs.map(|(line, label)| labelled(label, line, limit(LOG_LINES)));
-        let mut parts = [
-            blame.collect(),
-            if room.is_some() && examples.insert(&case.example) { example(case) } else { vec![] },
-            evidence(case, room.is_some()),
-            logs.collect(),
-        ];
-        let room = room.map_or(usize::MAX, |room| room.saturating_sub(head.len() + hint.len()));
-        if case.code == Code::TestFailed && !case.is_of_suite() {
-            keep_end_of_output(&mut parts, room);
+        for case in cases.extract_if(.., |case| case.status != Status::Fail) {
+            out.extend(head(case, 2, colour));
         }
-        out.extend([head, fit(parts, room), hint].concat());
+    }
+    let room_per_failure =
+        room.map(|room| ROOM_MIN.max(room.saturating_sub(out.len()) / failures.max(1)));
+    let mut printed = Printed::default();
+    for case in cases {
+        let room = if case.status == Status::Fail { room_per_failure } else { None };
+        out.extend(render_case(run, case, room, colour, &mut printed));
     }
     out
+}
+
+/// The texts of earlier cases, which later ones do not repeat.
+#[derive(Default)]
+struct Printed<'a> {
+    blame_lines: BTreeSet<&'a (String, String)>,
+    examples: BTreeSet<&'a [String]>,
+    has_logs: bool,
+}
+
+/// Renders a case in `room` lines, or in full with `None`.
+fn render_case<'a>(
+    run: &RunReport,
+    case: &'a CaseReport,
+    room: Option<usize>,
+    colour: Colour,
+    printed: &mut Printed<'a>,
+) -> Vec<String> {
+    let is_short = room.is_some();
+    let limit = |lines: usize| if is_short { lines } else { usize::MAX };
+    let head = head(case, limit(SUMMARY_LINES), colour);
+    let hint = run.explanation(case).map(|entry| entry.hint(INDENT)).unwrap_or_default();
+
+    let mut blame: Part = vec![];
+    for line in case.blame.iter().flat_map(|blame| &blame.lines) {
+        let (label, text) = line;
+        let is_in_summary =
+            label == "cause" && case.summary.contains(text.split(" (line").next().unwrap_or(text));
+        if !is_in_summary && printed.blame_lines.insert(line) {
+            blame.push(labelled(label, text, limit(LABELLED_LINES)));
+        }
+    }
+    let shows_example = is_short && printed.examples.insert(case.example.as_slice());
+    let example = if shows_example { example(case) } else { vec![] };
+    // The logs belong to the whole run, so only the first failure has them.
+    let mut logs: Part = vec![];
+    if case.status == Status::Fail && !printed.has_logs {
+        printed.has_logs = true;
+        for (line, label) in run.log_lines.iter().zip(labels("logs")) {
+            logs.push(labelled(label, line, limit(LOG_LINES)));
+        }
+    }
+
+    let mut parts = [blame, example, evidence(case, is_short), logs];
+    let room = room.map_or(usize::MAX, |room| room.saturating_sub(head.len() + hint.len()));
+    if case.code == Code::TestFailed && !case.is_of_suite() {
+        keep_end_of_output(&mut parts, room);
+    }
+    [head, fit(parts, room), hint].concat()
 }
 
 /// Texts of one or more lines each.

@@ -126,6 +126,76 @@ fn groups(run: &Run) -> Vec<(String, String, Vec<&NodeId>)> {
     whole.chain(others.map(|node| (node.to_string(), node.to_string(), vec![node]))).collect()
 }
 
+/// The kind of failure that a fault is for a dependency. `None`: it affected no call to it.
+fn dependency_failure(run: &Run, fault: &FaultSpan, name: &str) -> Option<&'static str> {
+    let (rule, dependency) = run.calls.rules.get(&fault.id)?;
+    if dependency != name || !run.calls.to(name).iter().any(|(_, call)| call.rules.contains(rule)) {
+        return None;
+    }
+    let is_slow = fault.what.starts_with("delay ") || fault.what.starts_with("hold ");
+    Some(if is_slow { "latency" } else { "errors" })
+}
+
+/// A run with its result. See [`Coverage::of`].
+struct JudgedRun<'a> {
+    run: &'a Run,
+    verdict: Status,
+    failures: &'a [Option<u32>],
+}
+
+impl JudgedRun<'_> {
+    /// A part with the worst verdict of each kind of failure. `failure_of` returns the kind that a fault is for it.
+    fn part(
+        &self,
+        kind: PartKind,
+        name: &str,
+        selector: &str,
+        failure_of: impl Fn(&FaultSpan) -> Option<&'static str>,
+    ) -> Part {
+        let record = &self.run.record;
+        let mut results = BTreeMap::new();
+        for fault in &record.faults {
+            if record.was_repaired(fault.id) {
+                continue;
+            }
+            let Some(failure) = failure_of(fault) else { continue };
+            let Some(verdict) = verdict(self.verdict, self.failures, fault) else { continue };
+            let worst = results.entry(failure.to_string()).or_insert(verdict);
+            *worst = verdict.max(*worst);
+        }
+        Part { kind, name: name.into(), selector: selector.into(), results }
+    }
+
+    /// The kind of failure that a fault is for the first of `nodes` at which the load felt it.
+    fn felt_failure(&self, fault: &FaultSpan, nodes: &[&NodeId]) -> Option<&'static str> {
+        for &node in nodes {
+            // A failure shows that the load felt the fault.
+            if fault.nodes.contains(node)
+                && (self.verdict != Status::Pass || was_felt(self.run, fault, node))
+            {
+                return failure(self.run, fault, node);
+            }
+        }
+        None
+    }
+
+    /// A zone as a part. Only faults of all its nodes count, and no loss counts that spared something in the zone.
+    fn zone_part(&self, zone: &str) -> Part {
+        let nodes: Vec<_> = self.run.record.header.inventory.in_zone(zone).collect();
+        let is_spared = self.run.spared.iter().any(|spared| spared.zone == zone);
+        self.part(PartKind::Zone, zone, zone, |fault| {
+            if !nodes.iter().all(|node| fault.nodes.contains(node)) {
+                return None;
+            }
+            match self.felt_failure(fault, &nodes)? {
+                "partition" if fault.kind() != FaultKind::DatacenterLoss => Some("partition"),
+                "kill" | "partition" if !is_spared => Some("loss"),
+                _ => None,
+            }
+        })
+    }
+}
+
 impl Coverage {
     /// `failures`: the numbers of the faults that failed cases blame. `None` blames all.
     /// `location`: what the scenario says about the place of a running system. `dependencies`: their names.
@@ -137,64 +207,24 @@ impl Coverage {
         dependencies: &[&str],
     ) -> Coverage {
         let header = &run.record.header;
-        // A failure shows that the load felt the fault.
-        let is_felt =
-            |fault: &FaultSpan, node| run_verdict != Status::Pass || was_felt(run, fault, node);
-        let part =
-            |kind, name: &str, selector: &str, met: &dyn Fn(&FaultSpan) -> Option<&'static str>| {
-                let mut results = BTreeMap::new();
-                for fault in &run.record.faults {
-                    if run.record.was_repaired(fault.id) {
-                        continue;
-                    }
-                    let Some((failure, verdict)) =
-                        met(fault).zip(verdict(run_verdict, failures, fault))
-                    else {
-                        continue;
-                    };
-                    let worst = results.entry(failure.to_string()).or_insert(verdict);
-                    *worst = verdict.max(*worst);
-                }
-                Part { kind, name: name.into(), selector: selector.into(), results }
-            };
+        let judged = JudgedRun { run, verdict: run_verdict, failures };
         let groups = groups(run);
         let mut parts = vec![];
         for (name, selector, nodes) in &groups {
-            parts.push(part(PartKind::Group, name, selector, &|fault| {
-                let node =
-                    nodes.iter().find(|node| fault.nodes.contains(node) && is_felt(fault, node))?;
-                failure(run, fault, node)
-            }));
+            let failure_of = |fault: &FaultSpan| judged.felt_failure(fault, nodes);
+            parts.push(judged.part(PartKind::Group, name, selector, failure_of));
         }
         let zones = header.inventory.zones();
         if zones.len() > 1 {
-            for zone in zones.iter() {
-                let nodes: Vec<_> = header.inventory.in_zone(zone).collect();
-                let is_spared = run.spared.iter().any(|spared| spared.zone == **zone);
-                parts.push(part(PartKind::Zone, zone, zone, &|fault| {
-                    let is_whole = nodes.iter().all(|node| fault.nodes.contains(node));
-                    let node = nodes.iter().find(|node| is_whole && is_felt(fault, node))?;
-                    match failure(run, fault, node)? {
-                        "partition" if fault.kind() != FaultKind::DatacenterLoss => {
-                            Some("partition")
-                        }
-                        "kill" | "partition" => (!is_spared).then_some("loss"),
-                        _ => None,
-                    }
-                }));
-            }
+            parts.extend(zones.iter().map(|zone| judged.zone_part(zone)));
         }
         for name in dependencies {
-            parts.push(part(PartKind::Dependency, name, name, &|fault| {
-                let (rule, _) = run.calls.rules.get(&fault.id).filter(|(_, to)| to == name)?;
-                run.calls.to(name).iter().find(|(_, call)| call.rules.contains(rule))?;
-                let is_slow = fault.what.starts_with("delay ") || fault.what.starts_with("hold ");
-                Some(if is_slow { "latency" } else { "errors" })
-            }));
+            let failure_of = |fault: &FaultSpan| dependency_failure(run, fault, name);
+            parts.push(judged.part(PartKind::Dependency, name, name, failure_of));
         }
-        parts.push(part(PartKind::Data, "backups", "", &|fault| {
-            fault.kind().is_restore().then_some("restore")
-        }));
+        let failure_of = |fault: &FaultSpan| fault.kind().is_restore().then_some("restore");
+        parts.push(judged.part(PartKind::Data, "backups", "", failure_of));
+
         let names: BTreeSet<_> = groups.iter().map(|(name, ..)| name).collect();
         let system = match header.labels.get(SYSTEM_LABEL) {
             Some(name) => name.clone(),

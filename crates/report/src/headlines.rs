@@ -265,30 +265,39 @@ fn loss_limit(check: &RunCheck) -> Option<Option<u64>> {
     }
 }
 
+/// The limit that a check sets on lost data, with its result. `None`: the check does not count losses.
+fn describe_loss_limit(record: &Record, check: &RunCheck, case: &Case) -> Option<Limit> {
+    if let RunCheck::Protection(ProtectionCheck::DataLoss(check), _) = check {
+        let measured =
+            case.finding.figures.get("data_loss_ms").map(|ms| Metric::Recovery.format(*ms));
+        return Some(limit(case, format!("limit {}", check.at_most), "data-loss", measured));
+    }
+    let max = loss_limit(check)?;
+    let text = max.map_or("losses are allowed".into(), |max| format!("limit {max}"));
+    let mut limit = limit(case, text, "lost-writes", None);
+    let is_exceeded = match (key_figures::lost(check, case), max) {
+        (Some(lost), Some(max)) => lost > max as f64,
+        _ => false,
+    };
+    let has_disaster = record.faults.iter().any(|fault| fault.kind() == FaultKind::Disaster);
+    if limit.status == Status::Fail && !is_exceeded {
+        limit.text += "; the check failed for another reason";
+    } else if limit.status == Status::Pass && has_disaster {
+        limit.text += ", apart from the disaster's loss";
+    }
+    Some(limit)
+}
+
 fn loss(record: &Record, figures: &KeyFigures, judged: &[Judged]) -> Headline {
-    let limits = judged.iter().filter_map(|(check, case)| {
-        if let RunCheck::Protection(ProtectionCheck::DataLoss(check), _) = check {
-            let measured =
-                case.finding.figures.get("data_loss_ms").map(|ms| Metric::Recovery.format(*ms));
-            return Some(limit(case, format!("limit {}", check.at_most), "data-loss", measured));
-        }
-        let max = loss_limit(check)?;
-        let text = max.map_or("losses are allowed".into(), |max| format!("limit {max}"));
-        let mut limit = limit(case, text, "lost-writes", None);
-        let is_beyond = key_figures::lost(check, case).zip(max).is_some_and(|(n, m)| n > m as f64);
-        if limit.status == Status::Fail && !is_beyond {
-            limit.text += "; the check failed for another reason";
-        } else if limit.status == Status::Pass
-            && record.faults.iter().any(|f| f.kind() == FaultKind::Disaster)
-        {
-            limit.text += ", apart from the disaster's loss";
-        }
-        Some(limit)
-    });
-    let limits: Vec<Limit> = limits.collect();
+    let limits: Vec<Limit> = judged
+        .iter()
+        .filter_map(|(check, case)| describe_loss_limit(record, check, case))
+        .collect();
     let is_delivery = record.header.workload.model == "messages";
-    let in_gaps = judged.iter().filter_map(|(_, case)| case.finding.figures.get("missing_in_gaps"));
-    let in_gaps = in_gaps.copied().fold(0.0, f64::max) as u64;
+    let in_gaps = judged
+        .iter()
+        .filter_map(|(_, case)| case.finding.figures.get("missing_in_gaps").copied())
+        .fold(0.0, f64::max) as u64;
     let (value, note) = match figures.get(Metric::Loss).map(|figure| figure.value as usize) {
         None if limits.is_empty() => ("not checked".into(), "no check counts lost data".into()),
         None => ("unknown".into(), "the checks could not count it".into()),

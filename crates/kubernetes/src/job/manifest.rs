@@ -117,33 +117,16 @@ pub fn cron_job(drill: &DrillManifest) -> String {
         Some(claim) => format!("persistentVolumeClaim: {{claimName: {}}}", quoted(claim)),
         None => "emptyDir: {}".into(),
     };
-    let mut command = vec!["/firedrill".to_string()];
-    command.extend(drill.monitor_arguments.iter().cloned());
-    let run = ["run", SCENARIO_PATH, "--yes", "--out", "/record"];
-    command.extend(run.map(String::from));
-    let config = drill.config.as_ref();
-    command.extend(config.iter().flat_map(|_| ["--config", CONFIG_PATH]).map(String::from));
-    command.extend(drill.arguments.iter().cloned());
-    let command: Vec<String> = command.iter().map(|argument| quoted(argument)).collect();
-    let mut env = vec!["{name: TMPDIR, value: /record}".to_string()];
-    env.extend(drill.secrets.iter().map(|key| {
-        let key = quoted(&key.name);
-        format!("{{name: {key}, valueFrom: {{secretKeyRef: {{name: {name}, key: {key}}}}}}}")
-    }));
-    // Variables instead of options, because the image may have an earlier release.
-    if !schedule.is_empty() {
-        let field = quoted(&format!("metadata.labels['{JOB_LABEL}']"));
-        env.push(format!("{{name: {JOB_NAME}, valueFrom: {{fieldRef: {{fieldPath: {field}}}}}}}"));
-        let is_hourly = schedule == "@hourly" || schedule.split_whitespace().nth(1) == Some("*");
-        if !is_hourly && let Some(zone) = drill.time_zone.as_deref() {
-            env.push(format!("{{name: {JOB_TIME_ZONE}, value: {}}}", quoted(zone)));
-        }
-    }
-    let files = drill.files.iter().map(|(name, text)| format!("  {name}: {}\n", quoted(text)));
-    let evicting = drill.taints.iter().filter(|taint| taint.effect == TaintEffect::NoExecute);
-    let tolerations = evicting.map(|Taint { key, value, .. }| {
-        format!("{{key: {}, value: {}, effect: NoExecute}}", quoted(key), quoted(value))
-    });
+    let config = match &drill.config {
+        Some(text) => format!("  firedrill.yaml: {}\n", yaml_block(text)),
+        None => String::new(),
+    };
+    let files: String =
+        drill.files.iter().map(|(name, text)| format!("  {name}: {}\n", quoted(text))).collect();
+    let time_zone = match &drill.time_zone {
+        Some(zone) => format!("  timeZone: {}\n", quoted(zone)),
+        None => String::new(),
+    };
     format!(
         r#"{secret_comment}apiVersion: v1
 kind: ConfigMap
@@ -205,25 +188,61 @@ spec:
 "#,
         namespace = scalar(namespace),
         scenario = yaml_block(scenario),
-        config = config
-            .map(|text| format!("  firedrill.yaml: {}\n", yaml_block(text)))
-            .unwrap_or_default(),
-        files = files.collect::<String>(),
         schedule = quoted(schedule),
-        time_zone = drill
-            .time_zone
-            .as_ref()
-            .map(|zone| format!("  timeZone: {}\n", quoted(zone)))
-            .unwrap_or_default(),
         deadline = START_DEADLINE.as_secs(),
         image = quoted(image),
-        command = command.join(", "),
-        env = env.join(", "),
-        tolerations = tolerations.collect::<Vec<_>>().join(", "),
+        command = command(drill).join(", "),
+        env = environment(drill).join(", "),
+        tolerations = tolerations(drill).join(", "),
         secret_comment = secret_comment(drill),
         small = drill.resources.small().yaml(),
         resources = drill.resources.yaml(),
     )
+}
+
+/// The program and the arguments of the drill's container, each quoted for YAML.
+fn command(drill: &DrillManifest) -> Vec<String> {
+    let mut command = vec!["/firedrill"];
+    command.extend(drill.monitor_arguments.iter().map(String::as_str));
+    command.extend(["run", SCENARIO_PATH, "--yes", "--out", "/record"]);
+    if drill.config.is_some() {
+        command.extend(["--config", CONFIG_PATH]);
+    }
+    command.extend(drill.arguments.iter().map(String::as_str));
+    command.into_iter().map(quoted).collect()
+}
+
+/// The environment variables of the drill's container, each as a YAML mapping.
+fn environment(drill: &DrillManifest) -> Vec<String> {
+    let DrillManifest { name, schedule, .. } = drill;
+    let mut env = vec!["{name: TMPDIR, value: /record}".to_string()];
+    for secret in &drill.secrets {
+        let key = quoted(&secret.name);
+        let source = format!("{{secretKeyRef: {{name: {name}, key: {key}}}}}");
+        env.push(format!("{{name: {key}, valueFrom: {source}}}"));
+    }
+    // Variables instead of options, because the image may have an earlier release.
+    if !schedule.is_empty() {
+        let field = quoted(&format!("metadata.labels['{JOB_LABEL}']"));
+        env.push(format!("{{name: {JOB_NAME}, valueFrom: {{fieldRef: {{fieldPath: {field}}}}}}}"));
+        let is_hourly = schedule == "@hourly" || schedule.split_whitespace().nth(1) == Some("*");
+        if !is_hourly && let Some(zone) = drill.time_zone.as_deref() {
+            env.push(format!("{{name: {JOB_TIME_ZONE}, value: {}}}", quoted(zone)));
+        }
+    }
+    env
+}
+
+/// The tolerations that keep the drill's own taints from evicting its pod, each as a YAML mapping.
+fn tolerations(drill: &DrillManifest) -> Vec<String> {
+    drill
+        .taints
+        .iter()
+        .filter(|taint| taint.effect == TaintEffect::NoExecute)
+        .map(|Taint { key, value, .. }| {
+            format!("{{key: {}, value: {}, effect: NoExecute}}", quoted(key), quoted(value))
+        })
+        .collect()
 }
 
 /// A comment that describes the necessary Secret.

@@ -61,6 +61,8 @@ pub(crate) async fn group_sizes(
     }
 }
 
+/// Counts the pods of the group or workload `name`. Only a scaled group gets its desired size and its obstacles, which
+/// take requests to the cluster.
 async fn group_size(
     context: &Context,
     pod_counts: &PodCounts,
@@ -77,27 +79,27 @@ async fn group_size(
     };
     let pods: Vec<CountedPod> =
         pod_counts.pods.lock().values().filter(is_selected).cloned().collect();
-    let active = || pods.iter().filter(|pod| pod.remaining.is_none());
-    let count = |is_counted: &dyn Fn(&CountedPod) -> bool| {
-        active().filter(|pod| is_counted(pod)).count() as u32
-    };
+    let active: Vec<&CountedPod> = pods.iter().filter(|pod| pod.remaining.is_none()).collect();
     let mut size = GroupSize::default();
-    size.created = count(&|_| true);
-    size.scheduled = count(&|pod| pod.is_scheduled);
-    size.ready = count(&|pod| pod.is_ready);
+    size.created = active.len() as u32;
+    size.scheduled = active.iter().filter(|pod| pod.is_scheduled).count() as u32;
+    size.ready = active.iter().filter(|pod| pod.is_ready).count() as u32;
     size.terminating = pods.len() as u32 - size.created;
     if !options.scaled_groups.contains(name) {
         return Ok(size);
     }
-    size.obstacles.extend(active().find_map(|pod| {
-        let obstacle = if pod.is_scheduled { Obstacle::NotStarting } else { Obstacle::NoRoom };
-        Some((obstacle, pod.pending_reason.clone()?))
-    }));
-    let workloads = pods.iter().map(|pod| ((&pod.namespace, &pod.workload), &pod.owner));
+
+    size.obstacles.extend(pending_obstacle(&active));
+    let owners: BTreeMap<_, _> =
+        pods.iter().map(|pod| ((&pod.namespace, &pod.workload), &pod.owner)).collect();
     let mut desired = vec![];
-    for ((namespace, workload), owner) in workloads.into_iter().collect::<BTreeMap<_, _>>() {
-        let created = count(&|pod| pod.namespace == *namespace && pod.workload == *workload);
-        let Some((workload, owner)) = workload.as_ref().zip(owner.as_ref()) else {
+    for ((namespace, workload), owner) in owners {
+        let created = active
+            .iter()
+            .filter(|pod| pod.namespace == *namespace && pod.workload == *workload)
+            .count() as u32;
+        let (Some(workload), Some(owner)) = (workload, owner) else {
+            // No controller scales these pods.
             desired.push(Some(created));
             continue;
         };
@@ -110,6 +112,16 @@ async fn group_size(
         }
         desired.push(replicas);
     }
+    // The sum is unknown if one of its parts is.
     size.desired = desired.into_iter().sum();
     Ok(size)
+}
+
+/// The obstacle of the first pod that cannot start, with the cluster's message.
+fn pending_obstacle(pods: &[&CountedPod]) -> Option<(Obstacle, String)> {
+    pods.iter().find_map(|pod| {
+        let reason = pod.pending_reason.clone()?;
+        let obstacle = if pod.is_scheduled { Obstacle::NotStarting } else { Obstacle::NoRoom };
+        Some((obstacle, reason))
+    })
 }

@@ -186,24 +186,32 @@ const DEFAULT_CONTAINER: &str = "kubectl.kubernetes.io/default-container";
 /// else the one that declares the earliest of `ports`, else one whose readiness probe asks it, else the first.
 pub(crate) fn main_container(pod: &Pod, named: Option<&str>, ports: &[u16]) -> Option<String> {
     let spec = pod.spec.as_ref()?;
-    let annotated = || pod.metadata.annotations.as_ref()?.get(DEFAULT_CONTAINER).cloned();
-    let exists = |name: &String| spec.containers.iter().any(|c| c.name == *name);
-    let declaring = ports.iter().find_map(|port| {
-        let mut containers = spec.containers.iter();
-        containers
-            .find(|c| c.ports.iter().flatten().any(|declared| declared.container_port == *port))
-    });
-    let probing = ports.iter().find_map(|port| {
-        spec.containers.iter().find(|c| {
-            let actions = c.readiness_probe.iter().flat_map(|p| [&p.http_get, &p.tcp_socket]);
-            actions.flatten().any(|action| action.port == *port)
-        })
-    });
-    let otherwise = || Some(declaring.or(probing).or(spec.containers.first())?.name.clone());
-    match named {
-        Some(name) => Some(name.to_string()).filter(exists),
-        None => annotated().filter(exists).or_else(otherwise),
+    let exists = |name: &str| spec.containers.iter().any(|container| container.name == name);
+    if let Some(name) = named {
+        return if exists(name) { Some(name.to_string()) } else { None };
     }
+    if let Some(annotations) = &pod.metadata.annotations
+        && let Some(name) = annotations.get(DEFAULT_CONTAINER)
+        && exists(name)
+    {
+        return Some(name.clone());
+    }
+    for port in ports {
+        for container in &spec.containers {
+            if container.ports.iter().flatten().any(|declared| declared.container_port == *port) {
+                return Some(container.name.clone());
+            }
+        }
+    }
+    for port in ports {
+        for container in &spec.containers {
+            let Some(probe) = &container.readiness_probe else { continue };
+            if probe.http_get.iter().chain(&probe.tcp_socket).any(|action| action.port == *port) {
+                return Some(container.name.clone());
+            }
+        }
+    }
+    spec.containers.first().map(|container| container.name.clone())
 }
 
 /// Whether a pod has ended for good, such as an evicted one or one of a finished Job. Its containers never start
@@ -260,20 +268,15 @@ pub(crate) fn read_state(pod: &Pod, container: Option<&str>) -> PodState {
     let spec = pod.spec.clone().unwrap_or_default();
     let status = pod.status.clone().unwrap_or_default();
     let name = main_container(pod, container, &[]).unwrap_or_default();
-    let statuses = status.container_statuses.unwrap_or_default();
-    let found = statuses.iter().find(|status| status.name == name);
-    let others = statuses.iter().chain(status.init_container_statuses.iter().flatten());
-    let others = others.filter(|other| other.name != name);
-    let others = others.map(|other| read_container(&other.name, other));
+    let others = read_other_containers(pod, &name);
     let is_done = |other: &Container| !other.running && other.reason.exit() == Some(Exit::Code(0));
-    let restarted = others.clone().find(|other| other.restarts > 0 && !is_done(other));
-    let sidecars = others.filter(|other| other.running).collect();
+    let restarted = others.iter().find(|other| other.restarts > 0 && !is_done(other)).cloned();
+    let sidecars = others.into_iter().filter(|other| other.running).collect();
     let ips = status.pod_ips.unwrap_or_default().into_iter().map(|ip| ip.ip);
     let host_ips = status.host_ips.into_iter().flatten().map(|ip| ip.ip).chain(status.host_ip);
     let conditions = status.conditions.unwrap_or_default();
     let agents = status.ephemeral_container_statuses.unwrap_or_default();
     let secrets = spec.image_pull_secrets.into_iter().flatten();
-    let owners = pod.metadata.owner_references.iter().flatten();
     let agent_specs = spec.ephemeral_containers.unwrap_or_default();
     PodState {
         version: PodVersion::read(pod, &name),
@@ -304,21 +307,16 @@ pub(crate) fn read_state(pod: &Pod, container: Option<&str>) -> PodState {
             .iter()
             .find(|volume| volume.empty_dir.is_some() || volume.ephemeral.is_some())
             .map(|volume| volume.name.clone()),
-        controlled: owners.into_iter().any(|owner| owner.controller == Some(true)),
+        controlled: pod
+            .metadata
+            .owner_references
+            .iter()
+            .flatten()
+            .any(|owner| owner.controller == Some(true)),
         ready: conditions.iter().any(|c| c.type_ == "Ready" && c.status == "True"),
         limits: ContainerLimits::read(pod, &name),
         apparmor_profiles: apparmor_profiles(pod),
-        container: Container {
-            has_liveness_probe: spec
-                .containers
-                .iter()
-                .any(|c| c.name == name && c.liveness_probe.is_some()),
-            ..found.map(|found| read_container(&name, found)).unwrap_or_else(|| Container {
-                name,
-                reason: pending_reason(pod).map_or(StatusReason::NotStarted, StatusReason::Waiting),
-                ..Container::default()
-            })
-        },
+        container: read_main_container(pod, &name),
         sidecars,
         restarted,
         agents: agents
@@ -326,6 +324,41 @@ pub(crate) fn read_state(pod: &Pod, container: Option<&str>) -> PodState {
             .map(|found| (found.name.clone(), read_agent(found, &agent_specs)))
             .collect(),
     }
+}
+
+/// Reads the container `name`, which runs the node's process. It has no status while the pod is pending.
+fn read_main_container(pod: &Pod, name: &str) -> Container {
+    let status = pod
+        .status
+        .iter()
+        .flat_map(|status| status.container_statuses.iter().flatten())
+        .find(|status| status.name == name);
+    let container = match status {
+        Some(status) => read_container(name, status),
+        None => Container {
+            name: name.to_string(),
+            reason: pending_reason(pod).map_or(StatusReason::NotStarted, StatusReason::Waiting),
+            ..Container::default()
+        },
+    };
+    let has_liveness_probe = pod
+        .spec
+        .iter()
+        .flat_map(|spec| &spec.containers)
+        .any(|spec| spec.name == name && spec.liveness_probe.is_some());
+    Container { has_liveness_probe, ..container }
+}
+
+/// Reads the containers other than `main_name`, and then the init containers.
+fn read_other_containers(pod: &Pod, main_name: &str) -> Vec<Container> {
+    let Some(status) = &pod.status else { return vec![] };
+    let containers = status.container_statuses.iter().flatten();
+    let init_containers = status.init_container_statuses.iter().flatten();
+    containers
+        .chain(init_containers)
+        .filter(|other| other.name != main_name)
+        .map(|other| read_container(&other.name, other))
+        .collect()
 }
 
 fn read_container(name: &str, status: &ContainerStatus) -> Container {

@@ -80,6 +80,14 @@ impl Permission {
         self
     }
 
+    fn cluster_wide(self) -> Permission {
+        Permission { cluster_wide: true, ..self }
+    }
+
+    fn optional(self) -> Permission {
+        Permission { optional: true, ..self }
+    }
+
     /// An optional permission that the printed roles grant.
     pub(super) fn advised(self) -> Permission {
         Permission { optional: true, advised: true, ..self }
@@ -143,6 +151,37 @@ pub(super) struct DrillFacts<'a> {
     pub faults: &'a [(String, Condition)],
 }
 
+impl DrillFacts<'_> {
+    /// The names of the pods that permissions are limited to. Empty for all pods.
+    fn pod_names(&self) -> &[String] {
+        match &self.names {
+            Some(names) if names.len() <= MAX_RESOURCE_NAMES => names.as_slice(),
+            _ => &[],
+        }
+    }
+
+    /// Whether a fault may cause a condition that matches.
+    fn has_fault(&self, predicate: impl Fn(&Condition) -> bool) -> bool {
+        self.faults.iter().any(|(_, condition)| predicate(condition))
+    }
+
+    /// Lists the faults whose conditions match, as the purpose of a permission. `None`: there are none.
+    fn purpose_of(&self, predicate: impl Fn(&Condition) -> bool) -> Option<String> {
+        let faults: BTreeSet<&str> = self
+            .faults
+            .iter()
+            .filter(|(_, condition)| predicate(condition))
+            .map(|(fault, _)| fault.as_str())
+            .collect();
+        if faults.is_empty() {
+            return None;
+        }
+        let listed: Vec<&str> = faults.iter().copied().take(MAX_LISTED_FAULTS).collect();
+        let more = if faults.len() > listed.len() { " and others" } else { "" };
+        Some(format!("for {}{more}", listed.join(", ")))
+    }
+}
+
 /// The permissions for finding the nodes.
 pub(super) fn discovery(selectors: &[&PodSelector], machines: bool) -> Vec<Permission> {
     let find = "to find the nodes";
@@ -174,152 +213,162 @@ pub(super) fn port_forward(release: u32, names: &[String]) -> Vec<Permission> {
 
 /// All permissions that a drill needs in one namespace, and in the cluster.
 pub(super) fn required_permissions(facts: &DrillFacts) -> Vec<Permission> {
-    let machines =
-        facts.machines || facts.faults.iter().any(|(_, condition)| closes_zone(condition));
-    let mut permissions = discovery(&facts.selectors, machines);
-    let names =
-        facts.names.as_deref().filter(|names| names.len() <= MAX_RESOURCE_NAMES).unwrap_or(&[]);
-    let purpose_of = |predicate: &dyn Fn(&Condition) -> bool| {
-        let faults = facts.faults.iter().filter(|(_, condition)| predicate(condition));
-        let faults: BTreeSet<&str> = faults.map(|(fault, _)| fault.as_str()).collect();
-        let listed: Vec<&str> = faults.iter().copied().take(MAX_LISTED_FAULTS).collect();
-        let more = if faults.len() > listed.len() { " and others" } else { "" };
-        (!faults.is_empty()).then(|| format!("for {}{more}", listed.join(", ")))
-    };
-    let preferred = || {
-        Some(format!(
-            "{}: without it processes are asked to end first",
-            purpose_of(&prefers_agent)?
-        ))
-    };
-    let for_calls = || {
-        let purpose = purpose_of(&|condition| facts.has_agent_image && condition.is_drain())?;
-        Some(format!("{purpose}: to see which other pods the nodes call"))
-    };
-    let required = purpose_of(&needs_agent);
-    let advised = required.is_none();
-    if let Some(purpose) = required.or_else(preferred).or_else(for_calls) {
-        let mut add = |verb, path| {
-            let permission = Permission::new(verb, "", path, &purpose).named(names);
-            permissions.push(Permission { optional: advised, advised, ..permission });
-        };
-        add("patch", "pods/ephemeralcontainers");
-        add("get", "pods/attach");
-        if facts.release >= STREAM_CREATE_RELEASE {
-            add("create", "pods/attach");
-        }
-    }
-    // The pods of a Service need not be nodes.
+    let names = facts.pod_names();
+    let lists_machines = facts.machines || facts.has_fault(closes_zone);
     let has_service = facts.entry_point.iter().any(|needed| needed.resource == "services");
+
+    let mut permissions = discovery(&facts.selectors, lists_machines);
+    permissions.extend(agent_permissions(facts));
     if facts.forwarded {
+        // The pods of a Service need not be nodes.
         permissions.extend(port_forward(facts.release, if has_service { &[] } else { names }));
     }
     if facts.executes {
         permissions.extend(stream(facts.release, "pods/exec", "for commands with `in`", names));
     }
     permissions.extend(facts.entry_point.iter().cloned());
-    if let Some(purpose) = purpose_of(&deletes_pod) {
+    permissions.extend(pod_fault_permissions(facts));
+    if let Some(purpose) = facts.purpose_of(|condition| !condition.machine.is_healthy()) {
+        for verb in ["get", "patch"] {
+            permissions.push(Permission::new(verb, "", "nodes", &purpose).cluster_wide());
+        }
+    }
+    permissions.extend(controller_permissions(facts));
+
+    // The drill also works without the remaining permissions.
+    if facts.has_fault(needs_agent) || facts.has_fault(prefers_agent) {
+        let purpose = "to say at once why an agent's image cannot be had";
+        for verb in ["list", "watch"] {
+            permissions.push(Permission::new(verb, "", "events", purpose).optional());
+        }
+    }
+    if facts.has_fault(is_shaped) {
+        let purpose = "for `firedrill plan`, to find out how links can be shaped";
+        for verb in ["create", "delete"] {
+            permissions.push(Permission::new(verb, "batch", "jobs", purpose).optional());
+        }
+    }
+    permissions.extend(lease_permissions());
+    if !has_service {
+        let purpose = "to send clients only to ready endpoints";
+        for verb in ["list", "watch"] {
+            let endpoints = Permission::new(verb, "discovery.k8s.io", "endpointslices", purpose);
+            permissions.push(endpoints.advised());
+        }
+    }
+    if lists_machines {
+        let purpose = "to say when Kubernetes nodes are lost for the cluster";
+        permissions.push(Permission::new("watch", "", "nodes", purpose).cluster_wide().optional());
+    }
+    let purpose = "to tell on the pods that they are drilled";
+    permissions.push(Permission::new("create", "", "events", purpose).optional());
+    permissions.push(log_permission(facts));
+    permissions.extend(mark_permissions(facts));
+    merged(permissions, deploy_permissions(facts))
+}
+
+/// The permissions for starting agents in the pods and attaching to them. They are only advised if all faults also
+/// work without an agent.
+fn agent_permissions(facts: &DrillFacts) -> Vec<Permission> {
+    let Some(purpose) = agent_purpose(facts) else { return vec![] };
+    let names = facts.pod_names();
+    let mut permissions =
+        vec![Permission::new("patch", "", "pods/ephemeralcontainers", &purpose).named(names)];
+    permissions.extend(stream(facts.release, "pods/attach", &purpose, names));
+    if facts.has_fault(needs_agent) {
+        return permissions;
+    }
+    permissions.into_iter().map(Permission::advised).collect()
+}
+
+/// The most important purpose of the drill's agents. `None`: it has no use for them.
+fn agent_purpose(facts: &DrillFacts) -> Option<String> {
+    if let Some(purpose) = facts.purpose_of(needs_agent) {
+        return Some(purpose);
+    }
+    if let Some(purpose) = facts.purpose_of(prefers_agent) {
+        return Some(format!("{purpose}: without it processes are asked to end first"));
+    }
+    let purpose = facts.purpose_of(|condition| facts.has_agent_image && condition.is_drain())?;
+    Some(format!("{purpose}: to see which other pods the nodes call"))
+}
+
+/// The permissions for faults that delete, resize or evict pods, or keep them down.
+fn pod_fault_permissions(facts: &DrillFacts) -> Vec<Permission> {
+    let names = facts.pod_names();
+    let mut permissions = vec![];
+    if let Some(purpose) = facts.purpose_of(deletes_pod) {
         permissions.push(Permission::new("delete", "", "pods", &purpose).named(names));
     }
-    if let Some(purpose) = purpose_of(&|condition| condition.load.cpu_limit.is_some()) {
+    if let Some(purpose) = facts.purpose_of(|condition| condition.load.cpu_limit.is_some()) {
         permissions.push(Permission::new("patch", "", "pods/resize", &purpose).named(names));
     }
     let marks_pod =
         |condition: &Condition| condition.stays_down || condition.load.cpu_limit.is_some();
-    if let Some(purpose) = purpose_of(&marks_pod) {
+    if let Some(purpose) = facts.purpose_of(marks_pod) {
         permissions.push(Permission::new("patch", "", "pods", &purpose).named(names));
-    } else if let Some(purpose) = purpose_of(&Condition::keeps_pod_down) {
+    } else if let Some(purpose) = facts.purpose_of(Condition::keeps_pod_down) {
         let purpose = format!("{purpose}: without it, a silent pod is deleted at once");
         permissions.push(Permission::new("patch", "", "pods", &purpose).named(names).advised());
     }
-    if purpose_of(&|condition| condition.keeps_pod_down() && condition.is_silent).is_some() {
+    if facts.has_fault(|condition| condition.keeps_pod_down() && condition.is_silent) {
         let purpose = "to tell whether a local volume ties a replacement to a lost machine";
         permissions.push(Permission::new("get", "", "persistentvolumeclaims", purpose).advised());
         let volumes = Permission::new("get", "", "persistentvolumes", purpose);
-        permissions.push(Permission { optional: true, cluster_wide: true, ..volumes });
+        permissions.push(volumes.cluster_wide().optional());
     }
-    if let Some(purpose) = purpose_of(&|condition| condition.life == Life::Evicted) {
+    if let Some(purpose) = facts.purpose_of(|condition| condition.life == Life::Evicted) {
         permissions.push(Permission::new("create", "", "pods/eviction", &purpose).named(names));
     }
-    if let Some(purpose) = purpose_of(&|condition| !condition.machine.is_healthy()) {
-        for verb in ["get", "patch"] {
-            let permission = Permission::new(verb, "", "nodes", &purpose);
-            permissions.push(Permission { cluster_wide: true, ..permission });
-        }
-    }
-    if let Some(purpose) = purpose_of(&crate::changes_controller) {
+    permissions
+}
+
+/// The permissions for faults that scale or restart controllers, or deploy another version.
+fn controller_permissions(facts: &DrillFacts) -> Vec<Permission> {
+    let mut permissions = vec![];
+    if let Some(purpose) = facts.purpose_of(crate::changes_controller) {
         for (kind, name) in facts.changed_controllers.iter().cloned() {
-            permissions
-                .push(Permission::new("patch", "apps", kind.plural(), &purpose).named(&[name]));
+            let patch = Permission::new("patch", "apps", kind.plural(), &purpose);
+            permissions.push(patch.named(&[name]));
         }
     }
-    if let Some(purpose) = purpose_of(&|condition| !condition.version.is_original()) {
-        for kind in facts.changed_controllers.iter().map(|(kind, _)| *kind).collect::<BTreeSet<_>>()
-        {
+    if let Some(purpose) = facts.purpose_of(|condition| !condition.version.is_original()) {
+        let kinds: BTreeSet<Kind> =
+            facts.changed_controllers.iter().map(|(kind, _)| *kind).collect();
+        for kind in kinds {
             permissions.push(Permission::new("list", "apps", kind.history().1, &purpose));
-            if kind == Kind::StatefulSet && purpose_of(&deletes_pod).is_none() {
-                permissions.push(Permission::new("delete", "", "pods", &purpose).named(names));
+            // A fault that deletes pods has this permission already.
+            if kind == Kind::StatefulSet && !facts.has_fault(deletes_pod) {
+                let delete = Permission::new("delete", "", "pods", &purpose);
+                permissions.push(delete.named(facts.pod_names()));
             }
         }
     }
-    let mut optional = |verb, path, names: &[String], purpose| {
-        let permission = Permission::new(verb, "", path, purpose).named(names);
-        permissions.push(Permission { optional: true, ..permission });
+    permissions
+}
+
+/// The advised permissions for the stop switch, and for the entries of running drills.
+fn lease_permissions() -> Vec<Permission> {
+    let lease = |verb: &'static str, name: &str, purpose: &str| {
+        Permission::new(verb, "coordination.k8s.io", "leases", purpose)
+            .named(&[name.into()])
+            .advised()
     };
-    if facts.faults.iter().any(|(_, c)| needs_agent(c) || prefers_agent(c)) {
-        let image_errors = "to say at once why an agent's image cannot be had";
-        optional("list", "events", &[], image_errors);
-        optional("watch", "events", &[], image_errors);
+    let mut permissions = vec![lease("get", HALT_LEASE, "to obey `firedrill halt`")];
+    for verb in ["get", "create", "patch", "delete"] {
+        permissions.push(lease(verb, DRILLS_LEASE, "to lock the nodes against other drills"));
     }
-    if facts.faults.iter().any(|(_, condition)| is_shaped(condition)) {
-        let purpose = "for `firedrill plan`, to find out how links can be shaped";
-        for verb in ["create", "delete"] {
-            permissions.push(Permission {
-                optional: true,
-                ..Permission::new(verb, "batch", "jobs", purpose)
-            });
-        }
-    }
-    let lock = ["get", "create", "patch", "delete"]
-        .map(|verb| (verb, DRILLS_LEASE, "to lock the nodes against other drills"));
-    for (verb, name, purpose) in
-        [("get", HALT_LEASE, "to obey `firedrill halt`")].into_iter().chain(lock)
-    {
-        let permission =
-            Permission::new(verb, "coordination.k8s.io", "leases", purpose).named(&[name.into()]);
-        permissions.push(Permission { optional: true, advised: true, ..permission });
-    }
-    if !has_service {
-        for verb in ["list", "watch"] {
-            let path = "endpointslices";
-            let purpose = "to send clients only to ready endpoints";
-            let permission = Permission::new(verb, "discovery.k8s.io", path, purpose);
-            permissions.push(Permission { optional: true, advised: true, ..permission });
-        }
-    }
-    if machines {
-        let permission = Permission::new(
-            "watch",
-            "",
-            "nodes",
-            "to say when Kubernetes nodes are lost for the cluster",
-        );
-        permissions.push(Permission { optional: true, cluster_wide: true, ..permission });
-    }
-    let mut optional = |verb, path, names: &[String], purpose| {
-        let permission = Permission::new(verb, "", path, purpose).named(names);
-        permissions.push(Permission { optional: true, ..permission });
-    };
-    optional("create", "events", &[], "to tell on the pods that they are drilled");
+    permissions
+}
+
+/// The optional permission for the nodes' logs. The printed roles grant it only if the reports show the logs.
+fn log_permission(facts: &DrillFacts) -> Permission {
+    let names = facts.pod_names();
     if facts.shows_logs {
-        let logs = Permission::new("get", "", "pods/log", "for `show_logs`");
-        permissions.push(logs.named(names).advised());
-    } else {
-        let purpose = "to keep the nodes' logs; `show_logs: true` adds it to the printed role";
-        optional("get", "pods/log", names, purpose);
+        return Permission::new("get", "", "pods/log", "for `show_logs`").named(names).advised();
     }
-    permissions.extend(mark_permissions(facts));
-    merged(permissions, deploy_permissions(facts))
+    let purpose = "to keep the nodes' logs; `show_logs: true` adds it to the printed role";
+    Permission::new("get", "", "pods/log", purpose).named(names).optional()
 }
 
 /// The optional permissions of a deploy. Without them, it notices a missing image only in the rollout, and may not know
@@ -363,31 +412,29 @@ pub(super) fn merged(mut all: Vec<Permission>, more: Vec<Permission>) -> Vec<Per
 /// Optional permissions for marking changed Kubernetes nodes and controllers with Events, and for finding them later by
 /// their labels.
 fn mark_permissions(facts: &DrillFacts) -> Vec<Permission> {
-    let any =
-        |predicate: &dyn Fn(&Condition) -> bool| facts.faults.iter().any(|(_, c)| predicate(c));
-    let machines = any(&|condition| !condition.machine.is_healthy());
-    if !machines
-        && !any(&|condition| {
-            condition.controller.replicas.is_some() || !condition.version.is_original()
-        })
-    {
+    let marks_machines = facts.has_fault(|condition| !condition.machine.is_healthy());
+    let marks_controllers = facts.has_fault(|condition| {
+        condition.controller.replicas.is_some() || !condition.version.is_original()
+    });
+    if !marks_machines && !marks_controllers {
         return vec![];
     }
-    let optional = |permission| Permission { optional: true, ..permission };
-    let for_cluster = |verb, path, purpose| Permission {
-        cluster_wide: true,
-        ..Permission::new(verb, "", path, purpose)
-    };
-    let heal = "for `firedrill heal --cluster-of`, should nobody else be left to heal";
-    let events_purpose = "to tell on the Kubernetes nodes that they are drilled";
     let mut permissions = vec![];
-    permissions.extend(machines.then(|| optional(for_cluster("create", "events", events_purpose))));
-    permissions.extend((!facts.machines).then(|| optional(for_cluster("list", "nodes", heal))));
-    let changed = facts.changed_controllers.iter().map(|(kind, _)| *kind);
-    for kind in changed.chain([Kind::StatefulSet, Kind::Deployment]).collect::<BTreeSet<_>>() {
-        permissions.push(optional(Permission::new("list", "apps", kind.plural(), heal)));
+    if marks_machines {
+        let purpose = "to tell on the Kubernetes nodes that they are drilled";
+        permissions.push(Permission::new("create", "", "events", purpose).cluster_wide());
     }
-    permissions
+    let purpose = "for `firedrill heal --cluster-of`, should nobody else be left to heal";
+    // A drill that reads the zones from the Kubernetes nodes has this permission already.
+    if !facts.machines {
+        permissions.push(Permission::new("list", "", "nodes", purpose).cluster_wide());
+    }
+    let mut kinds = BTreeSet::from([Kind::StatefulSet, Kind::Deployment]);
+    kinds.extend(facts.changed_controllers.iter().map(|(kind, _)| *kind));
+    for kind in kinds {
+        permissions.push(Permission::new("list", "apps", kind.plural(), purpose));
+    }
+    permissions.into_iter().map(Permission::optional).collect()
 }
 
 /// The namespaces of these permissions, each with the name of its role. The drill's own comes first.

@@ -69,18 +69,17 @@ impl Chart {
         series: Vec<Series>,
         limits: Vec<(f64, String)>,
     ) -> Chart {
-        let mut tops: Vec<Vec<Option<f64>>> = vec![];
-        for Series { values, .. } in &series {
-            let below = if style == Style::Stacked { tops.last() } else { None };
-            let base = |at: usize| below.and_then(|below| below[at]).unwrap_or(0.0);
-            tops.push(values.iter().enumerate().map(|(at, v)| Some((*v)? + base(at))).collect());
-        }
-        let all = tops.iter().flatten().flatten().copied().chain(limits.iter().map(|l| l.0));
-        let ticks = ticks(all.filter(|value| value.abs() < Level::INFINITY), style);
+        let tops = tops(&series, style);
+        let values = tops.iter().flatten().flatten().copied();
+        let limit_values = limits.iter().map(|(value, _)| *value);
+        let finite = values.chain(limit_values).filter(|value| value.abs() < Level::INFINITY);
+        let ticks = ticks(finite, style);
         let (low, high) = (ticks[0], ticks[ticks.len() - 1]);
+        // The distance of a value from the top of the drawing.
         let depth = |value: f64| {
             let share = match style {
                 Style::Logarithmic => (value.max(low) / low).ln() / (high / low).ln(),
+                // The differences of halves cannot overflow.
                 _ => (value / 2.0 - low / 2.0) / (high / 2.0 - low / 2.0),
             };
             (HEIGHT * (1.0 - share.clamp(0.0, 1.0))).round()
@@ -92,18 +91,8 @@ impl Chart {
             colour: series.colour,
             total: series.total,
         };
-        let intervals = tops.first().map_or(0, Vec::len);
-        let has_value = |at: usize| tops.iter().any(|top| top[at].is_some());
-        let margins =
-            [(0..intervals).position(has_value), (0..intervals).rev().position(has_value)].map(
-                |empty| {
-                    empty.map_or(0.0, |empty| {
-                        (1e4 * empty as f64 / intervals as f64).round() / 100.0
-                    })
-                },
-            );
         Chart {
-            margins,
+            margins: margins(&tops),
             title,
             unit: match unit {
                 Level::Number(_) => ("", 1.0),
@@ -116,6 +105,31 @@ impl Chart {
             limits: limits.into_iter().map(|(at, text)| (depth(at) / 10.0, text)).collect(),
         }
     }
+}
+
+/// The upper edge of each series in each interval: its value, on top of the previous series if they are stacked.
+fn tops(series: &[Series], style: Style) -> Vec<Vec<Option<f64>>> {
+    let mut tops: Vec<Vec<Option<f64>>> = vec![];
+    for Series { values, .. } in series {
+        let below = if style == Style::Stacked { tops.last() } else { None };
+        let base = |at: usize| below.and_then(|below| below[at]).unwrap_or(0.0);
+        let top: Vec<_> = values
+            .iter()
+            .enumerate()
+            .map(|(at, value)| value.map(|value| value + base(at)))
+            .collect();
+        tops.push(top);
+    }
+    tops
+}
+
+/// The share of the intervals before the first value, and of those after the last, in percent. Zero without values.
+fn margins(tops: &[Vec<Option<f64>>]) -> [f64; 2] {
+    let intervals = tops.first().map_or(0, Vec::len);
+    let has_value = |at: usize| tops.iter().any(|top| top[at].is_some());
+    let Some(before) = (0..intervals).position(has_value) else { return [0.0; 2] };
+    let after = (0..intervals).rev().position(has_value).unwrap_or(0);
+    [before, after].map(|empty| (1e4 * empty as f64 / intervals as f64).round() / 100.0)
 }
 
 fn label(unit: Level, value: f64) -> String {

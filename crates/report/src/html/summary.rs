@@ -94,19 +94,33 @@ pub(super) fn own_faults(case: &CaseReport, report: &RunReport) -> String {
 
 /// When a failure arose, in seconds. Without a blame, when its last operation began, or its fault was injected.
 pub(super) fn time_of(case: &CaseReport, report: &RunReport, run: &Run) -> Option<(f64, f64)> {
-    let times = case.blame.as_ref().map_or(&[][..], |blame| &blame.times_s);
-    if let Some(([from, _], [_, to])) = times.first().zip(times.last()) {
+    if let Some(blame) = &case.blame
+        && let Some([from, _]) = blame.times_s.first()
+        && let Some([_, to]) = blame.times_s.last()
+    {
         return Some((*from, *to));
     }
+    // The time of a write does not say when it was lost.
+    if !is_loss(case.code)
+        && let Some(at) = last_invocation(case, run)
+    {
+        return Some((at, at));
+    }
+    let fault = report.faults.iter().find(|fault| Some(fault.id + 1) == case.fault)?;
+    let at = fault.injected.as_ref()?.effective_s;
+    Some((at, at))
+}
+
+/// When the last of a case's operations of the load began, in seconds.
+fn last_invocation(case: &CaseReport, run: &Run) -> Option<f64> {
     let operations = &run.record.operations;
-    let ids = if is_loss(case.code) { &[][..] } else { &case.operations[..] };
-    let times = ids.iter().filter_map(|id| {
-        let operation = &operations[operations.binary_search_by_key(id, |o| o.id).ok()?];
-        (operation.stage == Stage::Load).then(|| operation.invoked.as_secs_f64())
-    });
-    let fault = report.faults.iter().find(|fault| Some(fault.id + 1) == case.fault);
-    let injected = || Some(fault?.injected.as_ref()?.effective_s);
-    times.reduce(f64::max).or_else(injected).map(|at| (at, at))
+    case.operations
+        .iter()
+        .filter_map(|id| operations.binary_search_by_key(id, |operation| operation.id).ok())
+        .map(|index| &operations[index])
+        .filter(|operation| operation.stage == Stage::Load)
+        .map(|operation| operation.invoked.as_secs_f64())
+        .reduce(f64::max)
 }
 
 /// The labelled lines about the time and the faults of a problem.
@@ -124,47 +138,62 @@ fn when(case: &CaseReport, page: Page) -> Vec<(String, String)> {
     }
 }
 
+/// Whether a case gets an entry with details. The others get only their name and summary.
+fn is_listed(case: &CaseReport, report: &RunReport) -> bool {
+    if case.is_of_suite() {
+        return case.status == Status::Fail;
+    }
+    let is_repetition = report.failed_case_of(case).is_some();
+    !is_repetition && (case.status != Status::Pass || case.kind == CaseKind::Check)
+}
+
+/// The entry of a case in the list of checks. `limit`: the maximum length of lists.
+fn describe_case(case: &CaseReport, page: Page, limit: usize) -> Value {
+    let report = page.report;
+    let diagnosed = page.run.zip(page.diagnosis);
+    let detail: &str = match report.explanation(case) {
+        Some(entry) if is_probe(case) => entry.meaning,
+        Some(_) if case.status == Status::Fail || case.kind == CaseKind::Check => &case.summary,
+        _ => first_clause(&case.summary).1,
+    };
+    // The separate pages of the drawings are not next to a copy of this one.
+    let evidence: Vec<&String> = case
+        .evidence
+        .iter()
+        .filter(|line| **line != case.summary && !line.starts_with("diagram: "))
+        .collect();
+    let drawings = case.explanations.iter().take(DRAWINGS_MAX.min(limit / 8)).map(|drawing| {
+        // As an image, a drawing keeps its styles to itself.
+        let image = BASE64_STANDARD.encode(scrub(&drawing.svg()).as_bytes());
+        json!({"base64": image, "sentence": drawing.sentence()})
+    });
+    json!({
+        "name": case.name,
+        "status": case.status,
+        "summary": case.summary,
+        "line": case.line,
+        "is_deciding": report.cause().is_some_and(|first| first.name == case.name),
+        "detail": detail,
+        "explanation": report.explanation(case),
+        "when": when(case, page),
+        "evidence": evidence,
+        "facts": diagnosed.map(|(run, found)| found.facts(case, &run.record)),
+        "stories": diagnosed.map_or(vec![], |(run, found)| stories(case, run, found)),
+        "drawings": drawings.collect::<Vec<_>>(),
+    })
+}
+
 /// `limit`: the maximum length of lists.
 pub(super) fn summary(page: Page, limit: usize) -> Value {
     let report = page.report;
     let (following, mut cases): (Vec<_>, Vec<_>) =
         report.cases.iter().partition(|case| report.follows_from_early_end(case));
     cases.sort_by_key(|case| std::cmp::Reverse(case.status));
-    let (listed, routine): (Vec<_>, Vec<_>) = cases.into_iter().partition(|case| {
-        if case.is_of_suite() {
-            return case.status == Status::Fail;
-        }
-        let is_repetition = report.failed_case_of(case).is_some();
-        !is_repetition && (case.status != Status::Pass || case.kind == CaseKind::Check)
-    });
+    let (listed, routine): (Vec<_>, Vec<_>) =
+        cases.into_iter().partition(|case| is_listed(case, report));
+    let listed: Vec<Value> = listed.iter().map(|case| describe_case(case, page, limit)).collect();
+    let not_tested: Vec<_> = report.not_tested.iter().map(|gap| explain::find(&gap.code)).collect();
     let diagnosed = page.run.zip(page.diagnosis);
-    let describe = |case: &&CaseReport| {
-        let drawings = case.explanations.iter().take(DRAWINGS_MAX.min(limit / 8)).map(|drawing| {
-            // As an image, a drawing keeps its styles to itself.
-            let image = BASE64_STANDARD.encode(scrub(&drawing.svg()).as_bytes());
-            json!({"base64": image, "sentence": drawing.sentence()})
-        });
-        // The separate pages of the drawings are not next to a copy of this one.
-        let is_new = |line: &&String| **line != case.summary && !line.starts_with("diagram: ");
-        json!({
-            "name": case.name,
-            "status": case.status,
-            "summary": case.summary,
-            "line": case.line,
-            "is_deciding": report.cause().is_some_and(|first| first.name == case.name),
-            "detail": match (report.explanation(case), case.status, case.kind) {
-                (Some(entry), ..) if is_probe(case) => entry.meaning,
-                (Some(_), Status::Fail, _) | (Some(_), _, CaseKind::Check) => &case.summary,
-                _ => first_clause(&case.summary).1,
-            },
-            "explanation": report.explanation(case),
-            "when": when(case, page),
-            "evidence": case.evidence.iter().filter(is_new).collect::<Vec<_>>(),
-            "facts": diagnosed.map(|(run, found)| found.facts(case, &run.record)),
-            "stories": diagnosed.map_or(vec![], |(run, found)| stories(case, run, found)),
-            "drawings": drawings.collect::<Vec<_>>(),
-        })
-    };
     let failed = if report.verdict == Status::Fail { diagnosed } else { None };
     json!({
         "verdict": Outcome::of(report).name(),
@@ -177,10 +206,10 @@ pub(super) fn summary(page: Page, limit: usize) -> Value {
         "log_lines": failed.map(|(run, found)| found.log_lines(run)),
         "dead_nodes": crate::sentences::describe_dead_nodes(report).join("; "),
         "last_log_lines": diagnosed.map(|(run, found)| found.last_log_lines(report, run)),
-        "cases": listed.iter().map(describe).collect::<Vec<_>>(),
+        "cases": listed,
         "routine": routine.iter().map(|case| [&case.name, &case.summary]).collect::<Vec<_>>(),
         "following": following.iter().map(|case| [&case.name, &case.summary]).collect::<Vec<_>>(),
-        "not_tested": report.not_tested.iter().map(|gap| explain::find(&gap.code)).collect::<Vec<_>>(),
+        "not_tested": not_tested,
         "can_heal": !is_only_unfinished(&report.left_behind),
         "heal": report.folder.as_deref().map(firedrill_record::shell::shell_quote),
     })

@@ -22,7 +22,7 @@ use entries::Entry;
 use firedrill_core::transcript::mask;
 use firedrill_judge::crashes;
 use firedrill_record::history::run::{Run, Stage};
-use firedrill_record::history::{self, Time};
+use firedrill_record::history::{self, FaultSpan, Record, Time};
 use firedrill_record::shorten;
 use node_patterns::NodePatterns;
 pub(crate) use pattern::Severity;
@@ -173,41 +173,77 @@ pub(crate) fn is_alarming(line: &str) -> bool {
     pattern::severity(line.as_bytes()) > Severity::Info
 }
 
+/// When the first operation of the load began. Without operations, when the load began.
+fn load_start(record: &Record) -> Option<Time> {
+    match record.operations.iter().find(|operation| operation.stage == history::Stage::Load) {
+        Some(first) => Some(first.invoked),
+        None => record.load.map(|load| load.began),
+    }
+}
+
+/// From the end of the last heal to that of the load. Empty if one of them is missing.
+fn time_after_heal(record: &Record) -> Range<Time> {
+    let last_heal = record
+        .faults
+        .iter()
+        .filter_map(|fault| fault.healed.as_ref())
+        .map(|heal| heal.effective)
+        .max();
+    let load_end = record.load.and_then(|load| load.ended);
+    last_heal.unwrap_or(Time(u64::MAX))..load_end.unwrap_or_default()
+}
+
+/// The number of a fault, and the times of its injection and its heal in seconds. `None`: it was not injected.
+fn active_time(fault: &FaultSpan) -> Option<(u32, [f64; 2])> {
+    let from = fault.injected.as_ref()?.issued;
+    let to = fault.healed.as_ref().map_or(Time(u64::MAX), |heal| heal.effective);
+    Some((fault.id + 1, [from, to].map(Time::as_secs_f64)))
+}
+
 impl Search {
     /// A search for these texts, and for new patterns at any time.
     pub fn new(run: &Run, mut texts: Vec<Wanted>) -> Search {
-        let active = |fault: &history::FaultSpan| {
-            let to = fault.healed.as_ref().map_or(Time(u64::MAX), |change| change.effective);
-            Some((fault.id + 1, [fault.injected.as_ref()?.issued, to].map(Time::as_secs_f64)))
-        };
+        let record = &run.record;
         texts.sort();
         texts.dedup_by(|a, b| a.text == b.text);
-        let record = &run.record;
-        let changes = record.faults.iter().flat_map(|f| [&f.injected, &f.healed]).flatten();
-        let mut changes: Vec<_> = changes.map(|change| change.issued).collect();
+        let searcher = if texts.is_empty() {
+            None
+        } else {
+            AhoCorasick::builder()
+                .match_kind(MatchKind::LeftmostLongest)
+                .build(texts.iter().map(|wanted| &wanted.text))
+                .ok()
+        };
+        let mut changes: Vec<Time> = record
+            .faults
+            .iter()
+            .flat_map(|fault| fault.injected.iter().chain(&fault.healed))
+            .map(|change| change.issued)
+            .collect();
         changes.sort();
-        let first = record.operations.iter().find(|o| o.stage == history::Stage::Load);
-        let load = first.map(|o| o.invoked).or(record.load.map(|load| load.began));
-        let (load, injection) = load.zip(changes.first().copied()).unwrap_or_default();
-        let is_end = |stage: &Stage| matches!(stage, Stage::Cleanup | Stage::Restore);
-        let end = run.stages.iter().find(|(_, stage)| is_end(stage)).map(|(at, _)| *at);
-        let searcher = AhoCorasick::builder()
-            .match_kind(MatchKind::LeftmostLongest)
-            .build(texts.iter().map(|one| &one.text));
-        let heals = record.faults.iter().filter_map(|fault| fault.healed.as_ref());
-        let last_heal = heals.map(|heal| heal.effective).max();
-        let load_end = record.load.and_then(|load| load.ended);
-        let dead_nodes = crashes::dead_nodes(run).into_iter();
+        let steady_state = match (load_start(record), changes.first()) {
+            (Some(start), Some(&injection)) => start..injection,
+            _ => Time::default()..Time::default(),
+        };
+        let end = run
+            .stages
+            .iter()
+            .find(|(_, stage)| matches!(stage, Stage::Cleanup | Stage::Restore))
+            .map_or(Time(u64::MAX), |(at, _)| *at);
+        let deaths = crashes::dead_nodes(run)
+            .into_iter()
+            .map(|dead| (dead.node.to_string(), dead.died_at))
+            .collect();
         Search {
-            steady_state: load..injection,
-            after_heal: last_heal.unwrap_or(Time(u64::MAX))..load_end.unwrap_or_default(),
-            deaths: dead_nodes.map(|dead| (dead.node.to_string(), dead.died_at)).collect(),
-            end: end.unwrap_or(Time(u64::MAX)),
+            steady_state,
+            after_heal: time_after_heal(record),
+            deaths,
+            end,
             changes,
-            searcher: if texts.is_empty() { None } else { searcher.ok() },
+            searcher,
             texts,
             focus: vec![],
-            harmless: record.faults.iter().filter_map(active).collect(),
+            harmless: record.faults.iter().filter_map(active_time).collect(),
             concerned: BTreeSet::new(),
             sample_max: SAMPLE_MAX / record.header.inventory.nodes().len().max(1),
         }

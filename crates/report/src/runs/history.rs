@@ -1,10 +1,12 @@
 //! The history of runs as text, HTML, JSON and CSV. All functions take the runs in the order of their start.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use super::comparison::Difference;
 pub use super::options::Options;
@@ -164,56 +166,79 @@ fn row(run: &RunSummary) -> Vec<String> {
 
 /// Renders a table and the trends for each scenario.
 pub fn text(runs: &[RunSummary], options: &Options) -> String {
-    let render = |runs: Vec<&RunSummary>| {
-        let overview = overview(&runs, options)?;
-        let pass = overview.last_pass.as_deref().map(|time| format!("last pass {}", date(time)));
-        let environment = overview.environment.as_deref().map(one_line);
-        let environment = environment.map(|name| format!(" in {name}")).unwrap_or_default();
-        let mut out = format!(
-            "{} on {}{environment}: {}, {}{}\n",
-            one_line(&overview.scenario),
-            if overview.target.is_empty() {
-                "an unknown target".into()
-            } else {
-                one_line(&overview.target)
-            },
-            plural(overview.runs, "run"),
-            pass.unwrap_or("no pass among them".into()),
-            if overview.stale { ", STALE" } else { "" }
-        );
-        let hidden = runs.len().saturating_sub(options.last);
-        if hidden > 0 {
-            out += &format!("({}; --last N lists more)\n", plural(hidden, "earlier run"));
+    let mut scenarios = vec![];
+    for runs in by_scenario(runs) {
+        if let Some(overview) = overview(&runs, options) {
+            scenarios.push(scenario_text(&overview, &runs, options));
         }
-        let header = ["began (UTC)", "verdict", "outage", "data loss", "availability", "run"];
-        let rows = [header.map(String::from).to_vec()].into_iter();
-        out += &table(&rows.chain(runs[hidden..].iter().map(|run| row(run))).collect::<Vec<_>>());
-        let line = |(place, trend): (String, &Trend)| {
-            let signs = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
-            let bars = &trend.bars[trend.bars.len().saturating_sub(CHART_RUNS)..];
-            let chart = bars.iter().map(|bar| signs[(bar.height * 7.0).round() as usize]);
-            let word = if trend.changes.is_empty() { "" } else { trend.trend };
-            vec![format!("trend of {}{place}", trend.label), chart.collect(), word.into()]
-        };
-        let mut charts: Vec<Vec<String>> = vec![];
-        if runs.len() > 1 {
-            let signs = latest(&runs).iter().map(|run| sign(run)).collect();
-            charts.push(vec!["verdicts".into(), signs]);
-        }
-        charts.extend(overview.charts().into_iter().map(line));
-        out += &table(&charts);
-        for [word, place, change] in overview.changes() {
-            out += &(wrap("", &format!("{word}{place}: {change}")).join("\n") + "\n");
-        }
-        let reasons =
-            [("latest failure", overview.last_failure), ("no verdict", overview.without_verdict)];
-        for (label, failure) in reasons {
-            let Some(Failure { began, reason }) = failure else { continue };
-            out += &(wrap("", &format!("{label} ({}): {reason}", date(&began))).join("\n") + "\n");
-        }
-        Some(out)
+    }
+    scenarios.join("\n")
+}
+
+/// Renders the runs of one scenario: a heading, the latest runs, the charts, and then remarks.
+fn scenario_text(overview: &Overview, runs: &[&RunSummary], options: &Options) -> String {
+    let mut out = heading(overview);
+
+    let hidden = runs.len().saturating_sub(options.last);
+    if hidden > 0 {
+        out += &format!("({}; --last N lists more)\n", plural(hidden, "earlier run"));
+    }
+    let header = ["began (UTC)", "verdict", "outage", "data loss", "availability", "run"];
+    let mut rows = vec![header.map(String::from).to_vec()];
+    rows.extend(runs[hidden..].iter().map(|run| row(run)));
+    out += &table(&rows);
+
+    let mut charts: Vec<Vec<String>> = vec![];
+    if runs.len() > 1 {
+        let signs = latest(runs).iter().map(|run| sign(run)).collect();
+        charts.push(vec!["verdicts".into(), signs]);
+    }
+    for (place, trend) in overview.charts() {
+        charts.push(trend_row(&place, trend));
+    }
+    out += &table(&charts);
+
+    let paragraph = |text: &str| wrap("", text).join("\n") + "\n";
+    for [word, place, change] in overview.changes() {
+        out += &paragraph(&format!("{word}{place}: {change}"));
+    }
+    if let Some(Failure { began, reason }) = &overview.last_failure {
+        out += &paragraph(&format!("latest failure ({}): {reason}", date(began)));
+    }
+    if let Some(Failure { began, reason }) = &overview.without_verdict {
+        out += &paragraph(&format!("no verdict ({}): {reason}", date(began)));
+    }
+    out
+}
+
+/// The first line of a scenario's text, with its line break.
+fn heading(overview: &Overview) -> String {
+    let scenario = one_line(&overview.scenario);
+    let target = if overview.target.is_empty() {
+        "an unknown target".into()
+    } else {
+        one_line(&overview.target)
     };
-    by_scenario(runs).into_iter().filter_map(render).collect::<Vec<_>>().join("\n")
+    let environment = match &overview.environment {
+        Some(name) => format!(" in {}", one_line(name)),
+        None => String::new(),
+    };
+    let runs = plural(overview.runs, "run");
+    let pass = match &overview.last_pass {
+        Some(time) => format!("last pass {}", date(time)),
+        None => "no pass among them".into(),
+    };
+    let stale = if overview.stale { ", STALE" } else { "" };
+    format!("{scenario} on {target}{environment}: {runs}, {pass}{stale}\n")
+}
+
+/// The label of a trend, a bar for each of the latest runs, and the direction of its latest change.
+fn trend_row(place: &str, trend: &Trend) -> Vec<String> {
+    let signs = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
+    let bars = &trend.bars[trend.bars.len().saturating_sub(CHART_RUNS)..];
+    let chart = bars.iter().map(|bar| signs[(bar.height * 7.0).round() as usize]).collect();
+    let word = if trend.changes.is_empty() { "" } else { trend.trend };
+    vec![format!("trend of {}{place}", trend.label), chart, word.into()]
 }
 
 /// Renders all runs, and an overview for each scenario and target.
@@ -262,47 +287,73 @@ pub fn page(
     options: &Options,
     link: &dyn Fn(&Path) -> Option<String>,
 ) -> Result<String, ReportError> {
-    let mut all: Vec<_> =
-        by_scenario(runs).into_iter().filter_map(|r| Some((overview(&r, options)?, r))).collect();
-    all.sort_by_key(|(o, _)| {
-        let is_worse = o.trends.iter().any(|trend| trend.trend == Difference::Worse.label());
-        (o.last_verdict != "fail", o.last_verdict == "pass", !o.stale, !is_worse)
-    });
-    let describe = |(overview, runs): &(Overview, Vec<&RunSummary>)| {
-        let entry = |run: &&RunSummary| {
-            let path = run.page.as_ref().and_then(|page| link(Path::new(page)));
-            let url = path.as_deref().map(html::relative_url);
-            serde_json::json!({
-                "cells": row(run), "status": verdict(run), "sign": sign(run), "reason": run.reason,
-                "url": url,
-            })
-        };
-        let values = current(runs).map(RunSummary::figures).unwrap_or_default();
-        let charts = overview.charts();
-        let figures = HEADLINES.iter().zip(values).map(|(metric, latest)| {
-            let own = charts.iter().filter(|(_, trend)| trend.figure == metric.name());
-            let charts = own.map(|(place, trend)| {
-                let word = trend.changes.last().map(|_| trend.trend);
-                serde_json::json!({"place": place, "word": word, "bars": trend.bars})
-            });
-            serde_json::json!({"latest": latest, "charts": charts.into_iter().collect::<Vec<_>>()})
-        });
-        serde_json::json!({
-            "overview": overview,
-            "count": runs.len(),
-            "changes": overview.changes(),
-            "figures": figures.into_iter().collect::<Vec<_>>(),
-            "strip": latest(runs).iter().map(entry).collect::<Vec<_>>(),
-            "runs": runs.iter().rev().take(options.last).map(entry).collect::<Vec<_>>(),
-        })
-    };
+    let mut all: Vec<_> = by_scenario(runs)
+        .into_iter()
+        .filter_map(|runs| Some((overview(&runs, options)?, runs)))
+        .collect();
+    all.sort_by_key(|(overview, _)| Reverse(urgency(overview)));
+    let scenarios: Vec<Value> = all
+        .iter()
+        .map(|(overview, runs)| describe_scenario(overview, runs, options, link))
+        .collect();
     let context = serde_json::json!({
-        "scenarios": all.iter().map(describe).collect::<Vec<_>>(),
+        "scenarios": scenarios,
         "systems": coverage::systems(runs, options),
         "now": options.now.to_string(),
         "stale": humantime::format_duration(options.stale).to_string().replace("day", " day"),
     });
     html::render("history.html", &context)
+}
+
+/// The reasons why a scenario needs attention, the most important first. A greater value is more urgent.
+fn urgency(overview: &Overview) -> [bool; 4] {
+    let has_failed = overview.last_verdict == "fail";
+    let has_passed = overview.last_verdict == "pass";
+    let is_worse = overview.trends.iter().any(|trend| trend.trend == Difference::Worse.label());
+    [has_failed, !has_passed, overview.stale, is_worse]
+}
+
+/// The data of one scenario for the page.
+fn describe_scenario(
+    overview: &Overview,
+    runs: &[&RunSummary],
+    options: &Options,
+    link: &dyn Fn(&Path) -> Option<String>,
+) -> Value {
+    let describe_run = |run: &&RunSummary| {
+        let path = run.page.as_ref().and_then(|page| link(Path::new(page)));
+        serde_json::json!({
+            "cells": row(run),
+            "status": verdict(run),
+            "sign": sign(run),
+            "reason": run.reason,
+            "url": path.as_deref().map(html::relative_url),
+        })
+    };
+    serde_json::json!({
+        "overview": overview,
+        "count": runs.len(),
+        "changes": overview.changes(),
+        "figures": describe_figures(overview, runs),
+        "strip": latest(runs).iter().map(describe_run).collect::<Vec<_>>(),
+        "runs": runs.iter().rev().take(options.last).map(describe_run).collect::<Vec<_>>(),
+    })
+}
+
+/// For each headline, its current value and its charts.
+fn describe_figures(overview: &Overview, runs: &[&RunSummary]) -> Vec<Value> {
+    let values = current(runs).map(RunSummary::figures).unwrap_or_default();
+    let all_charts = overview.charts();
+    let mut figures = vec![];
+    for (metric, latest) in HEADLINES.iter().zip(values) {
+        let mut charts = vec![];
+        for (place, trend) in all_charts.iter().filter(|(_, trend)| trend.figure == metric.name()) {
+            let word = if trend.changes.is_empty() { None } else { Some(trend.trend) };
+            charts.push(serde_json::json!({"place": place, "word": word, "bars": trend.bars}));
+        }
+        figures.push(serde_json::json!({"latest": latest, "charts": charts}));
+    }
+    figures
 }
 
 #[cfg(test)]

@@ -37,6 +37,16 @@ pub(super) fn options(
     groups: &[Arc<Group>],
 ) -> Result<(Options, Api), ClientError> {
     let prefix = client.node_access().map_or("", |to| to.prefix).trim_end_matches('/');
+    let templates = Templates { variables: variables(client, workload) };
+    let converter = Converter { client, prefix, groups, templates };
+    let failed = |error: Error| ClientError { client: workload.client.name(), error };
+    let options = converter.options(workload).map_err(failed)?;
+    let api = converter.api(workload).map_err(failed)?;
+    Ok((options, api))
+}
+
+/// The names of the placeholders that the client's requests may use, except `id` and `key`.
+fn variables<'a>(client: &'a HttpClient, workload: &scenario::Workload) -> Vec<&'a str> {
     let mut variables: Vec<&str> = client.captures().map(|(name, _)| name).collect();
     if client.has_run() {
         variables.extend(["run", "value", "from", "after"]);
@@ -51,9 +61,7 @@ pub(super) fn options(
     if client.publish.is_some() {
         variables.extend(["cursor", "cursor+1", "subscriber"]);
     }
-    let converter = Converter { client, prefix, groups, templates: Templates { variables } };
-    let both = converter.options(workload).and_then(|o| Ok((o, converter.api(workload)?)));
-    both.map_err(|error| ClientError { client: workload.client.name(), error })
+    variables
 }
 
 struct Converter<'a> {
@@ -67,8 +75,30 @@ struct Converter<'a> {
 impl Converter<'_> {
     fn options(&self, workload: &scenario::Workload) -> Result<Options, Error> {
         let client = self.client;
-        let to_nodes = client.node_access();
-        let routing = match (&client.url, to_nodes) {
+        let routing = self.routing()?;
+        let mut requests = vec![];
+        for request in &client.requests {
+            requests.push(self.request(request)?);
+        }
+        if requests.is_empty() && client.operations.is_empty() && client.publish.is_none() {
+            requests.push(self.default_request()?);
+        }
+        let mut login = vec![];
+        for step in &client.login.steps {
+            // Unlike the steps of `prepare`, those of the login follow redirects.
+            login.push(Step { request: self.request(step)?, ..self.step(step)? });
+        }
+        let mut tls = tls(client);
+        if tls.is_none() && self.has_tls_url(workload) {
+            tls = Some(Default::default());
+        }
+        Ok(Options { routing, requests, login, timeout: workload.timeout.0, tls })
+    }
+
+    /// Where requests go that name no URL or group of their own.
+    fn routing(&self) -> Result<Routing, Error> {
+        let client = self.client;
+        Ok(match (&client.url, client.node_access()) {
             (Some(url), None) if client.frames.is_some() => {
                 let (scheme, host, _) = scenario::split_url(text(url)?).unwrap_or_default();
                 Routing::Url(Secret::literal(format!("{}://{host}", scheme.replace("ws", "http"))))
@@ -79,34 +109,43 @@ impl Converter<'_> {
                 port: to.and_then(|to| to.port).map(String::from),
                 is_https: to.is_some_and(|to| to.is_https),
             },
+        })
+    }
+
+    /// The GET request of a client that lists no requests or operations.
+    fn default_request(&self) -> Result<Request, Error> {
+        let client = self.client;
+        let path: String = match (&client.path, &client.url) {
+            (Some(path), _) => format!("{}{}", self.prefix, path.value),
+            (None, Some(_)) => client.node_access().map_or("", |to| to.prefix).into(),
+            (None, None) => "/".into(),
         };
-        let convert = |request: &At<HttpRequest>| self.request(request);
-        let mut requests = client.requests.iter().map(convert).collect::<Result<Vec<_>, _>>()?;
-        if requests.is_empty() && client.operations.is_empty() && client.publish.is_none() {
-            let path = &match (&client.path, &client.url, to_nodes) {
-                (Some(path), ..) => format!("{}{}", self.prefix, path.value),
-                (None, None, _) => "/".into(),
-                (None, Some(_), to) => to.map_or("", |to| to.prefix).into(),
-            };
-            let name = path.split('?').next().filter(|path| !path.is_empty()).unwrap_or("/");
-            requests.push(Request {
-                // Without a login, there is only one request, and errors need not name it.
-                name: (!client.login.is_empty()).then(|| format!("GET {name}")),
-                place: Some("request".into()),
-                path: self.templates.path(path),
-                headers: self.headers(&HttpRequest::default())?,
-                status: client.status.0.clone(),
-                ..Request::get("")
-            });
-        }
-        // Unlike the steps of `prepare`, those of the login follow redirects.
-        let step = |one: &At<HttpRequest>| Ok(Step { request: convert(one)?, ..self.step(one)? });
-        let login = client.login.steps.iter().map(step).collect::<Result<_, Error>>()?;
-        let own = client.all_requests().filter_map(|(_, request)| request.url.as_ref()?.reveal());
-        let mut urls = workload.entry_urls().map(|url| url.as_str()).chain(own);
-        let has_tls = urls.any(|url| url.starts_with("https:") || url.starts_with("wss:"));
-        let tls = tls(client).or_else(|| has_tls.then(Default::default));
-        Ok(Options { routing, requests, login, timeout: workload.timeout.0, tls })
+        // Without a login, there is only one request, and errors need not name it.
+        let name = if client.login.is_empty() {
+            None
+        } else {
+            let without_query = path.split('?').next().unwrap_or_default();
+            Some(format!("GET {}", if without_query.is_empty() { "/" } else { without_query }))
+        };
+        Ok(Request {
+            name,
+            place: Some("request".into()),
+            path: self.templates.path(&path),
+            headers: self.headers(&HttpRequest::default())?,
+            status: client.status.0.clone(),
+            ..Request::get("")
+        })
+    }
+
+    /// Whether the URL of an entry point or of a single request needs TLS.
+    fn has_tls_url(&self, workload: &scenario::Workload) -> bool {
+        let request_urls =
+            self.client.all_requests().filter_map(|(_, request)| request.url.as_ref()?.reveal());
+        workload
+            .entry_urls()
+            .map(|url| url.as_str())
+            .chain(request_urls)
+            .any(|url| url.starts_with("https:") || url.starts_with("wss:"))
     }
 
     fn api(&self, workload: &scenario::Workload) -> Result<Api, Error> {
@@ -192,6 +231,8 @@ impl Converter<'_> {
     }
 
     fn operation(&self, name: &str, source: &HttpRequest) -> Result<Operation, Error> {
+        // A negative response is a valid "no", such as a missing key. Each operation has its own field for the status
+        // codes of one, and its own default.
         let (purpose, negative, default): (_, _, &[u16]) = match name {
             "read" | "total" | "elements" | "read-log" | "history" => {
                 (Purpose::Read, &source.not_found, &[204, 404])
@@ -203,21 +244,19 @@ impl Converter<'_> {
             "cas" => (Purpose::Write, &source.mismatch, &[409, 412]),
             _ => (Purpose::Write, &None, &[]),
         };
-        let has = |codes: &Option<StatusCodes>, status: u16| {
-            codes.iter().flat_map(|codes| &codes.0).any(|range| range.contains(&status))
-        };
-        let is_listed = |status| has(&source.fail, status) || has(&source.unknown, status);
-        let is_negative = |status| match negative {
-            Some(_) => has(negative, status),
-            None => default.contains(&status) && !is_listed(status),
-        };
-        let is_failure =
-            |status| status / 100 == 4 && !TIMEOUTS.contains(&status) || has(&source.fail, status);
         let mut request = self.request(source)?;
+        // The codes that the scenario lists as `fail` or `unknown` are no successes, and no default negatives.
+        let is_listed =
+            |status: u16| has_status(&source.fail, status) || has_status(&source.unknown, status);
         let success = std::mem::take(&mut request.status);
-        request.status = codes(|s| success.iter().any(|range| range.contains(&s)) && !is_listed(s));
-        request.negative = codes(is_negative);
-        request.fail = codes(|status| is_failure(status) && !has(&source.unknown, status));
+        request.status = codes(|status| {
+            success.iter().any(|range| range.contains(&status)) && !is_listed(status)
+        });
+        request.negative = match negative {
+            Some(_) => codes(|status| has_status(negative, status)),
+            None => codes(|status| default.contains(&status) && !is_listed(status)),
+        };
+        request.fail = codes(|status| is_definite_failure(source, status));
         request.purpose = purpose;
         if purpose == Purpose::Read {
             default_header(&mut request.headers, "accept-encoding", "gzip");
@@ -289,6 +328,20 @@ fn default_header(headers: &mut Vec<(String, Template)>, name: &str, value: &str
     }
 }
 
+fn has_status(codes: &Option<StatusCodes>, status: u16) -> bool {
+    codes.as_ref().is_some_and(|codes| codes.0.iter().any(|range| range.contains(&status)))
+}
+
+/// Whether a response with this status shows that the request had no effect.
+fn is_definite_failure(request: &HttpRequest, status: u16) -> bool {
+    if has_status(&request.unknown, status) {
+        return false;
+    }
+    let is_client_error = status / 100 == 4 && !TIMEOUTS.contains(&status);
+    is_client_error || has_status(&request.fail, status)
+}
+
+/// All status codes that match, each as a range of its own.
 fn codes(is_included: impl Fn(u16) -> bool) -> Vec<RangeInclusive<u16>> {
     (100..=599).filter(|status| is_included(*status)).map(|status| status..=status).collect()
 }

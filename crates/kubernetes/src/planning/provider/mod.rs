@@ -150,36 +150,60 @@ fn check_plan(
 /// Only `firedrill plan` needs this: in a drill, the agents report it before the load starts.
 fn dry_run(platform: &KubernetesPlatform, prepared: &mut Prepared) -> Result<(), Vec<Diagnostic>> {
     prepared.notes.extend(clients::note(prepared));
-    let KubernetesPlatform { spec: pods, survey, .. } = platform;
+    let KubernetesPlatform { spec, survey, .. } = platform;
     let Prepared { scenario, plan, .. } = &*prepared;
     if let Some(refused) = survey.pending_pod(Duration::ZERO) {
         return Err(refused.diagnose(scenario));
     }
+    let nodes = nodes_to_test(survey, plan).map_err(|r| r.diagnose(scenario))?;
+    if nodes.is_empty() {
+        return Ok(());
+    }
+    let support = shaping(scenario, spec, survey, &nodes).map_err(|r| r.diagnose(scenario))?;
+    let tested = KubernetesPlatform { shaping: support, ..platform.clone() };
+    let cannot = |node: &NodeId, condition: &Condition| tested.cannot(node, condition);
+    let plan = plan::build(scenario, &plan.inventory, plan.seed, &cannot)?;
+    prepared.plan = plan;
+    prepared.shaping = tested.shaping();
+    Ok(())
+}
+
+/// The nodes that a dry run tests: those whose links the plan shapes, those with a network fault on an old kernel and,
+/// if the plan uses agents, all on another architecture.
+fn nodes_to_test(survey: &Survey, plan: &plan::Plan) -> Result<BTreeSet<NodeId>, Refused> {
     let upcoming = plan.upcoming();
-    let has_agent =
-        |c: &Condition| is_networked(c) || crate::needs_process_agent(c) || crate::prefers_agent(c);
-    let [on_old_kernels, on_other_architectures] = if upcoming.values().any(has_agent) {
-        runtime().map_err(|r| r.diagnose(scenario))?.block_on(survey.on_unusual_machines())
+    let uses_agents = upcoming.values().any(|condition| {
+        is_networked(condition) || needs_process_agent(condition) || crate::prefers_agent(condition)
+    });
+    let [on_old_kernels, on_other_architectures] = if uses_agents {
+        runtime()?.block_on(survey.on_unusual_machines())
     } else {
         Default::default()
     };
-    let needs_test = |node: &NodeId, condition: &Condition| {
-        is_shaped(condition) || is_networked(condition) && on_old_kernels.contains(node)
-    };
-    let shaped = upcoming.into_iter().filter(|(node, condition)| needs_test(node, condition));
-    let shaped: BTreeSet<NodeId> =
-        shaped.map(|(node, _)| node).chain(on_other_architectures).collect();
-    if shaped.is_empty() {
-        return Ok(());
+    let mut nodes = on_other_architectures;
+    for (node, condition) in upcoming {
+        if is_shaped(&condition) || (is_networked(&condition) && on_old_kernels.contains(&node)) {
+            nodes.insert(node);
+        }
     }
-    let support = shaping(scenario, pods, survey, &shaped).map_err(|r| r.diagnose(scenario))?;
-    let abilities = KubernetesPlatform { shaping: support, ..platform.clone() };
-    let cannot = |node: &NodeId, condition: &Condition| abilities.cannot(node, condition);
-    let plan = plan::build(scenario, &plan.inventory, plan.seed, &cannot)?;
-    let shaping = abilities.shaping();
-    prepared.plan = plan;
-    prepared.shaping = shaping;
-    Ok(())
+    Ok(nodes)
+}
+
+/// Whether a drill that started with the faults `known` can also cause these conditions. Spare Kubernetes nodes are
+/// listed at the start, and an agent cannot get further capabilities.
+fn is_prepared_for(known: &[FaultNeeds], conditions: &BTreeMap<NodeId, Condition>) -> bool {
+    let has_spare_machines = known.iter().any(|fault| closes_zone(&fault.condition));
+    if conditions.values().any(closes_zone) && !has_spare_machines {
+        return false;
+    }
+    // The sets of capabilities contain each other, so their sizes order them.
+    let granted = known
+        .iter()
+        .filter(|fault| needs_process_agent(&fault.condition))
+        .map(|fault| capabilities::needed_for(&fault.condition).len())
+        .max();
+    let Some(granted) = granted else { return true };
+    conditions.values().all(|condition| capabilities::needed_for(condition).len() <= granted)
 }
 
 /// Checks the permissions for all faults that any seed could draw. Returns remarks for the plan.
@@ -463,21 +487,20 @@ impl Platform for KubernetesPlatform {
         conditions: &BTreeMap<NodeId, Condition>,
     ) -> Result<(), Refused> {
         let KubernetesPlatform { spec, survey, .. } = self;
-        survey.unsupported_fault(conditions).map_or(Ok(()), Err)?;
-        // Spare Kubernetes nodes are listed at the start, and an agent cannot get further capabilities.
-        let known = faults(scenario, survey);
-        let known = || known.iter().map(|fault| &fault.condition);
-        let capabilities = |condition| capabilities::needed_for(condition).len();
-        let granted = known().filter(|c| needs_process_agent(c)).map(capabilities).max();
-        if conditions.values().any(closes_zone) && !known().any(closes_zone)
-            || granted.is_some() && conditions.values().map(capabilities).max() > granted
-        {
+        if let Some(refused) = survey.unsupported_fault(conditions) {
+            return Err(refused);
+        }
+        if !is_prepared_for(&faults(scenario, survey), conditions) {
             return Err(Refused::because(UnsupportedFault::NotPrepared.to_string()));
         }
-        let changed = conditions.iter().filter(|(_, c)| kubernetes::changes_controller(c));
+
+        // The permissions depend on the controllers that these conditions change, not on those of the scenario.
         let mut survey = survey.clone();
-        survey.changed_controllers =
-            changed.filter_map(|(node, _)| self.survey.controller_of(node).cloned()).collect();
+        survey.changed_controllers = conditions
+            .iter()
+            .filter(|(_, condition)| kubernetes::changes_controller(condition))
+            .filter_map(|(node, _)| self.survey.controller_of(node).cloned())
+            .collect();
         if survey.changed_controllers.len() > 1 {
             return Err(Refused::because(UnsupportedFault::SeveralControllers.to_string()));
         }

@@ -413,41 +413,50 @@ impl Survey {
         // A link is measured from both ends, so every pod needs an agent.
         let is_network_affected = upcoming.values().any(needs_network_agent);
         self.found.iter().find_map(|found| {
-            let condition = upcoming.get(&found.node);
-            let host_network =
-                is_network_affected.then(|| network_agent_blocker(&found.state)).flatten();
-            let no_controller = condition
-                .filter(|c| terminates_pod(c))
-                .and_then(|_| deletion_blocker(&found.state));
-            // A pod that is selected by name cannot be found under a new one.
-            let renamed = condition.filter(|c| {
-                terminates_pod(c) && found.has_generated_name && found.origin.is_by_name
-            });
-            let renamed = renamed.map(|_| NodeError::ReplacementRenamed);
-            let cut = condition.filter(|c| self.forwarded && c.links.involves(&Peer::Clients));
-            let cut = cut.map(|_| NodeError::ClientsForwarded);
-            let rollout_blocker = condition
-                .and_then(|c| {
-                    let blocker = *self.rollout_blockers.get(found.origin.controller.as_ref()?)?;
-                    let is_restarted =
-                        c.controller.rollout && !matches!(blocker, RolloutBlocker::NoHistory);
-                    (is_restarted || !c.version.is_original()).then_some(blocker)
-                })
-                .map(NodeError::NoRollout);
-            let shared_processes = condition
-                .filter(|c| needs_process_agent(c))
-                .and_then(|_| process_agent_blocker(&found.state));
-            let mesh =
-                condition.filter(|c| !c.calls.is_empty()).and_then(|_| mesh_sidecar(&found.state));
-            let error = host_network
-                .or(mesh)
-                .or(no_controller)
-                .or(renamed)
-                .or(cut)
-                .or(rollout_blocker)
-                .or(shared_processes)?;
+            let error =
+                if is_network_affected && let Some(error) = network_agent_blocker(&found.state) {
+                    error
+                } else {
+                    let condition = upcoming.get(&found.node)?;
+                    self.condition_blocker(found, condition)?
+                };
             Some(TargetError::Node { node: found.node.clone(), why: error.to_string() }.into())
         })
+    }
+
+    /// The first reason why a node's pod does not support the node's own condition.
+    fn condition_blocker(&self, found: &FoundNode, condition: &Condition) -> Option<NodeError> {
+        if !condition.calls.is_empty()
+            && let Some(error) = mesh_sidecar(&found.state)
+        {
+            return Some(error);
+        }
+        if terminates_pod(condition) {
+            if let Some(error) = deletion_blocker(&found.state) {
+                return Some(error);
+            }
+            // A pod that is selected by name cannot be found under a new one.
+            if found.has_generated_name && found.origin.is_by_name {
+                return Some(NodeError::ReplacementRenamed);
+            }
+        }
+        if self.forwarded && condition.links.involves(&Peer::Clients) {
+            return Some(NodeError::ClientsForwarded);
+        }
+        if let Some(controller) = &found.origin.controller
+            && let Some(&blocker) = self.rollout_blockers.get(controller)
+        {
+            // Unlike a deploy, a restart needs no history of revisions.
+            let blocks_restart =
+                condition.controller.rollout && !matches!(blocker, RolloutBlocker::NoHistory);
+            if blocks_restart || !condition.version.is_original() {
+                return Some(NodeError::NoRollout(blocker));
+            }
+        }
+        if needs_process_agent(condition) {
+            return process_agent_blocker(&found.state);
+        }
+        None
     }
 
     /// Whether clients reach the nodes through the API server. Decided once, because an address may respond now and

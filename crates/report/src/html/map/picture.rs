@@ -153,11 +153,6 @@ impl<'a> Painter<'a> {
     /// The links that had traffic in a phase or in the `first` one, each with its lower unit first.
     fn links(&self, phase: &Phase, first: Period) -> BTreeMap<(usize, usize), Link> {
         let faulted = self.faulted_links(phase);
-        let effect = |route: &Route| {
-            let ends = [&route.caller, &route.server].map(|end| faulted.get(end.node()?));
-            let named = ends.into_iter().flatten().flatten().filter(|(link, _)| link.names(route));
-            named.map(|(_, kind)| if route.bypasses { Kind::Bypassed } else { *kind }).max()
-        };
         let mut links = BTreeMap::<_, Link>::new();
         for (period, is_earlier) in [(first, true), (self.period(phase), false)] {
             for (route, volume) in period.flows() {
@@ -166,9 +161,10 @@ impl<'a> Painter<'a> {
                 }
                 let Some((caller, server)) = self.units.ends(route) else { continue };
                 let link = links.entry((caller.min(server), caller.max(server))).or_default();
-                link.heads[usize::from(caller <= server)] = true;
+                let server_end = if server < caller { 0 } else { 1 };
+                link.heads[server_end] = true;
                 link.ports.insert(route.port);
-                link.effects.insert(effect(route));
+                link.effects.insert(route_effect(route, &faulted));
                 if is_earlier {
                     link.earlier_rate += per_second(volume.bytes(), period);
                 } else {
@@ -179,8 +175,10 @@ impl<'a> Painter<'a> {
         // A fault of idle links would be invisible.
         if links.values().all(|link| link.effects.iter().all(Option::is_none)) {
             for (link, kind) in faulted.values().flatten() {
-                let peer = link.peer.as_ref().and_then(|peer| self.units.of(peer.node()?));
-                let Some((a, b)) = self.units.of(&link.node).zip(peer) else { continue };
+                let Some(peer) = link.peer.as_ref().and_then(|peer| peer.node()) else { continue };
+                let (Some(a), Some(b)) = (self.units.of(&link.node), self.units.of(peer)) else {
+                    continue;
+                };
                 let idle = || Link { effects: [Some(*kind)].into(), ..Link::default() };
                 links.entry((a.min(b), a.max(b))).or_insert_with(idle);
             }
@@ -228,6 +226,7 @@ impl<'a> Painter<'a> {
         active.map(|(state, _)| *state).max()
     }
 
+    /// The state of the box of unit `at`, which is that of its worst node.
     fn state(
         &self,
         at: usize,
@@ -261,22 +260,34 @@ impl<'a> Painter<'a> {
         };
         let is_measured = nodes.iter().all(|node| period.measures(node));
         let is_leader = kind != "down" && matches!(nodes[..], [node] if leaders.contains(&node));
-        let own = links.iter().filter(|((a, b), _)| *a == at || *b == at);
-        let volume = own.map(|(_, link)| link.volume).sum::<Volume>();
-        let rate = rate_of(volume, per_second(volume.bytes(), period));
-        let affected = states.iter().filter(|state| Some(*state) == worst).count();
-        let notes = [
-            worst.map(|_| match nodes.len() {
-                1 => state.into(),
-                _ => format!("{affected} {state}"),
-            }),
-            (!is_measured).then(|| if nodes.len() == 1 { "no data" } else { "incomplete" }.into()),
-            is_leader.then(|| "leader".into()),
-            (nodes.len() > 1).then(|| format!("{} nodes", nodes.len())),
-            (!ports.is_empty()).then(|| port_list(ports)),
-            is_measured.then_some(rate),
-        ];
-        let notes: Vec<_> = notes.into_iter().flatten().collect();
+
+        // The box shows only the first note, and its title has all.
+        let mut notes: Vec<String> = vec![];
+        if worst.is_some() {
+            let affected = states.iter().filter(|state| Some(*state) == worst).count();
+            notes.push(if nodes.len() == 1 { state.into() } else { format!("{affected} {state}") });
+        }
+        if !is_measured {
+            let note = if nodes.len() == 1 { "no data" } else { "incomplete" };
+            notes.push(note.into());
+        }
+        if is_leader {
+            notes.push("leader".into());
+        }
+        if nodes.len() > 1 {
+            notes.push(format!("{} nodes", nodes.len()));
+        }
+        if !ports.is_empty() {
+            notes.push(port_list(ports));
+        }
+        if is_measured {
+            let volume: Volume = links
+                .iter()
+                .filter(|((a, b), _)| *a == at || *b == at)
+                .map(|(_, link)| link.volume)
+                .sum();
+            notes.push(rate_of(volume, per_second(volume.bytes(), period)));
+        }
         // The note has a smaller font than the name.
         let note = notes.first().map(|note| shorten(note, self.layout.boxes[at].width * 9 / 8));
         let title = format!("{name}: {}", notes.join(", "));
@@ -318,6 +329,21 @@ impl Link {
             None => Kind::Usual,
         }
     }
+}
+
+/// The most important effect on a route of the faulted links at its ends. `None`: none of them names it.
+fn route_effect(
+    route: &Route,
+    faulted: &BTreeMap<&NodeId, Vec<(&FaultedLink, Kind)>>,
+) -> Option<Kind> {
+    let worst = [&route.caller, &route.server]
+        .into_iter()
+        .filter_map(|end| faulted.get(end.node()?))
+        .flatten()
+        .filter(|(link, _)| link.names(route))
+        .map(|(_, kind)| *kind)
+        .max()?;
+    Some(if route.bypasses { Kind::Bypassed } else { worst })
 }
 
 fn port_list(ports: &BTreeSet<u16>) -> String {
