@@ -39,28 +39,16 @@ pub struct Heals {
 
 impl Heals {
     pub fn of(run: &Run) -> Heals {
-        let time = |fault: &FaultSpan| {
-            let heal = fault.healed.as_ref()?.issued;
-            let changes = run.changes.iter().filter(|change| change.fault == fault.id);
-            let scopes = run.traffic.faults.iter().filter(|scope| scope.fault == fault.id);
-            let links = scopes.flat_map(|scope| &scope.links);
-            let links = links.map(|link| (&link.node, link.peer.as_ref().and_then(|p| p.node())));
-            let times: BTreeMap<&NodeId, Time> =
-                changes.map(|change| (&change.node, runs_at(run, &change.node, heal))).collect();
-            let runs_at = |node: &NodeId| {
-                times.get(node).copied().unwrap_or_else(|| runs_at(run, node, heal))
-            };
-            Some((
-                fault.id,
-                heal_takes_effect(fault.kind(), times.keys().copied(), links, runs_at)?,
-            ))
-        };
-        let faults = run.record.faults.iter();
-        let failback = |fault: &FaultSpan| Some((fault.id, run.runbooks.failback_end(fault.id)?));
-        Heals {
-            effects: faults.clone().filter_map(time).collect(),
-            failbacks: faults.filter_map(failback).collect(),
+        let mut heals = Heals::default();
+        for fault in &run.record.faults {
+            if let Some(at) = effect_time(run, fault) {
+                heals.effects.insert(fault.id, at);
+            }
+            if let Some(at) = run.runbooks.failback_end(fault.id) {
+                heals.failbacks.insert(fault.id, at);
+            }
         }
+        heals
     }
 
     /// When the steps of a fault's `failback` ended.
@@ -75,30 +63,82 @@ impl Heals {
     }
 }
 
+/// Applies [`heal_takes_effect`] to a fault of a run. `None`: it has no heal, or that took effect at once.
+fn effect_time(run: &Run, fault: &FaultSpan) -> Option<Time> {
+    let heal = fault.healed.as_ref()?.issued;
+    let links = run
+        .traffic
+        .faults
+        .iter()
+        .filter(|scope| scope.fault == fault.id)
+        .flat_map(|scope| &scope.links)
+        .map(|link| (&link.node, link.peer.as_ref().and_then(|peer| peer.node())));
+    // A changed node can be an end of many links, so its time is computed in advance.
+    let changed: BTreeMap<&NodeId, Time> = run
+        .changes
+        .iter()
+        .filter(|change| change.fault == fault.id)
+        .map(|change| (&change.node, runs_at(run, &change.node, heal)))
+        .collect();
+    let time_of =
+        |node: &NodeId| changed.get(node).copied().unwrap_or_else(|| runs_at(run, node, heal));
+    heal_takes_effect(fault.kind(), changed.keys().copied(), links, time_of)
+}
+
 /// The first time since `at` at which a node may have run.
 fn runs_at(run: &Run, node: &NodeId, at: Time) -> Time {
-    use NodeEventKind::{Died, Ended, Ready, Started};
-    // The heals of the faults that had put the node into this state by then.
-    let heals = |state| {
-        let changes = run.changes.iter().filter(move |c| c.node == *node && c.state == Some(state));
-        changes.filter_map(|change| {
-            let fault = run.record.faults.iter().find(|fault| fault.id == change.fault)?;
-            fault.injected.as_ref().filter(|c| c.unproven.is_none() && c.effective <= at)?;
-            Some(fault.healed.as_ref().map_or(NEVER, |heal| heal.issued))
-        })
-    };
-    let events = || run.record.nodes.iter().filter(|event| event.node == *node);
-    let next_start = |after: Time| {
-        let starts = events().filter(|e| e.at >= after && matches!(e.kind, Started | Ready));
-        starts.map(|event| event.at).min().unwrap_or(NEVER)
-    };
-    let ends = events().filter(|e| e.at <= at && matches!(e.kind, Ended(_) | Died(_)));
-    let dead_until = ends.map(|event| event.at).max().map(|ended_at| {
+    let mut earliest = at;
+    if let Some(ended_at) = last_end(run, node, at) {
         // The event of a start comes late, so the heal that has caused it counts.
-        let started_at = next_start(ended_at);
-        let causes = heals(NodeState::Down).filter(|heal| (ended_at..=started_at).contains(heal));
-        causes.max().unwrap_or(started_at)
-    });
-    let paused_until = heals(NodeState::Paused).max().map(|heal| heal.min(next_start(at)));
-    dead_until.max(paused_until).map_or(at, |until| until.max(at))
+        let started_at = next_start(run, node, ended_at);
+        let cause = heals_of_state(run, node, NodeState::Down, at)
+            .into_iter()
+            .filter(|heal| (ended_at..=started_at).contains(heal))
+            .max();
+        earliest = earliest.max(cause.unwrap_or(started_at));
+    }
+    if let Some(heal) = heals_of_state(run, node, NodeState::Paused, at).into_iter().max() {
+        // A new process is not paused.
+        let paused_until = heal.min(next_start(run, node, at));
+        earliest = earliest.max(paused_until);
+    }
+    earliest
+}
+
+/// The last time until `at` at which the process of a node ended.
+fn last_end(run: &Run, node: &NodeId, at: Time) -> Option<Time> {
+    run.record
+        .nodes
+        .iter()
+        .filter(|event| event.node == *node && event.at <= at)
+        .filter(|event| matches!(event.kind, NodeEventKind::Ended(_) | NodeEventKind::Died(_)))
+        .map(|event| event.at)
+        .max()
+}
+
+/// The first time since `at` at which a node started or became ready, or else [`NEVER`].
+fn next_start(run: &Run, node: &NodeId, at: Time) -> Time {
+    run.record
+        .nodes
+        .iter()
+        .filter(|event| event.node == *node && event.at >= at)
+        .filter(|event| matches!(event.kind, NodeEventKind::Started | NodeEventKind::Ready))
+        .map(|event| event.at)
+        .min()
+        .unwrap_or(NEVER)
+}
+
+/// The heals of the faults that had provably put a node into this state by `at`. A missing heal is [`NEVER`].
+fn heals_of_state(run: &Run, node: &NodeId, state: NodeState, at: Time) -> Vec<Time> {
+    let mut heals = vec![];
+    for change in run.changes.iter().filter(|c| c.node == *node && c.state == Some(state)) {
+        if let Some(fault) = run.record.faults.iter().find(|fault| fault.id == change.fault)
+            && let Some(injected) = &fault.injected
+            && injected.unproven.is_none()
+            && injected.effective <= at
+        {
+            heals.push(fault.healed.as_ref().map_or(NEVER, |heal| heal.issued));
+        }
+    }
+    heals
 }

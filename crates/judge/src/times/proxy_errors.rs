@@ -13,14 +13,12 @@ const CLOCK_ERROR: Duration = Duration::from_millis(20);
 /// Returns the best record without these errors, which must be in order. A late refusal costs one operation, and the
 /// others all that were in flight. `None`: there are none.
 pub fn best_case(errors: &[(Time, ProxyError)], record: &Record) -> Option<Record> {
-    errors.first()?;
+    if errors.is_empty() {
+        return None;
+    }
     let mut best = record.clone();
     let mut errors = errors.to_vec();
     let timeout = record.header.workload.timeout.0;
-    let first_between = |errors: &[(Time, _)], from, to| {
-        let index = errors.partition_point(|(at, _)| *at < from);
-        errors.get(index).filter(|(at, _)| *at <= to).map(|(_, error)| (index, *error))
-    };
     let end_of = |operation: &Operation| operation.returned.unwrap_or(operation.invoked + timeout);
     let mut load: Vec<_> = best.operations.iter_mut().filter(|o| o.stage == Stage::Load).collect();
     // The operation that ends first has the fewest errors to choose from.
@@ -28,12 +26,15 @@ pub fn best_case(errors: &[(Time, ProxyError)], record: &Record) -> Option<Recor
     for operation in load {
         let end = end_of(operation) + CLOCK_ERROR;
         let is_ok = matches!(operation.outcome, Outcome::Ok(_));
-        match first_between(&errors, operation.invoked, end) {
-            None => continue,
-            Some((_, ProxyError::LateRefusal)) if is_ok => continue,
-            Some((index, ProxyError::LateRefusal)) => drop(errors.remove(index)),
-            Some(_) => {}
+        let Some(index) = first_between(&errors, operation.invoked, end) else { continue };
+        // A late refusal explains only a failure, and only one.
+        if errors[index].1 == ProxyError::LateRefusal {
+            if is_ok {
+                continue;
+            }
+            errors.remove(index);
         }
+        // At best, the operation would have succeeded at once.
         operation.returned = Some(operation.invoked);
         if !is_ok {
             operation.outcome = Outcome::Ok(Reply::Done);
@@ -44,4 +45,11 @@ pub fn best_case(errors: &[(Time, ProxyError)], record: &Record) -> Option<Recor
     let is_excused = |due: &mut Time| first_between(&errors, *due - timeout, *due).is_some();
     best.operations.extend(best.dropped.extract_if(.., is_excused).map(instant_success));
     Some(best)
+}
+
+/// The index of the first error from `from` to `to`, both included.
+fn first_between(errors: &[(Time, ProxyError)], from: Time, to: Time) -> Option<usize> {
+    let index = errors.partition_point(|(at, _)| *at < from);
+    let (at, _) = errors.get(index)?;
+    (*at <= to).then_some(index)
 }

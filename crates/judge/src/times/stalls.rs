@@ -97,28 +97,49 @@ pub fn between<'a>(
     }
 }
 
+/// The scheduled start of an operation of the load.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Start {
+    due: Time,
+    is_missed: bool,
+}
+
 /// Returns the times of the load in which operations were due, but none reached the system in time.
 pub fn blind(record: &Record) -> Intervals {
     let runner = Saturation::from_record(record);
-    let started = record.operations.iter().filter(|o| o.stage == Stage::Load);
-    let started = started.map(|o| (o.intended, runner.has_missed(o)));
-    let all = started.chain(record.dropped.iter().map(|due| (*due, runner.is_stalled(*due))));
-    if !all.clone().any(|(_, is_missed)| is_missed) {
+    let started = record
+        .operations
+        .iter()
+        .filter(|o| o.stage == Stage::Load)
+        .map(|o| Start { due: o.intended, is_missed: runner.has_missed(o) });
+    let dropped =
+        record.dropped.iter().map(|&due| Start { due, is_missed: runner.is_stalled(due) });
+    let starts = started.chain(dropped);
+    // Most loads miss nothing, and need no sorting.
+    if !starts.clone().any(|start| start.is_missed) {
         return Intervals::default();
     }
-    let mut all: Vec<_> = all.into_iter().collect();
-    let began = record.load.map_or(Time::ZERO, |load| load.began);
-    all.sort_unstable();
-    let runs = all.chunk_by(|a, b| a.1 == b.1).filter(|run| run[0].1);
-    // The last missed operation was due that long before the end, unless the runner has measured an earlier end.
+    let mut starts: Vec<_> = starts.collect();
+    starts.sort_unstable();
+
+    let load_start = record.load.map_or(Time::ZERO, |load| load.began);
     let stalls = runner.stalls();
-    let end = |last: Time| {
-        stalls
-            .iter()
-            .filter(|stall| stall.contains(&last))
-            .fold(last + MISSED_START, |end, stall| end.min(stall.end))
-    };
-    runs.map(|run| run[0].0..end(run[run.len() - 1].0)).filter(|one| one.end > began).collect()
+    starts
+        .chunk_by(|a, b| a.is_missed == b.is_missed)
+        .filter(|series| series[0].is_missed)
+        .map(|series| series[0].due..end_of_blindness(series[series.len() - 1].due, &stalls))
+        .filter(|time| time.end > load_start)
+        .collect()
+}
+
+/// When a blind time ends whose last operation was due at `last_due`: [`MISSED_START`] later, unless the runner has
+/// measured an earlier end of its stall.
+fn end_of_blindness(last_due: Time, stalls: &Intervals) -> Time {
+    stalls
+        .iter()
+        .filter(|stall| stall.contains(&last_due))
+        .map(|stall| stall.end)
+        .fold(last_due + MISSED_START, Time::min)
 }
 
 /// How much of a time stalls may cover: a tenth, or [`SHORT_STALL`] of a time that is three times as long.
@@ -160,22 +181,31 @@ pub fn quiet(
     blind: &Intervals,
     is_calm: impl Fn(&Range<Time>) -> bool,
 ) -> Intervals {
-    let changes = record.faults.iter().flat_map(|fault| [&fault.injected, &fault.healed]).flatten();
-    // The runner makes an overdue heal at the end of its stall, and then it sees all that follows.
-    let hides_change = |stall: &Range<Time>| {
-        let mut all = changes.clone();
-        all.any(|c| stall.end > c.issued + MISSED_START && stall.start < c.effective + MISSED_START)
-    };
-    let hidden = hidden_faults(record, blind).into_iter().map(|(_, time)| time);
-    let hidden: Intervals = hidden.collect();
-    let short = stalls.iter().filter(|stall| length(stall) <= SHORT_STALL);
-    let load = record.load.and_then(|load| Some(load.ended?.since(load.began)));
-    if short.clone().map(|stall| length(&stall)).sum::<Duration>()
-        > allowed(load.unwrap_or(Duration::MAX))
-    {
+    // Short stalls are mere gaps in the sample only while they are a small part of the load.
+    let short: Vec<_> = stalls.iter().filter(|stall| length(stall) <= SHORT_STALL).collect();
+    let total: Duration = short.iter().map(length).sum();
+    let load_length = record.load.and_then(|load| Some(load.ended?.since(load.began)));
+    if total > allowed(load_length.unwrap_or(Duration::MAX)) {
         return Intervals::default();
     }
-    let short = short.filter(|stall| !hides_change(stall));
-    let short = short.map(|stall| stall.start - LATE_START..stall.end + LATE_START);
-    short.filter(|time| hidden.touching(time.start, time.end).is_empty() && is_calm(time)).collect()
+
+    let hidden: Intervals =
+        hidden_faults(record, blind).into_iter().map(|(_, time)| time).collect();
+    short
+        .into_iter()
+        .filter(|stall| !hides_change(record, stall))
+        .map(|stall| stall.start - LATE_START..stall.end + LATE_START)
+        .filter(|time| hidden.touching(time.start, time.end).is_empty() && is_calm(time))
+        .collect()
+}
+
+/// Whether a stall covers the moments after an injection or a heal.
+fn hides_change(record: &Record, stall: &Range<Time>) -> bool {
+    // The runner makes an overdue heal at the end of its stall, and then it sees all that follows.
+    record.faults.iter().flat_map(|fault| [&fault.injected, &fault.healed]).flatten().any(
+        |change| {
+            stall.end > change.issued + MISSED_START
+                && stall.start < change.effective + MISSED_START
+        },
+    )
 }

@@ -1,7 +1,7 @@
 //! Tells the load from the traffic that nodes have without it: health checks, scrapes, and firedrill's queries for the
 //! leader.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::times::analysis::Analysis;
 use crate::times::load::{Load, Point};
@@ -33,28 +33,70 @@ const CHECK_RATE_MAX: f64 = 100.0;
 /// The routes that carry the load: they have more messages than in the idle second, or larger ones, as when writes
 /// travel with heartbeats. In a drill without a load, all routes with traffic.
 pub(crate) fn busy_routes<'a>(run: &Run, period: Period<'a>) -> Vec<&'a Route> {
-    let seconds = period.length().as_secs_f64();
-    let operations = operations(run, period) as f64;
-    let idle = Period(run.traffic.idle.as_slice());
-    let before = idle.flows();
-    let idle_seconds = idle.length().as_secs_f64().max(1.0);
-    let of_probes = PROBE_MESSAGES * probe_samples(run, period) as f64;
-    let is_busy = |(route, volume): &(&Route, Volume)| {
-        let usual = before.get(route).copied().unwrap_or_default();
-        let rate = (COUNT_SPREAD * usual.messages as f64 / idle_seconds).min(CHECK_RATE_MAX);
-        let probes = if route.caller == Party::Clients { of_probes } else { 0.0 };
-        let added = volume.messages as f64 - rate * seconds - probes;
-        let size = |volume: Volume| volume.bytes() as f64 / volume.messages as f64;
-        let is_larger = |volume| usual.bytes() > 0 && size(volume) > SIZE_SPREAD * size(usual);
-        added >= SCRAPE_RATE * seconds
-            || added > 0.0
-                && added >= (MISSED_CHECK_RATE * seconds).min(operations / 2.0)
-                && is_regular(period, route, |_| true)
-            || probes == 0.0 && is_regular(period, route, is_larger)
-    };
-    let all = period.flows().into_iter();
-    let busy = all.filter(|flow| run.record.operations.is_empty() || is_busy(flow));
-    busy.map(|(route, _)| route).collect()
+    let flows = period.flows();
+    if run.record.operations.is_empty() {
+        return flows.into_keys().collect();
+    }
+    let comparison = IdleComparison::new(run, period);
+    flows
+        .into_iter()
+        .filter(|(route, volume)| comparison.is_busy(route, *volume))
+        .map(|(route, _)| route)
+        .collect()
+}
+
+/// Compares the traffic of a period with that of the idle second.
+struct IdleComparison<'a> {
+    period: Period<'a>,
+    seconds: f64,
+    operations: f64,
+    /// The messages that the samples of probes may have caused in the period.
+    probe_messages: f64,
+    idle_flows: BTreeMap<&'a Route, Volume>,
+    idle_seconds: f64,
+}
+
+impl<'a> IdleComparison<'a> {
+    fn new(run: &'a Run, period: Period<'a>) -> IdleComparison<'a> {
+        let idle = Period(run.traffic.idle.as_slice());
+        IdleComparison {
+            period,
+            seconds: period.length().as_secs_f64(),
+            operations: operations(run, period) as f64,
+            probe_messages: PROBE_MESSAGES * probe_samples(run, period) as f64,
+            idle_flows: idle.flows(),
+            idle_seconds: idle.length().as_secs_f64().max(1.0),
+        }
+    }
+
+    /// Whether a route with this volume in the period carries the load.
+    fn is_busy(&self, route: &Route, volume: Volume) -> bool {
+        let usual = self.idle_flows.get(route).copied().unwrap_or_default();
+        let check_rate =
+            (COUNT_SPREAD * usual.messages as f64 / self.idle_seconds).min(CHECK_RATE_MAX);
+        let probes = if route.caller == Party::Clients { self.probe_messages } else { 0.0 };
+        let added = volume.messages as f64 - check_rate * self.seconds - probes;
+        if added >= SCRAPE_RATE * self.seconds {
+            return true;
+        }
+
+        // A light load differs from scrapes in that it is regular.
+        let added_min = (MISSED_CHECK_RATE * self.seconds).min(self.operations / 2.0);
+        if added > 0.0 && added >= added_min && is_regular(self.period, route, |_| true) {
+            return true;
+        }
+
+        // The load may also travel in the usual messages. Those of probes would distort their size.
+        let is_larger = |sample: Volume| {
+            usual.bytes() > 0 && message_size(sample) > SIZE_SPREAD * message_size(usual)
+        };
+        probes == 0.0 && is_regular(self.period, route, is_larger)
+    }
+}
+
+/// The mean size of the messages, in bytes.
+fn message_size(volume: Volume) -> f64 {
+    volume.bytes() as f64 / volume.messages as f64
 }
 
 /// The routes that were busy in some seconds of a period.
@@ -103,46 +145,55 @@ pub(crate) fn steady(run: &Run) -> Period<'_> {
 /// Whether a load that does not use the nodes' addresses has reached them. Compares the steady state with the second
 /// before the load.
 pub(crate) fn reach(run: &Run, analysis: &Analysis) -> Reach {
+    if !run.traffic.is_indirect || !has_node_fault(run) {
+        return Reach::Reached;
+    }
+    let (Some(idle), Some(load)) = (&run.traffic.idle, &analysis.load) else {
+        return Reach::Reached;
+    };
     let steady = steady(run);
-    let record = &run.record;
-    // A command may act on any system.
-    let is_command =
-        |id| record.faults.iter().any(|fault| fault.id == id && fault.kind().is_command());
-    let has_node_fault = run.changes.iter().any(|change| !is_command(change.fault));
-    let (Some(idle), Some(load), Some(first), Some(last), true) = (
-        &run.traffic.idle,
-        &analysis.load,
-        steady.0.first(),
-        steady.0.last(),
-        has_node_fault && run.traffic.is_indirect,
-    ) else {
+    let (Some(first), Some(last)) = (steady.0.first(), steady.0.last()) else {
         return Reach::Reached;
     };
     let operations = load.between(first.from, last.to).iter().filter(|p| p.is_ok()).count() as f64;
     let idle = Period(std::slice::from_ref(idle));
-    let before = idle.flows();
-    let scale = steady.length().div_duration_f64(idle.length());
-    let is_external = |route: &Route| route.caller.node().xor(route.server.node()).is_some();
-    let mut on_new_routes = 0.0;
-    let mut added = 0.0;
-    for (route, volume) in steady.flows().into_iter().filter(|(route, _)| is_external(route)) {
-        let usual = before.get(route).map_or(0, |volume| volume.messages);
-        let is_new = usual == 0 && is_regular(steady, route, |_| true);
-        on_new_routes += if is_new { volume.messages as f64 } else { 0.0 };
-        added += volume.messages as f64 - usual as f64 * scale;
-    }
-    let of_probes = PROBE_MESSAGES * probe_samples(run, steady) as f64;
-    // A route that is in use anyway varies, so it needs a whole message for each operation.
-    if on_new_routes - of_probes >= MESSAGES_MIN * operations
-        || added >= operations
-        || has_felt_fault(load)
-    {
+    if has_traffic_of_load(run, steady, idle, operations) || has_felt_fault(load) {
         Reach::Reached
-    } else if record.header.inventory.ids().all(|node| steady.measures(node)) {
+    } else if run.record.header.inventory.ids().all(|node| steady.measures(node)) {
         Reach::Missed
     } else {
         Reach::Unknown
     }
+}
+
+/// Whether a fault other than a command has changed a node. A command may act on any system.
+fn has_node_fault(run: &Run) -> bool {
+    let is_command =
+        |id| run.record.faults.iter().any(|fault| fault.id == id && fault.kind().is_command());
+    run.changes.iter().any(|change| !is_command(change.fault))
+}
+
+/// Whether the traffic between the nodes and other hosts has grown enough from `idle` to `steady` to carry this number
+/// of operations.
+fn has_traffic_of_load(run: &Run, steady: Period, idle: Period, operations: f64) -> bool {
+    let idle_flows = idle.flows();
+    let scale = steady.length().div_duration_f64(idle.length());
+    let mut on_new_routes = 0.0;
+    let mut added = 0.0;
+    for (route, volume) in steady.flows() {
+        let is_external = route.caller.node().is_some() != route.server.node().is_some();
+        if !is_external {
+            continue;
+        }
+        let usual = idle_flows.get(route).map_or(0, |volume| volume.messages);
+        if usual == 0 && is_regular(steady, route, |_| true) {
+            on_new_routes += volume.messages as f64;
+        }
+        added += volume.messages as f64 - usual as f64 * scale;
+    }
+    let of_probes = PROBE_MESSAGES * probe_samples(run, steady) as f64;
+    // A route that is in use anyway varies, so it needs a whole message for each operation.
+    on_new_routes - of_probes >= MESSAGES_MIN * operations || added >= operations
 }
 
 /// Whether operations began to fail or to hang with a fault: none before it, and several right after it.

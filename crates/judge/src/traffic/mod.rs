@@ -107,28 +107,34 @@ impl<'a> NetworkFault<'a> {
     /// Whether clearly fewer operations succeeded or messages arrived than just before, with no other fault in effect.
     /// Its links were then in use, however light their traffic looks.
     pub(crate) fn was_noticed(&self) -> bool {
-        let (from, to) = (self.window.injected.issued, self.window.end());
-        let overlaps = |other: &Window| other.injected.issued <= to && other.end() >= from;
-        let done = self.run.record.operations.iter().filter(|o| o.outcome.is_ok());
-        let subscribers = self.run.subscriptions.iter().flat_map(|all| &all.subscribers);
-        let arrivals = subscribers.flat_map(|one| &one.deliveries).map(|delivery| delivery.at);
-        let length = to.since(from).min(LEAD);
-        let has_fallen = |times: Vec<Time>| {
-            let count = |start: Time| {
-                times.iter().filter(|at| (start..start + length).contains(at)).count() as f64
-            };
-            let before = count(from - length);
-            // Chance explains a few times the square root of a count.
-            let is_fewer = |after: f64| before - after > 2.0 * before.sqrt();
-            // A leader that is cut off from its lock goes on until that expires. Of many periods, only a deep fall
-            // counts.
-            let periods = to.since(from).as_millis() / LEAD.as_millis();
-            let mut later = (1..periods as u32).map(|n| count(from + LEAD * n));
-            is_fewer(count(from)) || later.any(|after| is_fewer(after) && after < before / 2.0)
-        };
-        Window::all(&self.run.record).filter(overlaps).count() == 1
-            && (has_fallen(done.filter_map(|o| o.returned).collect())
-                || has_fallen(arrivals.collect()))
+        let from = self.window.injected.issued;
+        let to = self.window.end();
+        let active_faults = Window::all(&self.run.record)
+            .filter(|other| other.injected.issued <= to && other.end() >= from)
+            .count();
+        if active_faults != 1 {
+            return false;
+        }
+        let successes: Vec<Time> = self
+            .run
+            .record
+            .operations
+            .iter()
+            .filter(|operation| operation.outcome.is_ok())
+            .filter_map(|operation| operation.returned)
+            .collect();
+        if has_rate_fallen(&successes, from, to) {
+            return true;
+        }
+        let arrivals: Vec<Time> = self
+            .run
+            .subscriptions
+            .iter()
+            .flat_map(|all| &all.subscribers)
+            .flat_map(|subscriber| &subscriber.deliveries)
+            .map(|delivery| delivery.at)
+            .collect();
+        has_rate_fallen(&arrivals, from, to)
     }
 
     /// The nodes at its links and with its DNS fault, if their traffic is unknown.
@@ -160,50 +166,69 @@ impl<'a> NetworkFault<'a> {
     fn spared_caller(&self) -> Option<&'a Route> {
         let busy = busy_routes(self.run, self.period());
         let is_idle = self.is_idle();
-        busy.iter().copied().find(|route| {
-            let is_from = |caller: &Party| {
-                self.names(&Route::new(caller.clone(), route.server.clone(), route.port))
-            };
-            let is_relayed = |other: &&Route| {
-                is_from(&other.caller) && is_same_host(&other.server, &route.caller)
-            };
-            let has_load =
-                |other: &&Route| is_from(&other.server) && other.caller == Party::Clients;
-            let is_replaced =
-                || busy.iter().any(has_load) && (is_idle || self.carries_less_than(route));
-            matches!(route.caller, Party::Outside(_))
-                && !self.names(route)
-                && (is_from(&Party::Clients) || busy.iter().any(is_relayed) || is_replaced())
-        })
+        for &route in &busy {
+            if !matches!(route.caller, Party::Outside(_)) || self.names(route) {
+                continue;
+            }
+            if self.names_with_caller(route, &Party::Clients) {
+                return Some(route);
+            }
+            // The host relays the calls that the fault is meant for.
+            let is_relayed = busy.iter().any(|other| {
+                self.names_with_caller(route, &other.caller)
+                    && is_same_host(&other.server, &route.caller)
+            });
+            if is_relayed {
+                return Some(route);
+            }
+            // The other end of the fault's link has the load, but does not pass it on over that link.
+            let has_peer_with_load = busy.iter().any(|other| {
+                self.names_with_caller(route, &other.server) && other.caller == Party::Clients
+            });
+            if has_peer_with_load && (is_idle || self.carries_less_than(route)) {
+                return Some(route);
+            }
+        }
+        None
+    }
+
+    /// Whether a route would be on one of its links if it had this caller.
+    fn names_with_caller(&self, route: &Route, caller: &Party) -> bool {
+        self.names(&Route::new(caller.clone(), route.server.clone(), route.port))
     }
 
     /// A whole group that it cuts off from another one, and that never had traffic on any of its links. If other links
     /// had traffic, only its victims count: the rest of the system may have a group that never talks to them.
     fn silent_group(&self) -> Option<&'a GroupRecord> {
         let groups = whole_groups(self.run);
-        let flows = self.flows(self.run.traffic.all());
-        let is_linked = |a: &NodeId, b: &NodeId| {
-            self.scope.links.iter().any(|link| {
-                let peer = link.peer.as_ref().and_then(Party::node);
-                link.ports.is_empty() && [(a, Some(b)), (b, Some(a))].contains(&(&link.node, peer))
-            })
-        };
-        let silent = groups.iter().copied().filter(|group| {
-            let is_cut_from = |other: &&GroupRecord| {
-                group.nodes.iter().all(|a| other.nodes.iter().all(|b| is_linked(a, b)))
-            };
+        let own_flows = self.flows(self.run.traffic.all());
+        let mut silent = vec![];
+        for &group in &groups {
             let is_victim = group.nodes.iter().all(|node| self.span().nodes.contains(node));
-            let has_talked = |node| flows.keys().any(|route| route.peer_of(node).is_some());
-            (is_victim || flows.is_empty())
-                && groups.iter().any(is_cut_from)
-                && !group.nodes.iter().any(has_talked)
-        });
+            if (is_victim || own_flows.is_empty())
+                && groups.iter().any(|other| self.separates(group, other))
+                && !own_flows.keys().any(|route| has_end_in(route, group))
+            {
+                silent.push(group);
+            }
+        }
         // Of two sides that never talked, the quieter one is more likely to be unused.
-        let all = self.run.traffic.all().flows();
-        silent.min_by_key(|group| {
-            all.keys()
-                .filter(|route| group.nodes.iter().any(|n| route.peer_of(n).is_some()))
-                .count()
+        let all_flows = self.run.traffic.all().flows();
+        silent
+            .into_iter()
+            .min_by_key(|group| all_flows.keys().filter(|route| has_end_in(route, group)).count())
+    }
+
+    /// Whether it acts on all traffic between two groups.
+    fn separates(&self, group: &GroupRecord, other: &GroupRecord) -> bool {
+        group.nodes.iter().all(|a| other.nodes.iter().all(|b| self.has_whole_link(a, b)))
+    }
+
+    /// Whether it has a link between two nodes, in either direction, that is not limited to some ports.
+    fn has_whole_link(&self, a: &NodeId, b: &NodeId) -> bool {
+        self.scope.links.iter().filter(|link| link.ports.is_empty()).any(|link| {
+            let ends = (&link.node, link.peer.as_ref().and_then(Party::node));
+            ends == (a, Some(b)) || ends == (b, Some(a))
         })
     }
 
@@ -224,6 +249,29 @@ impl<'a> NetworkFault<'a> {
         }
         Some((Code::NoTraffic, text::silent(self.span(), group, self.run.traffic.all())))
     }
+}
+
+/// Whether the events at these times were clearly rarer between `from` and `to` than just before.
+fn has_rate_fallen(times: &[Time], from: Time, to: Time) -> bool {
+    let length = to.since(from).min(LEAD);
+    let count_from =
+        |start: Time| times.iter().filter(|at| (start..start + length).contains(at)).count() as f64;
+    let before = count_from(from - length);
+    // Chance explains a few times the square root of a count.
+    let chance = 2.0 * before.sqrt();
+    if before - count_from(from) > chance {
+        return true;
+    }
+    // A leader that is cut off from its lock goes on until that expires. Of many periods, only a deep fall counts.
+    let periods = (to.since(from).as_millis() / LEAD.as_millis()) as u32;
+    (1..periods)
+        .map(|period| count_from(from + LEAD * period))
+        .any(|after| before - after > chance && after < before / 2.0)
+}
+
+/// Whether a node of this group is the caller or the server of a route.
+fn has_end_in(route: &Route, group: &GroupRecord) -> bool {
+    group.nodes.iter().any(|node| route.peer_of(node).is_some())
 }
 
 /// Whether a server may also be this caller. Local processes that are not nodes have no name of their own.

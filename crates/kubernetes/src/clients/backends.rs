@@ -287,43 +287,75 @@ impl Backends {
 
     /// Writes the backends of a Service or Ingress to the address book.
     pub fn publish_entry_point(&self, entry_point: &EntryPoint) {
-        let options = &self.context.options;
-        let port = options.ports.workload.clone().unwrap_or_default();
-        let at = |address: String| Endpoints::from([(port.clone(), address)]);
-        let namespace = match entry_point {
-            EntryPoint::Service { namespace, .. } => NamespaceId::new(namespace),
-            EntryPoint::Ingress { addresses, .. } => {
-                let backend =
-                    |address: &String| Backend::new(address.clone(), None, at(address.clone()));
-                return self.book.route(addresses.iter().map(backend).collect());
+        match entry_point {
+            EntryPoint::Service { namespace, .. } => {
+                self.publish_service(&NamespaceId::new(namespace));
             }
-        };
+            EntryPoint::Ingress { addresses, .. } => {
+                let backends = addresses.iter().map(|address| {
+                    Backend::new(address.clone(), None, self.workload_endpoints(address.clone()))
+                });
+                self.book.route(backends.collect());
+            }
+        }
+    }
+
+    /// Publishes the entrances of the workload's Service, or else the endpoints that it routes to.
+    fn publish_service(&self, namespace: &NamespaceId) {
         let entrances = self.service_entrances();
         let ServiceEndpoints { endpoints, forwards } = &mut *self.routing.service.lock();
-        let routed = endpoints.iter().filter(|endpoint| endpoint.is_routed);
-        self.book.route_indirectly(routed.filter_map(|e| self.workload_node(&e.uid)).collect());
+        let routed: Vec<_> = endpoints.iter().filter(|endpoint| endpoint.is_routed).collect();
+        let nodes = routed.iter().filter_map(|endpoint| self.workload_node(&endpoint.uid));
+        self.book.route_indirectly(nodes.collect());
         if !entrances.is_empty() {
-            let backend = |(name, address)| Backend::new(name, None, at(address));
-            return self.book.route(entrances.into_iter().map(backend).collect());
+            let backends = entrances
+                .into_iter()
+                .map(|(name, address)| Backend::new(name, None, self.workload_endpoints(address)));
+            return self.book.route(backends.collect());
         }
+
         forwards.retain(|uid, _| endpoints.iter().any(|endpoint| endpoint.uid == *uid));
         let mut backends = vec![];
-        for endpoint in endpoints.iter().filter(|endpoint| endpoint.is_routed) {
-            let mut addresses = at(endpoint.address.to_string());
-            if options.forwarded && endpoint.pod != endpoint.uid {
-                if !forwards.contains_key(&endpoint.uid) {
-                    forwards.extend(
-                        self.forward(endpoint, &namespace, &port)
-                            .map(|f| (endpoint.uid.clone(), f)),
-                    );
-                }
-                let local = forwards.get(&endpoint.uid).map(|(forwards, _)| forwards.endpoints());
-                addresses = local.unwrap_or_default();
-            }
+        for endpoint in routed {
+            // The API server forwards only to pods. Other endpoints have their address as both name and uid.
+            let is_pod = endpoint.pod != endpoint.uid;
+            let addresses = if self.context.options.forwarded && is_pod {
+                self.forwarded_endpoints(forwards, endpoint, namespace)
+            } else {
+                self.workload_endpoints(endpoint.address.to_string())
+            };
             let node = self.workload_node(&endpoint.uid);
             backends.push(Backend::new(endpoint.pod.clone(), node, addresses));
         }
         self.book.route(backends);
+    }
+
+    /// The name of the port to which the workload connects.
+    fn workload_port(&self) -> String {
+        self.context.options.ports.workload.clone().unwrap_or_default()
+    }
+
+    /// Endpoints that have only the workload's port, at this address.
+    fn workload_endpoints(&self, address: String) -> Endpoints {
+        Endpoints::from([(self.workload_port(), address)])
+    }
+
+    /// The local port that leads to an endpoint's pod. Opens it unless `forwards` has it. Empty if that fails.
+    fn forwarded_endpoints(
+        &self,
+        forwards: &mut BTreeMap<String, (Forwards, watch::Sender<PodState>)>,
+        endpoint: &ServiceEndpoint,
+        namespace: &NamespaceId,
+    ) -> Endpoints {
+        if let Some((open, _)) = forwards.get(&endpoint.uid) {
+            return open.endpoints();
+        }
+        let Some((opened, state)) = self.forward(endpoint, namespace, &self.workload_port()) else {
+            return Endpoints::new();
+        };
+        let addresses = opened.endpoints();
+        forwards.insert(endpoint.uid.clone(), (opened, state));
+        addresses
     }
 
     /// The node of the pod with this uid, unless it is outside the workload's group: the workload does not see backends

@@ -130,38 +130,60 @@ impl EntryRequest {
         }
     }
 
+    /// Determines the addresses, the host and the use of TLS for the clients of an Ingress.
     fn read_ingress(&self, ingress: Ingress) -> Result<EntryPoint, EntryPointError> {
         let Ingress { spec, status, .. } = ingress;
-        let hosts: BTreeSet<String> = spec.rules.into_iter().filter_map(|rule| rule.host).collect();
-        let host = match (&self.host, hosts.first()) {
-            (Some(_), _) | (None, None) => None,
-            (None, Some(host)) if hosts.len() == 1 && !host.starts_with('*') => Some(host.clone()),
-            (None, Some(_)) => {
-                return Err(EntryPointError::UnclearHost(hosts.into_iter().collect::<Vec<_>>()));
-            }
+        let rule_host = if self.host.is_some() {
+            None
+        } else {
+            only_host(spec.rules.into_iter().filter_map(|rule| rule.host).collect())?
         };
-        let used = self.host.as_ref().or(host.as_ref()).and_then(|host| host.split(':').next());
-        let used = used.unwrap_or_default();
-        let covers = |pattern: &String| match pattern.strip_prefix("*.") {
-            Some(domain) => used.split_once('.').is_some_and(|(_, rest)| rest == domain),
-            None => pattern == used,
-        };
-        let has_tls =
-            spec.tls.iter().any(|tls| tls.hosts.is_empty() || tls.hosts.iter().any(covers));
-        let requested: Option<u16> = self.port.as_ref().and_then(|port| port.parse().ok());
-        let is_https = self.is_https || has_tls && requested != Some(80);
-        let port = requested.unwrap_or(if is_https { 443 } else { 80 });
-        let hosts = status.load_balancer.ingress.into_iter().filter_map(|at| at.ip.or(at.hostname));
-        let with_port = |host: String| match host.parse::<IpAddr>() {
-            Ok(ip) => SocketAddr::new(ip, port).to_string(),
-            Err(_) => format!("{host}:{port}"),
-        };
-        let addresses: Vec<String> = hosts.map(with_port).collect();
+        let header = self.host.as_deref().or(rule_host.as_deref()).unwrap_or_default();
+        let host_name = header.split_once(':').map_or(header, |(name, _port)| name);
+
+        let has_tls = spec.tls.iter().any(|tls| {
+            tls.hosts.is_empty() || tls.hosts.iter().any(|pattern| covers(pattern, host_name))
+        });
+        let requested_port: Option<u16> = self.port.as_ref().and_then(|port| port.parse().ok());
+        let is_https = self.is_https || has_tls && requested_port != Some(80);
+        let port = requested_port.unwrap_or(if is_https { 443 } else { 80 });
+        let tls_name = is_https.then(|| host_name.to_string());
+
+        let addresses: Vec<String> = status
+            .load_balancer
+            .ingress
+            .into_iter()
+            .filter_map(|at| at.ip.or(at.hostname))
+            .map(|host| with_port(&host, port))
+            .collect();
         if addresses.is_empty() {
             return Err(EntryPointError::NoAddress);
         }
-        let tls_name = is_https.then(|| used.to_string());
-        Ok(EntryPoint::Ingress { name: self.name.clone(), addresses, host, tls_name })
+        Ok(EntryPoint::Ingress { name: self.name.clone(), addresses, host: rule_host, tls_name })
+    }
+}
+
+/// The host that the rules of an Ingress name, if any. Fails if they name several, or a wildcard.
+fn only_host(hosts: BTreeSet<String>) -> Result<Option<String>, EntryPointError> {
+    if hosts.len() > 1 || hosts.iter().any(|host| host.starts_with('*')) {
+        return Err(EntryPointError::UnclearHost(hosts.into_iter().collect()));
+    }
+    Ok(hosts.into_iter().next())
+}
+
+/// Whether a host of a certificate matches a name. A wildcard matches exactly one label.
+fn covers(pattern: &str, name: &str) -> bool {
+    match pattern.strip_prefix("*.") {
+        Some(domain) => name.split_once('.').is_some_and(|(_, rest)| rest == domain),
+        None => pattern == name,
+    }
+}
+
+/// Returns `host:port`, with brackets around an IPv6 address.
+fn with_port(host: &str, port: u16) -> String {
+    match host.parse::<IpAddr>() {
+        Ok(ip) => SocketAddr::new(ip, port).to_string(),
+        Err(_) => format!("{host}:{port}"),
     }
 }
 

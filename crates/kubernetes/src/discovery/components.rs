@@ -218,52 +218,82 @@ fn service_ports(name: &str, service: &Value, template: &Value) -> Vec<(String, 
     ports.map(|port| (format!("{name}:{}", port["port"]), number(&port["targetPort"]))).collect()
 }
 
-/// Describes the pod's default container, else the first one with a port, else the first.
+/// Describes a controller with this specification, by the [`main_container`] of its pods.
 fn component(name: &str, spec: &Value, services: &[(String, Value)]) -> Component {
-    let metadata = &spec["template"]["metadata"];
-    let pod = &spec["template"]["spec"];
-    let default = &metadata["annotations"]["kubectl.kubernetes.io/default-container"];
-    let container = items(pod, "containers").find(|container| container["name"] == *default);
-    let container = container.or_else(|| items(pod, "containers").find(|c| c["ports"].is_array()));
-    let container = container.unwrap_or(&pod["containers"][0]);
-    let text = |value: &Value| value.as_str().map(String::from);
-    let declared = items(container, "ports").filter(|port| port["protocol"] != "UDP");
-    let probed =
-        ["httpGet", "tcpSocket"].map(|action| &container["readinessProbe"][action]["port"]);
-    let ports = declared.map(|port| &port["containerPort"]).chain(probed);
-    let words = items(container, "command").chain(items(container, "args")).filter_map(text);
-    let env = items(container, "env").filter_map(|v| Some((text(&v["name"])?, text(&v["value"]))));
-    let labels = metadata["labels"].as_object().into_iter().flatten();
-    let probe = &container["readinessProbe"]["httpGet"];
-    let named = items(container, "ports").find(|port| port["name"] == probe["port"]);
-    let port = named.map_or(&probe["port"], |port| &port["containerPort"]);
-    let health_check = text(&probe["path"]).map(|path| format!("http://localhost:{port}{path}"));
-    let probe_words = items(&container["readinessProbe"]["exec"], "command").filter_map(text);
+    let template = &spec["template"];
+    let container = main_container(template);
+    let command: Vec<_> =
+        items(container, "command").chain(items(container, "args")).filter_map(text).collect();
+    let labels = template["metadata"]["labels"].as_object().into_iter().flatten();
     Component {
         name: name.into(),
         image: text(&container["image"]).unwrap_or_default(),
-        command: words.collect::<Vec<_>>().join(" "),
+        command: command.join(" "),
         replicas: spec["replicas"].as_u64().and_then(|n| n.try_into().ok()).unwrap_or(1),
-        ports: ports.filter_map(|port| port.as_u64()?.try_into().ok()).collect(),
-        sidecar_ports: items(pod, "containers")
+        ports: tcp_ports(container),
+        sidecar_ports: items(&template["spec"], "containers")
             .filter(|other| other["name"] != container["name"])
             .flat_map(|other| items(other, "ports"))
-            .filter_map(|port| port["containerPort"].as_u64()?.try_into().ok())
+            .filter_map(|port| port_number(&port["containerPort"]))
             .collect(),
         is_published: false,
         services: services
             .iter()
-            .flat_map(|(n, s)| service_ports(n, s, &spec["template"]))
+            .flat_map(|(name, service)| service_ports(name, service, template))
             .collect(),
         labels: labels.filter_map(|(key, value)| Some((key.clone(), text(value)?))).collect(),
-        env: env.collect(),
+        env: items(container, "env")
+            .filter_map(|variable| Some((text(&variable["name"])?, text(&variable["value"]))))
+            .collect(),
         restart: "always".into(),
-        health_check: health_check
-            .unwrap_or_else(|| probe_words.into_iter().collect::<Vec<_>>().join(" ")),
+        health_check: health_check(container),
         aliases: text(&spec["serviceName"]).into_iter().collect(),
         mounts: items(container, "volumeMounts").filter_map(|m| text(&m["mountPath"])).collect(),
         ..Component::default()
     }
+}
+
+/// The default container of a pod template, else the first one with a port, else the first.
+fn main_container(template: &Value) -> &Value {
+    let pod = &template["spec"];
+    let default = &template["metadata"]["annotations"]["kubectl.kubernetes.io/default-container"];
+    items(pod, "containers")
+        .find(|container| container["name"] == *default)
+        .or_else(|| items(pod, "containers").find(|container| container["ports"].is_array()))
+        .unwrap_or(&pod["containers"][0])
+}
+
+/// The ports that a container declares, except for UDP, and then that of its readiness probe if it is a number.
+fn tcp_ports(container: &Value) -> Vec<u16> {
+    let probe = &container["readinessProbe"];
+    items(container, "ports")
+        .filter(|port| port["protocol"] != "UDP")
+        .map(|port| &port["containerPort"])
+        .chain([&probe["httpGet"]["port"], &probe["tcpSocket"]["port"]])
+        .filter_map(port_number)
+        .collect()
+}
+
+/// The URL of a container's readiness probe, or else its command. Empty if it has neither.
+fn health_check(container: &Value) -> String {
+    let probe = &container["readinessProbe"];
+    let request = &probe["httpGet"];
+    let Some(path) = request["path"].as_str() else {
+        let words: Vec<_> = items(&probe["exec"], "command").filter_map(text).collect();
+        return words.join(" ");
+    };
+    // The probe may give its port by name.
+    let named = items(container, "ports").find(|port| port["name"] == request["port"]);
+    let port = named.map_or(&request["port"], |port| &port["containerPort"]);
+    format!("http://localhost:{port}{path}")
+}
+
+fn port_number(value: &Value) -> Option<u16> {
+    value.as_u64()?.try_into().ok()
+}
+
+fn text(value: &Value) -> Option<String> {
+    value.as_str().map(String::from)
 }
 
 #[cfg(test)]

@@ -90,14 +90,61 @@ pub(crate) async fn find(
         return Err(SetupError::SystemNamespace(SYSTEM_NAMESPACE));
     }
 
-    // Two sources may select the same pod.
-    let mut pods = BTreeMap::new();
-    let mut terminating_pods = BTreeSet::new();
-    let mut label_selector = String::new();
-    let mut rollout_blockers = BTreeMap::new();
-    let mut managers = BTreeMap::new();
-    let mut deleted_claims = BTreeMap::new();
-    for source @ PodSource { namespace, selector, .. } in &selection.sources {
+    let mut selected = Selected::default();
+    for source in &selection.sources {
+        selected.add_source(cluster, selection, source).await?;
+    }
+    let pods: Vec<_> = selected.pods.into_values().collect();
+    let named = keep_apart(name_nodes(&pods, selection), &cluster.namespace_id());
+    if let Some([(node, _), _]) = named.windows(2).find(|pair| pair[0].0 == pair[1].0) {
+        return Err(SetupError::DuplicateNode(node.clone()));
+    }
+
+    // The list of Kubernetes nodes needs a permission for the whole cluster, so it is read only if necessary.
+    let lacks_zone = |(name, pod): &(String, &Pod)| {
+        listed_zone(selection, name, pod).is_none() && label(pod, &selection.zone_label).is_none()
+    };
+    let needs_machines = zone_need == ZoneNeed::OfMachines || named.iter().any(lacks_zone);
+    let machine_list =
+        if needs_machines { list_machines(cluster, selection, zone_need).await? } else { None };
+    let are_zones_hidden = needs_machines && machine_list.is_none();
+
+    let labels = zone_labels(machine_list.as_deref().unwrap_or_default(), &[&selection.zone_label]);
+    let nodes = assign_zones(selection, named, &labels)?;
+    let machines = machine_list.map(|list| machine_zones(selection, &list, &nodes));
+    Ok(Discovered {
+        nodes,
+        machines,
+        are_zones_hidden,
+        label_selector: selected.label_selector,
+        rollout_blockers: selected.rollout_blockers,
+        managers: selected.managers,
+        deleted_claims: selected.deleted_claims,
+        terminating_pods: selected.terminating_pods.into_iter().collect(),
+    })
+}
+
+/// The pods and controllers that the sources select. [`Discovered`] describes the fields that it shares.
+#[derive(Default)]
+struct Selected {
+    /// By namespace and name, because two sources may select the same pod.
+    pods: BTreeMap<(NamespaceId, Option<String>), Pod>,
+    terminating_pods: BTreeSet<String>,
+    label_selector: String,
+    rollout_blockers: BTreeMap<ControllerId, RolloutBlocker>,
+    managers: BTreeMap<ControllerId, String>,
+    deleted_claims: BTreeMap<ControllerId, Vec<String>>,
+}
+
+impl Selected {
+    /// Reads the controller of a source, if it names one, and lists its pods. Fails if pods are missing.
+    async fn add_source(
+        &mut self,
+        cluster: &Cluster,
+        selection: &PodSelection,
+        source: &PodSource,
+    ) -> Result<(), SetupError> {
+        let PodSource { namespace, selector, .. } = source;
         let cluster = cluster.at(namespace);
         let runner_pod = runner_pod_name(&namespace.name);
         let lookup_failed = |lookup, e| lookup_error(selection, namespace, lookup, e);
@@ -105,26 +152,14 @@ pub(crate) async fn find(
             if let PodSelector::Labels(text) = selector { text.clone() } else { String::new() };
         let mut is_standby = false;
         if let Some(id) = source.controller() {
-            let found = cluster.controller(id.kind, &id.name).await;
-            let Controller { metadata, spec, .. } = found
+            let controller = cluster
+                .controller(id.kind, &id.name)
+                .await
                 .map_err(|e| lookup_failed(Lookup::Controller(id.kind, id.name.clone()), e))?;
-            is_standby = selection.may_scale_to_zero && spec.replicas == Some(0);
-            if let Some(blocker) = rollout_blocker(&spec) {
-                rollout_blockers.insert(id.clone(), blocker);
-            }
-            let templates = spec.volume_claim_templates.iter();
-            let claims: Vec<_> =
-                templates.filter_map(|claim| claim.metadata.name.clone()).collect();
-            if spec.persistent_volume_claim_retention_policy.when_scaled == "Delete"
-                && !claims.is_empty()
-            {
-                deleted_claims.insert(id.clone(), claims);
-            }
-            if let Some(name) = managers::reconciler(&metadata) {
-                managers.insert(id, name);
-            }
+            self.add_controller(id, &controller);
+            is_standby = selection.may_scale_to_zero && controller.spec.replicas == Some(0);
             // The API server accepts only valid selectors.
-            labels = Selector::try_from(spec.selector).unwrap_or_default().to_string();
+            labels = Selector::try_from(controller.spec.selector).unwrap_or_default().to_string();
         }
 
         let listed = list_pods(&cluster, &labels, |pod| {
@@ -138,43 +173,43 @@ pub(crate) async fn find(
         {
             return Err(error);
         }
-        terminating_pods.extend(ended.into_iter().filter_map(|pod| pod.metadata.name));
-        pods.extend(live.into_iter().map(|pod| ((namespace, pod.metadata.name.clone()), pod)));
+        self.terminating_pods.extend(ended.into_iter().filter_map(|pod| pod.metadata.name));
+        for pod in live {
+            self.pods.insert((namespace.clone(), pod.metadata.name.clone()), pod);
+        }
         if !selection.is_union() {
-            label_selector = labels;
+            self.label_selector = labels;
+        }
+        Ok(())
+    }
+
+    /// Records the settings of a controller that matter to faults which change it.
+    fn add_controller(&mut self, id: ControllerId, controller: &Controller) {
+        let Controller { metadata, spec, .. } = controller;
+        if let Some(blocker) = rollout_blocker(spec) {
+            self.rollout_blockers.insert(id.clone(), blocker);
+        }
+        let claims: Vec<_> = spec
+            .volume_claim_templates
+            .iter()
+            .filter_map(|claim| claim.metadata.name.clone())
+            .collect();
+        if spec.persistent_volume_claim_retention_policy.when_scaled == "Delete"
+            && !claims.is_empty()
+        {
+            self.deleted_claims.insert(id.clone(), claims);
+        }
+        if let Some(name) = managers::reconciler(metadata) {
+            self.managers.insert(id, name);
         }
     }
+}
 
-    let pods: Vec<_> = pods.into_values().collect();
-    let named = keep_apart(name_nodes(&pods, selection), &cluster.namespace_id());
-    if let Some([(node, _), _]) = named.windows(2).find(|pair| pair[0].0 == pair[1].0) {
-        return Err(SetupError::DuplicateNode(node.clone()));
-    }
-
-    // The list of Kubernetes nodes needs a permission for the whole cluster, so it is read only if necessary.
-    let lacks_zone = |(name, pod): &(String, &Pod)| {
-        listed_zone(selection, name, pod).is_none() && label(pod, &selection.zone_label).is_none()
-    };
-    let needs_machines = zone_need == ZoneNeed::OfMachines || named.iter().any(lacks_zone);
-    let machine_list =
-        if needs_machines { list_machines(cluster, selection, zone_need).await? } else { None };
-    let labels = |keys: &[&str]| zone_labels(machine_list.as_deref().unwrap_or_default(), keys);
-    let nodes = assign_zones(selection, named, &labels(&[&selection.zone_label]))?;
+/// The zones of the Kubernetes nodes, by their labels and the nodes that run on them.
+fn machine_zones(selection: &PodSelection, machines: &[Node], nodes: &[FoundNode]) -> MachineZones {
+    let labels = zone_labels(machines, &[&selection.zone_label, TOPOLOGY_LABEL]);
     let placements = nodes.iter().map(|found| (found.state.machine.as_str(), found.zone.as_str()));
-    let machines =
-        zones::map_machines(&labels(&[&selection.zone_label, TOPOLOGY_LABEL]), placements);
-    let machines = machine_list.is_some().then_some(machines);
-    let are_zones_hidden = needs_machines && machines.is_none();
-    Ok(Discovered {
-        nodes,
-        machines,
-        are_zones_hidden,
-        label_selector,
-        rollout_blockers,
-        managers,
-        deleted_claims,
-        terminating_pods: terminating_pods.into_iter().collect(),
-    })
+    zones::map_machines(&labels, placements)
 }
 
 /// Lists the Kubernetes nodes. `None`: the account may not do that, and the drill can do without their zones.

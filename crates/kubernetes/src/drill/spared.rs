@@ -264,54 +264,60 @@ impl Search<'_> {
         }
         let everywhere = self.cluster.everywhere::<Service>().list(&ListParams::default()).await;
         let is_complete = everywhere.is_ok();
-        let mut services = everywhere.map(|all| all.items).unwrap_or_default();
-        if !is_complete {
-            for namespace in self.selection.namespaces() {
-                let listed =
-                    self.cluster.at(namespace).services().list(&ListParams::default()).await;
-                services.extend(listed.into_iter().flatten());
-            }
-        }
-        let addresses = |service: &Service| {
-            service
-                .spec
-                .cluster_ips
-                .iter()
-                .filter_map(|ip| ip.parse::<IpAddr>().ok())
-                .collect::<Vec<_>>()
+        let services = match everywhere {
+            Ok(all) => all.items,
+            Err(_) => self.services_near_nodes().await,
         };
-        let known: BTreeSet<_> = services.iter().flat_map(addresses).collect();
+
+        // Any other address belongs to a pod, to a Service that is not in the list, or to a host outside the cluster.
+        let known: BTreeSet<_> = services.iter().flat_map(cluster_addresses).collect();
         let of_pods: BTreeSet<_> =
             nodes.iter().flat_map(|pod| read_state(pod, None).addresses).collect();
         for address in called.difference(&known).take(LOOKUPS_MAX) {
-            let params = ListParams::default().fields(&format!("status.podIP={address}"));
-            let pods = match self.cluster.everywhere::<Pod>().list(&params).await {
-                Ok(found) => found.items,
-                Err(_) => self.pods.values().flatten().flatten().cloned().collect(),
-            };
-            let has_address = |pod: &&Pod| {
-                let state = read_state(pod, None);
-                state.addresses.contains(address) && !state.host_network && !state.terminating
-            };
-            match pods.iter().find(has_address) {
-                Some(pod) => self.add_pod(pod, None),
-                None if !is_complete && looks_like_service(*address, &known, &of_pods) => {
-                    let remedy = "add its pods to `target.kubernetes.groups`, or let firedrill \
-                                  list all Services";
-                    self.add_unseen(format!("the Service at {address}"), remedy.into());
-                }
-                None => {}
+            if let Some(pod) = self.pod_with_address(*address).await {
+                self.add_pod(&pod, None);
+            } else if !is_complete && looks_like_service(*address, &known, &of_pods) {
+                let remedy = "add its pods to `target.kubernetes.groups`, or let firedrill \
+                              list all Services";
+                self.add_unseen(format!("the Service at {address}"), remedy.into());
             }
         }
-        let used = services
+
+        services
             .iter()
-            .filter(|service| addresses(service).iter().any(|at| called.contains(at)));
-        used.map(|one| ServiceName {
-            namespace: NamespaceId::of(&one.metadata),
-            name: one.name_any(),
-            is_likely: true,
+            .filter(|service| cluster_addresses(service).iter().any(|at| called.contains(at)))
+            .map(|service| ServiceName {
+                namespace: NamespaceId::of(&service.metadata),
+                name: service.name_any(),
+                is_likely: true,
+            })
+            .collect()
+    }
+
+    /// The Services in the namespaces of the nodes, as far as they can be listed.
+    async fn services_near_nodes(&self) -> Vec<Service> {
+        let mut services = vec![];
+        for namespace in self.selection.namespaces() {
+            let listed = self.cluster.at(namespace).services().list(&ListParams::default()).await;
+            if let Ok(listed) = listed {
+                services.extend(listed.items);
+            }
+        }
+        services
+    }
+
+    /// The live pod that has this address as its own. If the pods of all namespaces cannot be listed, it searches those
+    /// that were already read.
+    async fn pod_with_address(&self, address: IpAddr) -> Option<Pod> {
+        let params = ListParams::default().fields(&format!("status.podIP={address}"));
+        let pods: Vec<Pod> = match self.cluster.everywhere::<Pod>().list(&params).await {
+            Ok(found) => found.items,
+            Err(_) => self.pods.values().flatten().flatten().cloned().collect(),
+        };
+        pods.into_iter().find(|pod| {
+            let state = read_state(pod, None);
+            state.addresses.contains(&address) && !state.host_network && !state.terminating
         })
-        .collect()
     }
 
     async fn add_endpoints(&mut self, service: &ServiceName, slices: &[EndpointSlice]) {
@@ -407,6 +413,11 @@ impl Search<'_> {
     fn add_unseen(&mut self, name: String, remedy: String) {
         self.found.insert(Used { name, remedy, zone: None, machine: None, is_drained: true });
     }
+}
+
+/// The addresses of a Service in the cluster. A headless one has none.
+fn cluster_addresses(service: &Service) -> Vec<IpAddr> {
+    service.spec.cluster_ips.iter().filter_map(|ip| ip.parse().ok()).collect()
 }
 
 /// Whether an address is in the range of known Services, and nearer to them than to any pod. The first address of that

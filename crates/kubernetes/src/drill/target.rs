@@ -28,7 +28,7 @@ use crate::drill::spared::UsedPods;
 use crate::error::{NodeError, PodsNotWatched, SetupError};
 use crate::nodes::context::Context;
 use crate::nodes::execute::execute;
-use crate::nodes::member::Member;
+use crate::nodes::member::{Member, NodeState};
 use crate::objects::labels;
 use crate::{
     Options, closes_zone, needs_network_agent, needs_process_agent, prefers_agent, terminates_pod,
@@ -134,90 +134,24 @@ impl Kubernetes {
     ) -> Result<(), TargetError> {
         let target = self.handle.up()?;
         for (node, condition) in &upcoming {
-            let member = target.member(node)?;
-            let state = member.state.lock().await;
-            if terminates_pod(condition)
-                && let Some(error) = crate::agents::blockers::deletion_blocker(&state.current)
-            {
-                return Err(member.failed(error));
-            }
-            if condition.stays_down && !state.current.uid.is_empty() {
-                member.check_hold(&target.context, &state).await.map_err(|e| member.failed(e))?;
-            }
-            if let Some(cpus) = condition.load.cpu_limit {
-                let checked = member.check_cpu_limit(&target.context, &state.current, cpus).await;
-                checked.map_err(|e| member.failed(e))?;
-            }
+            check_condition(&target.context, target.member(node)?, condition).await?;
         }
         target.cluster_faults.rollouts().check_versions(&upcoming).await?;
-        let is_network_affected = upcoming.values().any(needs_network_agent);
-        let process_conditions = self
-            .options
-            .upcoming
-            .iter()
-            .chain(upcoming.values())
-            .filter(|condition| needs_process_agent(condition));
-        let capabilities = process_conditions
-            .map(capabilities::needed_for)
-            .max_by_key(|all| all.len())
-            .unwrap_or(&[]);
-        let needs_ptrace = self
-            .options
-            .upcoming
-            .iter()
-            .any(|condition| matches!(condition.life, Life::Crashed | Life::Paused));
-        target.network.needs_agents.fetch_or(is_network_affected, Ordering::Release);
+
+        let needs = AgentNeeds::of(&self.options, &upcoming);
+        target.network.needs_agents.fetch_or(needs.is_network_affected, Ordering::Release);
         let agents = target.context.members.values().map(|member| async {
             let condition = upcoming.get(&member.id).cloned().unwrap_or_default();
-            let mut state = member.state.lock().await;
-            member.refresh(&mut state);
-            if state.is_unreachable || state.held.is_some() {
-                return Ok(()); // it gets its agents after its heal
-            }
-            if is_network_affected {
-                let agent = member.network_agent(&target.context, &mut state).await?;
-                if !agent.hello.knows_silence {
-                    target.network.has_old_agents.store(true, Ordering::Release);
-                }
-                // The agent reports this when it starts, which is before the first fault.
-                let refusal = cannot_shape(&condition, &agent.hello.shaping)
-                    .or_else(|| missing_feature(&condition, agent.hello.features))
-                    .or_else(|| too_old(&condition, &agent.hello));
-                if let Some(error) = refusal {
-                    return Err(member.failed(error));
-                }
-                if condition.is_silent {
-                    member.keep_ready(&mut state).await?;
-                }
-            }
-            if capabilities.len() > state.capabilities.len() {
-                state.capabilities = capabilities;
-            }
-            // A fence kills a node that is cut off.
-            let is_fenced = self.options.fenced.contains(&member.id);
-            if prefers_agent(&condition) || is_fenced && condition.links.has_faults() {
-                member.prepare_kill(&target.context, &mut state).await;
-            }
-            // In a joined condition, a kill hides a pause. So a node that will be killed may have to be paused, too.
-            if needs_process_agent(&condition) || needs_ptrace && condition.life > Life::Running {
-                let agent = member.process_agent(&target.context, &mut state).await;
-                let agent = agent.map_err(|e| member.failed(e))?;
-                if !condition.clock.is_none()
-                    && let Some(obstacle) = &agent.hello.clock_obstacle
-                {
-                    return Err(member.failed(obstacle.clone()));
-                }
-                if !agent.hello.traces_calls {
-                    check_without_tracer(member, &condition)?;
-                }
-            }
-            Ok(())
+            self.prepare_node(&target, member, &condition, &needs).await
         });
         try_join_all(agents).await?;
+
         // The loss of a zone only uses the traffic to say what it spares, so it does not risk an image that fails.
-        let is_useful = self.options.loses_zones && has_process_agent(&target.context).await
-            || upcoming.values().any(Condition::is_drain) && !self.options.agent_image.is_empty();
-        if !is_network_affected && (self.options.needs_traffic || is_useful) {
+        let helps_zone_loss = self.options.loses_zones && has_process_agent(&target.context).await;
+        let helps_drain =
+            upcoming.values().any(Condition::is_drain) && !self.options.agent_image.is_empty();
+        let uses_traffic = self.options.needs_traffic || helps_zone_loss || helps_drain;
+        if uses_traffic && !needs.is_network_affected {
             let is_counted = count_calls(&target.context).await;
             // The check also needs the traffic of replacements.
             let is_needed = is_counted && self.options.needs_traffic;
@@ -225,6 +159,37 @@ impl Kubernetes {
         }
         if upcoming.values().any(crate::needs_services) {
             target.network.services().find_service_traffic().await;
+        }
+        Ok(())
+    }
+
+    /// Starts the agents of one node. Fails if they cannot inject its upcoming condition.
+    async fn prepare_node(
+        &self,
+        target: &RunningTarget,
+        member: &Member,
+        condition: &Condition,
+        needs: &AgentNeeds,
+    ) -> Result<(), TargetError> {
+        let mut state = member.state.lock().await;
+        member.refresh(&mut state);
+        if state.is_unreachable || state.held.is_some() {
+            return Ok(()); // it gets its agents after its heal
+        }
+        if needs.is_network_affected {
+            prepare_network_agent(target, member, &mut state, condition).await?;
+        }
+        if needs.capabilities.len() > state.capabilities.len() {
+            state.capabilities = needs.capabilities;
+        }
+        // A fence kills a node that is cut off.
+        let is_fenced = self.options.fenced.contains(&member.id);
+        if prefers_agent(condition) || is_fenced && condition.links.has_faults() {
+            member.prepare_kill(&target.context, &mut state).await;
+        }
+        // In a joined condition, a kill hides a pause. So a node that will be killed may have to be paused, too.
+        if needs_process_agent(condition) || needs.uses_ptrace && condition.life > Life::Running {
+            prepare_process_agent(&target.context, member, &mut state, condition).await?;
         }
         Ok(())
     }
@@ -279,6 +244,100 @@ impl Kubernetes {
         target.context.watch_token.cancel();
         leftovers
     }
+}
+
+/// What the upcoming conditions require of the agents of all nodes.
+struct AgentNeeds {
+    /// Whether each node needs an agent in its network.
+    is_network_affected: bool,
+    /// The largest set of capabilities that an agent among a node's processes needs.
+    capabilities: &'static [&'static str],
+    /// Whether any fault crashes or pauses a process.
+    uses_ptrace: bool,
+}
+
+impl AgentNeeds {
+    fn of(options: &Options, upcoming: &BTreeMap<NodeId, Condition>) -> AgentNeeds {
+        let capabilities = options
+            .upcoming
+            .iter()
+            .chain(upcoming.values())
+            .filter(|condition| needs_process_agent(condition))
+            .map(capabilities::needed_for)
+            .max_by_key(|all| all.len())
+            .unwrap_or(&[]);
+        let uses_ptrace = options
+            .upcoming
+            .iter()
+            .any(|condition| matches!(condition.life, Life::Crashed | Life::Paused));
+        let is_network_affected = upcoming.values().any(needs_network_agent);
+        AgentNeeds { is_network_affected, capabilities, uses_ptrace }
+    }
+}
+
+/// Fails if a node's pod cannot be deleted, kept down or limited as a condition requires.
+async fn check_condition(
+    context: &Context,
+    member: &Member,
+    condition: &Condition,
+) -> Result<(), TargetError> {
+    let state = member.state.lock().await;
+    if terminates_pod(condition)
+        && let Some(error) = crate::agents::blockers::deletion_blocker(&state.current)
+    {
+        return Err(member.failed(error));
+    }
+    if condition.stays_down && !state.current.uid.is_empty() {
+        member.check_hold(context, &state).await.map_err(|e| member.failed(e))?;
+    }
+    if let Some(cpus) = condition.load.cpu_limit {
+        let checked = member.check_cpu_limit(context, &state.current, cpus).await;
+        checked.map_err(|e| member.failed(e))?;
+    }
+    Ok(())
+}
+
+/// Starts the agent in a node's network. Fails if it cannot inject the condition.
+async fn prepare_network_agent(
+    target: &RunningTarget,
+    member: &Member,
+    state: &mut NodeState,
+    condition: &Condition,
+) -> Result<(), TargetError> {
+    let agent = member.network_agent(&target.context, state).await?;
+    if !agent.hello.knows_silence {
+        target.network.has_old_agents.store(true, Ordering::Release);
+    }
+    // The agent reports this when it starts, which is before the first fault.
+    let refusal = cannot_shape(condition, &agent.hello.shaping)
+        .or_else(|| missing_feature(condition, agent.hello.features))
+        .or_else(|| too_old(condition, &agent.hello));
+    if let Some(error) = refusal {
+        return Err(member.failed(error));
+    }
+    if condition.is_silent {
+        member.keep_ready(state).await?;
+    }
+    Ok(())
+}
+
+/// Starts the agent among a node's processes. Fails if it cannot inject the condition.
+async fn prepare_process_agent(
+    context: &Context,
+    member: &Member,
+    state: &mut NodeState,
+    condition: &Condition,
+) -> Result<(), TargetError> {
+    let agent = member.process_agent(context, state).await.map_err(|e| member.failed(e))?;
+    if !condition.clock.is_none()
+        && let Some(obstacle) = &agent.hello.clock_obstacle
+    {
+        return Err(member.failed(obstacle.clone()));
+    }
+    if !agent.hello.traces_calls {
+        check_without_tracer(member, condition)?;
+    }
+    Ok(())
 }
 
 /// Refuses the faults that need an agent which can follow system calls.

@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use crate::changes::controller;
-use crate::changes::controller::ControllerChanges;
+use crate::changes::controller::{ControllerChanges, ControllerStatus};
 use crate::changes::release_fields::has_release;
 use crate::changes::revisions::{Rollback, Template, selector};
 use crate::changes::setting::Lapses;
@@ -27,7 +27,7 @@ use crate::faults::image_probe;
 use crate::nodes::context::Context;
 use crate::nodes::member::Member;
 use crate::objects::namespace::ControllerId;
-use crate::objects::pod::{Container, IMAGE_PULL_FAILURES, PodState};
+use crate::objects::pod::{Container, IMAGE_PULL_FAILURES, PodState, has_ended};
 use firedrill_core::condition::measurement::{Measurement, confirmed, refuted};
 use firedrill_core::condition::{Condition, Controller, Release, Version};
 use firedrill_record::inventory::NodeId;
@@ -231,73 +231,84 @@ impl Rollouts<'_> {
     /// Waits until all pods of a node's controller have the requested version and are ready.
     pub async fn await_rollout(&self, member: &Member) -> Result<(), RolloutError> {
         let Some(template) = self.template(member) else { return Ok(()) };
-        let other = |error| RolloutError::Other(member.failed(error));
+        let failed = |error| RolloutError::Other(member.failed(error));
         let is_new = !self.requested_version(member).await.is_original();
-        let labels = selector(&template.read().await.map_err(other)?);
-        let timeout = self.context.options.ready_timeout;
-        let mut progress = vec![];
-        let mut changed_at = Instant::now();
-        let mut waiting = BTreeMap::new();
+        let has_version =
+            |pod: &PodState| pod.uid.is_empty() || self.is_deployed(member, pod) == is_new;
+        let labels = selector(&template.read().await.map_err(failed)?);
+        let mut last_pods: Vec<(String, bool)> = vec![];
+        let mut progressed_at = Instant::now();
+        let mut waiting_since = BTreeMap::new();
         loop {
             sleep(POLL_INTERVAL).await;
             if let Some(reversion) = self.reversion(member).await {
-                return Err(other(reversion));
+                return Err(failed(reversion));
             }
-            let status =
-                controller::read_status(&template.cluster, template.kind, template.name).await;
-            let pods =
-                list_pods(&template.cluster, &labels, |pod| !crate::objects::pod::has_ended(pod))
-                    .await;
-            let limit = timeout + self.context.pod_termination_timeout();
-            let (status, pods) = match status.and_then(|status| Ok((status, pods?))) {
-                Err(e) if changed_at.elapsed() >= limit => return Err(other(template.failed(e))),
+            let rollout = self.read_rollout(&template, &labels).await;
+            let limit = self.context.options.ready_timeout + self.context.pod_termination_timeout();
+            let (status, pods) = match rollout {
+                Ok(rollout) => rollout,
+                Err(e) if progressed_at.elapsed() >= limit => {
+                    return Err(failed(template.failed(e)));
+                }
                 Err(_) => continue,
-                Ok((status, pods)) => (
-                    status,
-                    pods.iter().map(|pod| self.context.options.pods.state(pod)).collect::<Vec<_>>(),
-                ),
             };
-            let has_version =
-                |pod: &PodState| pod.uid.is_empty() || self.is_deployed(member, pod) == is_new;
             if status.is_complete
                 && pods.iter().all(has_version)
                 && self.context.siblings(member).all(|node| has_version(&node.current.borrow()))
             {
-                // The controller has all its pods, so a node without one was scaled down.
-                for node in self.context.siblings(member) {
-                    let pod = node.current.borrow();
-                    node.is_replaced
-                        .store(pod.uid.is_empty() || pod.terminating, Ordering::Release);
-                }
+                self.end_replacement(member);
                 return Ok(());
             }
+
+            // Each pod that starts has its own time limit.
             let starting: Vec<_> = pods
                 .iter()
                 .filter(|pod| has_version(pod) && !pod.ready && !pod.terminating)
                 .collect();
             for pod in &starting {
-                // The time of a download does not count.
-                let since = *waiting
-                    .entry((pod.uid.clone(), pod.version.digest.is_empty()))
+                // The time of a download does not count, so the wait begins again after it.
+                let is_downloading = pod.version.digest.is_empty();
+                let since = *waiting_since
+                    .entry((pod.uid.clone(), is_downloading))
                     .or_insert_with(Instant::now);
-                if since.elapsed() >= timeout {
+                if since.elapsed() >= self.context.options.ready_timeout {
                     self.explain(member, pod, since.elapsed()).await?;
                 }
             }
-            let current: Vec<_> =
+
+            // The rollout makes progress while pods start, appear or end.
+            let current_pods: Vec<_> =
                 pods.iter().map(|pod| (pod.uid.clone(), pod.terminating)).collect();
-            if std::mem::replace(&mut progress, current) != progress || !starting.is_empty() {
-                changed_at = Instant::now();
-            } else if changed_at.elapsed() >= limit + status.min_ready {
-                let controller::ControllerStatus { updated, replicas, ready, .. } = status;
-                let name = template.name.into();
-                let timeout =
-                    ChangeError::RolloutTimeout { name, timeout: limit, updated, replicas, ready };
-                let obstacle = template.obstacle().await.map(|text| format!("; {text}"));
-                return Err(RolloutError::Other(
-                    member.failed(format!("{timeout}{}", obstacle.unwrap_or_default())),
-                ));
+            if current_pods != last_pods || !starting.is_empty() {
+                last_pods = current_pods;
+                progressed_at = Instant::now();
+            } else if progressed_at.elapsed() >= limit + status.min_ready {
+                let message = describe_timeout(&template, &status, limit).await;
+                return Err(RolloutError::Other(member.failed(message)));
             }
+        }
+    }
+
+    /// Reads the status of a controller, and its pods that have not ended.
+    async fn read_rollout(
+        &self,
+        template: &Template<'_>,
+        labels: &str,
+    ) -> Result<(ControllerStatus, Vec<PodState>), kube::Error> {
+        let status = controller::read_status(&template.cluster, template.kind, template.name).await;
+        let pods = list_pods(&template.cluster, labels, |pod| !has_ended(pod)).await;
+        let status = status?;
+        let states = pods?.iter().map(|pod| self.context.options.pods.state(pod)).collect();
+        Ok((status, states))
+    }
+
+    /// Records that a node's controller no longer replaces its pods.
+    fn end_replacement(&self, member: &Member) {
+        // The controller has all its pods, so a node without one was scaled down.
+        for node in self.context.siblings(member) {
+            let pod = node.current.borrow();
+            node.is_replaced.store(pod.uid.is_empty() || pod.terminating, Ordering::Release);
         }
     }
 
@@ -411,5 +422,20 @@ impl Rollouts<'_> {
         } else {
             Some(confirmed(text))
         }
+    }
+}
+
+/// Says how far a rollout got that made no progress within `timeout`, and why, if its controller reports a reason.
+async fn describe_timeout(
+    template: &Template<'_>,
+    status: &ControllerStatus,
+    timeout: Duration,
+) -> String {
+    let ControllerStatus { updated, replicas, ready, .. } = *status;
+    let name = template.name.into();
+    let error = ChangeError::RolloutTimeout { name, timeout, updated, replicas, ready };
+    match template.obstacle().await {
+        Some(obstacle) => format!("{error}; {obstacle}"),
+        None => error.to_string(),
     }
 }

@@ -55,40 +55,45 @@ fn split(run: &Run) -> impl Iterator<Item = Run> {
 /// Judges a drill by one check. If it holds for each region, the worst one decides.
 pub(super) fn decide(check: &RunCheck, drill: Drill) -> Finding {
     let requirement = check.requirement_and_line().0;
-    let only = check.as_record().and_then(|c| c.region.as_ref());
-    if !REGIONAL.contains(&check.name()) || drill.run.geography.regions.is_empty() && only.is_none()
-    {
+    let named_region = check.as_record().and_then(|c| c.region.as_ref());
+    let has_regions = !drill.run.geography.regions.is_empty() || named_region.is_some();
+    if !REGIONAL.contains(&check.name()) || !has_regions {
         return doubts::decide(requirement, drill);
     }
-    let judged = parts(drill.run, drill.whole)
-        .filter(|(region, ..)| only.is_none_or(|name| *name == region.name));
-    let results: Vec<_> = judged
-        .map(|(region, run, analysis)| {
-            let mut finding = doubts::decide(requirement, drill.with_run(run, analysis));
-            if only.is_none() {
-                finding.summary = format!("{}: {}", region.name, finding.summary);
-            }
-            finding.about(&region.name)
-        })
-        .collect();
-    // A short fault needs witnesses in only one region.
-    let has_pass = results.iter().any(|one| one.verdict == Verdict::Pass);
-    let counts =
-        |one: &&Finding| !(has_pass && matches!(one.code, Code::NoWitness | Code::NoOperations));
-    let severity = |one: &Finding| {
-        SEVERITY
-            .iter()
-            .find_map(|(name, sign)| Some(one.figures.get(*name)? * sign))
-            .unwrap_or(f64::MAX)
-    };
-    let order = |a: &&Finding, b: &&Finding| {
-        a.verdict.cmp(&b.verdict).then(severity(a).total_cmp(&severity(b)))
-    };
-    let Some(worst) = results.iter().filter(counts).max_by(order) else {
+    let mut findings = vec![];
+    for (region, run, analysis) in parts(drill.run, drill.whole) {
+        if named_region.is_some_and(|name| *name != region.name) {
+            continue;
+        }
+        let mut finding = doubts::decide(requirement, drill.with_run(run, analysis));
+        if named_region.is_none() {
+            finding.summary = format!("{}: {}", region.name, finding.summary);
+        }
+        findings.push(finding.about(&region.name));
+    }
+    let Some(worst) = worst_finding(&findings) else {
         return Finding::inconclusive(text::NO_SUCH_REGION);
     };
-    let others = results.iter().filter(|other| other.object != worst.object);
+    let others = findings.iter().filter(|other| other.object != worst.object);
     worst.clone().with_evidence(others.map(|other| other.summary.clone()))
+}
+
+/// The region's finding with the worst verdict, and among those the one with the highest [`severity`].
+fn worst_finding(findings: &[Finding]) -> Option<&Finding> {
+    // A short fault needs witnesses in only one region.
+    let has_pass = findings.iter().any(|one| one.verdict == Verdict::Pass);
+    findings
+        .iter()
+        .filter(|one| !(has_pass && matches!(one.code, Code::NoWitness | Code::NoOperations)))
+        .max_by(|a, b| a.verdict.cmp(&b.verdict).then(severity(a).total_cmp(&severity(b))))
+}
+
+/// The first figure of [`SEVERITY`] that a finding has, with its sign. A finding without any counts as the worst.
+fn severity(finding: &Finding) -> f64 {
+    SEVERITY
+        .iter()
+        .find_map(|(name, sign)| Some(finding.figures.get(*name)? * sign))
+        .unwrap_or(f64::MAX)
 }
 
 /// The cases with the proofs of `links`.
@@ -118,41 +123,47 @@ pub struct Side {
 
 /// The sides of all partitions, if users have their own entries.
 pub fn sides(run: &Run) -> Vec<Side> {
-    let record = &run.record;
-    let regions = &run.geography.regions;
-    let mut all = vec![];
-    let name = |write: &Operation| match &write.node {
-        Some(id) => Some(
-            record
-                .header
-                .inventory
-                .get(id.as_str())
-                .map_or(id.to_string(), |node| node.zone.clone()),
-        ),
-        None => Some(Region::of(regions, write.process)?.name.clone()),
-    };
-    for cut in
-        Window::all(record).filter(|one| !regions.is_empty() && one.fault.kind().is_partition())
-    {
-        let time =
-            cut.injected.effective..cut.fault.healed.as_ref().map_or(cut.end(), |heal| heal.issued);
-        let mut counts = BTreeMap::<_, (u64, u64)>::new();
-        for write in
-            record.operations.iter().filter(|o| !o.call.is_read() && time.contains(&o.invoked))
-        {
-            if write.returned.is_some_and(|at| at < time.end) {
-                let (writes, accepted) = counts.entry(name(write).unwrap_or_default()).or_default();
-                *writes += 1;
-                *accepted += u64::from(write.outcome.is_ok());
-            }
-        }
-        let fault = cut.fault.number();
-        all.extend(counts.into_iter().map(|(name, (writes, accepted))| Side {
-            fault,
-            name,
-            writes,
-            accepted,
-        }));
+    if run.geography.regions.is_empty() {
+        return vec![];
     }
-    all
+    Window::all(&run.record)
+        .filter(|window| window.fault.kind().is_partition())
+        .flat_map(|partition| sides_of(run, partition))
+        .collect()
+}
+
+/// The sides of one partition, sorted by name. Counts only the writes that began and returned while it was in effect.
+fn sides_of(run: &Run, partition: Window) -> Vec<Side> {
+    let fault = partition.fault.number();
+    let start = partition.injected.effective;
+    let end = partition.fault.healed.as_ref().map_or(partition.end(), |heal| heal.issued);
+    let writes = run.record.operations.iter().filter(|operation| {
+        !operation.call.is_read()
+            && (start..end).contains(&operation.invoked)
+            && operation.returned.is_some_and(|at| at < end)
+    });
+    let mut sides = BTreeMap::new();
+    for write in writes {
+        let side = sides.entry(side_name(run, write)).or_insert_with_key(|name: &String| Side {
+            fault,
+            name: name.clone(),
+            writes: 0,
+            accepted: 0,
+        });
+        side.writes += 1;
+        side.accepted += u64::from(write.outcome.is_ok());
+    }
+    sides.into_values().collect()
+}
+
+/// Where a write was sent, see [`Side::name`].
+fn side_name(run: &Run, write: &Operation) -> String {
+    let Some(id) = &write.node else {
+        let region = Region::of(&run.geography.regions, write.process);
+        return region.map(|region| region.name.clone()).unwrap_or_default();
+    };
+    match run.record.header.inventory.get(id.as_str()) {
+        Some(node) => node.zone.clone(),
+        None => id.to_string(),
+    }
 }

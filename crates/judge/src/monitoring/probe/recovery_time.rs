@@ -62,70 +62,113 @@ struct Window<'a> {
     readings: Vec<Reading<'a>>,
 }
 
+/// The readings of a probe in a whole drill, and its state before the faults.
+struct History<'a, 'b> {
+    spec: &'b spec::Probe,
+    record: &'a Record,
+    readings: &'a Readings<'a>,
+    all: Vec<Reading<'a>>,
+    within: Duration,
+    /// The worst figure before the first fault, see [`worst_figure`].
+    baseline: Option<f64>,
+    /// Whether the last reading before the first fault was good.
+    was_good: bool,
+}
+
+/// Measures the probe's return after each fault, and compares it with the limit `within`.
 pub fn measure<'a>(
     spec: &spec::Probe,
     record: &'a Record,
     readings: &'a Readings,
     within: Duration,
 ) -> Recoveries<'a> {
-    let from = spec.from.unwrap_or_default();
     let all = readings.all();
-    let first = first_injection(record);
-    let steady = all.iter().filter(|r| Some(r.returned) < first && r.is_good == Some(true));
-    let baseline = steady.filter_map(|reading| worst_figure(spec, reading)).reduce(f64::max);
-    let was_good =
-        all.iter().rfind(|r| Some(r.returned) < first).is_some_and(|r| r.is_good == Some(true));
-    let observe = |origin: Time, end: Time, next: Time| {
-        let until_next = all.iter().copied().filter(|r| (origin..next).contains(&r.at));
-        Window { origin, end, within, baseline, readings: until_next.collect() }
-            .observe(spec, readings)
-    };
-    let after = |fault: &'a FaultSpan| {
-        let period = match Period::after(record, fault, from, readings.ended_at) {
+    let first_fault = first_injection(record);
+    let is_steady = |reading: &Reading| first_fault.is_some_and(|at| reading.returned < at);
+    let baseline = all
+        .iter()
+        .filter(|reading| is_steady(reading) && reading.is_good == Some(true))
+        .filter_map(|reading| worst_figure(spec, reading))
+        .reduce(f64::max);
+    let last_steady = all.iter().rfind(|reading| is_steady(reading));
+    let was_good = last_steady.is_some_and(|reading| reading.is_good == Some(true));
+    let history = History { spec, record, readings, all, within, baseline, was_good };
+    Recoveries(record.faults.iter().map(|fault| history.recovery(fault)).collect())
+}
+
+impl<'a> History<'a, '_> {
+    /// Judges the probe's return after one fault.
+    fn recovery(&self, fault: &'a FaultSpan) -> Recovery<'a> {
+        let from = self.spec.from.unwrap_or_default();
+        let period = match Period::after(self.record, fault, from, self.readings.ended_at) {
             Ok(period) => period,
-            Err(no) => return (no.code().into(), Outcome::NoStart(no)),
+            Err(reason) => {
+                let evaluation = reason.code().into();
+                return Recovery { fault, evaluation, outcome: Outcome::NoStart(reason) };
+            }
         };
+        // If the time counts from the injection, the probe has to return before the heal.
         let heal = match &fault.healed {
             Some(heal) if from == Since::Injection => Some(heal.issued),
             _ => None,
         };
-        let time = period.time_until_back(within, |origin, next| {
-            observe(origin, heal.map_or(next, |heal| heal.min(next)), next)
+        let time = period.time_until_back(self.within, |origin, next| {
+            let end = heal.map_or(next, |heal| heal.min(next));
+            self.observe(origin, end, next)
         });
+        let evaluation = time.claim.judge(Code::ProbeTooSlow);
+
+        // An outage that the heal causes has the same limit.
+        if evaluation.is_met()
+            && self.was_good
+            && let Some(heal) = heal
+            && heal < time.end
+            && let Some(outage) = self.outage_after_heal(fault, heal, time.end)
+        {
+            return outage;
+        }
         let outcome = match time.detail {
             Outcome::Back(most, _, last) => {
                 Outcome::Back(most, most.saturating_sub(time.least), last)
             }
             other => other,
         };
-        let result = (time.claim.judge(Code::ProbeTooSlow), outcome);
-        let next = time.end;
-        // An outage that the heal causes has the same limit.
-        let heal = heal.filter(|heal| result.0.is_met() && was_good && *heal < next);
-        let after_heal = heal.map(|heal| {
-            let period = Period::between(heal, next);
-            let time = period.time_until_back(within, |origin, next| observe(origin, next, next));
-            (time.claim.judge(Code::ProbeTooSlow), time.detail)
-        });
-        // If the next fault comes before the limit, its own time includes the rest.
-        let is_due = next == readings.ended_at || heal.is_some_and(|heal| heal + within < next);
-        match after_heal {
-            Some((evaluation, outcome @ Outcome::Back(..))) if !evaluation.is_met() => {
-                (evaluation, Outcome::AfterHeal(outcome.into()))
-            }
-            Some((evaluation, outcome @ (Outcome::NotBack(..) | Outcome::NoData(Some(_)))))
-                if is_due || evaluation == Code::ProbeTooSlow =>
-            {
-                (evaluation, Outcome::AfterHeal(outcome.into()))
-            }
-            _ => result,
-        }
-    };
-    let recoveries = record.faults.iter().map(|fault| {
-        let (evaluation, outcome) = after(fault);
         Recovery { fault, evaluation, outcome }
-    });
-    Recoveries(recoveries.collect())
+    }
+
+    /// Examines the time from a heal to `next`, which is the next fault or the end of the observation. `None`: nothing
+    /// in that time counts against the probe.
+    fn outage_after_heal(
+        &self,
+        fault: &'a FaultSpan,
+        heal: Time,
+        next: Time,
+    ) -> Option<Recovery<'a>> {
+        let time = Period::between(heal, next)
+            .time_until_back(self.within, |origin, end| self.observe(origin, end, end));
+        let evaluation = time.claim.judge(Code::ProbeTooSlow);
+        // If the next fault comes before the limit, its own time includes the rest.
+        let is_due = next == self.readings.ended_at || heal + self.within < next;
+        let counts = match &time.detail {
+            Outcome::Back(..) => !evaluation.is_met(),
+            Outcome::NotBack(..) | Outcome::NoData(Some(_)) => {
+                is_due || evaluation == Code::ProbeTooSlow
+            }
+            _ => false,
+        };
+        if !counts {
+            return None;
+        }
+        Some(Recovery { fault, evaluation, outcome: Outcome::AfterHeal(Box::new(time.detail)) })
+    }
+
+    /// Examines the window from `origin` to `end`, with the readings until the `next` fault.
+    fn observe(&self, origin: Time, end: Time, next: Time) -> Seen<Outcome<'a>> {
+        let readings =
+            self.all.iter().copied().filter(|r| (origin..next).contains(&r.at)).collect();
+        let window = Window { origin, end, within: self.within, baseline: self.baseline, readings };
+        window.observe(self.spec, self.readings)
+    }
 }
 
 /// Returns the worst figure of a reading, with a sign that makes higher values worse.
@@ -139,18 +182,15 @@ fn worst_figure(spec: &spec::Probe, reading: &Reading) -> Option<f64> {
 }
 
 impl<'a> Window<'a> {
+    /// Returns between which times the probe became good and stayed so, or why the readings do not show that.
     fn observe(&self, spec: &spec::Probe, readings: &Readings) -> Seen<Outcome<'a>> {
         let Window { origin, end, within, .. } = *self;
         let timing = readings.timing;
+
         // A sample that hangs until the heal does not show a return during the fault.
-        let before = self.readings.iter().rfind(|r| r.returned <= end);
-        let was_good = before.is_some_and(|r| r.is_good == Some(true));
-        let hangs = |r: &Reading| {
-            spec.from != Some(Since::Heal)
-                && r.is_good == Some(true)
-                && (r.at + HANG < end || r.at < end && !was_good)
-                && r.returned > end
-        };
+        let last_answered = self.readings.iter().rfind(|r| r.returned <= end);
+        let was_good = last_answered.is_some_and(|r| r.is_good == Some(true));
+        let hangs = |r: &Reading| spec.from != Some(Since::Heal) && self.hangs(r, was_good);
         let count = self.readings.iter().take_while(|r| r.at < end && !hangs(r)).count();
         let (inside, later) = self.readings.split_at(count);
         if inside.is_empty() && later.first().is_some_and(hangs) {
@@ -159,31 +199,38 @@ impl<'a> Window<'a> {
         let Some(last) = inside.last() else {
             return Seen::nothing(Code::ProbeWithoutData, Outcome::NoData(None));
         };
-        let last_not_good = inside.iter().rposition(|reading| reading.is_good != Some(true));
-        let bad = inside.iter().rfind(|reading| reading.is_good == Some(false));
-        let good = &inside[last_not_good.map_or(0, |at| at + 1)..];
-        // With an exact lag, the first readings show only the time before the change.
-        let stale = good.partition_point(|r| timing.is_exact() && r.at < origin + timing.lag);
-        let good = if stale < good.len() { &good[stale..] } else { good };
+        let good = self.final_good_readings(inside, timing);
         let Some(first_good) = good.first() else {
             return self.not_back(inside, later, timing.lag);
         };
-        let upper_bound = first_good.returned.since(origin);
-        let upper_bound = self
-            .without_lag(spec, timing, inside, good)
-            .map_or(upper_bound, |less| less.min(upper_bound));
+
+        // The return lies between the last bad reading and the first of the good ones.
+        let last_bad = inside.iter().rfind(|reading| reading.is_good == Some(false));
         let lower_bound =
-            bad.map_or(Duration::ZERO, |bad| bad.at.since(origin).saturating_sub(timing.lag));
-        let back = |last: &Reading<'a>| {
-            Outcome::Back(upper_bound, upper_bound.saturating_sub(lower_bound), *last)
-        };
-        let last_not_good = last_not_good.map(|at| &inside[at]);
+            last_bad.map_or(Duration::ZERO, |bad| bad.at.since(origin).saturating_sub(timing.lag));
+        let mut upper_bound = first_good.returned.since(origin);
+        if let Some(without_lag) = self.without_lag(spec, timing, inside, good) {
+            upper_bound = upper_bound.min(without_lag);
+        }
         let down_until = origin + lower_bound;
         let back_by = origin + upper_bound;
-        if upper_bound > within || lower_bound > within {
-            let deciding = if lower_bound > within { bad.or(last_not_good) } else { last_not_good };
-            return match deciding {
-                Some(bad) if bad.is_good.is_some() => Seen::back(down_until, back_by, back(bad)),
+        let back_after = |reading: &Reading<'a>| {
+            Outcome::Back(upper_bound, upper_bound.saturating_sub(lower_bound), *reading)
+        };
+
+        // It was certainly too late.
+        if lower_bound > within
+            && let Some(bad) = last_bad
+        {
+            return Seen::back(down_until, back_by, back_after(bad));
+        }
+        // It may have been too late.
+        let last_not_good = inside.iter().rfind(|reading| reading.is_good != Some(true));
+        if upper_bound > within {
+            return match last_not_good {
+                Some(bad) if bad.is_good.is_some() => {
+                    Seen::back(down_until, back_by, back_after(bad))
+                }
                 Some(unknown) => Seen::not_back(
                     down_until,
                     Code::ProbeWithoutData,
@@ -192,30 +239,68 @@ impl<'a> Window<'a> {
                 None => Seen::back(down_until, back_by, Outcome::Coarse(upper_bound)),
             };
         }
-        // Readings after the heal cannot show a return, but they can show that the probe stayed good until the heal.
-        let is_stale = last.at < origin + timing.lag;
-        let mut still_good = later.iter().take_while(|reading| reading.is_good == Some(true));
-        let shows_heal = still_good.position(|r| r.at >= end + timing.lag);
-        if is_stale && shows_heal.is_none() {
-            return Seen::not_back(down_until, Code::TooShort, Outcome::Stale(end.since(origin)));
+        // It was in time, unless the good readings have missed an outage.
+        if let Some((doubt, outcome)) = self.sampling_doubt(timing, good, last, later) {
+            return Seen::not_back(down_until, doubt, outcome);
         }
-        let late = match shows_heal {
-            Some(at) if is_stale => &later[..=at],
-            _ => &[],
-        };
-        let good: Vec<&Reading> = good.iter().chain(late).collect();
-        let gaps = good.windows(2).map(|pair| pair[1].at.since(pair[0].returned));
-        let gap = gaps.chain([end.since(last.returned)]).max().unwrap_or_default();
-        match timing.resolution(gap) {
-            // The whole fault may lie between two late samples.
-            coarse
-                if coarse > within.max(FINE_RESOLUTION)
-                    || is_stale && coarse >= end.since(origin) =>
-            {
-                Seen::not_back(down_until, Code::TooUncertain, Outcome::Coarse(coarse))
-            }
-            _ => Seen::back(down_until, back_by, last_not_good.map_or(Outcome::Never, back)),
+        Seen::back(down_until, back_by, last_not_good.map_or(Outcome::Never, back_after))
+    }
+
+    /// Whether a good reading may have waited for the end of the window. `was_good`: the state of the last reading that
+    /// returned before that end.
+    fn hangs(&self, reading: &Reading, was_good: bool) -> bool {
+        let spans_end = reading.at < self.end && reading.returned > self.end;
+        let has_waited_long = reading.at + HANG < self.end;
+        reading.is_good == Some(true) && spans_end && (has_waited_long || !was_good)
+    }
+
+    /// Returns the good readings with which `inside` ends.
+    fn final_good_readings<'r>(
+        &self,
+        inside: &'r [Reading<'a>],
+        timing: Timing,
+    ) -> &'r [Reading<'a>] {
+        let last_not_good = inside.iter().rposition(|reading| reading.is_good != Some(true));
+        let good = &inside[last_not_good.map_or(0, |at| at + 1)..];
+        // With an exact lag, the first readings show only the time before the change.
+        let stale = good.partition_point(|r| timing.is_exact() && r.at < self.origin + timing.lag);
+        if stale < good.len() { &good[stale..] } else { good }
+    }
+
+    /// Returns why the `good` readings, which end with `last`, do not show that the probe stayed good until the end of
+    /// the window. `later`: the readings after that end.
+    fn sampling_doubt(
+        &self,
+        timing: Timing,
+        good: &[Reading<'a>],
+        last: &Reading<'a>,
+        later: &[Reading<'a>],
+    ) -> Option<(Code, Outcome<'a>)> {
+        let length = self.end.since(self.origin);
+        let mut witnesses = good.to_vec();
+        let is_stale = last.at < self.origin + timing.lag;
+        if is_stale {
+            // Readings after the heal cannot show a return, but they can show that the probe stayed good until then.
+            let shows_heal = later
+                .iter()
+                .take_while(|reading| reading.is_good == Some(true))
+                .position(|reading| reading.at >= self.end + timing.lag);
+            let Some(index) = shows_heal else {
+                return Some((Code::TooShort, Outcome::Stale(length)));
+            };
+            witnesses.extend_from_slice(&later[..=index]);
         }
+        let longest_gap = witnesses
+            .windows(2)
+            .map(|pair| pair[1].at.since(pair[0].returned))
+            .fold(self.end.since(last.returned), Duration::max);
+        let resolution = timing.resolution(longest_gap);
+        // The whole fault may lie between two late samples.
+        let may_miss_fault = is_stale && resolution >= length;
+        if resolution > self.within.max(FINE_RESOLUTION) || may_miss_fault {
+            return Some((Code::TooUncertain, Outcome::Coarse(resolution)));
+        }
+        None
     }
 
     /// Returns when the system was back at the latest, if the probe's lag accounts for a part of its time. `good`: the

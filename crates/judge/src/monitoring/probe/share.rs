@@ -43,6 +43,7 @@ struct StateDurations {
     longest_gap: Duration,
 }
 
+/// Measures for which part of its phase a probe was good, and compares that with `holds`.
 pub fn measure<'a>(
     spec: &spec::Probe,
     analysis: &Analysis<'a>,
@@ -68,46 +69,65 @@ pub fn measure<'a>(
     let inside: Vec<_> = all.iter().copied().filter(shows_phase).collect();
     let times = StateDurations::measure(&all, &windows, readings);
     let resolution = readings.timing.resolution(times.longest_gap);
-    let bad = inside.iter().rev().filter(|reading| reading.is_good == Some(false));
-    let worst = bad.max_by(|a, b| spec.excess(a.value).total_cmp(&spec.excess(b.value))).copied();
-    let is_complete = record.load.is_none() || record.end.as_ref().is_some_and(is_regular);
-    let length = phase.total();
-    let budget = length.min(times.all).mul_f64(allowed);
-    let fits = |time: Duration| time.min(length) <= budget;
-    let possibly_bad = times.bad + times.changing + resolution;
-    let mut evaluation = match () {
-        () if inside.is_empty() && !lag.is_zero() && !all.is_empty() => Code::TooShort.into(),
-        () if inside.iter().all(|reading| reading.is_good.is_none()) => {
-            Code::ProbeWithoutData.into()
-        }
-        () if allowed <= 0.0 => {
-            let count = |state| inside.iter().filter(|reading| reading.is_good == state).count();
-            Claim::violations(count(Some(false)))
-                .without_witnesses((count(None) > 0).then_some(Code::ProbeWithoutData))
-                .judge(Code::ProbeFailed)
-        }
-        // The rest of the drill could have made up for the bad time.
-        () if !is_complete && !fits(possibly_bad + times.unknown) => Code::Aborted.into(),
-        () if times.bad > times.all.mul_f64(allowed) => Code::ProbeFailed.into(),
-        () => Claim::new(Duration::ZERO, Some(possibly_bad.min(length)), budget)
-            .unbounded((!fits(possibly_bad + times.unknown)).then_some(Code::ProbeWithoutData))
-            .judge(Code::ProbeFailed),
+
+    let mut evaluation = if inside.is_empty() && !lag.is_zero() && !all.is_empty() {
+        Code::TooShort.into()
+    } else if inside.iter().all(|reading| reading.is_good.is_none()) {
+        Code::ProbeWithoutData.into()
+    } else if allowed <= 0.0 {
+        judge_each(&inside)
+    } else {
+        let is_complete = record.load.is_none() || record.end.as_ref().is_some_and(is_regular);
+        times.judge(allowed, phase.total(), resolution, is_complete)
     };
+
+    // A pass also needs readings that can show the effect of each fault.
     let mut unobserved = None;
     if evaluation.is_met() && matches!(when, When::All | When::Faulted) {
-        let doubt =
-            |fault| Some((sampling_doubt(fault, &all, readings, resolution)?.into(), Some(fault)));
-        (evaluation, unobserved) =
-            record.faults.iter().find_map(doubt).unwrap_or((evaluation, None));
+        for fault in &record.faults {
+            if let Some(doubt) = sampling_doubt(fault, &all, readings, resolution) {
+                evaluation = doubt.into();
+                unobserved = Some(fault);
+                break;
+            }
+        }
     }
-    let figures = inside.iter().flat_map(|reading| reading.samples).filter_map(|s| match s.value {
-        SampleValue::Number(figure) => Some((figure, figure)),
-        _ => None,
-    });
-    let range = figures.reduce(|(low, high), (figure, _)| (low.min(figure), high.max(figure)));
-    let not_good = (times.bad + times.changing / 2 + times.unknown).as_secs_f64();
-    let good = if inside.is_empty() { 0.0 } else { 1.0 - not_good / times.all.as_secs_f64() };
-    Share { evaluation, inside, worst, range, good: good.max(0.0), resolution, unobserved }
+
+    let worst = worst_reading(spec, &inside);
+    let range = range_of_figures(&inside);
+    let good = if inside.is_empty() { 0.0 } else { times.good_share() };
+    Share { evaluation, inside, worst, range, good, resolution, unobserved }
+}
+
+/// Judges a probe that must be good in each reading.
+fn judge_each(readings: &[Reading]) -> Evaluation {
+    let bad = readings.iter().filter(|reading| reading.is_good == Some(false)).count();
+    let lacks_data = readings.iter().any(|reading| reading.is_good.is_none());
+    Claim::violations(bad)
+        .without_witnesses(lacks_data.then_some(Code::ProbeWithoutData))
+        .judge(Code::ProbeFailed)
+}
+
+/// The first of the bad readings that are farthest from the limit.
+fn worst_reading<'a>(spec: &spec::Probe, readings: &[Reading<'a>]) -> Option<Reading<'a>> {
+    readings
+        .iter()
+        .rev()
+        .filter(|reading| reading.is_good == Some(false))
+        .max_by(|a, b| spec.excess(a.value).total_cmp(&spec.excess(b.value)))
+        .copied()
+}
+
+/// The smallest and the largest figure of all series.
+fn range_of_figures(readings: &[Reading]) -> Option<(f64, f64)> {
+    let mut range: Option<(f64, f64)> = None;
+    for sample in readings.iter().flat_map(|reading| reading.samples) {
+        if let SampleValue::Number(figure) = sample.value {
+            let (low, high) = range.unwrap_or((figure, figure));
+            range = Some((low.min(figure), high.max(figure)));
+        }
+    }
+    range
 }
 
 fn is_regular(end: &firedrill_record::history::End) -> bool {
@@ -180,6 +200,36 @@ impl StateDurations {
         times.longest_gap =
             stalls.iter().map(Intervals::longest).fold(times.longest_gap, Duration::max);
         times
+    }
+
+    /// Judges a probe that may be bad for the part `allowed` of a phase of this `length`. `is_complete`: the drill ran
+    /// to its end.
+    fn judge(
+        &self,
+        allowed: f64,
+        length: Duration,
+        resolution: Duration,
+        is_complete: bool,
+    ) -> Evaluation {
+        let budget = length.min(self.all).mul_f64(allowed);
+        let possibly_bad = self.bad + self.changing + resolution;
+        let may_exceed_budget = (possibly_bad + self.unknown).min(length) > budget;
+        // The rest of the drill could have made up for the bad time.
+        if !is_complete && may_exceed_budget {
+            return Code::Aborted.into();
+        }
+        if self.bad > self.all.mul_f64(allowed) {
+            return Code::ProbeFailed.into();
+        }
+        Claim::new(Duration::ZERO, Some(possibly_bad.min(length)), budget)
+            .unbounded(may_exceed_budget.then_some(Code::ProbeWithoutData))
+            .judge(Code::ProbeFailed)
+    }
+
+    /// The part of the time in which the probe was good, from 0 to 1. Half of the time of a change counts as good.
+    fn good_share(&self) -> f64 {
+        let not_good = self.bad + self.changing / 2 + self.unknown;
+        (1.0 - not_good.as_secs_f64() / self.all.as_secs_f64()).max(0.0)
     }
 
     /// Adds a time with these states at its start and its end.

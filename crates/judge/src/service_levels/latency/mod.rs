@@ -54,9 +54,15 @@ struct Latencies {
     worst: Histogram<u64>,
     /// The operations that timed out or found no worker.
     unanswered: u64,
-    /// The shortest and the longest time of the other failures, in microseconds, if they may count.
-    failures: Vec<[u64; 2]>,
+    /// The other failures, if they may count.
+    failures: Vec<Failure>,
     left_out: usize,
+}
+
+/// How long an operation took to fail, at least and at most.
+struct Failure {
+    shortest_us: u64,
+    longest_us: u64,
 }
 
 /// A percentile with its limit.
@@ -129,7 +135,7 @@ impl Latency {
                         && let Some(time) = micros(point.returned().since(point.at()))
                     {
                         let least = if load.has_met_stall(point) { 0 } else { time };
-                        all.failures.push([least, time]);
+                        all.failures.push(Failure { shortest_us: least, longest_us: time });
                     }
                 }
             }
@@ -144,46 +150,37 @@ impl Latency {
             .chain([("p999", 0.999, s.p999), ("max", 1.0, s.max)])
     }
 
+    /// Compares each percentile with its limit. The worst one decides, and the summary names all with its code.
     fn judge(&self, load: &Load, phases: &Timeline, all: &Latencies) -> Measurement {
-        let millis = |micros: u64| micros as f64 / 1e3;
         let unmet = phases::unmet_fault(load, self.0.when);
-        // The few answers around a full outage say nothing about its time.
-        let is_unanswered = all.left_out as u64 > FAILURES_PER_ANSWER_MAX * all.best.len();
-        let percentiles = self.bounds().filter_map(|(name, quantile, limit)| {
-            let limit = limit?;
-            let slow = |side: usize| {
-                let times = all.failures.iter().map(move |range| range[side]);
-                times.filter(move |time| u128::from(*time) > limit.0.as_micros())
-            };
-            let [best, worst] = [(0, &all.best), (1, &all.worst)].map(|(side, histogram)| {
-                let mut histogram = histogram.clone();
-                slow(side).for_each(|time| histogram.saturating_record(time));
-                histogram.value_at_quantile(quantile)
-            });
-            let ms = millis(best);
-            let slow_failures = slow(0).count();
-            let bound = (worst < HIGHEST_US).then(|| millis(worst));
-            let evaluation = Claim::new(ms, bound, limit.0.as_secs_f64() * 1e3)
-                .without_witnesses(unmet.map(|_| Code::NoWitness))
-                .without_witnesses(is_unanswered.then_some(Code::NoSuccess))
-                .without_witnesses(phases.doubt(self.0.when))
-                .judge(Code::LatencyTooHigh);
-            Some(Percentile {
-                name,
-                ms,
-                is_lower_bound: worst > best,
-                slow_failures,
-                limit,
-                evaluation,
-            })
-        });
-        let mut reported: Vec<_> = percentiles.collect();
-        let worst =
-            reported.iter().map(|percentile| percentile.evaluation).max_by_key(|one| one.rank());
-        let mut evaluation = worst.unwrap_or(Code::NoLimit.into());
+        let doubt = if unmet.is_some() {
+            Some(Code::NoWitness)
+        } else if all.left_out as u64 > FAILURES_PER_ANSWER_MAX * all.best.len() {
+            // The few answers around a full outage say nothing about its time.
+            Some(Code::NoSuccess)
+        } else {
+            phases.doubt(self.0.when)
+        };
+
+        let mut reported = vec![];
+        let mut figures = vec![];
+        for (name, quantile, limit) in self.bounds() {
+            if let Some(limit) = limit {
+                let percentile = all.judge_percentile(name, quantile, limit, doubt);
+                figures.push((name, percentile.ms));
+                reported.push(percentile);
+            } else {
+                figures.push((name, to_millis(all.best.value_at_quantile(quantile))));
+            }
+        }
+        let mut evaluation = reported
+            .iter()
+            .map(|percentile| percentile.evaluation)
+            .max_by_key(|one| one.rank())
+            .unwrap_or(Code::NoLimit.into());
         let code = evaluation.code();
-        let figures: Vec<_> = reported.iter().map(|p| (p.name, p.ms)).collect();
         reported.retain(|percentile| percentile.evaluation == code);
+
         let mut summary = text::summary(&reported, self.0.when) + phases::explain(code);
         if code == Code::TooUncertain && all.unanswered == 0 {
             evaluation = Code::RunnerBusy.into();
@@ -193,10 +190,9 @@ impl Latency {
         } else if code == Code::TooUncertain {
             summary += &text::unanswered(all.unanswered, load.record.header.workload.timeout);
         }
+
         let mut measured = Measurement::new(evaluation, summary).without_witness(unmet);
-        for (name, quantile, _) in self.bounds() {
-            let judged = figures.iter().find(|figure| figure.0 == name).map(|figure| figure.1);
-            let ms = judged.unwrap_or(millis(all.best.value_at_quantile(quantile)));
+        for (name, ms) in figures {
             measured = measured.with_figure(format!("latency_{name}_ms"), ms);
         }
         measured
@@ -204,6 +200,44 @@ impl Latency {
             .with_figure("latency_operations", all.best.len() as f64)
             .with_figure("latency_left_out", all.left_out as f64)
     }
+}
+
+impl Latencies {
+    /// Compares one percentile with its limit. `doubt`: why these latencies cannot show a pass.
+    fn judge_percentile(
+        &self,
+        name: &'static str,
+        quantile: f64,
+        limit: Span,
+        doubt: Option<Code>,
+    ) -> Percentile {
+        // A failure counts only if it exceeds the limit, so that fast errors improve no percentile.
+        let mut best = self.best.clone();
+        let mut worst = self.worst.clone();
+        let mut slow_failures = 0;
+        for failure in &self.failures {
+            if u128::from(failure.shortest_us) > limit.0.as_micros() {
+                best.saturating_record(failure.shortest_us);
+                slow_failures += 1;
+            }
+            if u128::from(failure.longest_us) > limit.0.as_micros() {
+                worst.saturating_record(failure.longest_us);
+            }
+        }
+        let best_us = best.value_at_quantile(quantile);
+        let worst_us = worst.value_at_quantile(quantile);
+        let ms = to_millis(best_us);
+        let upper_bound = if worst_us < HIGHEST_US { Some(to_millis(worst_us)) } else { None };
+        let evaluation = Claim::new(ms, upper_bound, limit.0.as_secs_f64() * 1e3)
+            .without_witnesses(doubt)
+            .judge(Code::LatencyTooHigh);
+        let is_lower_bound = worst_us > best_us;
+        Percentile { name, ms, is_lower_bound, slow_failures, limit, evaluation }
+    }
+}
+
+fn to_millis(micros: u64) -> f64 {
+    micros as f64 / 1e3
 }
 
 /// The shortest and the longest latency of an operation. The time of a stalled runner may not be the system's.

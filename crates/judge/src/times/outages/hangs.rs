@@ -107,7 +107,7 @@ fn to_slowness(load: &Load, rule: &Rule, mut slowest: Vec<Point>) -> Option<Outa
     None
 }
 
-/// `None`: these operations are no hang, or too few.
+/// Returns the hang that held these operations. `None`: they are no hang, or too few.
 fn to_hang(load: &Load, rule: &Rule, slowest: &[Point]) -> Option<Outage> {
     if slowest.len() <= STRAGGLERS_MAX {
         return None;
@@ -125,28 +125,36 @@ fn to_hang(load: &Load, rule: &Rule, slowest: &[Point]) -> Option<Outage> {
     }
 
     // Like errors, it ends when new operations are no longer held, even if the old ones still wait.
-    let distance = slowest.last()?.at().since(start) / (slowest.len() as u32 - 1);
-    let pause = distance * DISTANCES_MAX;
-    let sent = load.between(start, released - NOTICEABLE).iter();
-    let held: Vec<_> = sent.filter(|point| is_held(point)).map(Point::at).collect();
-    let held = held.chunk_by(|one, next| next.since(*one) <= pause.max(rule.window)).next()?;
-    let last_held = *held.last()?;
-    if rule.tolerates(held.len(), load.between(start, last_held).len(), 1.0) {
+    let mean_distance = slowest.last()?.at().since(start) / (slowest.len() as u32 - 1);
+    let longest_pause = mean_distance * DISTANCES_MAX;
+    let held: Vec<_> = load
+        .between(start, released - NOTICEABLE)
+        .iter()
+        .filter(|point| is_held(point))
+        .map(Point::at)
+        .collect();
+    let first_series =
+        held.chunk_by(|one, next| next.since(*one) <= longest_pause.max(rule.window)).next()?;
+    let last_held = *first_series.last()?;
+    if rule.tolerates(first_series.len(), load.between(start, last_held).len(), 1.0) {
         return None;
     }
-    let mut end = Edge { earliest: last_held, at: last_held + distance, latest: last_held + pause };
-    let mut last_sign = last_held;
-    if end.latest + NOTICEABLE >= released {
-        // The last operations before the release have hardly waited, but belong to it.
-        end = Edge { earliest: last_held, at: released, latest: released };
-        last_sign = released;
-    }
+
+    // The last operations before the release have hardly waited, but belong to it.
+    let latest_end = last_held + longest_pause;
+    let lasts_until_release = latest_end + NOTICEABLE >= released;
+    let end = if lasts_until_release {
+        Edge { earliest: last_held, at: released, latest: released }
+    } else {
+        Edge { earliest: last_held, at: last_held + mean_distance, latest: latest_end }
+    };
+    let last_sign = if lasts_until_release { released } else { last_held };
 
     // In a hang that outlasts the time-out, only the last operations succeed.
     let earlier = load.between(start - longest, start).iter();
     let timeouts = earlier.filter(|point| is_unanswered(load, point)).count();
     Some(Outage {
-        start: Edge { earliest: start - pause.min(rule.window), at: start, latest: start },
+        start: Edge { earliest: start - longest_pause.min(rule.window), at: start, latest: start },
         end,
         noticed_at: start + rule.window / 2,
         last_sign,

@@ -29,7 +29,8 @@ pub struct PartialOutage {
 }
 
 impl PartialOutage {
-    /// Examines the operations that were sent and answered in this interval.
+    /// Examines the operations that were sent and answered in this interval. `None`: their failures are too
+    /// few, or have ended.
     pub fn find(load: &Load, rule: &Rule, from: Time, to: Time) -> Option<PartialOutage> {
         let points: Vec<_> = load
             .between(from, to)
@@ -39,29 +40,48 @@ impl PartialOutage {
                 is_certain && !point.is_dropped() && point.returned() <= to
             })
             .collect();
+        // Failures are given by their positions among these operations.
         let failed: Vec<_> = (0..points.len()).filter(|at| !points[*at].is_ok()).collect();
-        let (last, earlier) = failed.split_last()?;
-        let successes = points.len() - 1 - last;
+        let (&last, earlier) = failed.split_last()?;
+        let final_successes = points.len() - 1 - last;
 
         // The partial outage may have followed a full one.
-        let mut bursts = failed.chunk_by(|one, next| one + 1 == *next).peekable();
-        let full = bursts.next_if(|burst| burst.len() >= FULL_OUTAGE).map_or(0, <[_]>::len);
-        let is_overdue = failed.windows(2).all(|pair| pair[1] - pair[0] <= successes);
-        let stragglers = if full > 0 && is_overdue { STRAGGLERS_MAX } else { 1 };
-        if bursts.count() <= stragglers
-            || full == 0 && rule.tolerates(failed.len(), points.len(), load.steady_ratio)
-        {
+        let bursts: Vec<_> = failed.chunk_by(|one, next| one + 1 == *next).collect();
+        let follows_full_outage = bursts.first()?.len() >= FULL_OUTAGE;
+        let is_negligible = if follows_full_outage {
+            // The next failure is overdue if the final successes cover the longest distance between two failures.
+            let is_overdue = failed.windows(2).all(|pair| pair[1] - pair[0] <= final_successes);
+            let stragglers_max = if is_overdue { STRAGGLERS_MAX } else { 1 };
+            let later_bursts = bursts.len() - 1;
+            later_bursts <= stragglers_max
+        } else {
+            bursts.len() == 1 || rule.tolerates(failed.len(), points.len(), load.steady_ratio)
+        };
+        if is_negligible {
             return None;
         }
 
-        // The lowest rate of any series that ends with the last failure.
-        let series = earlier.iter().rev().zip(1..).skip(DISTANCES_MIN.min(earlier.len()) - 1);
-        let rates = series.map(|(first, count)| f64::from(count) / (last - first) as f64);
-        let share = rates.reduce(f64::min)?;
-        let may_continue = share > 2.0 * rule.error_share(load.steady_ratio)
-            && (1.0 - share).powf(successes as f64) > CHANCE_MAX;
-        may_continue.then(|| PartialOutage { share, last_failure: points[*last].at() })
+        let share = lowest_share(earlier, last)?;
+        let is_significant = share > 2.0 * rule.error_share(load.steady_ratio);
+        let chance_of_successes = (1.0 - share).powf(final_successes as f64);
+        if is_significant && chance_of_successes > CHANCE_MAX {
+            Some(PartialOutage { share, last_failure: points[last].at() })
+        } else {
+            None
+        }
     }
+}
+
+/// The lowest failure rate of any series that ends with the failure at position `last`. `earlier` has the positions of
+/// the other failures, and must not be empty. A series has at least [`DISTANCES_MIN`] of them, or all.
+fn lowest_share(earlier: &[usize], last: usize) -> Option<f64> {
+    let shortest = DISTANCES_MIN.min(earlier.len());
+    (shortest..=earlier.len())
+        .map(|count| {
+            let first = earlier[earlier.len() - count];
+            count as f64 / (last - first) as f64
+        })
+        .reduce(f64::min)
 }
 
 /// Moves the end of a partial outage to where its failure rate has most likely ended, and widens the range of that end.

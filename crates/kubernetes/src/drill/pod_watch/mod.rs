@@ -181,60 +181,68 @@ impl PodWatch {
     /// Handles the new state of a pod: that of a node, of a node's replacement, or another one.
     fn update_pod(&mut self, pod: Pod) {
         let target = self.target.clone();
-        let Options { pods, ports, .. } = &target.context.options;
+        let pods = &target.context.options.pods;
         let mut current = pods.state(&pod);
-        let is_member = pods.is_member(&pod);
         self.known.insert(current.uid.clone());
         if has_stop_request(&pod, &target.context.options.run) {
             target.stop_requested.store(true, Ordering::Release);
         }
         current.removal = target.pod_counts.update(pods, &pod, &current);
-        let has_uid = |member: &&Member| member.current.borrow().uid == current.uid;
         let member = target
             .context
             .members
             .values()
-            .find(has_uid)
+            .find(|member| member.current.borrow().uid == current.uid)
             .or_else(|| replaced_member(&target, &pod, &current));
-        if member.is_none() {
-            target.added.record_added_pod(&pod, current.clone());
-        }
-        // A node stays in its groups, even if its pod loses the labels by which they select it.
-        let origin = member.map(|member| &member.origin);
-        if let Some(origin) = origin.filter(|origin| origin.groups != pods.groups_of(&pod)) {
-            current = read_state(&pod, Some(&origin.container));
-        }
-        let backend = match member {
-            Some(Member { id, .. }) => ports.of_backend(&ports.groups_of(id), Some(id)),
-            None if is_member => ports.of_backend(&pods.groups_of(&pod), None),
-            None => None,
-        };
-        let backend = backend.map(|ports| (current.clone(), ports));
         match member {
-            Some(member) if current.terminating && self.hand_over(member, &pod) => {}
-            Some(member) => {
-                target.context.added_pods.update(&current);
-                if !member.origin.has_fixed_zone
-                    && let Some(zone) = target.context.zone_of(&pod, &current.machine)
-                {
-                    member.set_pod_zone(zone);
-                }
-                self.update_member(member, current);
-            }
-            None if current.terminating
-                || !may_be_renamed(&pod)
-                || pods.is_union() && !is_member =>
-            {
-                self.surge_pods.remove(&current.uid);
-            }
-            None => {
-                let before = self.surge_pods.get(&current.uid).map(|surge| surge.startup);
-                let startup = before.unwrap_or_default().updated(&current);
-                self.surge_pods.insert(current.uid, SurgePod { pod, startup });
-            }
+            Some(member) => self.update_pod_of_node(member, &pod, current),
+            None => self.update_other_pod(pod, current),
         }
-        if let Some((state, ports)) = backend {
-            target.backends.update_backend(state, ports);
+    }
+
+    /// Handles the new state of a pod that is a node, or becomes one now.
+    fn update_pod_of_node(&mut self, member: &Member, pod: &Pod, mut current: PodState) {
+        let target = self.target.clone();
+        let Options { pods, ports, .. } = &target.context.options;
+        // A node stays in its groups, even if its pod loses the labels by which they select it.
+        if member.origin.groups != pods.groups_of(pod) {
+            current = read_state(pod, Some(&member.origin.container));
+        }
+        let is_handed_over = current.terminating && self.hand_over(member, pod);
+        if !is_handed_over {
+            target.context.added_pods.update(&current);
+            if !member.origin.has_fixed_zone
+                && let Some(zone) = target.context.zone_of(pod, &current.machine)
+            {
+                member.set_pod_zone(zone);
+            }
+            self.update_member(member, current.clone());
+        }
+        if let Some(numbers) = ports.of_backend(&ports.groups_of(&member.id), Some(&member.id)) {
+            target.backends.update_backend(current, numbers);
+        }
+    }
+
+    /// Handles the new state of a pod that is not a node. It may serve clients, and may become a node later.
+    fn update_other_pod(&mut self, pod: Pod, current: PodState) {
+        let target = self.target.clone();
+        let Options { pods, ports, .. } = &target.context.options;
+        target.added.record_added_pod(&pod, current.clone());
+        let is_member = pods.is_member(&pod);
+        let backend_ports =
+            if is_member { ports.of_backend(&pods.groups_of(&pod), None) } else { None };
+
+        // With several selections, the watch also reports pods of other workloads.
+        let is_foreign = pods.is_union() && !is_member;
+        if current.terminating || !may_be_renamed(&pod) || is_foreign {
+            self.surge_pods.remove(&current.uid);
+        } else {
+            let before = self.surge_pods.get(&current.uid).map(|surge| surge.startup);
+            let startup = before.unwrap_or_default().updated(&current);
+            self.surge_pods.insert(current.uid.clone(), SurgePod { pod, startup });
+        }
+        if let Some(numbers) = backend_ports {
+            target.backends.update_backend(current, numbers);
         }
     }
 }
