@@ -162,15 +162,7 @@ pub(crate) fn judge(
     options: &CheckOptions,
 ) -> RunReport {
     let checks = checked.map(assemble::checks).unwrap_or_default();
-    let recorded = || {
-        let checks = assemble::checks(&scenario(folder, None, folder).ok()?);
-        if options.refuse_commands {
-            return None;
-        }
-        let checks = checks.iter().filter_map(RunCheck::as_record);
-        Some(checks.map(|check| (check.spec.clone(), check.line)).collect())
-    };
-    let refusal = consent::refusal(folder, recorded);
+    let refusal = consent::refusal(folder, || recorded_checks(folder, options));
     let refuse = |spec: &Spec| if options.allow_commands { None } else { refusal(spec) };
     let judge = |analysis: &Analysis| {
         check::judge_analyzed(run, analysis, &checks, options.budget, &refuse, &[])
@@ -192,6 +184,21 @@ pub(crate) fn judge(
         Some(scenario) if !origin.is_trial => apply_known_failure(report, scenario),
         _ => report,
     }
+}
+
+/// The checks of the run's own scenario with their lines, whose commands may run again. `None`: the scenario cannot be
+/// read, or the options refuse all commands.
+fn recorded_checks(folder: &Path, options: &CheckOptions) -> Option<Vec<(Spec, Option<u32>)>> {
+    let checks = assemble::checks(&scenario(folder, None, folder).ok()?);
+    if options.refuse_commands {
+        return None;
+    }
+    let recorded = checks
+        .iter()
+        .filter_map(RunCheck::as_record)
+        .map(|check| (check.spec.clone(), check.line))
+        .collect();
+    Some(recorded)
 }
 
 /// Replaces the lines of a merged copy with those that the scenario's checks had in the drill's own result, or with

@@ -5,13 +5,15 @@ use std::path::Path;
 use std::time::Duration;
 
 use crate::{assemble, reports};
-use firedrill_judge::{self as check, Budget, CaseKind, Code, RunCheck, Spec, Verdict};
+use firedrill_judge::{
+    self as check, Budget, CaseKind, Code, Finding, Judgement, RunCheck, Spec, Verdict,
+};
 use firedrill_record::history::action::ActionKind;
 use firedrill_record::history::run::{Run, find_history};
 use firedrill_record::history::{End, Time};
 use firedrill_record::inventory::Inventory;
 use firedrill_report::RunReport;
-use firedrill_report::html::{self, Page};
+use firedrill_report::html::{self, Page, Threshold};
 use firedrill_scenario::Scenario;
 
 /// A check as far as the record goes.
@@ -100,40 +102,73 @@ pub fn snapshot(folder: &Path, scenario: &Scenario, now: Time) -> Option<Snapsho
             .with_key_figures(&run, analysis, &quick, &judgement);
         (judgement, report)
     });
-    let mut cases = judgement.cases.iter().filter(|case| case.kind == CaseKind::Check);
-    let checks = scenario.checks.iter().zip(&all).map(|(written, check)| {
-        let finding = is_quick(check).then(|| cases.next()).flatten().map(|case| &case.finding);
-        let result = finding.map(|finding| match finding.code {
-            Code::NoFault | Code::NotApplicable => (Verdict::Inconclusive, "no fault yet".into()),
-            _ => (finding.verdict, finding.summary.clone()),
-        });
-        LiveCheck { name: written.scope().qualify(written.name()), result }
-    });
-    let checks = checks.collect();
+    let checks = live_checks(scenario, &all, &judgement);
+
     let mut report = RunReport { cases: vec![], ..report };
     let thresholds = reports::thresholds(scenario);
-    let render = |report: &RunReport, run: &Run| {
-        let page = Page {
-            report,
-            run: Some(run),
-            thresholds: &thresholds,
-            diagnosis: None,
-            warnings: &[],
-        };
-        html::live_timeline(page).unwrap_or_default()
+    let timeline = render_timeline(&report, &run, &thresholds);
+    let blind_timeline = if scenario.blind {
+        hide_faults(&mut report, &mut run);
+        render_timeline(&report, &run, &thresholds)
+    } else {
+        String::new()
     };
-    let timeline = render(&report, &run);
+
+    let outages = report
+        .outages
+        .iter()
+        .flatten()
+        .filter(|outage| !outage.open)
+        .map(|outage| outage.period())
+        .collect();
+    let ongoing_outage = ongoing_outage(&report);
+    Some(Snapshot { timeline, blind_timeline, checks, outages, ongoing_outage, heal_warnings })
+}
+
+/// All checks of a scenario. The `judgement` has a case for each quick one, in the same order.
+fn live_checks(scenario: &Scenario, all: &[RunCheck], judgement: &Judgement) -> Vec<LiveCheck> {
+    let mut cases = judgement.cases.iter().filter(|case| case.kind == CaseKind::Check);
+    let mut checks = vec![];
+    for (written, check) in scenario.checks.iter().zip(all) {
+        let case = if is_quick(check) { cases.next() } else { None };
+        let result = case.map(|case| result_so_far(&case.finding));
+        checks.push(LiveCheck { name: written.scope().qualify(written.name()), result });
+    }
+    checks
+}
+
+fn result_so_far(finding: &Finding) -> (Verdict, String) {
+    match finding.code {
+        Code::NoFault | Code::NotApplicable => (Verdict::Inconclusive, "no fault yet".into()),
+        _ => (finding.verdict, finding.summary.clone()),
+    }
+}
+
+fn render_timeline(report: &RunReport, run: &Run, thresholds: &[Threshold]) -> String {
+    let page = Page { report, run: Some(run), thresholds, diagnosis: None, warnings: &[] };
+    html::live_timeline(page).unwrap_or_default()
+}
+
+/// Removes everything that reveals the faults in a timeline.
+fn hide_faults(report: &mut RunReport, run: &mut Run) {
     run.record.faults = vec![];
     run.record.header.inventory = Inventory::default();
-    report.recoveries = vec![];
     run.actions.retain(|action| is_public(&action.kind));
-    let blind_timeline = if scenario.blind { render(&report, &run) } else { String::new() };
-    let ended = report.outages.iter().flatten().filter(|outage| !outage.open);
-    let outages = ended.map(|outage| outage.period()).collect();
-    let open = report.outages.iter().flatten().filter(|outage| outage.open);
-    let lengths = open.map(|outage| outage.period()).map(|(from, to)| to.since(from));
-    let ongoing_outage = lengths.filter(|length| *length > RECORD_LAG).max().unwrap_or_default();
-    Some(Snapshot { timeline, blind_timeline, checks, outages, ongoing_outage, heal_warnings })
+    report.recoveries = vec![];
+}
+
+/// See [`Snapshot::ongoing_outage`].
+fn ongoing_outage(report: &RunReport) -> Duration {
+    report
+        .outages
+        .iter()
+        .flatten()
+        .filter(|outage| outage.open)
+        .map(|outage| outage.period())
+        .map(|(from, to)| to.since(from))
+        .filter(|length| *length > RECORD_LAG)
+        .max()
+        .unwrap_or_default()
 }
 
 /// Whether people who must not know the faults may see this action.

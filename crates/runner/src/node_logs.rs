@@ -90,49 +90,104 @@ fn count_lines(file: &File) -> io::Result<usize> {
 
 /// Searches the logs in a run's folder, one at a time.
 pub(crate) fn search(folder: &Path, Run { record, tests, .. }: &Run, search: &Search) -> Logs {
-    let marks = fs::read_to_string(folder.join(MARKS_FILE)).unwrap_or_default();
-    let marks: Vec<_> =
-        marks.lines().filter_map(|l| serde_json::from_str::<Mark>(l).ok()).collect();
+    let marks = read_marks(folder);
     let mut logs = Logs::default();
-    let began = record.header.began.parse().unwrap_or_default();
+    let began: Timestamp = record.header.began.parse().unwrap_or_default();
     let has_times = Abilities::of(&record.header.target).has_containers;
     let is_coarse = !has_times && !marks.iter().any(|m| matches!(m.time, MarkTime::Unix { .. }));
+    // The nodes stop after the load, and a dead runner writes no marks.
+    let end = if is_coarse { record.load.and_then(|load| load.ended) } else { None };
     for node in record.header.inventory.ids().map(|node| node.as_str()) {
-        let text = read_log(&folder.join("nodes"), node).unwrap_or_default();
-        let ends = memchr::memchr_iter(b'\n', &text).chain([text.len()]);
-        let texts = ends.scan(0, |start, end| Some(&text[std::mem::replace(start, end + 1)..end]));
-        let mut own =
-            marks.iter().filter_map(|m| Some((*m.lines.get(node)?, m.time.of(record, began)?)));
-        let mut mark = own.next();
-        let mut at = Time::ZERO;
-        let line = |(number, text)| {
-            if has_times {
-                // The lines of a message that the engine has split have no time.
-                let Some(time) = time_of(text) else { return Line { at, text } };
-                at = since(began, time);
-                let start = memchr::memchr(b' ', text).map_or(text.len(), |space| space + 1);
-                return Line { at, text: &text[start..] };
-            }
-            while mark.is_some_and(|(count, _)| count <= number) {
-                mark = own.next();
-            }
-            // The nodes stop after the load, and a dead runner writes no marks.
-            let end = if is_coarse { record.load.and_then(|load| load.ended) } else { None };
-            at = mark.map(|(_, time)| time).or(end).unwrap_or(at);
-            Line { at, text }
+        let log = read_log(&folder.join("nodes"), node).unwrap_or_default();
+        let lines = if has_times {
+            container_lines(&log, began)
+        } else {
+            let lengths = marks
+                .iter()
+                .filter_map(|mark| Some((*mark.lines.get(node)?, mark.time.of(record, began)?)));
+            marked_lines(&log, lengths, end)
         };
-        logs.add(node, &texts.enumerate().map(line).collect::<Vec<_>>(), search);
+        logs.add(node, &lines, search);
     }
     for program in tests {
-        let text = read_log(&folder.join(LOG_FOLDER), &program.log).unwrap_or_default();
-        let lines = text.split(|byte| *byte == b'\n').filter_map(|line| {
-            let text = &line[memchr::memchr(b' ', line)? + 1..];
-            Some(Line { at: since(began, time_of(line)?), text })
-        });
-        logs.add_output(&program.label(), &lines.into_iter().collect::<Vec<_>>(), search);
+        let log = read_log(&folder.join(LOG_FOLDER), &program.log).unwrap_or_default();
+        logs.add_output(&program.label(), &program_lines(&log, began), search);
     }
     logs.has_coarse_times = is_coarse;
     logs
+}
+
+/// The marks in a run's folder that can be read.
+fn read_marks(folder: &Path) -> Vec<Mark> {
+    let text = fs::read_to_string(folder.join(MARKS_FILE)).unwrap_or_default();
+    text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
+}
+
+/// The lines of a log in which Docker or Kubernetes has put a time before each.
+fn container_lines(log: &[u8], began: Timestamp) -> Vec<Line<'_>> {
+    let mut lines = vec![];
+    let mut at = Time::ZERO;
+    for mut text in split_lines(log) {
+        // The lines of a message that the engine has split have no time, and get the previous one.
+        if let Some(time) = time_of(text) {
+            at = since(began, time);
+            text = after_time(text).unwrap_or_default();
+        }
+        lines.push(Line { at, text });
+    }
+    lines
+}
+
+/// The lines of a log without times, each with the time of the first mark that counts it. `lengths`: the log's number
+/// of lines at each mark. The lines after the last mark get the time `end`, or else that of the previous line.
+fn marked_lines(
+    log: &[u8],
+    mut lengths: impl Iterator<Item = (usize, Time)>,
+    end: Option<Time>,
+) -> Vec<Line<'_>> {
+    let mut lines = vec![];
+    let mut mark = lengths.next();
+    let mut at = Time::ZERO;
+    for (index, text) in split_lines(log).enumerate() {
+        while mark.is_some_and(|(length, _)| length <= index) {
+            mark = lengths.next();
+        }
+        at = match mark {
+            Some((_, time)) => time,
+            None => end.unwrap_or(at),
+        };
+        lines.push(Line { at, text });
+    }
+    lines
+}
+
+/// The lines of a test program's output that have a time and a text.
+fn program_lines(log: &[u8], began: Timestamp) -> Vec<Line<'_>> {
+    let mut lines = vec![];
+    for line in split_lines(log) {
+        if let Some(text) = after_time(line)
+            && let Some(time) = time_of(line)
+        {
+            lines.push(Line { at: since(began, time), text });
+        }
+    }
+    lines
+}
+
+/// Splits a log at its line breaks, like `split`, but faster. The last part may be empty.
+fn split_lines(log: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let mut start = 0;
+    memchr::memchr_iter(b'\n', log).chain([log.len()]).map(move |end| {
+        let line = &log[start..end];
+        start = end + 1;
+        line
+    })
+}
+
+/// The rest of a line that begins with a time. `None`: it has no space.
+fn after_time(line: &[u8]) -> Option<&[u8]> {
+    let space = memchr::memchr(b' ', line)?;
+    Some(&line[space + 1..])
 }
 
 fn since(began: Timestamp, time: Timestamp) -> Time {

@@ -7,51 +7,71 @@ use firedrill_judge as check;
 use firedrill_scenario::fault::{At, Place, Spec};
 use firedrill_scenario::{ClientSpec, LeaderQuery, NodeCommands, Scenario, Target};
 
-/// The first external program that the scenario needs: its position and a description.
+/// The first external program or file that the scenario needs: its position and a description.
 pub fn first(scenario: &Scenario) -> Option<(Place, String)> {
-    let required = scenario.requires.iter().map(|at| (at.place, format!("it requires `{at}`")));
-    let node_commands = match &scenario.target.value {
-        Target::Kubernetes(pods) if pods.node_commands != NodeCommands::default() => {
-            Some((scenario.target.place, "its `node_commands` are programs".to_string()))
+    let mut needs: Vec<(Place, String)> = vec![];
+    for program in &scenario.requires {
+        needs.push((program.place, format!("it requires `{program}`")));
+    }
+    for dependency in scenario.dependencies.values() {
+        if dependency.is_decrypted() {
+            needs.push((dependency.place, "it reads an authority".into()));
         }
-        _ => None,
-    };
-    let clients = scenario.all_clients().filter(|(_, c)| matches!(c.value, ClientSpec::Exec(_)));
-    let client = clients.map(|(_, client)| (client.place, "its client is a program".to_string()));
-    let queries = scenario.groups.values().filter_map(|group| match group.leader.as_ref()? {
-        At { value: LeaderQuery::Command(argv), place } => Some((*place, argv)),
-        _ => None,
-    });
+    }
+    if let Some(workload) = &scenario.workload
+        && let Some(rates) = &workload.rate.file
+    {
+        needs.push((rates.file.place, format!("it reads `{}`", rates.file.value)));
+    }
+    if let Target::Kubernetes(pods) = &scenario.target.value
+        && pods.node_commands != NodeCommands::default()
+    {
+        needs.push((scenario.target.place, "its `node_commands` are programs".into()));
+    }
+    for probe in &scenario.probes {
+        if let Some(command) = &probe.command {
+            needs.push((command.place, "this probe is a program".into()));
+        }
+    }
+    for (_, client) in scenario.all_clients() {
+        if matches!(client.value, ClientSpec::Exec(_)) {
+            needs.push((client.place, "its client is a program".into()));
+        }
+    }
+    for (place, command) in local_commands(scenario) {
+        needs.push((place, format!("it runs `{command}`")));
+    }
+    for (place, fault) in scenario.all_faults() {
+        if matches!(&fault.value, Spec::Command(command) if command.inside.is_none()) {
+            needs.push((fault.place.or(place), "this fault is a program".into()));
+        }
+    }
+    for check in scenario.record_checks() {
+        if matches!(check.value, check::Spec::Exec(_)) {
+            needs.push((check.place, "this check is a program".into()));
+        }
+    }
+    needs.into_iter().min_by_key(|(place, _)| *place)
+}
+
+/// The command lines of the steps and leader queries that do not run in a node.
+fn local_commands(scenario: &Scenario) -> Vec<(Place, String)> {
     let mut commands = scenario.all_commands();
-    commands
-        .extend(scenario.setup.iter().chain(&scenario.teardown).flat_map(|step| step.commands()));
-    commands.retain(|command| command.nodes.is_none());
-    let hooks = commands.iter().map(|command| (command.run.place, &command.run.value));
-    let hooks =
-        hooks.chain(queries).map(|(place, argv)| (place, format!("it runs `{}`", argv.join(" "))));
-    let faults = scenario
-        .all_faults()
-        .filter(|(_, fault)| matches!(&fault.value, Spec::Command(it) if it.inside.is_none()));
-    let faults =
-        faults.map(|(place, fault)| (fault.place.or(place), "this fault is a program".to_string()));
-    let checks = scenario.record_checks();
-    let checks = checks.filter(|check| matches!(check.value, check::Spec::Exec(_)));
-    let checks = checks.map(|check| (check.place, "this check is a program".to_string()));
-    let probes = scenario.probes.iter().filter_map(|probe| probe.command.as_ref());
-    let probes = probes.map(|probe| (probe.place, "this probe is a program".to_string()));
-    let rates = scenario.workload.iter().filter_map(|workload| workload.rate.file.as_ref());
-    let authorities = scenario.dependencies.values().filter(|one| one.is_decrypted());
-    let authorities = authorities.map(|one| (one.place, "it reads an authority".to_string()));
-    let all = required
-        .chain(authorities)
-        .chain(rates.map(|rates| (rates.file.place, format!("it reads `{}`", rates.file.value))))
-        .chain(node_commands)
-        .chain(probes)
-        .chain(client)
-        .chain(hooks)
-        .chain(faults)
-        .chain(checks);
-    all.min_by_key(|(place, _)| *place)
+    for step in scenario.setup.iter().chain(&scenario.teardown) {
+        commands.extend(step.commands());
+    }
+    let mut lines = vec![];
+    for command in commands {
+        if command.nodes.is_none() {
+            lines.push((command.run.place, command.run.value.join(" ")));
+        }
+    }
+    for group in scenario.groups.values() {
+        if let Some(At { value: LeaderQuery::Command(argv), place }) = &group.leader {
+            lines.push((*place, argv.join(" ")));
+        }
+    }
+    lines
 }
 
 pub(crate) fn is_installed(program: &str) -> bool {

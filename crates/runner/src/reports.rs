@@ -83,7 +83,7 @@ pub(crate) fn without_record(folder: &Path, reason: &str) -> RunReport {
 pub fn read(folder: &Path, options: &CheckOptions) -> Contents {
     let stored = stored(folder);
     let mut warnings = vec![];
-    let (run, damage) = match find_history(folder).map(|history| Run::read_intact(&history)) {
+    let (run, read_error) = match find_history(folder).map(|history| Run::read_intact(&history)) {
         Some(Ok((run, damage))) => (Some(run), damage),
         Some(Err(error)) => (None, Some(error)),
         None => (None, None),
@@ -91,11 +91,15 @@ pub fn read(folder: &Path, options: &CheckOptions) -> Contents {
     let scenario = judge::scenario(folder, None, folder);
     let is_running = stored.is_none() && may_be_running(folder);
     let has_end = run.as_ref().is_some_and(|run| run.record.end.is_some());
+    // A stored result with key figures shows that the record once had its end.
     let had_end =
         stored.as_ref().is_some_and(|old| old.key_figures.is_some() && old.aborted.is_none());
-    let damage = damage.map(|error| error.to_string());
-    let damage = damage.or((had_end && !has_end).then(|| "its end is missing".into()));
-    let damage = damage.or(run.as_ref().and_then(|run| judge::missing_end(run, folder)));
+    let damage = match (read_error, &run) {
+        (Some(error), _) => Some(error.to_string()),
+        (None, _) if had_end && !has_end => Some("its end is missing".into()),
+        (None, Some(run)) => judge::missing_end(run, folder),
+        (None, None) => None,
+    };
     let has_checks = stored.is_some() || scenario.is_ok();
     let mut report = stored.unwrap_or_else(|| match &run {
         Some(run) => judge::judge(run, folder, scenario.as_ref().ok(), options),
@@ -103,15 +107,7 @@ pub fn read(folder: &Path, options: &CheckOptions) -> Contents {
     });
     if let Some(damage) = &damage {
         let summary = format!("the record is truncated or damaged: {damage}");
-        let earlier = report.verdict.name();
-        let earlier = if had_end {
-            format!(" The verdict after the drill was: {earlier}.")
-        } else {
-            "".into()
-        };
-        warnings.push(format!(
-            "The record is truncated or damaged; the timeline has only its intact part.{earlier}"
-        ));
+        warnings.push(damage_warning(&report, had_end));
         report = report.with_case(
             CaseReport::new("record", Status::Inconclusive, summary).with_code(Code::NoRecord),
         );
@@ -134,6 +130,16 @@ pub fn read(folder: &Path, options: &CheckOptions) -> Contents {
     let all_ran = report.cases.iter().all(|case| case.code != Code::CheckRefused);
     let is_final = damage.is_none() && has_checks && !is_running && (all_ran || !has_end);
     Contents { report, run, scenario: scenario.ok(), warnings, is_final }
+}
+
+/// The warning about a damaged record. `had_end`: the `report` was made from the complete record.
+fn damage_warning(report: &RunReport, had_end: bool) -> String {
+    let warning = "The record is truncated or damaged; the timeline has only its intact part.";
+    if had_end {
+        format!("{warning} The verdict after the drill was: {}.", report.verdict.name())
+    } else {
+        warning.into()
+    }
 }
 
 /// The changes that the journal has not reverted, each as a command.

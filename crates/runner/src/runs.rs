@@ -48,27 +48,31 @@ pub fn list(out: &Path) -> Result<Vec<RunSummary>, Error> {
     let entries =
         fs::read_dir(out).map_err(|source| Error::ReadFolder { path: out.into(), source })?;
     let version = format!("{}, format {INDEX_FORMAT}", env!("CARGO_PKG_VERSION"));
-    let old = serde_json::from_slice::<Index>(&fs::read(out.join(INDEX_FILE)).unwrap_or_default());
-    let mut old = old.ok().filter(|index| index.version == version).unwrap_or_default().runs;
+    let mut old = read_index(out, &version).runs;
     let mut index = Index { version, ..Index::default() };
     let mut runs = vec![];
     let mut has_new = false;
     for entry in entries.flatten().filter(|entry| is_run(&entry.path())) {
         let folder = entry.path();
         let name = entry.file_name().to_string_lossy().into_owned();
-        let file = fs::metadata(folder.join(JSON_FILE)).ok();
-        let file = file.or_else(|| fs::metadata(find_history(&folder)?).ok());
-        let stamp = file.map(|file| (file.size(), file.ctime(), file.ctime_nsec()));
-        let cached = old.remove(&name).filter(|(old, _)| Some(*old) == stamp);
-        let is_cached = cached.is_some();
-        let (summary, is_lasting) =
-            cached.map_or_else(|| summarize(&folder), |(_, run)| (run, true));
-        if is_lasting && let Some(stamp) = stamp {
-            has_new |= !is_cached;
-            index.runs.insert(name, (stamp, summary.clone()));
-        }
+        let stamp = stamp(&folder);
+        let summary = match old.remove(&name) {
+            Some((old_stamp, summary)) if Some(old_stamp) == stamp => {
+                index.runs.insert(name, (old_stamp, summary.clone()));
+                summary
+            }
+            _ => {
+                let (summary, is_lasting) = summarize(&folder);
+                if is_lasting && let Some(stamp) = stamp {
+                    index.runs.insert(name, (stamp, summary.clone()));
+                    has_new = true;
+                }
+                summary
+            }
+        };
         runs.push(located(summary, &folder));
     }
+    // The entries that remain in `old` are those of deleted runs.
     if (has_new || !old.is_empty())
         && let Ok(text) = serde_json::to_string(&index)
     {
@@ -76,6 +80,24 @@ pub fn list(out: &Path) -> Result<Vec<RunSummary>, Error> {
     }
     runs.sort_by_cached_key(|run| (run.started_at(), run.run.clone()));
     Ok(runs)
+}
+
+/// The index in `out`. It is empty if it cannot be read, or has another version.
+fn read_index(out: &Path, version: &str) -> Index {
+    let text = fs::read(out.join(INDEX_FILE)).unwrap_or_default();
+    match serde_json::from_slice::<Index>(&text) {
+        Ok(index) if index.version == version => index,
+        _ => Index::default(),
+    }
+}
+
+/// The stamp of a run's report, or else of its record.
+fn stamp(folder: &Path) -> Option<Stamp> {
+    let file = match fs::metadata(folder.join(JSON_FILE)) {
+        Ok(report) => report,
+        Err(_) => fs::metadata(find_history(folder)?).ok()?,
+    };
+    Some((file.size(), file.ctime(), file.ctime_nsec()))
 }
 
 /// Reads the coverage of runs of earlier releases from their records. That is slow, so only the latest runs of each
@@ -212,27 +234,43 @@ pub enum Protection {
 
 /// The folders of the old runs, each with the reason why it must stay, if there is one. `runs` are in order.
 pub fn expired(runs: &[RunSummary], retention: Retention) -> Vec<(PathBuf, Option<Protection>)> {
-    let is_old = |run: &&&RunSummary| retention.before.is_none_or(|time| run.started_at() < time);
     let mut all = vec![];
-    for mut runs in by_scenario(runs) {
-        // Neither a drill in progress, an unplanned one nor a copy takes the place of a result.
-        let counts = |run: &RunSummary| !run.unfinished && !run.unplanned && has_own_name(run);
-        let finished = runs.iter().enumerate().filter(|(_, run)| counts(run)).map(|(at, _)| at);
-        let oldest_kept = finished.rev().take(retention.keep.unwrap_or(0)).last();
+    for runs in by_scenario(runs) {
         // A run whose start is unknown is sorted last, but may be old.
-        let is_dated = |run: &RunSummary| run.started_at() != Timestamp::MAX;
-        let results = || runs.iter().copied().rev().filter(|run| counts(run) && is_dated(run));
-        let latest = [
-            (results().next(), Protection::LatestRun),
-            (results().find(|run| run.verdict == Status::Pass), Protection::LatestPass),
-        ];
-        runs.truncate(oldest_kept.unwrap_or(usize::MAX));
-        all.extend(runs.iter().filter(is_old).map(|run| {
-            let found = latest.iter().find(|(other, _)| other.is_some_and(|o| o.run == run.run));
-            (run.folder.clone().into(), protection(run).or(found.map(|(_, reason)| *reason)))
-        }));
+        let results: Vec<&RunSummary> = runs
+            .iter()
+            .copied()
+            .filter(|run| is_result(run) && run.started_at() != Timestamp::MAX)
+            .collect();
+        let latest_run = results.last();
+        let latest_pass = results.iter().rfind(|run| run.verdict == Status::Pass);
+
+        let first_kept = first_kept(&runs, retention.keep.unwrap_or(0));
+        for run in &runs[..first_kept] {
+            if retention.before.is_some_and(|time| run.started_at() >= time) {
+                continue;
+            }
+            let as_latest = if latest_run.is_some_and(|latest| latest.run == run.run) {
+                Some(Protection::LatestRun)
+            } else if latest_pass.is_some_and(|latest| latest.run == run.run) {
+                Some(Protection::LatestPass)
+            } else {
+                None
+            };
+            all.push((run.folder.clone().into(), protection(run).or(as_latest)));
+        }
     }
     all
+}
+
+/// The position of the oldest of the `keep` latest results, or the end of `runs` if no result is kept.
+fn first_kept(runs: &[&RunSummary], keep: usize) -> usize {
+    (0..runs.len()).rev().filter(|at| is_result(runs[*at])).take(keep).min().unwrap_or(runs.len())
+}
+
+/// Neither a drill in progress, an unplanned one nor a copy takes the place of a result.
+fn is_result(run: &RunSummary) -> bool {
+    !run.unfinished && !run.unplanned && has_own_name(run)
 }
 
 /// Whether its folder ends with the date, the time and the four digits that firedrill gave it.

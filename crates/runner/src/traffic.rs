@@ -123,86 +123,17 @@ fn connections(workload: &Workload, has_frames: bool, has_choice: bool) -> Strin
 pub fn notes(prepared: &Prepared) -> Vec<String> {
     let mut notes = vec![];
     let workload = prepared.scenario.workload.as_ref();
-    let regions: Vec<_> = workload
-        .iter()
-        .flat_map(|load| &load.regions)
-        .map(|(name, all)| {
-            format!(
-                "{name} tries {}",
-                all.iter().map(|one| one.as_str()).collect::<Vec<_>>().join(", then ")
-            )
-        })
-        .collect();
-    let nodes =
-        prepared.scenario.workload_node_count().unwrap_or(prepared.plan.inventory.nodes().len());
-    let has_choice = nodes > 1 && regions.is_empty();
+    let regions = workload.map(describe_regions).unwrap_or_default();
+    if !regions.is_empty() {
+        notes.push(format!("regions: {}", regions.join("; ")));
+    }
     let links: Vec<_> = prepared.plan.links.iter().map(ToString::to_string).collect();
-    for (name, all) in [("regions", &regions), ("links, in each direction", &links)] {
-        notes.extend(all.first().map(|_| format!("{name}: {}", all.join("; "))));
+    if !links.is_empty() {
+        notes.push(format!("links, in each direction: {}", links.join("; ")));
     }
-    if let Some(rate) = workload.map(|workload| &workload.rate) {
-        let length = Span::millis(rate.length().as_millis() as u64);
-        let peak = rate.peak();
-        let described = format!("the rates last {length}, and reach {peak:.1}/s");
-        match prepared.scenario.duration.filter(|duration| duration.value < length) {
-            Some(duration) => notes.push(format!(
-                "{described}, but `duration` ends the load after {}",
-                duration.value
-            )),
-            None => notes.extend(rate.file.is_some().then_some(described)),
-        }
-    }
-    let http = workload.and_then(|workload| workload.http());
-    let has_frames = http.and_then(|http| http.publish.as_ref()).is_some_and(|p| p.frame.is_some());
-    if let Some(workload) = workload.filter(|workload| workload.model == Model::Messages) {
-        notes.push(connections(workload, has_frames, has_choice));
-    }
-    if workload.is_some_and(|workload| workload.model == Model::Messages)
-        && http.is_none_or(|http| http.node_access().is_some())
-        && has_choice
-    {
-        notes.push(SPREADS_SUBSCRIBERS.into());
-    }
-    if workload.is_some_and(|workload| workload.model == Model::Messages)
-        && !prepared.scenario.message_checks().any(|check| check.name() == "delivery")
-    {
-        notes.push(NO_DELIVERY_CHECK.into());
-    }
-    match (workload.map(|workload| &workload.client.value), http) {
-        (_, Some(client)) if !has_frames => {
-            let is_balanced = client.node_access().is_some();
-            if let (true, Target::Kubernetes(pods)) =
-                (is_balanced && regions.is_empty(), &prepared.scenario.target.value)
-            {
-                let note = if pods.service.is_some() { RELAYED } else { SERVICE };
-                notes.extend(pods.ingress.is_none().then(|| note.into()));
-            } else if is_balanced && has_choice {
-                notes.push(format!("{HEALTH_CHECKED}; to test your own, set `url`"));
-            }
-            if !is_balanced || prepared.scenario.target.abilities().has_orchestrator {
-                notes.extend(kept_connections(renewal(prepared)));
-            }
-            notes.extend(client.visible_within.map(|lag| {
-                format!(
-                    "reads may be stale by {lag}, so the checks of data judge and show each read \
-                     of the load as if it had started that much earlier"
-                )
-            }));
-            if client.operations.contains_key("dequeue") {
-                notes.push(TAKES_ALL.into());
-            }
-        }
-        (Some(ClientSpec::Mqtt(client)), _) if client.qos == 0 => {
-            notes.push(PING_ACKNOWLEDGES.into())
-        }
-        (Some(ClientSpec::Nats(client)), _) if client.jetstream.is_none() => {
-            notes.push(PING_ACKNOWLEDGES.into())
-        }
-        (Some(ClientSpec::Etcd(_)), _) if has_choice => notes.push(HEALTH_CHECKED.into()),
-        (Some(ClientSpec::Postgres(_) | ClientSpec::Mysql(_)), _) if has_choice => {
-            notes.push(FINDS_PRIMARY.into())
-        }
-        _ => {}
+    if let Some(workload) = workload {
+        notes.extend(rate_note(prepared, workload));
+        notes.extend(client_notes(prepared, workload, !regions.is_empty()));
     }
     let is_in_pods =
         |node: &NodeId| is_orchestrated(&prepared.plan.target, std::slice::from_ref(node));
@@ -210,6 +141,102 @@ pub fn notes(prepared: &Prepared) -> Vec<String> {
         notes.push(CONFINED.into());
     }
     notes
+}
+
+/// For each region, the entries that its users try.
+fn describe_regions(workload: &Workload) -> Vec<String> {
+    let mut regions = vec![];
+    for (name, entries) in &workload.regions {
+        let entries: Vec<_> = entries.iter().map(|entry| entry.as_str()).collect();
+        regions.push(format!("{name} tries {}", entries.join(", then ")));
+    }
+    regions
+}
+
+/// Describes rates that come from a file, or that `duration` cuts short.
+fn rate_note(prepared: &Prepared, workload: &Workload) -> Option<String> {
+    let rate = &workload.rate;
+    let length = Span::millis(rate.length().as_millis() as u64);
+    let peak = rate.peak();
+    let described = format!("the rates last {length}, and reach {peak:.1}/s");
+    if let Some(duration) = prepared.scenario.duration
+        && duration.value < length
+    {
+        return Some(format!("{described}, but `duration` ends the load after {}", duration.value));
+    }
+    rate.file.is_some().then_some(described)
+}
+
+/// How the clients connect, and how they choose a node.
+fn client_notes(prepared: &Prepared, workload: &Workload, has_regions: bool) -> Vec<String> {
+    let nodes =
+        prepared.scenario.workload_node_count().unwrap_or(prepared.plan.inventory.nodes().len());
+    let has_choice = nodes > 1 && !has_regions;
+    let http = workload.http();
+    let has_frames = http.and_then(|http| http.publish.as_ref()).is_some_and(|p| p.frame.is_some());
+
+    let mut notes = vec![];
+    if workload.model == Model::Messages {
+        notes.push(connections(workload, has_frames, has_choice));
+        if has_choice && http.is_none_or(|http| http.node_access().is_some()) {
+            notes.push(SPREADS_SUBSCRIBERS.into());
+        }
+        if !prepared.scenario.message_checks().any(|check| check.name() == "delivery") {
+            notes.push(NO_DELIVERY_CHECK.into());
+        }
+    }
+    if let Some(client) = http
+        && !has_frames
+    {
+        notes.extend(http_notes(prepared, client, has_regions, has_choice));
+    } else if let Some(note) = protocol_note(&workload.client.value, has_choice) {
+        notes.push(note.into());
+    }
+    notes
+}
+
+/// The notes about a client that sends HTTP requests. `has_choice`: there are several nodes to connect to.
+fn http_notes(
+    prepared: &Prepared,
+    client: &HttpClient,
+    has_regions: bool,
+    has_choice: bool,
+) -> Vec<String> {
+    let mut notes: Vec<String> = vec![];
+    let is_balanced = client.node_access().is_some();
+    if is_balanced && !has_regions {
+        match &prepared.scenario.target.value {
+            Target::Kubernetes(pods) if pods.ingress.is_some() => {}
+            Target::Kubernetes(pods) if pods.service.is_some() => notes.push(RELAYED.into()),
+            Target::Kubernetes(_) => notes.push(SERVICE.into()),
+            _ if has_choice => notes.push(format!("{HEALTH_CHECKED}; to test your own, set `url`")),
+            _ => {}
+        }
+    }
+    if !is_balanced || prepared.scenario.target.abilities().has_orchestrator {
+        notes.extend(kept_connections(renewal(prepared)));
+    }
+    if let Some(lag) = client.visible_within {
+        notes.push(format!(
+            "reads may be stale by {lag}, so the checks of data judge and show each read of the \
+             load as if it had started that much earlier"
+        ));
+    }
+    if client.operations.contains_key("dequeue") {
+        notes.push(TAKES_ALL.into());
+    }
+    notes
+}
+
+/// The note about a client of a broker or a database.
+fn protocol_note(client: &ClientSpec, has_choice: bool) -> Option<&'static str> {
+    match client {
+        ClientSpec::Mqtt(client) if client.qos == 0 => Some(PING_ACKNOWLEDGES),
+        ClientSpec::Nats(client) if client.jetstream.is_none() => Some(PING_ACKNOWLEDGES),
+        ClientSpec::Etcd(_) if has_choice => Some(HEALTH_CHECKED),
+        ClientSpec::Postgres(_) | ClientSpec::Mysql(_) if has_choice => Some(FINDS_PRIMARY),
+        _ => None,
+    }
 }
 
 fn kept_connections(renewal: Option<NonZeroU64>) -> Option<String> {

@@ -327,7 +327,8 @@ impl Scenario {
         Scenario::decode(&Input { config: None, ..*input }, &["probes", "notify", "preflight"])
     }
 
-    /// `omitted`: the fields to leave out, with their overrides.
+    /// Merges the files and overrides of the input into a scenario, which is not yet validated. `omitted`: the fields
+    /// to leave out, with their overrides.
     fn decode(input: &Input, omitted: &[&str]) -> Result<Scenario, Vec<Diagnostic>> {
         let Input { file, config, overrides, .. } = *input;
         // The words in the files' names appear in reports, so they must not be redacted.
@@ -342,8 +343,10 @@ impl Scenario {
             return Err(errors);
         }
         let configured = config.map(|config| config.join(&mut root, &mut sources)).transpose();
-        let (calendar, mut input_errors) =
-            configured.map_or_else(|errors| (None, errors), |ok| (ok, vec![]));
+        let (calendar, mut input_errors) = match configured {
+            Ok(calendar) => (calendar, vec![]),
+            Err(errors) => (None, errors),
+        };
         let is_kept = |path: &str| {
             let key = path.split(['.', '[']).next().unwrap_or_default().trim();
             !omitted.iter().any(|field| field.eq_ignore_ascii_case(key))
@@ -363,25 +366,27 @@ impl Scenario {
         input_errors.extend(invalid.into_iter().map(|(at, why)| sources.diagnose(at, &why, None)));
         let invariants = sections::invariant::command_nodes(&root);
         let decoded: Result<Scenario, Vec<Diagnostic>> = source::recover::decode(root, &sources);
-        match decoded {
-            Ok(mut scenario) if input_errors.is_empty() => {
-                scenario.sources = sources;
-                scenario.environment = input.environment.map(String::from);
-                scenario.calendar = calendar.unwrap_or_default();
-                scenario.set_check_options(options);
-                scenario.set_invariants(invariants)?;
-                scenario.add_data_check();
-                scenario.workload.iter_mut().for_each(Workload::apply_conversations);
-                documents::config::rebase(&mut scenario);
-                scenario.inherit_group_settings();
-                Ok(scenario)
-            }
-            Ok(_) => Err(input_errors),
+        let mut scenario = match decoded {
+            Ok(scenario) => scenario,
             Err(mut errors) => {
                 errors.append(&mut input_errors);
-                Err(errors)
+                return Err(errors);
             }
+        };
+        if !input_errors.is_empty() {
+            return Err(input_errors);
         }
+
+        scenario.sources = sources;
+        scenario.environment = input.environment.map(String::from);
+        scenario.calendar = calendar.unwrap_or_default();
+        scenario.set_check_options(options);
+        scenario.set_invariants(invariants)?;
+        scenario.add_data_check();
+        scenario.workload.iter_mut().for_each(Workload::apply_conversations);
+        documents::config::rebase(&mut scenario);
+        scenario.inherit_group_settings();
+        Ok(scenario)
     }
 
     /// All faults that the steps can choose, and those on demand, each with the place of its entry.

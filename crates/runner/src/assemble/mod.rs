@@ -263,40 +263,10 @@ pub(crate) fn options_with(
 ) -> Result<drill::Options, Error> {
     let Prepared { scenario, plan, .. } = prepared;
     let workload = scenario.workload.as_ref();
-    let surge = scenario.surge_factors().map(|(_, factor)| factor).reduce(f64::max);
-    let header = Header {
-        run: paths.run.clone(),
-        scenario: scenario.name.clone(),
-        file: prepared.file.clone(),
-        config: prepared.config(),
-        labels: crate::operator::labels(scenario),
-        seed: plan.seed,
-        plan_digest: plan.digest(),
-        target: plan.target.clone(),
-        version: env!("CARGO_PKG_VERSION").into(),
-        began: String::new(),
-        inventory: plan.inventory.clone(),
-        workload: workload.map_or_else(WorkloadFacts::none, |workload| WorkloadFacts {
-            client: workload.client.name().into(),
-            model: workload.model.to_string(),
-            workers: workload.workers(surge.unwrap_or(1.0)),
-            rate: workload.rate.first(),
-            keys: workload.keys.value,
-            timeout: workload.timeout,
-        }),
-    };
-    let steady = &scenario.steady_state;
-    let fail_fast = scenario.fail_fast.is_some_and(|fast| fast.value);
-    let guard = |spec: &scenario::GuardSpec| {
-        let availability = spec.abort_when.availability?;
-        Some(Guard { availability, window: spec.abort_when.length.0 })
-    };
+    let header = header(prepared, paths);
     let shared = Arc::new(prepared.clone());
     let all_groups = groups::options(prepared, &paths.run);
     let probes = probes::create(scenario, plan, paths, &book, &all_groups)?;
-    // The final reads must begin after the time limit of the last removal or revocation.
-    let deadlines = scenario.protection_checks().filter_map(|check| check.value.within());
-    let settle = deadlines.map(|within| within.0 + SETTLE / 10).fold(SETTLE, Duration::max);
     Ok(drill::Options {
         book,
         protection: Some(drill::protection::Options {
@@ -327,38 +297,8 @@ pub(crate) fn options_with(
             redundancy: groups::redundancy(scenario, None),
             regions: geography::regions(scenario, &plan.inventory),
         },
-        load: drill::load::Options {
-            workload: workload.map(|workload| engine::Options {
-                model: workload.model,
-                mix: mix(workload),
-                keys: workload.keys.value,
-                seed: plan.seed,
-                rate: workload.rate.first(),
-                workers: workload.workers(surge.unwrap_or(1.0)),
-                timeout: workload.timeout.0,
-                from: Default::default(),
-                until: Default::default(),
-            }),
-            pace: workload.and_then(|workload| pace(workload, surge.is_some())),
-            generators: None,
-            names: geography::uncached_names(scenario),
-            messaging: messages::options(scenario, plan.seed),
-            live_checker: fail_fast
-                .then(|| Box::<StreamingChecker>::default() as Box<dyn LiveChecker>),
-        },
-        readiness: drill::readiness::Options {
-            steady: SteadyState {
-                window: steady.window.0,
-                success: steady.success.value,
-                rate: steady.rate.value,
-                wait: steady.wait.0,
-                before_each: steady.before == scenario::Before::Each,
-            },
-            guards: scenario.guards.iter().filter_map(guard).collect(),
-            probe_guards: probes::guards(scenario),
-            steady_probes: probes::steady(scenario),
-            recovery: recovery(scenario),
-        },
+        load: load_options(prepared),
+        readiness: readiness_options(scenario),
         probes: drill::probing::Options {
             all: probes,
             tls: scenario
@@ -375,20 +315,112 @@ pub(crate) fn options_with(
             awaited: groups::redundancy_by_load(scenario),
             ..traffic::options(prepared)
         },
-        final_reads: drill::final_reads::Options {
-            settle: workload.map_or(SETTLE, |workload| settle.max(workload.visible_within().0)),
-            visible_within: workload.map(|one| one.visible_within().0).unwrap_or_default(),
-            late_writes: late_writes(scenario),
-            of_load: checks_of_load(scenario),
-            entries: geography::entries(scenario),
-            cleanup: workload
-                .map_or(prepared.keeps_data, |w| {
-                    (prepared.keeps_data || has_outside_data(w)) && !w.keep
-                })
-                .then(|| checks(scenario)),
-            judgement: Default::default(),
-        },
+        final_reads: final_reads_options(prepared),
     })
+}
+
+/// The header of the record, still without the time of its start.
+fn header(prepared: &Prepared, paths: &RunPaths) -> Header {
+    let Prepared { scenario, plan, .. } = prepared;
+    let workload = scenario.workload.as_ref();
+    Header {
+        run: paths.run.clone(),
+        scenario: scenario.name.clone(),
+        file: prepared.file.clone(),
+        config: prepared.config(),
+        labels: crate::operator::labels(scenario),
+        seed: plan.seed,
+        plan_digest: plan.digest(),
+        target: plan.target.clone(),
+        version: env!("CARGO_PKG_VERSION").into(),
+        began: String::new(),
+        inventory: plan.inventory.clone(),
+        workload: workload.map_or_else(WorkloadFacts::none, |workload| WorkloadFacts {
+            client: workload.client.name().into(),
+            model: workload.model.to_string(),
+            workers: workload.workers(highest_surge(scenario).unwrap_or(1.0)),
+            rate: workload.rate.first(),
+            keys: workload.keys.value,
+            timeout: workload.timeout,
+        }),
+    }
+}
+
+/// The highest factor by which a fault `surge` multiplies the rate. `None`: there is no such fault.
+fn highest_surge(scenario: &Scenario) -> Option<f64> {
+    scenario.surge_factors().map(|(_, factor)| factor).reduce(f64::max)
+}
+
+fn load_options(prepared: &Prepared) -> drill::load::Options {
+    let Prepared { scenario, plan, .. } = prepared;
+    let workload = scenario.workload.as_ref();
+    let surge = highest_surge(scenario);
+    let fail_fast = scenario.fail_fast.is_some_and(|fast| fast.value);
+    drill::load::Options {
+        workload: workload.map(|workload| engine::Options {
+            model: workload.model,
+            mix: mix(workload),
+            keys: workload.keys.value,
+            seed: plan.seed,
+            rate: workload.rate.first(),
+            workers: workload.workers(surge.unwrap_or(1.0)),
+            timeout: workload.timeout.0,
+            from: Default::default(),
+            until: Default::default(),
+        }),
+        pace: workload.and_then(|workload| pace(workload, surge.is_some())),
+        generators: None,
+        names: geography::uncached_names(scenario),
+        messaging: messages::options(scenario, plan.seed),
+        live_checker: fail_fast.then(|| Box::<StreamingChecker>::default() as Box<dyn LiveChecker>),
+    }
+}
+
+fn readiness_options(scenario: &Scenario) -> drill::readiness::Options {
+    let steady = &scenario.steady_state;
+    let guard = |spec: &scenario::GuardSpec| {
+        let availability = spec.abort_when.availability?;
+        Some(Guard { availability, window: spec.abort_when.length.0 })
+    };
+    drill::readiness::Options {
+        steady: SteadyState {
+            window: steady.window.0,
+            success: steady.success.value,
+            rate: steady.rate.value,
+            wait: steady.wait.0,
+            before_each: steady.before == scenario::Before::Each,
+        },
+        guards: scenario.guards.iter().filter_map(guard).collect(),
+        probe_guards: probes::guards(scenario),
+        steady_probes: probes::steady(scenario),
+        recovery: recovery(scenario),
+    }
+}
+
+fn final_reads_options(prepared: &Prepared) -> drill::final_reads::Options {
+    let Prepared { scenario, .. } = prepared;
+    let workload = scenario.workload.as_ref();
+    // The final reads must begin after the time limit of the last removal or revocation.
+    let settle = scenario
+        .protection_checks()
+        .filter_map(|check| check.value.within())
+        .map(|within| within.0 + SETTLE / 10)
+        .fold(SETTLE, Duration::max);
+    drill::final_reads::Options {
+        settle: workload.map_or(SETTLE, |workload| settle.max(workload.visible_within().0)),
+        visible_within: workload.map(|one| one.visible_within().0).unwrap_or_default(),
+        late_writes: late_writes(scenario),
+        of_load: checks_of_load(scenario),
+        entries: geography::entries(scenario),
+        cleanup: needs_cleanup(prepared).then(|| checks(scenario)),
+        judgement: Default::default(),
+    }
+}
+
+/// Whether the clients' data would outlive the drill, although the scenario does not ask to `keep` it.
+fn needs_cleanup(prepared: &Prepared) -> bool {
+    let Some(workload) = &prepared.scenario.workload else { return prepared.keeps_data };
+    !workload.keep && (prepared.keeps_data || has_outside_data(workload))
 }
 
 /// Whether the data may outlive any target: that behind a URL, or in a stream that the run did not create.

@@ -35,38 +35,57 @@ pub(super) fn create(
     book: &AddressBook,
     groups: &[Arc<Group>],
 ) -> Result<Vec<Probing>, Error> {
-    let with_placeholders = |spec: &At<ProbeSpec>| -> Result<Arc<dyn Probe>, Cause> {
-        let inventory = plan.inventory.clone();
-        let book = book.direct();
-        let groups = groups.to_vec();
-        let fill = move |texts: &[String]| fill_addresses(texts, &inventory, &book, &groups);
-        let folder = config_folder(scenario, spec);
-        let paths = paths.clone();
-        let written = spec.value.clone();
-        let create = move |texts| {
-            let spec = written.clone().with_texts(texts);
-            let probe = probe(&spec, folder.clone(), &paths.binary, Some(&paths.run))?;
-            probe.ok_or_else(|| "it has no source".into())
-        };
-        Ok(Arc::new(NodeProbe::new(spec.texts(), Box::new(fill), Box::new(create))?))
-    };
-    let create = |spec: &At<ProbeSpec>| {
+    let mut all = vec![];
+    for spec in &scenario.probes {
         let name = spec.name.value.clone();
-        let texts = spec.texts();
-        let references = NodeReference::find_all(&texts, &plan.inventory).unwrap_or_default();
-        let probe = match &spec.tls {
-            Some(tls) => super::tls_probe::create(scenario, plan, tls, book).map(Some),
-            None if !references.is_empty() => with_placeholders(spec).map(Some),
-            None => probe(spec, config_folder(scenario, spec), &paths.binary, Some(&paths.run)),
+        let probe = if let Some(tls) = &spec.tls {
+            super::tls_probe::create(scenario, plan, tls, book).map(Some)
+        } else if has_placeholders(spec, plan) {
+            with_placeholders(spec, scenario, plan, paths, book, groups).map(Some)
+        } else {
+            probe(spec, config_folder(scenario, spec), &paths.binary, Some(&paths.run))
         };
         let probe = probe.map_err(|source| Error::Probe { name: name.clone(), source })?;
         let probe = probe.ok_or_else(|| Error::ProbeWithoutSource(name.clone()))?;
         let every = spec.every.map_or_else(|| interval(spec, scenario, plan), |every| every.0);
-        Ok(Probing { name, every, lag: spec.lag.map(|lag| lag.0), probe })
+        all.push(Probing { name, every, lag: spec.lag.map(|lag| lag.0), probe });
+    }
+    for probing in super::alerts::probes(scenario) {
+        all.push(probing?);
+    }
+    Ok(all)
+}
+
+/// Whether the texts of a probe refer to nodes.
+fn has_placeholders(spec: &ProbeSpec, plan: &Plan) -> bool {
+    let texts = spec.texts();
+    let references = NodeReference::find_all(&texts, &plan.inventory).unwrap_or_default();
+    !references.is_empty()
+}
+
+/// Creates a probe whose texts get the nodes' addresses during the drill.
+fn with_placeholders(
+    spec: &At<ProbeSpec>,
+    scenario: &Scenario,
+    plan: &Plan,
+    paths: &RunPaths,
+    book: &AddressBook,
+    groups: &[Arc<Group>],
+) -> Result<Arc<dyn Probe>, Cause> {
+    let inventory = plan.inventory.clone();
+    let book = book.direct();
+    let groups = groups.to_vec();
+    let fill = move |texts: &[String]| fill_addresses(texts, &inventory, &book, &groups);
+
+    let folder = config_folder(scenario, spec);
+    let paths = paths.clone();
+    let written = spec.value.clone();
+    let create = move |texts| {
+        let spec = written.clone().with_texts(texts);
+        let probe = probe(&spec, folder.clone(), &paths.binary, Some(&paths.run))?;
+        probe.ok_or_else(|| "it has no source".into())
     };
-    let probes = scenario.probes.iter().map(create);
-    let probes = probes.chain(super::alerts::probes(scenario));
-    probes.collect()
+    Ok(Arc::new(NodeProbe::new(spec.texts(), Box::new(fill), Box::new(create))?))
 }
 
 /// Chooses the time between two samples: a quarter of the outage that `holds` allows, so that the limit is not within

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::error::Cause;
 use firedrill_core::ssl_mode::PlaintextAccess;
-use firedrill_http::tls::Trust;
+use firedrill_http::tls::{Tls, Trust};
 use firedrill_probe::Probe;
 use firedrill_probe::tls::{AtAddress, Encryption, Options, Protocol, Rules};
 use firedrill_record::inventory::AddressBook;
@@ -16,6 +16,7 @@ use firedrill_scenario::{ClientSpec, PostgresClient, Scenario, TlsProbe, TlsProt
 /// How many paths a port that redirects to HTTPS is asked for.
 const PATHS_MAX: usize = 10;
 
+/// Creates the probe for the nodes that `spec` selects. `Err`: the selection or a file of its TLS options is invalid.
 pub(super) fn create(
     scenario: &Scenario,
     plan: &Plan,
@@ -38,43 +39,9 @@ pub(super) fn create(
         Some(group) if spec.port == "client" => scenario.group_port(&group),
         _ => spec.port.clone(),
     };
-    let protocol = match (spec.protocol(scenario), spec.client(scenario)) {
-        (TlsProtocol::Direct, _) => Protocol::Direct,
-        (TlsProtocol::Postgres, client) => {
-            let client = match client {
-                Some(ClientSpec::Postgres(client)) => Some(client),
-                _ => None,
-            };
-            let name = |own: &Option<String>, of_client: Option<&String>| {
-                own.as_ref().or(of_client).map_or("postgres".into(), String::clone)
-            };
-            let user = name(&spec.user, client.map(|client| &client.user));
-            let database = name(&spec.database, client.map(|client| &client.database));
-            let rules =
-                Rules { has_login: client.is_some(), read: rule_reader(client, &user, &database) };
-            Protocol::Postgres(user, database, rules)
-        }
-        #[cfg(feature = "mysql")]
-        (TlsProtocol::Mysql, Some(ClientSpec::Mysql(client))) => {
-            Protocol::Mysql(Some(super::mysql::probe_login(client.clone())))
-        }
-        (TlsProtocol::Mysql, _) => Protocol::Mysql(None),
-    };
-    let http = spec.client(scenario).and_then(ClientSpec::http).into_iter();
-    let requests = http.flat_map(|http| http.all_requests().map(|(_, request)| request.target().1));
-    let paths = requests.chain(["/"]).filter(|path| path.starts_with('/'));
-    let paths: BTreeSet<_> = paths
-        .map(|path| path.replace(|c: char| !c.is_ascii_graphic() || "{}".contains(c), ""))
-        .collect();
-    let mut options = spec.options();
-    // A server that demands a certificate answers no request without one.
-    if options.cert.is_none()
-        && let Some(client) = spec.client(scenario).and_then(ClientSpec::tls)
-    {
-        options.cert = client.cert.clone();
-        options.key = client.key.clone();
-    }
-    let tls = super::tls_config(options);
+    let protocol = protocol(scenario, spec);
+    let paths = request_paths(scenario, spec);
+    let tls = tls_settings(scenario, spec);
     let trust = match (&tls.ca, &tls.server_name) {
         (None, _) => Trust::Anything,
         (_, None) => Trust::Authority,
@@ -92,11 +59,65 @@ pub(super) fn create(
         server_name: tls.server_name,
         needs_version_13: spec.min_version == TlsVersion::V13,
         valid_for: spec.valid_for.0,
-        paths: paths.into_iter().take(PATHS_MAX).collect(),
+        paths,
         needs_certificate: spec.needs_certificate(),
         refuses_plaintext: spec.refuses_plaintext(),
         timeout: spec.timeout.0,
     })))
+}
+
+/// The protocol in which the probe begins TLS, with the login that it needs.
+fn protocol(scenario: &Scenario, spec: &TlsProbe) -> Protocol {
+    match (spec.protocol(scenario), spec.client(scenario)) {
+        (TlsProtocol::Direct, _) => Protocol::Direct,
+        (TlsProtocol::Postgres, Some(ClientSpec::Postgres(client))) => {
+            postgres_protocol(spec, Some(client))
+        }
+        (TlsProtocol::Postgres, _) => postgres_protocol(spec, None),
+        #[cfg(feature = "mysql")]
+        (TlsProtocol::Mysql, Some(ClientSpec::Mysql(client))) => {
+            Protocol::Mysql(Some(super::mysql::probe_login(client.clone())))
+        }
+        (TlsProtocol::Mysql, _) => Protocol::Mysql(None),
+    }
+}
+
+/// The user and the database are those of the probe, or else those of the client, or else `postgres`.
+fn postgres_protocol(spec: &TlsProbe, client: Option<&PostgresClient>) -> Protocol {
+    let name = |of_probe: &Option<String>, of_client: Option<&String>| {
+        of_probe.as_ref().or(of_client).map_or("postgres".into(), String::clone)
+    };
+    let user = name(&spec.user, client.map(|client| &client.user));
+    let database = name(&spec.database, client.map(|client| &client.database));
+    let rules = Rules { has_login: client.is_some(), read: rule_reader(client, &user, &database) };
+    Protocol::Postgres(user, database, rules)
+}
+
+/// `/` and the paths of the client's requests, sorted, with only visible ASCII characters other than braces.
+fn request_paths(scenario: &Scenario, spec: &TlsProbe) -> Vec<String> {
+    let mut paths = BTreeSet::from(["/".to_string()]);
+    if let Some(http) = spec.client(scenario).and_then(ClientSpec::http) {
+        for (_, request) in http.all_requests() {
+            let (_, path) = request.target();
+            if path.starts_with('/') {
+                paths.insert(path.replace(|c: char| !c.is_ascii_graphic() || "{}".contains(c), ""));
+            }
+        }
+    }
+    paths.into_iter().take(PATHS_MAX).collect()
+}
+
+/// The probe's TLS options, with the client's certificate unless it has its own.
+fn tls_settings(scenario: &Scenario, spec: &TlsProbe) -> Tls {
+    let mut options = spec.options();
+    // A server that demands a certificate answers no request without one.
+    if options.cert.is_none()
+        && let Some(client) = spec.client(scenario).and_then(ClientSpec::tls)
+    {
+        options.cert = client.cert.clone();
+        options.key = client.key.clone();
+    }
+    super::tls_config(options)
 }
 
 /// Reads the rules of PostgreSQL as the client, or else as this user, without a password.

@@ -22,17 +22,10 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) fn options(prepared: &Prepared) -> Options {
     let client = prepared.scenario.workload.as_ref().map(|workload| &workload.client.value);
     let http = client.and_then(ClientSpec::http);
-    let common =
-        http.filter(|http| http.node_access().is_none()).and_then(|http| http.url.as_ref());
-    let entries = prepared.scenario.workload.iter().flat_map(|load| load.entry_urls());
-    let of_load = http.iter().flat_map(|http| http.operations.values().chain(&http.requests));
-    let others = of_load.filter_map(|request| request.url.as_ref()).chain(common);
-    let urls: BTreeSet<_> =
-        entries.map(|url| url.as_str()).chain(others.filter_map(|url| url.reveal())).collect();
-    // A command may act on any system.
-    let is_of_node =
-        |all: Condition| !Condition { commands: Default::default(), ..all }.is_healthy();
-    let has_node_fault = prepared.plan.upcoming().into_values().any(is_of_node);
+    let urls = load_urls(prepared, http);
+    let has_common_url =
+        http.is_some_and(|http| http.node_access().is_none() && http.url.is_some());
+    let has_node_fault = prepared.plan.upcoming().into_values().any(acts_on_node);
     let is_exec = matches!(client, Some(ClientSpec::Exec(_)));
     let is_tested = prepared.scenario.target.is_created() && has_node_fault;
     let has_tested_program = is_tested && is_exec;
@@ -41,7 +34,7 @@ pub(super) fn options(prepared: &Prepared) -> Options {
         _ => vec![],
     };
     Options {
-        is_indirect: common.is_some() || !urls.is_empty() || is_exec,
+        is_indirect: has_common_url || !urls.is_empty() || is_exec,
         urls: tested_urls,
         url_ports: urls
             .iter()
@@ -56,6 +49,28 @@ pub(super) fn options(prepared: &Prepared) -> Options {
         limit_of_links: limit_of_links(&prepared.scenario),
         ..Options::default()
     }
+}
+
+/// The URLs that the load uses: those of its entries, of single requests, and of the client itself.
+fn load_urls<'a>(prepared: &'a Prepared, http: Option<&'a HttpClient>) -> BTreeSet<&'a str> {
+    let mut urls = BTreeSet::new();
+    if let Some(workload) = &prepared.scenario.workload {
+        urls.extend(workload.entry_urls().map(|url| url.as_str()));
+    }
+    let Some(http) = http else { return urls };
+    let requests = http.operations.values().chain(&http.requests);
+    urls.extend(requests.filter_map(|request| request.url.as_ref()?.reveal()));
+    if http.node_access().is_none()
+        && let Some(url) = &http.url
+    {
+        urls.extend(url.reveal());
+    }
+    urls
+}
+
+/// Whether a condition acts on its node. Commands do not count, because they may act on any system.
+fn acts_on_node(condition: Condition) -> bool {
+    !Condition { commands: Default::default(), ..condition }.is_healthy()
 }
 
 /// The longest limit of a check `back-to-normal`. The traffic that tests cause ends with them, so a drill with tests
@@ -103,38 +118,61 @@ fn read(prepared: &Prepared) -> Option<Call> {
     })
 }
 
-/// A gateway may forward only some requests, so this one has the headers and the path of the workload.
+/// The request that tests the server at `base`. A gateway may forward only some requests, so this one has the headers
+/// and the path of the workload.
 fn url(http: &HttpClient, base: &str) -> Option<Url> {
-    let (scheme, host, prefix) = split_url(base)?;
-    let host = host.rsplit('@').next()?;
+    let (scheme, authority, prefix) = split_url(base)?;
     let is_tls = matches!(scheme, "https" | "wss");
-    let port = match (host.rsplit(']').next()?.contains(':'), is_tls) {
-        (true, _) => "",
-        (false, true) => ":443",
-        (false, false) => ":80",
-    };
-    let requests = http.operations.values().chain(&http.requests);
-    let requests = requests.filter(|request| {
-        request.captured_url().is_none()
-            && request.url.as_ref().is_none_or(|url| url.reveal() == Some(base))
-    });
-    let read = requests.map(|request| request.target()).find(|(method, _)| *method == "GET");
-    let path = read.map(|(_, path)| path).or(http.path.as_ref().map(|path| path.as_str()));
-    let path = format!("{}{}", prefix.trim_end_matches('/'), path.unwrap_or_default());
-    let parts = path.split('?').next()?.split(['{', '}']).zip([false, true].into_iter().cycle());
-    let path = parts.map(|(part, is_placeholder)| if is_placeholder { "0" } else { part });
-    let headers = http.headers.iter().map(|(name, value)| (name.clone(), value.value.clone()));
-    let headers = headers.filter(|(_, value)| value.reveal().is_some_and(|v| !v.contains('{')));
+    let scheme = if is_tls { "https" } else { "http" };
+    let address = address(authority, if is_tls { 443 } else { 80 });
+    let path = format!("{}{}", prefix.trim_end_matches('/'), read_path(http, base));
+    let url = format!("{scheme}://{address}{}", sample_path(&path));
+
+    // Headers with placeholders are left out.
+    let headers = http
+        .headers
+        .iter()
+        .map(|(name, value)| (name.clone(), value.value.clone()))
+        .filter(|(_, value)| value.reveal().is_some_and(|text| !text.contains('{')))
+        .collect();
     let access = Access {
-        headers: headers.collect(),
+        headers,
         tls: super::tls(http).or_else(|| is_tls.then(Default::default)),
         timeout: TIMEOUT,
         ..Access::default()
     };
-    let scheme = if is_tls { "https" } else { "http" };
-    let address = format!("{host}{port}");
-    let url = format!("{scheme}://{address}{}", String::from_iter(path));
     let client = access
-        .client_with(&Secret::literal(&url), |builder| builder.no_proxy().redirect(Policy::none()));
-    Some(Url { client: client.ok()?, address, url })
+        .client_with(&Secret::literal(&url), |builder| builder.no_proxy().redirect(Policy::none()))
+        .ok()?;
+    Some(Url { client, address, url })
+}
+
+/// The `host:port` of a URL's authority, which may have a login and may lack a port.
+fn address(authority: &str, default_port: u16) -> String {
+    let host = authority.rsplit_once('@').map_or(authority, |(_, host)| host);
+    // The colons of an IPv6 address are in brackets.
+    let after_brackets = host.rsplit_once(']').map_or(host, |(_, rest)| rest);
+    if after_brackets.contains(':') { host.to_string() } else { format!("{host}:{default_port}") }
+}
+
+/// The path of the first GET request that may go to `base`, or else the client's `path`, or else an empty one.
+fn read_path<'a>(http: &'a HttpClient, base: &str) -> &'a str {
+    for request in http.operations.values().chain(&http.requests) {
+        let uses_base = request.captured_url().is_none()
+            && request.url.as_ref().is_none_or(|url| url.reveal() == Some(base));
+        if uses_base && let ("GET", path) = request.target() {
+            return path;
+        }
+    }
+    http.path.as_ref().map(|path| path.as_str()).unwrap_or_default()
+}
+
+/// A path without its query, and with `0` for each placeholder.
+fn sample_path(template: &str) -> String {
+    let path = template.split_once('?').map_or(template, |(path, _)| path);
+    // Every second part is between braces.
+    path.split(['{', '}'])
+        .enumerate()
+        .map(|(index, part)| if index % 2 == 1 { "0" } else { part })
+        .collect()
 }

@@ -1,10 +1,12 @@
 //! Reads the workload's data after the last heal: on the normal path, and from each replica.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::FutureExt;
+use futures::future::BoxFuture;
 
 use super::context::Context;
 use super::entries::{self, Entries};
@@ -19,6 +21,7 @@ use firedrill_core::wait;
 use firedrill_judge::{Budget, Case, CaseKind, Code, RunCheck, Verdict, judge_all};
 use firedrill_record::history::run::{Run, ShortWait, Stage};
 use firedrill_record::history::{Membership, Time, WorkloadFacts};
+use firedrill_record::inventory::NodeId;
 use firedrill_workload::{Sink, engine, final_reads};
 
 /// How long to wait for a leader before the final reads start without one.
@@ -59,101 +62,127 @@ pub(super) struct FinalReads<'a> {
 }
 
 impl FinalReads<'_> {
-    /// `healed`: when the last heal took effect.
+    /// Runs the final reads, unless the drill is stopped first. `healed`: when the last heal took effect.
     pub async fn run(
         &self,
-        System { driver, roster, book, .. }: &System,
+        system: &System,
         summary: engine::Summary,
         healed: Option<Time>,
     ) -> Result<(), Abort> {
         self.context.emit(EventKind::Stage(Stage::FinalReads));
         let healed = healed.unwrap_or(self.context.now());
-        let read = async {
-            let deadline = self.context.now() + LEADER_LIMIT;
-            while driver.leader().await.is_none()
-                && driver.leadership().is_some()
-                && self.context.now() < deadline
-            {
-                tokio::time::sleep(LEADER_PERIOD / 5).await;
-            }
-            let sink = self.monitor.clone() as Arc<dyn Sink>;
-            let writes = self.monitor.acknowledged();
-            let mut options = final_reads::Options {
-                nodes: vec![],
-                calls: summary.final_calls,
-                process: summary.next_process,
-                timeout: self.workload.timeout.0,
-                interval: Duration::from_secs(1).div_f64(self.workload.rate.per_second()),
-                deadline: Time::ZERO,
-            };
-            let visible = final_reads::read_until_visible(
-                &options,
-                &writes,
-                self.options.visible_within,
-                driver.clone(),
-                sink.as_ref(),
-                self.context.clock,
-            );
-            let settled = tokio::time::sleep(self.options.settle);
-            options.process = tokio::join!(Box::pin(visible), settled).0;
-
-            // Skip crashed and fenced nodes, because each read from them would time out.
-            let dead = self.nodes.down();
-            let nodes = book.serving("client").into_iter();
-            let nodes = nodes.filter(|id| roster.of(id).is_none_or(|m| m == Membership::Replica));
-            let is_down = !dead.is_empty() && book.read().1.keys().all(|id| dead.contains(id));
-            options.nodes = nodes.filter(|id| !dead.contains(id)).collect();
-            options.deadline =
-                self.context.now() + if is_down { LEADER_LIMIT } else { FINAL_READS_LIMIT };
-            let reads = options.calls.len() * (1 + options.nodes.len());
-            self.context.emit(EventKind::FinalReads { reads });
-            let missing = || self.missing_writes().boxed();
-            let is_short = AtomicBool::new(false);
-            let late = self.options.late_writes.as_ref().map(|(wait, _)| final_reads::LateWrites {
-                until: healed + *wait,
-                missing: &missing,
-                shorten: self.shorten_wait(healed + *wait, &is_short).boxed(),
-            });
-            let mut entries = self.entries.record(self.context);
-            entries.iter_mut().for_each(|entry| entry.servers.retain(|id| !dead.contains(id)));
-            let matters = || {
-                let is_only_for_losses =
-                    self.options.entries.is_some_and(|all| all.is_only_for_losses);
-                if !is_only_for_losses {
-                    std::future::ready(true).boxed()
-                } else if is_short.load(Ordering::Relaxed) {
-                    std::future::ready(false).boxed()
-                } else {
-                    missing().map(|count| count.is_some()).boxed()
+        let read = wait::announce("the final reads".into(), self.read(system, summary, healed));
+        match self.context.unless_stopped(read).await {
+            Ok(None) => Ok(()),
+            Ok(Some(flaw)) => Err(Abort::failed(flaw)),
+            Err(stopped) => {
+                if let Some((wait, _)) = &self.options.late_writes
+                    && self.context.now() < healed + *wait
+                {
+                    self.context.emit(EventKind::ShortWait(ShortWait::Stopped));
                 }
-            };
-            let entries = self.options.entries.map(|all| final_reads::AtEntries {
-                entries,
-                until: healed + all.wait,
-                regions: book.regions().len() as u32,
-                matters: &matters,
-            });
-            let read = final_reads::run_expecting(
-                options,
-                &writes,
-                late,
-                entries,
-                driver.clone(),
-                sink,
-                self.context.clock,
-            );
-            let flaw = read.await.flaw;
-            self.reads.read_nodes().await;
-            flaw
-        };
-        let read = wait::announce("the final reads".into(), read);
-        let flaw = self.context.unless_stopped(read).await.inspect_err(|_| {
-            let wait = self.options.late_writes.as_ref().map(|(wait, _)| *wait);
-            if wait.is_some_and(|wait| self.context.now() < healed + wait) {
-                self.context.emit(EventKind::ShortWait(ShortWait::Stopped));
+                Err(stopped)
             }
-        })?;
-        flaw.map_or(Ok(()), |flaw| Err(Abort::failed(flaw)))
+        }
+    }
+
+    /// Lets the system settle, and reads its data. Returns the flaw of the reads, if they have one.
+    async fn read(
+        &self,
+        system: &System,
+        summary: engine::Summary,
+        healed: Time,
+    ) -> Option<String> {
+        let System { driver, book, .. } = system;
+        self.wait_for_leader(system).await;
+
+        let sink = self.monitor.clone() as Arc<dyn Sink>;
+        let writes = self.monitor.acknowledged();
+        // The nodes and the deadline are known only after the pause.
+        let mut options = final_reads::Options {
+            nodes: vec![],
+            calls: summary.final_calls,
+            process: summary.next_process,
+            timeout: self.workload.timeout.0,
+            interval: Duration::from_secs(1).div_f64(self.workload.rate.per_second()),
+            deadline: Time::ZERO,
+        };
+        let visible = final_reads::read_until_visible(
+            &options,
+            &writes,
+            self.options.visible_within,
+            driver.clone(),
+            sink.as_ref(),
+            self.context.clock,
+        );
+        let settled = tokio::time::sleep(self.options.settle);
+        let (next_process, ()) = tokio::join!(Box::pin(visible), settled);
+        options.process = next_process;
+
+        // Skip crashed and fenced nodes, because each read from them would time out.
+        let dead = self.nodes.down();
+        options.nodes = live_replicas(system, &dead);
+        let are_all_dead = !dead.is_empty() && book.read().1.keys().all(|id| dead.contains(id));
+        let limit = if are_all_dead { LEADER_LIMIT } else { FINAL_READS_LIMIT };
+        options.deadline = self.context.now() + limit;
+        let reads = options.calls.len() * (1 + options.nodes.len());
+        self.context.emit(EventKind::FinalReads { reads });
+
+        let missing = || self.missing_writes().boxed();
+        let is_short = AtomicBool::new(false);
+        let late = self.options.late_writes.as_ref().map(|(wait, _)| final_reads::LateWrites {
+            until: healed + *wait,
+            missing: &missing,
+            shorten: self.shorten_wait(healed + *wait, &is_short).boxed(),
+        });
+
+        let mut entries = self.entries.record(self.context);
+        for entry in &mut entries {
+            entry.servers.retain(|id| !dead.contains(id));
+        }
+        let matters = || self.entries_matter(is_short.load(Ordering::Relaxed));
+        let entries = self.options.entries.map(|all| final_reads::AtEntries {
+            entries,
+            until: healed + all.wait,
+            regions: book.regions().len() as u32,
+            matters: &matters,
+        });
+
+        let read = final_reads::run_expecting(
+            options,
+            &writes,
+            late,
+            entries,
+            driver.clone(),
+            sink,
+            self.context.clock,
+        );
+        let flaw = read.await.flaw;
+        self.reads.read_nodes().await;
+        flaw
+    }
+
+    /// Waits until a system with leaders has one, for at most [`LEADER_LIMIT`].
+    async fn wait_for_leader(&self, system: &System) {
+        let deadline = self.context.now() + LEADER_LIMIT;
+        while system.driver.leader().await.is_none()
+            && system.driver.leadership().is_some()
+            && self.context.now() < deadline
+        {
+            tokio::time::sleep(LEADER_PERIOD / 5).await;
+        }
+    }
+
+    /// Whether differences between the entries can change a verdict. `is_short`: the wait for late writes is shortened.
+    fn entries_matter(&self, is_short: bool) -> BoxFuture<'_, bool> {
+        let is_only_for_losses = self.options.entries.is_some_and(|all| all.is_only_for_losses);
+        if !is_only_for_losses {
+            std::future::ready(true).boxed()
+        } else if is_short {
+            std::future::ready(false).boxed()
+        } else {
+            self.missing_writes().map(|count| count.is_some()).boxed()
+        }
     }
 
     /// How many writes are missing, if a check of lost writes fails on the record so far.
@@ -189,4 +218,15 @@ impl FinalReads<'_> {
         };
         tokio::task::spawn_blocking(judge).await.ok().flatten().unwrap_or_default()
     }
+}
+
+/// The nodes that serve clients and are not `dead`, except for members that are known not to be replicas.
+fn live_replicas(system: &System, dead: &BTreeSet<NodeId>) -> Vec<NodeId> {
+    system
+        .book
+        .serving("client")
+        .into_iter()
+        .filter(|id| system.roster.of(id).is_none_or(|role| role == Membership::Replica))
+        .filter(|id| !dead.contains(id))
+        .collect()
 }

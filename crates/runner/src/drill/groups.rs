@@ -311,6 +311,62 @@ impl System {
     }
 }
 
+/// The addresses that the workload's clients see.
+fn workload_view(options: &Options, inventory: &Inventory, book: &AddressBook) -> AddressBook {
+    if let Some(name) = &options.of_workload
+        && let Some(group) = options.all.iter().find(|group| group.name == *name)
+    {
+        return book.view(Some(&group.nodes), &group.port);
+    }
+    // Next to other sites, external nodes are what the system uses, and not where its clients connect.
+    let inner: Vec<NodeId> = inventory
+        .ids()
+        .filter(|node| inventory.kind_of_site(node) != "external")
+        .cloned()
+        .collect();
+    let is_mixed = !inner.is_empty() && inner.len() < inventory.nodes().len();
+    if is_mixed { book.view(Some(&inner), "client") } else { book.view(None, "client") }
+}
+
+/// The regions with only URLs and the nodes that serve clients in their entries. `Err`: an entry has neither.
+fn serving_regions(regions: &[Region], book: &AddressBook) -> Result<Vec<Region>, Abort> {
+    let mut regions = regions.to_vec();
+    let serving = book.serving("client");
+    for entry in regions.iter_mut().flat_map(|region| &mut region.entries) {
+        entry.servers.retain(|id| serving.contains(id) || EntryPoint::is_url(id.as_str()));
+        if entry.servers.is_empty() {
+            return Err(Abort::EmptyEntry(entry.name.clone()));
+        }
+    }
+    Ok(regions)
+}
+
+/// Creates the system of a group. Without a client of its own, it shares the driver and the roster of the `workload`.
+fn group_system(
+    context: &Context,
+    group: &Arc<Group>,
+    workload: &System,
+    placeholders: &Placeholders,
+) -> Result<System, GroupError> {
+    let book = placeholders.book.view(Some(&group.nodes), &group.port);
+    let finder = match &group.leader {
+        Some(query) => Some(Arc::new(leader::Finder::new(context, query, group, placeholders)?)),
+        None => None,
+    };
+    let (driver, roster) = match &group.client {
+        Some(client) => ((client.driver)(&book)?, Arc::new(Roster::listed())),
+        None => (workload.driver.clone(), workload.roster.clone()),
+    };
+    Ok(System {
+        group: Some(group.clone()),
+        book,
+        driver,
+        roster,
+        finder,
+        last_leader: Arc::default(),
+    })
+}
+
 /// All systems of a drill.
 pub(super) struct Systems {
     pub workload: System,
@@ -329,20 +385,8 @@ impl Systems {
         (target, inventory, book): (&Arc<dyn Target>, &Inventory, &AddressBook),
         make_driver: &MakeDriver,
     ) -> Result<Systems, Abort> {
-        let view = |group: &Group| book.view(Some(&group.nodes), &group.port);
-        let used = options.all.iter().find(|g| Some(&g.name) == options.of_workload.as_ref());
-        // Next to other sites, external nodes are what the system uses, and not where its clients connect.
-        let inner = inventory.ids().filter(|node| inventory.kind_of_site(node) != "external");
-        let inner = Some(inner.cloned().collect::<Vec<_>>())
-            .filter(|all| (1..inventory.nodes().len()).contains(&all.len()));
-        let workload_book =
-            used.map_or_else(|| book.view(inner.as_deref(), "client"), |group| view(group));
-        let mut regions = options.regions.clone();
-        let serving = workload_book.serving("client");
-        for entry in regions.iter_mut().flat_map(|region| &mut region.entries) {
-            entry.servers.retain(|id| serving.contains(id) || EntryPoint::is_url(id.as_str()));
-            entry.servers.first().ok_or_else(|| Abort::EmptyEntry(entry.name.clone()))?;
-        }
+        let workload_book = workload_view(options, inventory, book);
+        let regions = serving_regions(&options.regions, &workload_book)?;
         if !regions.is_empty() {
             context.emit(EventKind::Geography(GeographyFact::Regions(regions.clone())));
         }
@@ -363,25 +407,12 @@ impl Systems {
             groups: options.all.clone(),
             target: target.clone(),
         };
-        let system = |group: &Arc<Group>| -> Result<System, GroupError> {
-            let finder = |query| leader::Finder::new(context, query, group, &placeholders);
-            let mut system = System {
-                group: Some(group.clone()),
-                book: book.view(Some(&group.nodes), &group.port),
-                finder: group.leader.as_ref().map(finder).transpose()?.map(Arc::new),
-                last_leader: Arc::default(),
-                ..workload.clone()
-            };
-            if let Some(client) = &group.client {
-                system.driver = (client.driver)(&system.book)?;
-                system.roster = Arc::new(Roster::listed());
-            }
-            Ok(system)
-        };
-        let groups = options.all.iter().map(|group| {
-            system(group).map_err(|error| Abort::Group { group: group.name.clone(), error })
-        });
-        let groups = groups.collect::<Result<_, _>>()?;
+        let mut groups = vec![];
+        for group in &options.all {
+            let system = group_system(context, group, &workload, &placeholders)
+                .map_err(|error| Abort::Group { group: group.name.clone(), error })?;
+            groups.push(system);
+        }
         Ok(Systems { workload, groups, book, placeholders })
     }
 

@@ -294,13 +294,6 @@ impl<'a> TrafficRecorder<'a> {
 
     /// The links of a node on which its faults act, with their ports.
     fn faulted_links(&self, node: &NodeId, links: &Links) -> Vec<FaultedLink> {
-        // `None` stands for the peers that are no nodes. Only an orchestrator adds them.
-        let peers = |links: &Links| {
-            let has_others = !links.from_others.is_healthy() || !links.to_others.is_healthy();
-            let is_applied = links.confined || has_others && self.target.orchestrator().is_some();
-            let named = links.peers().into_iter().map(|peer| Some(party(peer)));
-            named.chain(is_applied.then_some(None)).collect::<Vec<_>>()
-        };
         let locations = self.book.locations();
         let number_at = |node: &NodeId, name: &str| match locations.get(node) {
             Some(location) => location.ports.get(name).copied(),
@@ -308,22 +301,38 @@ impl<'a> TrafficRecorder<'a> {
         };
         let mut ports_by_peer = BTreeMap::<Option<Party>, BTreeSet<u16>>::new();
         for port in links.ports() {
-            for peer in peers(&links.on_port(port)) {
-                // A name may be that of a port of either end.
-                let ends = [Some(node), peer.as_ref().and_then(Party::node)];
-                let numbers = ends.map(|end| match port {
-                    Port::Number(number) => Some(number.get()),
-                    Port::Name(name) => number_at(end?, name),
-                });
-                ports_by_peer.entry(peer).or_default().extend(numbers.into_iter().flatten());
+            for peer in self.faulted_peers(&links.on_port(port)) {
+                let numbers = match port {
+                    Port::Number(number) => vec![number.get()],
+                    // A name may be that of a port of either end.
+                    Port::Name(name) => [Some(node), peer.as_ref().and_then(Party::node)]
+                        .into_iter()
+                        .flatten()
+                        .filter_map(|end| number_at(end, name))
+                        .collect(),
+                };
+                ports_by_peer.entry(peer).or_default().extend(numbers);
             }
         }
-        // No ports stand for all, so a link whose ends lack these ports is left out.
+        // An empty set stands for all ports, so a link whose ends lack the named ports is left out.
         ports_by_peer.retain(|_, ports| !ports.is_empty());
-        let whole = peers(&links.on_all_ports()).into_iter().map(|peer| (peer, BTreeSet::new()));
-        ports_by_peer.extend(whole);
-        let link = |(peer, ports)| FaultedLink::new(node.clone(), peer, ports);
-        ports_by_peer.into_iter().map(link).collect()
+        for peer in self.faulted_peers(&links.on_all_ports()) {
+            ports_by_peer.insert(peer, BTreeSet::new());
+        }
+        ports_by_peer
+            .into_iter()
+            .map(|(peer, ports)| FaultedLink::new(node.clone(), peer, ports))
+            .collect()
+    }
+
+    /// The other ends of these links. `None` stands for the peers that are no nodes. Only an orchestrator adds them.
+    fn faulted_peers(&self, links: &Links) -> Vec<Option<Party>> {
+        let mut peers: Vec<_> = links.peers().into_iter().map(|peer| Some(party(peer))).collect();
+        let has_others = !links.from_others.is_healthy() || !links.to_others.is_healthy();
+        if links.confined || (has_others && self.target.orchestrator().is_some()) {
+            peers.push(None);
+        }
+        peers
     }
 }
 

@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 use super::entry::{Change, DrillEntry, State};
 use super::registration::RunEntries;
 use super::store::Store;
-use crate::journal::{self, Contents, REPLAY_LIMIT, Undo};
+use crate::journal::{self, REPLAY_LIMIT, Undo};
 use crate::providers::Providers;
 use firedrill_report::plain;
 use firedrill_target::state_store::{Scope, StoreError};
@@ -51,6 +51,19 @@ pub struct Healed {
     pub replayed: Option<PathBuf>,
     /// Whether a change remains next to which no drill may run.
     pub(super) blocks_drills: bool,
+}
+
+/// Reports all changes of another user's entry as left, unless that entry is gone.
+async fn leave_foreign_entry(store: &Store, entry: &DrillEntry) -> Healed {
+    if matches!(store.entry(&entry.id).await, Ok(None)) {
+        return Healed::default();
+    }
+    let describe = |change| format!("{change} (it belongs to another user)");
+    Healed {
+        left: entry.changes.iter().map(describe).collect(),
+        blocks_drills: entry.changes.iter().any(Change::blocks_drills),
+        ..Healed::default()
+    }
 }
 
 impl Healer {
@@ -166,53 +179,41 @@ impl Healer {
         all
     }
 
+    /// Reverts the changes of one entry: with the journal of its run if that may be replayed, and then one by one.
     async fn heal_entry(&self, store: &Store, listed: &DrillEntry) -> Healed {
         let mut healed = Healed::default();
         let mut entry = listed.clone();
         if store.scope == Scope::Machine {
             let Some(own) = store.own_entry(&entry.id) else {
                 // Writing the entry would make it this user's own.
-                if !matches!(store.entry(&entry.id).await, Ok(None)) {
-                    let describe = |change| format!("{change} (it belongs to another user)");
-                    healed.left = entry.changes.iter().map(describe).collect();
-                    healed.blocks_drills = entry.changes.iter().any(Change::blocks_drills);
-                }
-                return healed;
+                return leave_foreign_entry(store, listed).await;
             };
             entry = DrillEntry { watchdog: listed.watchdog, ..own };
             entry.drop_healed();
         }
+
         let has_commands = entry.changes.iter().any(|change| matches!(change, Change::Manual(_)));
-        let own = entry.journal().filter(|(_, found)| found.why_untrusted().is_none());
-        let has_own_journal = own.is_some();
-        let is_replayed =
-            |found: &Contents| !found.is_restored() && (self.runs_commands || !has_commands);
-        if let Some((folder, _)) = own.filter(|(_, found)| is_replayed(found)) {
+        let may_replay = self.runs_commands || !has_commands;
+        let own_journal = entry.journal().filter(|(_, found)| found.why_untrusted().is_none());
+        let has_own_journal = own_journal.is_some();
+        if let Some((folder, found)) = own_journal
+            && !found.is_restored()
+            && may_replay
+        {
             self.replay(folder, &mut healed).await;
             if !healed.left.is_empty() {
-                let now = store.entry(&entry.id).await.unwrap_or(Some(entry));
+                // The replay has updated the entry in the store.
+                let current = store.entry(&entry.id).await.unwrap_or(Some(entry));
                 healed.blocks_drills =
-                    now.iter().flat_map(|now| &now.changes).any(Change::blocks_drills);
+                    current.is_some_and(|entry| entry.changes.iter().any(Change::blocks_drills));
                 return healed;
             }
             entry.drop_healed();
         }
-        let mut remaining = vec![];
-        // Processes could write to the folder again.
+
+        // Processes go first, because they could write to the folder again.
         entry.changes.sort_by_key(|change| !matches!(change, Change::Processes(_)));
-        for change in &entry.changes {
-            remaining.extend(match change {
-                Change::Elsewhere(scope, copy) if store.scope == Scope::Machine => {
-                    self.revert_copy(scope, &entry, copy, &mut healed).await
-                }
-                Change::Namespaces(_) => Some(change.clone()),
-                Change::Sites(all) => {
-                    healed.sites.extend(all.iter().cloned());
-                    None
-                }
-                change => self.revert(&store.scope, &entry, change, &mut healed).await,
-            });
-        }
+        let remaining = self.revert_all(store, &entry, &mut healed).await;
         healed.blocks_drills |= remaining.iter().any(Change::blocks_drills);
         if store.scope != Scope::Machine {
             self.update_copy(&entry.id, &store.pinned(), &remaining).await;
@@ -229,6 +230,27 @@ impl Healer {
             healed.left.push(format!("its entry in {} ({why})", store.scope));
         }
         healed
+    }
+
+    /// Reverts the changes of an entry in their order. Returns those that must stay in it.
+    async fn revert_all(
+        &self,
+        store: &Store,
+        entry: &DrillEntry,
+        healed: &mut Healed,
+    ) -> Vec<Change> {
+        let mut remaining = vec![];
+        for change in &entry.changes {
+            match change {
+                Change::Elsewhere(scope, copy) if store.scope == Scope::Machine => {
+                    remaining.extend(self.revert_copy(scope, entry, copy, healed).await);
+                }
+                Change::Namespaces(_) => remaining.push(change.clone()),
+                Change::Sites(all) => healed.sites.extend(all.iter().cloned()),
+                _ => remaining.extend(self.revert(&store.scope, entry, change, healed).await),
+            }
+        }
+        remaining
     }
 
     /// Removes a dead drill's entry and its marks, without reverting anything. Its other namespaces keep theirs.

@@ -246,23 +246,9 @@ impl Change {
         data: &BTreeSet<String>,
         targets: &[Scope],
     ) -> (Vec<Change>, Vec<Vec<Change>>) {
-        let is_first =
-            |at: &usize| targets[..*at].iter().all(|one| one.platform() != targets[*at].platform());
-        let firsts: Vec<_> = [0].into_iter().chain((1..targets.len()).filter(is_first)).collect();
-        let all = open.iter().flat_map(|undo| {
-            let mut found = targets
-                .iter()
-                .enumerate()
-                .filter_map(|(at, scope)| Some((at, Change::at_target(undo, scope)?)));
-            found.next().map_or_else(
-                || firsts.iter().map(|at| (*at, Change::of(undo))).collect(),
-                |own| vec![own],
-            )
-        });
-        let all = all.chain(data.iter().map(|text| (0, Change::ClientData(scrub(text).into()))));
         let mut local = vec![];
-        let mut shared = vec![vec![]; targets.len()];
-        for (at, change) in all {
+        let mut shared: Vec<Vec<Change>> = vec![vec![]; targets.len()];
+        for (at, change) in Change::assign(open, data, targets) {
             let is_local = matches!(change, Change::Folder(_) | Change::Processes(_));
             let list = match shared.get_mut(at) {
                 Some(list) if !is_local => list,
@@ -274,20 +260,63 @@ impl Change {
             }
         }
         for (scope, changes) in targets.iter().zip(&mut shared) {
-            let copy = changes.iter().filter(|change| !matches!(change, Change::ClientData(_)));
-            let copy = Change::Elsewhere(scope.clone(), copy.cloned().collect());
-            let (near, far): (Vec<_>, Vec<_>) = targets
+            let copy: Vec<Change> = changes
                 .iter()
-                .filter(|other| *other != scope)
-                .partition(|other| other.platform() == scope.platform());
-            let others: BTreeSet<_> =
-                near.into_iter().filter_map(Scope::namespace).map(String::from).collect();
-            let sites: BTreeSet<_> = far.into_iter().map(Scope::option).collect();
-            changes.extend((!sites.is_empty()).then_some(Change::Sites(sites)));
-            changes.extend((!others.is_empty()).then_some(Change::Namespaces(others)));
-            local.extend((!changes.is_empty()).then_some(copy));
+                .filter(|change| !matches!(change, Change::ClientData(_)))
+                .cloned()
+                .collect();
+            changes.extend(Change::links_to_others(scope, targets));
+            if !changes.is_empty() {
+                local.push(Change::Elsewhere(scope.clone(), copy));
+            }
         }
         (local, shared)
+    }
+
+    /// All changes, each with the index of its target. That is 0 if there is no target.
+    fn assign(open: &[Undo], data: &BTreeSet<String>, targets: &[Scope]) -> Vec<(usize, Change)> {
+        let mut first_of_each_site = vec![0];
+        for (at, scope) in targets.iter().enumerate().skip(1) {
+            if targets[..at].iter().all(|earlier| earlier.platform() != scope.platform()) {
+                first_of_each_site.push(at);
+            }
+        }
+        let mut all = vec![];
+        for undo in open {
+            let at_target = targets
+                .iter()
+                .enumerate()
+                .find_map(|(at, scope)| Some((at, Change::at_target(undo, scope)?)));
+            match at_target {
+                Some(assigned) => all.push(assigned),
+                None => all.extend(first_of_each_site.iter().map(|at| (*at, Change::of(undo)))),
+            }
+        }
+        for text in data {
+            all.push((0, Change::ClientData(scrub(text).into())));
+        }
+        all
+    }
+
+    /// The changes by which the entry in `scope` names the drill's other sites, and its other namespaces in this site.
+    fn links_to_others(scope: &Scope, targets: &[Scope]) -> Vec<Change> {
+        let mut sites = BTreeSet::new();
+        let mut namespaces = BTreeSet::new();
+        for other in targets.iter().filter(|other| *other != scope) {
+            if other.platform() != scope.platform() {
+                sites.insert(other.option());
+            } else if let Some(namespace) = other.namespace() {
+                namespaces.insert(namespace.to_string());
+            }
+        }
+        let mut links = vec![];
+        if !sites.is_empty() {
+            links.push(Change::Sites(sites));
+        }
+        if !namespaces.is_empty() {
+            links.push(Change::Namespaces(namespaces));
+        }
+        links
     }
 
     /// The change of a journal's entry, if the platform of this scope reverts it.

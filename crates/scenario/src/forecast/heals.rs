@@ -33,29 +33,51 @@ pub fn effect_time(fault: &PlannedFault, plan: &Plan, groups: &Groups) -> Durati
     if active.is_empty() {
         return heal;
     }
-    // A cluster replaces a pod at once.
-    let target = |node: &NodeId| Abilities::of(kind_of(&plan.target, node));
-    let stays_down = |node: &NodeId, condition: &Condition| match condition.life {
-        _ if condition.keeps_pod_down() => true,
-        Life::Killed | Life::Stopped => !target(node).has_orchestrator,
-        Life::Crashed => !target(node).may_restart_crashes(),
-        life => life == Life::Paused,
-    };
-    let time = |leaders: &Leaders| {
-        let bind = |fault: &PlannedFault| fault.bind(&plan.inventory, leaders).ok();
-        let others: Vec<_> = active.iter().filter_map(|f| Some((f.end(), bind(f)?))).collect();
-        let runs_at = |node: &NodeId| {
-            let stops = others.iter().filter(|(_, effect)| {
-                effect.conditions.get(node).is_some_and(|condition| stays_down(node, condition))
-            });
-            stops.map(|(end, _)| *end).fold(heal, Duration::max)
-        };
-        let effect = bind(fault)?;
-        heal_takes_effect(fault.kind(), effect.conditions.keys(), links(&effect), runs_at)
-    };
     let needed = active.iter().chain([&fault]).flat_map(|fault| fault.leaders()).collect();
-    let all = all_leaders(&needed, &plan.inventory, groups).unwrap_or_default();
-    all.iter().map(time).min().flatten().unwrap_or(heal)
+    all_leaders(&needed, &plan.inventory, groups)
+        .unwrap_or_default()
+        .iter()
+        .map(|leaders| effect_time_with(fault, &active, plan, leaders).unwrap_or(heal))
+        .min()
+        .unwrap_or(heal)
+}
+
+/// When the heal of a fault takes effect with these leaders, never before the heal itself. `active`: the faults that
+/// are active at the heal. `None`: the heal waits for no node, or the fault cannot have these leaders.
+fn effect_time_with(
+    fault: &PlannedFault,
+    active: &[&PlannedFault],
+    plan: &Plan,
+    leaders: &Leaders,
+) -> Option<Duration> {
+    let others: Vec<(Duration, Effect)> = active
+        .iter()
+        .filter_map(|other| Some((other.end(), other.bind(&plan.inventory, leaders).ok()?)))
+        .collect();
+    let runs_at = |node: &NodeId| {
+        others
+            .iter()
+            .filter(|(_, effect)| keeps_down(effect, node, plan))
+            .map(|(end, _)| *end)
+            .fold(fault.end(), Duration::max)
+    };
+    let effect = fault.bind(&plan.inventory, leaders).ok()?;
+    heal_takes_effect(fault.kind(), effect.conditions.keys(), links(&effect), runs_at)
+}
+
+/// Whether a node does not run until this effect is healed.
+fn keeps_down(effect: &Effect, node: &NodeId, plan: &Plan) -> bool {
+    let Some(condition) = effect.conditions.get(node) else { return false };
+    if condition.keeps_pod_down() {
+        return true;
+    }
+    let abilities = Abilities::of(kind_of(&plan.target, node));
+    match condition.life {
+        // A cluster replaces a pod at once.
+        Life::Killed | Life::Stopped => !abilities.has_orchestrator,
+        Life::Crashed => !abilities.may_restart_crashes(),
+        life => life == Life::Paused,
+    }
 }
 
 fn links(effect: &Effect) -> impl Iterator<Item = (&NodeId, Option<&NodeId>)> {

@@ -25,18 +25,21 @@ pub const FAULTS_MAX: usize = 2_000;
 const ERRORS_MAX: usize = 20;
 
 /// Plans a scenario for these nodes. Reports all errors together: unknown nodes and zones, impossible selections,
-/// conflicting times, violations of the blast radius, and faults that the target does not support. `cannot` returns
-/// why the target cannot apply a condition to a node, and how to enable it.
+/// conflicting times, violations of the blast radius, and faults that the target does not support. `unsupported`
+/// returns why the target cannot apply a condition to a node, and how to enable it.
 pub fn build(
     scenario: &Scenario,
     inventory: &Inventory,
     seed: u64,
     unsupported: &UnsupportedReason,
 ) -> Result<Plan, Vec<Diagnostic>> {
+    // A site already has its plan, and only needs to support it.
     if let Some(plan) = scenario.site.as_ref().and_then(|site| site.plan.clone()) {
         let reason = plan.upcoming().iter().find_map(|(node, all)| unsupported(node, all));
-        let refuse = |why| Err(vec![scenario.sources.diagnose(scenario.target.place, why, None)]);
-        return reason.map_or(Ok(plan), refuse);
+        return match reason {
+            Some(why) => Err(vec![scenario.sources.diagnose(scenario.target.place, why, None)]),
+            None => Ok(plan),
+        };
     }
     let without_endpoints = |node: &Node| Node { endpoints: Default::default(), ..node.clone() };
     let inventory = inventory.with_nodes(inventory.nodes().iter().map(without_endpoints).collect());
@@ -49,39 +52,17 @@ pub fn build(
     for (index, step) in scenario.faults.iter().enumerate() {
         builder.step(index, step);
     }
-    for entry in &scenario.on_demand {
-        let fault =
-            (&entry.inject.value, 0, Duration::ZERO, entry.length.unwrap_or(scenario.max_hold).0);
-        if let Err(error) = add_fault(scenario, &inventory, seed, unsupported, &[], fault) {
-            builder.refuse(entry.inject.place, error);
-        }
-    }
-    if let Improvise::Listed(names) = &scenario.improvise {
-        for (form, example) in scenario.improvised_examples() {
-            let name = names.iter().find(|name| name.value == form.name);
-            builder.check_fault(&At {
-                place: name.map(|name| name.place).unwrap_or_default(),
-                ..example
-            });
-        }
-    }
+    builder.check_on_demand();
+    builder.check_improvised();
     let load = builder.load();
     let watched = super::watches::all(scenario, &inventory, unsupported, &mut builder.errors);
     if !builder.errors.is_empty() {
-        builder.errors.sort_by_key(|(place, _)| *place);
-        builder.errors.truncate(ERRORS_MAX);
-        let diagnose = |(place, error): (Place, PlanError)| {
-            scenario.sources.diagnose(place, error.to_string(), error.help())
-        };
-        return Err(builder.errors.into_iter().map(diagnose).collect());
+        return Err(diagnostics(scenario, builder.errors));
     }
+
     let mut planned = builder.planned;
     planned.sort_by_key(|p| (p.fault.at, p.order));
-    // Each restart of a rolling restart waits for the previous one.
-    let mut restarts: BTreeMap<(usize, usize), u32> = BTreeMap::new();
-    for (id, p) in (0..).zip(&mut planned).filter(|(_, p)| p.is_rolling_restart) {
-        p.fault.after = restarts.insert(p.order, id);
-    }
+    chain_rolling_restarts(&mut planned);
     let open_end = scenario.ends_with_tests().then(|| open_end(scenario, &planned));
     let numbered = planned.into_iter().enumerate();
     let mut plan = Plan {
@@ -98,6 +79,27 @@ pub fn build(
     };
     super::watches::add_proxies(scenario, &mut plan);
     Ok(plan)
+}
+
+/// The first errors, in the order of their positions.
+fn diagnostics(scenario: &Scenario, mut errors: Vec<(Place, PlanError)>) -> Vec<Diagnostic> {
+    errors.sort_by_key(|(place, _)| *place);
+    errors
+        .into_iter()
+        .take(ERRORS_MAX)
+        .map(|(place, error)| scenario.sources.diagnose(place, error.to_string(), error.help()))
+        .collect()
+}
+
+/// Makes each restart of a rolling restart wait for the previous one. The position of a fault is its ID.
+fn chain_rolling_restarts(planned: &mut [Planned]) {
+    let mut latest_ids: BTreeMap<(usize, usize), u32> = BTreeMap::new();
+    for (id, one) in (0..).zip(planned) {
+        if one.is_rolling_restart {
+            let previous = latest_ids.insert(one.order, id);
+            one.fault.after = previous;
+        }
+    }
 }
 
 /// `planned`: all faults, in their order.
@@ -308,6 +310,29 @@ impl<'a> Builder<'a> {
         }
     }
 
+    /// Rejects each fault of `on_demand` that could not even be injected alone.
+    fn check_on_demand(&mut self) {
+        let Builder { scenario, inventory, seed, unsupported, .. } = *self;
+        for entry in &scenario.on_demand {
+            let length = entry.length.unwrap_or(scenario.max_hold).0;
+            let fault = (&entry.inject.value, 0, Duration::ZERO, length);
+            if let Err(error) = add_fault(scenario, inventory, seed, unsupported, &[], fault) {
+                self.refuse(entry.inject.place, error);
+            }
+        }
+    }
+
+    /// Checks an example of each fault that `improvise` lists.
+    fn check_improvised(&mut self) {
+        let scenario = self.scenario;
+        let Improvise::Listed(names) = &scenario.improvise else { return };
+        for (form, example) in scenario.improvised_examples() {
+            let name = names.iter().find(|name| name.value == form.name);
+            let place = name.map(|name| name.place).unwrap_or_default();
+            self.check_fault(&At { place, ..example });
+        }
+    }
+
     /// Rejects a fault that cannot affect these nodes, even if this seed does not select it.
     fn check_fault(&mut self, spec: &At<Spec>) {
         self.check_leaders(spec);
@@ -413,6 +438,8 @@ impl<'a> Builder<'a> {
         self.plan(&occurrence, occurrence.at, occurrence.length, seed, effect);
     }
 
+    /// Adds one injection to the plan. If it exceeds the blast radius or conflicts with other faults, it is omitted if
+    /// its time is random, and is an error otherwise.
     fn plan(
         &mut self,
         occurrence: &Occurrence,
@@ -422,37 +449,24 @@ impl<'a> Builder<'a> {
         effect: Binding,
     ) {
         let spec = occurrence.spec;
-        let fault = if spec.is_event() { "event" } else { spec.name() }.to_string();
-        let line = occurrence.line;
-        let is_rolling_restart = matches!(spec.value, Spec::RollingRestart(_));
-        // The blast radius of later faults needs to know that this one has two sides.
-        let limits_sides = spec.has_two_sides() && !self.scenario.blast_radius.groups.is_empty();
-        let written = match (&effect, self.written(spec)) {
-            (_, Err(error)) => return self.refuse_fault(spec, error),
-            _ if matches!(spec.value, Spec::RestoreCopy(_) | Spec::Surge(_)) => None,
-            (Binding::Known(_), Ok(written))
-                if !is_rolling_restart && written.depends_on_zones() || limits_sides =>
-            {
-                Some(written)
-            }
-            _ => None,
+        let written = match self.written(spec) {
+            Ok(written) if self.keeps_written(spec, &effect, &written) => Some(written),
+            Ok(_) => None,
+            Err(error) => return self.refuse_fault(spec, error),
         };
-        let id = 0;
-        let after = None;
-        let gate = None;
-        let expect = None;
+        let name = if spec.is_event() { "event" } else { spec.name() };
         let planned = PlannedFault {
-            id,
-            fault,
-            line,
+            id: 0,
+            fault: name.to_string(),
+            line: occurrence.line,
             at,
             length,
             draw,
             effect,
             written,
-            after,
-            gate,
-            expect,
+            after: None,
+            gate: None,
+            expect: None,
             series: None,
             allows_repair: false,
             text: None,
@@ -461,12 +475,15 @@ impl<'a> Builder<'a> {
             by_runner: (Procedure::of(Some(spec)) != Procedure::Conditions)
                 .then(|| spec.value.clone().into()),
         };
-        let possible_effects = self.possible_effects(spec, &planned);
-        let effects = match possible_effects.and_then(|all| self.check_support(&all).map(|()| all))
-        {
+
+        let effects = match self.possible_effects(spec, &planned) {
             Ok(effects) => effects,
             Err(error) => return self.refuse_fault(spec, error),
         };
+        if let Err(error) = self.check_support(&effects) {
+            return self.refuse_fault(spec, error);
+        }
+
         let conditions = combine_conditions(&effects);
         let footprint = footprint(&planned, &effects);
         let limits = &self.scenario.blast_radius;
@@ -485,9 +502,23 @@ impl<'a> Builder<'a> {
         self.planned.push(Planned {
             order: occurrence.order,
             fault: planned,
-            is_rolling_restart,
+            is_rolling_restart: matches!(spec.value, Spec::RollingRestart(_)),
             conditions,
         });
+    }
+
+    /// Whether the plan stores a fault as it is `written`, in addition to its known effect.
+    fn keeps_written(&self, spec: &At<Spec>, effect: &Binding, written: &StoredSpec) -> bool {
+        if !matches!(effect, Binding::Known(_))
+            || matches!(spec.value, Spec::RestoreCopy(_) | Spec::Surge(_))
+        {
+            return false;
+        }
+        // The blast radius of later faults needs to know that this one has two sides.
+        if spec.has_two_sides() && !self.scenario.blast_radius.groups.is_empty() {
+            return true;
+        }
+        !matches!(spec.value, Spec::RollingRestart(_)) && written.depends_on_zones()
     }
 
     fn written(&self, spec: &At<Spec>) -> Result<StoredSpec, FaultError> {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::possible::sample_leaders;
 use crate::error::{GroupError, PlanError};
 use crate::error::{RuleError, SiteError};
-use crate::fault::{At, Nodes, Place, SeededRng, Spec};
+use crate::fault::{At, Nodes, Place, RunnableCommand, SeededRng, Spec};
 use crate::{LeaderQuery, NodeReference, ReferencedNode, Scenario};
 use firedrill_judge::Scope;
 use firedrill_record::abilities::kind_of;
@@ -29,95 +29,149 @@ pub(super) fn missing_leader_query(
 
 /// Returns the errors with their positions.
 pub(super) fn check(scenario: &Scenario, inventory: &Inventory) -> Vec<(Place, PlanError)> {
+    let commands = scenario.all_commands();
+    let mut errors: Vec<_> = name_errors(scenario, inventory, &commands)
+        .into_iter()
+        .map(|(place, error)| (place, PlanError::Group(error)))
+        .collect();
+
+    for nodes in fence_nodes(scenario).chain(command_nodes(&commands)) {
+        errors.extend(out_of_reach(scenario, inventory, nodes));
+    }
+    for (place, fault) in scenario.all_faults() {
+        if let Spec::Command(command) = &fault.value
+            && let Some(nodes) = &command.inside
+        {
+            errors.extend(out_of_reach(scenario, inventory, &At { value: nodes.clone(), place }));
+        }
+    }
+
+    errors.extend(super::scaling::check(scenario));
+
+    for nodes in command_nodes(&commands).chain(fence_nodes(scenario)) {
+        errors.extend(select(scenario, inventory, nodes));
+    }
+    for probe in scenario.probes.iter().filter_map(|probe| probe.value.tls.as_ref()) {
+        let nodes = At { value: probe.nodes.clone(), place: probe.place };
+        errors.extend(select(scenario, inventory, &nodes));
+    }
+    errors
+}
+
+/// The selections of the commands that run in nodes.
+fn command_nodes(commands: &[RunnableCommand]) -> impl Iterator<Item = &At<Nodes>> {
+    commands.iter().filter_map(|command| command.nodes.as_ref())
+}
+
+/// The selections of the steps `stop` and `start`.
+fn fence_nodes(scenario: &Scenario) -> impl Iterator<Item = &At<Nodes>> {
+    scenario.runbook_steps().flat_map(|(.., step)| step.stop.iter().chain(&step.start))
+}
+
+/// Finds invalid placeholders, leaders that are not allowed or cannot be found, and unknown groups.
+fn name_errors(
+    scenario: &Scenario,
+    inventory: &Inventory,
+    commands: &[RunnableCommand],
+) -> Vec<(Place, GroupError)> {
     let mut errors = vec![];
+    let mut in_queries = vec![];
+    for group in scenario.groups.values() {
+        if let Some(At { value: LeaderQuery::Command(argv), place }) = &group.leader {
+            in_queries.extend(leader_placeholders(argv, *place, inventory, &mut errors));
+        }
+    }
+    let mut in_probes = vec![];
+    for probe in &scenario.probes {
+        in_probes.extend(leader_placeholders(&probe.texts(), probe.place, inventory, &mut errors));
+    }
+    let mut in_commands = vec![];
+    for command in commands {
+        let place = command.run.place;
+        in_commands.extend(leader_placeholders(&command.texts(), place, inventory, &mut errors));
+    }
+
+    // Only commands and selections may name a leader, and something must be able to find it.
+    errors.extend(in_queries.iter().map(|(_, place)| (*place, GroupError::LeaderInLeaderQuery)));
+    errors.extend(in_probes.iter().map(|(_, place)| (*place, GroupError::LeaderInProbe)));
+    for (group, place) in &in_commands {
+        errors.extend(leader_error(scenario, Some(group.as_str()), *place));
+    }
+    for nodes in command_nodes(commands).chain(fence_nodes(scenario)) {
+        for group in nodes.leaders() {
+            errors.extend(leader_error(scenario, group.as_deref(), nodes.place));
+        }
+    }
+
+    for (name, place) in named_groups(scenario).into_iter().chain(in_commands) {
+        if !scenario.members.contains_key(&name) {
+            let known = scenario.members.keys().cloned().collect();
+            errors.push((place, GroupError::Unknown { name, known }));
+        }
+    }
+    errors
+}
+
+/// The groups whose leaders the placeholders in these texts name. `errors` gets an invalid placeholder.
+fn leader_placeholders(
+    texts: &[String],
+    place: Place,
+    inventory: &Inventory,
+    errors: &mut Vec<(Place, GroupError)>,
+) -> Vec<(String, Place)> {
+    let mut groups = vec![];
+    match NodeReference::find_all(texts, inventory) {
+        Ok(references) => {
+            for (_, reference) in references {
+                if let ReferencedNode::Leader(group) = reference.node {
+                    groups.push((group, place));
+                }
+            }
+        }
+        Err(text) => errors.push((place, GroupError::InvalidPlaceholder(text.into()))),
+    }
+    groups
+}
+
+/// Returns why nothing can find the leader that the command or the selection at this place needs.
+fn leader_error(
+    scenario: &Scenario,
+    group: Option<&str>,
+    place: Place,
+) -> Option<(Place, GroupError)> {
+    let is_in_initialize =
+        scenario.initialize.iter().flat_map(|step| step.commands()).any(|command| {
+            command.run.place == place
+                || command.nodes.as_ref().is_some_and(|nodes| nodes.place == place)
+        });
+    let user = if is_in_initialize { "initialize" } else { "run" };
+    Some((place, missing_leader_query(scenario, user, group)?))
+}
+
+/// The groups that the scenario names outside of selections and placeholders.
+fn named_groups(scenario: &Scenario) -> Vec<(String, Place)> {
     let mut named: Vec<(String, Place)> = vec![];
     named.extend(scenario.groups.iter().map(|(name, group)| (name.clone(), group.place)));
     named.extend(scenario.blast_radius.groups.iter().map(|(name, n)| (name.clone(), n.place)));
-    let workload = scenario.workload.iter().flat_map(|load| load.group.iter().chain(&load.reaches));
-    named.extend(workload.map(|name| (name.value.clone(), name.place)));
-    let requests = scenario
-        .client()
-        .and_then(|client| client.http())
-        .into_iter()
-        .flat_map(|http| http.all_requests());
-    named.extend(
-        requests
-            .filter_map(|(_, request)| request.group.clone())
-            .map(|name| (name.value, name.place)),
-    );
-    let served = scenario.dependencies.values().filter_map(|dependency| dependency.group.as_ref());
-    named.extend(served.map(|name| (name.value.clone(), name.place)));
+    if let Some(workload) = &scenario.workload {
+        for name in workload.group.iter().chain(&workload.reaches) {
+            named.push((name.value.clone(), name.place));
+        }
+    }
+    if let Some(http) = scenario.client().and_then(|client| client.http()) {
+        for name in http.all_requests().filter_map(|(_, request)| request.group.as_ref()) {
+            named.push((name.value.clone(), name.place));
+        }
+    }
+    for name in scenario.dependencies.values().filter_map(|dependency| dependency.group.as_ref()) {
+        named.push((name.value.clone(), name.place));
+    }
     for (_, scope) in scenario.scopes() {
         if let Scope::Group(name) = &scope.value {
             named.push((name.clone(), scope.place));
         }
     }
-    let mut leaders_in = |argv: &[String], place| match NodeReference::find_all(argv, inventory) {
-        Ok(all) => {
-            let leaders = all.into_iter().filter_map(|(_, reference)| match reference.node {
-                ReferencedNode::Leader(group) => Some((Some(group), place)),
-                ReferencedNode::Named(_) => None,
-            });
-            leaders.collect()
-        }
-        Err(text) => {
-            errors.push((place, GroupError::InvalidPlaceholder(text.into())));
-            vec![]
-        }
-    };
-    let queries = scenario.groups.values().filter_map(|group| match group.leader.as_ref()? {
-        At { value: LeaderQuery::Command(argv), place } => Some((argv, *place)),
-        _ => None,
-    });
-    let circular: Vec<_> = queries.flat_map(|(argv, place)| leaders_in(argv, place)).collect();
-    let in_probes: Vec<_> =
-        scenario.probes.iter().flat_map(|probe| leaders_in(&probe.texts(), probe.place)).collect();
-    let commands = scenario.all_commands();
-    let mut leaders: Vec<_> =
-        commands.iter().flat_map(|c| leaders_in(&c.texts(), c.run.place)).collect();
-    errors.extend(circular.into_iter().map(|(_, place)| (place, GroupError::LeaderInLeaderQuery)));
-    errors.extend(in_probes.into_iter().map(|(_, place)| (place, GroupError::LeaderInProbe)));
-    named.extend(leaders.iter().filter_map(|(group, place)| Some((group.clone()?, *place))));
-    let fences =
-        || scenario.runbook_steps().flat_map(|(.., step)| step.stop.iter().chain(&step.start));
-    let selections =
-        || commands.iter().filter_map(|command| command.nodes.as_ref()).chain(fences());
-    for nodes in selections() {
-        leaders.extend(nodes.leaders().into_iter().map(|group| (group, nodes.place)));
-    }
-    for (group, place) in leaders {
-        let mut own = scenario
-            .initialize
-            .iter()
-            .flat_map(|step| step.commands())
-            .flat_map(|c| [Some(c.run.place), c.nodes.as_ref().map(|n| n.place)]);
-        let user = if own.any(|own| own == Some(place)) { "initialize" } else { "run" };
-        let error = missing_leader_query(scenario, user, group.as_deref());
-        errors.extend(error.map(|error| (place, error)));
-    }
-    for (name, place) in named.into_iter().filter(|(name, _)| !scenario.members.contains_key(name))
-    {
-        let known = scenario.members.keys().cloned().collect();
-        errors.push((place, GroupError::Unknown { name, known }));
-    }
-    let errors = errors.into_iter().map(|(place, error)| (place, PlanError::Group(error)));
-    let probes = scenario.probes.iter().filter_map(|probe| probe.value.tls.as_ref());
-    let probed = probes.map(|probe| At { value: probe.nodes.clone(), place: probe.place });
-    let selections = selections().cloned().chain(probed);
-    let of_faults: Vec<_> = scenario
-        .all_faults()
-        .filter_map(|(place, fault)| {
-            let Spec::Command(command) = &fault.value else { return None };
-            Some(At { value: command.inside.clone()?, place })
-        })
-        .collect();
-    let steered =
-        fences().chain(commands.iter().filter_map(|one| one.nodes.as_ref())).chain(&of_faults);
-    errors
-        .chain(steered.filter_map(|nodes| out_of_reach(scenario, inventory, nodes)))
-        .chain(super::scaling::check(scenario))
-        .chain(selections.filter_map(|nodes| select(scenario, inventory, &nodes)))
-        .collect()
+    named
 }
 
 /// Returns why a command cannot run in one of these nodes, or why a step cannot stop or start it.

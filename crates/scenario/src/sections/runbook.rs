@@ -48,29 +48,31 @@ impl Scenario {
         }
         let leaders = &Leaders::new();
         let selector = || self.selector(inventory, leaders, SeededRng::new(0, "standbys"));
-        let is_certain = |nodes: &&At<Nodes>| {
-            nodes.is_fixed()
-                || matches!(&nodes.value, Nodes::InGroup(_, all) if **all == Nodes::All)
-        };
         let mut standbys = BTreeSet::new();
-        let mut stopped = BTreeSet::new();
+        let mut stopped: BTreeSet<NodeId> = BTreeSet::new();
         for (fault, phase, step) in self.runbook_steps() {
-            if matches!(fault, Spec::Crash(_) | Spec::Command(_) | Spec::Kill(_) | Spec::Stop(_)) {
-                stopped.extend(
-                    fault.effect(&mut selector()).into_iter().flat_map(|effect| effect.victims),
-                );
+            let may_stop_nodes =
+                matches!(fault, Spec::Crash(_) | Spec::Command(_) | Spec::Kill(_) | Spec::Stop(_));
+            if may_stop_nodes && let Ok(effect) = fault.effect(&mut selector()) {
+                stopped.extend(effect.victims);
             }
             // A switchover may stop the leader, and start it again by its name.
-            let all = |_| inventory.ids().cloned().collect();
-            let is_move = phase == Phase::Switchover;
-            let stops = step.stop.iter().filter(|nodes| is_move || !nodes.needs_leader());
-            stopped.extend(stops.flat_map(|nodes| selector().choose(nodes).unwrap_or_else(all)));
-            if phase == Phase::Failback {
-                continue;
+            if let Some(nodes) = &step.stop
+                && (phase == Phase::Switchover || !nodes.needs_leader())
+            {
+                match selector().choose(nodes) {
+                    Ok(chosen) => stopped.extend(chosen),
+                    // No leader is known yet, so it may be any node.
+                    Err(_) => stopped.extend(inventory.ids().cloned()),
+                }
             }
-            let starts = step.start.iter().filter(is_certain);
-            let started = starts.flat_map(|nodes| selector().choose(nodes).unwrap_or_default());
-            standbys.extend(started.filter(|node| !stopped.contains(node)));
+            if phase != Phase::Failback
+                && let Some(nodes) = &step.start
+                && is_certain(nodes)
+            {
+                let started = selector().choose(nodes).unwrap_or_default();
+                standbys.extend(started.into_iter().filter(|node| !stopped.contains(node)));
+            }
         }
         standbys
     }
@@ -87,4 +89,9 @@ impl Scenario {
             .map(|name| self.short_name(&name))
             .collect()
     }
+}
+
+/// Whether a selection has the same nodes in each drill.
+fn is_certain(nodes: &Nodes) -> bool {
+    nodes.is_fixed() || matches!(nodes, Nodes::InGroup(_, all) if **all == Nodes::All)
 }

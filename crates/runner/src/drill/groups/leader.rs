@@ -4,6 +4,7 @@
 //! Invariant: an ambiguous answer names no leader, because a fault would then hit a node that may not lead.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -208,23 +209,43 @@ fn named_node(
     }
     let nodes = book.nodes();
     let text = output.trim_matches('"');
-    let host = text.rsplit_once(':').map_or(text, |(host, _)| host);
-    let names = [text, host, host.split('.').next().unwrap_or(host)];
-    let by_name = names.iter().find_map(|name| nodes.iter().find(|node| node.as_str() == *name));
-    let by_pod = names
-        .into_iter()
-        .chain(text.split('_').next())
-        .find_map(|name| nodes.iter().find(|node| pods.get(*node).is_some_and(|pod| pod == name)));
-    let by_host = || {
-        let address = host.parse().ok()?;
-        let mut found = book.locations().into_iter().filter(|(_, at)| at.hosts.contains(&address));
-        found.next().map(|(node, _)| node)
+    let found = if text.contains(char::is_whitespace) {
+        None
+    } else {
+        node_by_name(text, &nodes, pods).or_else(|| node_by_address(text, book))
     };
-    let found = by_pod.or(by_name).cloned().or_else(|| book.owner("client", text)).or_else(by_host);
-    match found {
-        Some(node) if !text.contains(char::is_whitespace) => Ok(node),
-        _ => Err(GroupError::Printed { output: shorten::text(output, 100), nodes }),
+    found.ok_or_else(|| GroupError::Printed { output: shorten::text(output, 100), nodes })
+}
+
+/// The node whose pod a text names, or else the node that it names itself.
+fn node_by_name(text: &str, nodes: &[NodeId], pods: &BTreeMap<NodeId, String>) -> Option<NodeId> {
+    let host = without_port(text);
+    let first_label = host.split('.').next().unwrap_or(host);
+    let lease_holder = text.split('_').next().unwrap_or(text);
+    for name in [text, host, first_label, lease_holder] {
+        let has_pod = |node: &&NodeId| pods.get(*node).is_some_and(|pod| pod == name);
+        if let Some(node) = nodes.iter().find(has_pod) {
+            return Some(node.clone());
+        }
     }
+    [text, host, first_label]
+        .into_iter()
+        .find_map(|name| nodes.iter().find(|node| node.as_str() == name))
+        .cloned()
+}
+
+/// The node that serves clients at this address, or else the first node with its IP address.
+fn node_by_address(text: &str, book: &AddressBook) -> Option<NodeId> {
+    if let Some(node) = book.owner("client", text) {
+        return Some(node);
+    }
+    let address: IpAddr = without_port(text).parse().ok()?;
+    let (node, _) = book.locations().into_iter().find(|(_, at)| at.hosts.contains(&address))?;
+    Some(node)
+}
+
+fn without_port(text: &str) -> &str {
+    text.rsplit_once(':').map_or(text, |(host, _)| host)
 }
 
 #[cfg(test)]

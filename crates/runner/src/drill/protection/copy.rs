@@ -78,6 +78,13 @@ fn addresses(book: &AddressBook) -> impl Iterator<Item = String> + use<> {
     book.read().1.into_values().flat_map(|endpoints| endpoints.into_values()).chain(published)
 }
 
+/// Converts the read of a set into one for the check `erasure`. `None`: it is another observation.
+fn erasure_read(read: Observation) -> Option<Observation> {
+    let Observation::Read { source, from, call, reply, .. } = read else { return None };
+    let (Call::Elements { key }, Reply::Values(found)) = (call, reply) else { return None };
+    Some(Observation::ErasureRead { source, from, key, found })
+}
+
 impl<'a> Restored<'a> {
     pub fn new(
         backups: &'a Backups<'a>,
@@ -266,34 +273,51 @@ impl<'a> Restored<'a> {
         if !steps.run(RestorePhase::BeforeStart, purpose).await {
             return Ok(None);
         }
-        let limits =
-            self.options.prepared.scenario.record_checks().filter_map(|check| match check.value {
-                firedrill_judge::Spec::Recovery(spec::Recovery { within, .. }) => Some(within.0),
-                _ => None,
-            });
-        let limit = limits.fold(READY_LIMIT, Duration::max);
+
+        let limit = self.ready_limit();
         let from = context.now();
         self.check_resources().await?;
         let started = context.unless_stopped(self.start_in_time(limit)).await?;
-        if !steps.record("start", from, started.err().map(|error| error.to_string()))
-            || !steps.run(RestorePhase::AfterStart, purpose).await
-        {
+        if !steps.record("start", from, started.err().map(|error| error.to_string())) {
             return Ok(None);
         }
-        let Some((reader, ledger)) = self.reader()?.zip(self.reads.ledger.as_ref()) else {
+        if !steps.run(RestorePhase::AfterStart, purpose).await {
             return Ok(None);
-        };
+        }
+        self.read_data(&steps, began, limit).await
+    }
+
+    /// How long the copy may take to appear, and then to answer.
+    fn ready_limit(&self) -> Duration {
+        self.options
+            .prepared
+            .scenario
+            .record_checks()
+            .filter_map(|check| match check.value {
+                firedrill_judge::Spec::Recovery(spec::Recovery { within, .. }) => Some(within.0),
+                _ => None,
+            })
+            .fold(READY_LIMIT, Duration::max)
+    }
+
+    /// Reads the data of the started copy. `began`: when its restore began. `None`: it cannot be read.
+    async fn read_data(
+        &self,
+        steps: &Steps<'_>,
+        began: Instant,
+        limit: Duration,
+    ) -> Result<Option<Vec<Observation>>, CopyError> {
+        let Restored { context, backups, id, .. } = *self;
+        let Some(reader) = self.reader()? else { return Ok(None) };
+        let Some(ledger) = &self.reads.ledger else { return Ok(None) };
         let reads = Mutex::new(vec![]);
-        let from = context.now();
         let keep = |read| reads.lock().push(read);
-        let read = context
-            .unless_stopped(reader.read_all(ledger.reads(), Source::Copy(id), limit, &keep))
-            .await?;
-        let is_read = steps.record(
-            "read",
-            from,
-            read.err().map(|why| CopyError::Read(why.to_string()).to_string()),
-        );
+
+        let from = context.now();
+        let read = reader.read_all(ledger.reads(), Source::Copy(id), limit, &keep);
+        let read = context.unless_stopped(read).await?;
+        let error = read.err().map(|why| CopyError::Read(why.to_string()).to_string());
+        let is_read = steps.record("read", from, error);
         let calls = ledger.reads();
         context.unless_stopped(reader.read_nodes(&calls, Some(Source::Copy(id)), &keep)).await?;
         if let Some(archived_at) = backups.archived_at().await {
@@ -302,22 +326,16 @@ impl<'a> Restored<'a> {
         if !is_read {
             return Ok(None);
         }
-        // The last removals before the restore are due only later.
-        let limits = self.options.prepared.scenario.protection_checks();
-        if let Some(within) = limits.filter_map(|check| check.value.within()).max() {
-            let keep = |read| {
-                if let Observation::Read { source, from, call, reply, .. } = read
-                    && let (Call::Elements { key }, Reply::Values(found)) = (call, reply)
-                {
-                    keep(Observation::ErasureRead { source, from, key, found });
-                }
-            };
+
+        // The last removals before the restore are due only later, so the sets are read again then.
+        let checks = self.options.prepared.scenario.protection_checks();
+        if let Some(within) = checks.filter_map(|check| check.value.within()).max() {
+            let keep = |read| reads.lock().extend(erasure_read(read));
             context.unless_stopped(sleep(within.0.saturating_sub(began.elapsed()))).await?;
             let again = reader.read_all(ledger.reads(), Source::Copy(id), limit, &keep);
             let _ = context.unless_stopped(again).await?;
-            context
-                .unless_stopped(reader.read_nodes(&calls, Some(Source::Copy(id)), &keep))
-                .await?;
+            let of_nodes = reader.read_nodes(&calls, Some(Source::Copy(id)), &keep);
+            context.unless_stopped(of_nodes).await?;
         }
         Ok(Some(reads.into_inner()))
     }

@@ -348,49 +348,55 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// The id of another object, if the field needs one.
+    /// The id of another object, if the field needs one. That object is created first if the API can do so.
     fn reference(&mut self, name: &str, schema: &Schema<'a>) -> Option<Sample> {
-        let attribute = |name: &str| {
-            schema.text("description").split_once(&format!(" {name}='"))?.1.split('\'').next()
-        };
+        let table = foreign_key(schema, "table");
+        // `owner_id` refers to an `owner`.
         let mut parts = words(name);
-        let has_id =
+        let has_id_suffix =
             parts.len() > 1 && parts.pop_if(|last| has_word(last, "id uuid pk ids")).is_some();
-        let noun = singular(attribute("table").unwrap_or(&parts.concat()));
+        let noun = singular(table.unwrap_or(&parts.concat()));
+        let is_id = has_id_suffix || name == "id" || table.is_some();
         let is_link = schema.text("format") == "uri";
-        let key = format!("field {noun}");
-        let is_id = has_id || name == "id" || attribute("table").is_some();
-        if !(is_id || is_link || schema.kind() == "integer" || schema.text("format") == "uuid") {
+        let may_refer =
+            is_id || is_link || schema.kind() == "integer" || schema.text("format") == "uuid";
+        if !may_refer {
             return None;
         }
-        if let Some(creator) = self.creators.by_noun.get(&noun)
-            && !self.bound.contains_key(&key)
-        {
-            let selector = id_selector(
-                creator,
-                attribute("column").unwrap_or(if is_link { "url" } else { "id" }),
-                Some(schema),
-            );
+
+        let key = format!("field {noun}");
+        if let Some(placeholder) = self.bound.get(&key) {
+            return Some(Sample::text(placeholder.clone()));
+        }
+        if let Some(creator) = self.creators.by_noun.get(&noun) {
+            let default_column = if is_link { "url" } else { "id" };
+            let column = foreign_key(schema, "column").unwrap_or(default_column);
+            let selector = id_selector(creator, column, Some(schema));
             let placeholder =
                 self.add_parent(creator, |this, request| this.capture(request, &noun, selector));
-            self.bound.extend(placeholder.map(|placeholder| (key.clone(), placeholder)));
+            if let Some(placeholder) = placeholder {
+                self.bound.insert(key, placeholder.clone());
+                return Some(Sample::text(placeholder));
+            }
         }
-        let in_path = || self.names.contains(&noun).then(|| format!("{{{noun}}}"));
-        let guess = || {
-            let value = values::example(schema).unwrap_or(if schema.kind() == "string" {
-                json!("1")
-            } else {
-                json!(1)
-            });
-            is_id.then(|| {
-                Sample::Guess(
-                    value,
-                    format!("the drill does not create this {noun}; it may have to exist"),
-                )
-            })
-        };
-        self.bound.get(&key).cloned().or_else(in_path).map(Sample::text).or_else(guess)
+        // A parameter of the path may have captured it.
+        if self.names.contains(&noun) {
+            return Some(Sample::text(format!("{{{noun}}}")));
+        }
+        if !is_id {
+            return None;
+        }
+        let first_id = if schema.kind() == "string" { json!("1") } else { json!(1) };
+        let value = values::example(schema).unwrap_or(first_id);
+        let reason = format!("the drill does not create this {noun}; it may have to exist");
+        Some(Sample::Guess(value, reason))
     }
+}
+
+/// An attribute of `<fk table='users' column='id'/>`, which PostgREST puts in the description of a foreign key.
+fn foreign_key<'a>(schema: &Schema<'a>, attribute: &str) -> Option<&'a str> {
+    let (_, rest) = schema.text("description").split_once(&format!(" {attribute}='"))?;
+    rest.split('\'').next()
 }
 
 /// Where the last parameter of a path ends.

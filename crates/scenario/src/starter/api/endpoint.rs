@@ -311,38 +311,70 @@ impl<'a> Endpoints<'a> {
     /// The read of the object that a request creates, and the `parameters` of the link to it. Links count most, then
     /// paths, and then the noun.
     pub fn read_of(&self, create: &Endpoint<'a>) -> Option<(Endpoint<'a>, &'a Value)> {
-        let answer = create.answer().name();
-        let links =
-            entries(&create.response()["links"]).map(|(_, link)| create.document.resolve(link));
-        let mut linked = links.filter_map(|link| {
-            let path =
-                || link["operationRef"].as_str()?.strip_prefix("#/paths/")?.strip_suffix("/get");
-            let by_path = || {
-                self.at("get", &path()?.replace("~1", "/").replace("%7B", "{").replace("%7D", "}"))
-            };
-            let by_id =
-                link["operationId"].as_str().and_then(|id| self.reads_by_id.get(id).copied());
-            Some((by_id.or_else(by_path)?, &link["parameters"]))
-        });
-        let linked =
-            linked.find(|(read, _)| read.noun() == create.noun() || read.answer().name() == answer);
-        if linked.is_some() {
-            return linked;
+        if let Some(linked) = self.read_by_link(create) {
+            return Some(linked);
         }
-        let collection = create.collection();
+        let read = self.read_by_path(create).or_else(|| self.read_by_noun(create))?;
+        Some((read, &Value::Null))
+    }
+
+    /// The first read with the same noun or answer to which the response links, and the `parameters` of that link.
+    fn read_by_link(&self, create: &Endpoint<'a>) -> Option<(Endpoint<'a>, &'a Value)> {
+        let answer = create.answer().name();
+        for (_, link) in entries(&create.response()["links"]) {
+            let link = create.document.resolve(link);
+            if let Some(read) = self.link_target(link)
+                && (read.noun() == create.noun() || read.answer().name() == answer)
+            {
+                return Some((read, &link["parameters"]));
+            }
+        }
+        None
+    }
+
+    /// The read that a link names by its `operationId`, or else by its `operationRef`.
+    fn link_target(&self, link: &Value) -> Option<Endpoint<'a>> {
+        if let Some(id) = link["operationId"].as_str()
+            && let Some(read) = self.reads_by_id.get(id)
+        {
+            return Some(*read);
+        }
+        let escaped =
+            link["operationRef"].as_str()?.strip_prefix("#/paths/")?.strip_suffix("/get")?;
+        let path = escaped.replace("~1", "/").replace("%7B", "{").replace("%7D", "}");
+        self.at("get", &path)
+    }
+
+    /// The read at `/notes/{id}`, for `POST /notes` and for `PUT /notes/{id}`.
+    fn read_by_path(&self, create: &Endpoint<'a>) -> Option<Endpoint<'a>> {
+        let mut path = create.collection();
         let is_item = create.method == "put" && create.ends_with_parameter();
-        let item = if is_item { collection.clone() } else { format!("{collection}/{{}}") };
-        let directory = |path: &str| {
-            path.trim_end_matches("/{}").rsplit_once('/').map(|(start, _)| start.to_string())
-        };
-        let by_noun = || {
-            let all = self.reads_by_noun.get(&create.noun())?.iter().filter(|read| {
+        if !is_item {
+            path.push_str("/{}");
+        }
+        self.at("get", &path)
+    }
+
+    /// Of the reads of one object with the same noun, and with the same directory or answer, the first with the fewest
+    /// parameters in its path.
+    fn read_by_noun(&self, create: &Endpoint<'a>) -> Option<Endpoint<'a>> {
+        let answer = create.answer().name();
+        let collection = create.collection();
+        self.reads_by_noun
+            .get(&create.noun())?
+            .iter()
+            .filter(|read| {
                 let is_sibling = directory(&read.collection()) == directory(&collection);
                 let has_schema = answer.is_some() && read.answer().name() == answer;
                 (is_sibling || has_schema) && read.answer().kind() != "array"
-            });
-            all.min_by_key(|read| variables(read.path).count()).copied()
-        };
-        Some((self.at("get", &item).or_else(by_noun)?, &Value::Null))
+            })
+            .min_by_key(|read| variables(read.path).count())
+            .copied()
     }
+}
+
+/// The start of a path's shape: `/shop` for `/shop/notes` and for `/shop/notes/{}`.
+fn directory(path: &str) -> Option<&str> {
+    let (start, _) = path.trim_end_matches("/{}").rsplit_once('/')?;
+    Some(start)
 }
