@@ -147,6 +147,8 @@ pub fn run_blocking(
     output_blocking(argv, limit, env, u64::MAX, is_cancelled).map(drop)
 }
 
+/// Runs a command on this thread, and returns the end of its output. Kills its process group after `limit`, after more
+/// than `output_max` bytes of output, or as soon as `is_cancelled` returns true.
 fn output_blocking(
     argv: &[String],
     limit: Duration,
@@ -166,22 +168,24 @@ fn output_blocking(
     let errors = file()?;
     let copy =
         |file: &File| with_reserve(|| file.try_clone()).map(Stdio::from).map_err(system_error);
-    let mut child = build_command(argv, env.guard.as_deref()).map_err(start_error)?;
-    child.stdin(Stdio::null()).stdout(copy(&output)?).stderr(copy(&errors)?).process_group(0);
-    let drained = env.sink.clone().map(|sink| pipe_output(&mut child, sink));
-    let drained = drained.transpose().map_err(system_error)?;
-    let own_mark = || format!("command/{:016x}", rand::random::<u64>());
-    let mark = env.run.clone().or_else(|| env.guard.as_ref().map(|_| own_mark()));
-    let reaper = env.guard.as_deref().zip(mark.as_deref().filter(|mark| mark.contains('/')));
-    let reaper = reaper
-        .map(|(guard, mark)| with_reserve(|| Reaper::start(guard, mark)))
-        .transpose()
-        .map_err(system_error)?;
-    child.envs(env.variables.iter().cloned());
-    mark.map(|mark| child.env(process::RUN, mark));
-    env.folder.as_ref().map(|folder| child.current_dir(folder));
+    let mut launcher = build_command(argv, env.guard.as_deref()).map_err(start_error)?;
+    launcher.stdin(Stdio::null()).stdout(copy(&output)?).stderr(copy(&errors)?).process_group(0);
+    let drained = match &env.sink {
+        Some(sink) => Some(pipe_output(&mut launcher, Arc::clone(sink)).map_err(system_error)?),
+        None => None,
+    };
+    let mark = process_mark(env);
+    let reaper = start_reaper(env, mark.as_deref()).map_err(system_error)?;
+    launcher.envs(env.variables.iter().cloned());
+    if let Some(mark) = mark {
+        launcher.env(process::RUN, mark);
+    }
+    if let Some(folder) = &env.folder {
+        launcher.current_dir(folder);
+    }
+
     // A guarded child dies with the thread that spawned it, so this thread waits for it.
-    let mut child = with_reserve(move || child.spawn()).map_err(system_error)?;
+    let mut child = with_reserve(move || launcher.spawn()).map_err(system_error)?;
     let deadline = Instant::now() + limit;
     let mut pause = Duration::from_millis(1);
     let status = loop {
@@ -214,12 +218,32 @@ fn output_blocking(
     if let Some(drained) = drained {
         let _ = drained.recv_timeout(DRAIN_LIMIT);
     }
-    reaper.into_iter().for_each(Reaper::dismiss);
+    if let Some(reaper) = reaper {
+        reaper.dismiss();
+    }
     if status.success() {
         Ok(read_tails([output, errors]))
     } else {
         Err(CommandError::Failed { command, status, tail: read_tails([output, errors]).text() })
     }
+}
+
+/// Returns the mark by which the processes of a command are found. A guarded command outside a run gets a random one.
+fn process_mark(env: &CommandEnv) -> Option<String> {
+    if env.run.is_none() && env.guard.is_some() {
+        return Some(format!("command/{:016x}", rand::random::<u64>()));
+    }
+    env.run.clone()
+}
+
+/// Starts a reaper for the processes of a guarded command, if no other command has its mark.
+fn start_reaper(env: &CommandEnv, mark: Option<&str>) -> std::io::Result<Option<Reaper>> {
+    let (Some(guard), Some(mark)) = (env.guard.as_deref(), mark) else { return Ok(None) };
+    let marks_whole_run = !mark.contains('/');
+    if marks_whole_run {
+        return Ok(None);
+    }
+    with_reserve(|| Reaper::start(guard, mark)).map(Some)
 }
 
 /// Leads both streams of a command to a sink. The returned channel closes at the end of the output.

@@ -34,6 +34,9 @@ pub enum Total {
     Known(i64),
 }
 
+/// The balance of each account in a reading.
+type Balances = BTreeMap<Key, i64>;
+
 /// The error in a reading.
 enum Violation {
     /// It has this many accounts; the first and the last expected one.
@@ -44,83 +47,90 @@ enum Violation {
     Overdrawn(Key, i64),
 }
 
+/// The accounts that each reading must have.
+enum Accounts {
+    /// This many, numbered from 0.
+    Numbered(Key),
+    /// These, in ascending order.
+    Listed(Vec<Key>),
+}
+
+impl Accounts {
+    /// Whether a reading has exactly these accounts.
+    fn are_those_of(&self, balances: &Balances) -> bool {
+        match self {
+            Accounts::Numbered(count) => balances.keys().copied().eq(0..*count),
+            Accounts::Listed(keys) => balances.keys().eq(keys),
+        }
+    }
+
+    fn first_and_last(&self) -> [Key; 2] {
+        match self {
+            Accounts::Numbered(count) => [0, count.saturating_sub(1)],
+            Accounts::Listed(keys) => {
+                [keys.first(), keys.last()].map(|key| key.copied().unwrap_or_default())
+            }
+        }
+    }
+}
+
 impl Check for Bank {
     fn name(&self) -> &'static str {
         "bank"
     }
 
     fn check(&self, record: &Record) -> Finding {
-        let read = |o| match reply(o) {
-            Some(Reply::Balances(balances)) => Some((o, &**balances)),
-            _ => None,
-        };
-        let mut reads: Vec<_> = client_operations(record).filter_map(read).collect();
-        reads.sort_by_key(|(o, _)| (o.returned, o.id));
-        if reads.is_empty() {
+        let reads = readings(record);
+        let Some(&(_, first)) = reads.first() else {
             return Finding::new(Code::NoReads, text::NO_READ);
-        }
-        let first = reads.first().map(|(_, balances)| *balances);
-        let sum_of =
-            |value: &BTreeMap<Key, i64>| value.values().map(|v| i128::from(*v)).sum::<i128>();
-        let keys = record.header.workload.keys;
-        // `None`: one account for each key of the workload.
-        let opened: Option<Vec<Key>> = match self.total {
-            Total::OfWorkload => None,
-            Total::OfFirst | Total::Known(_) => first.map(|all| all.keys().copied().collect()),
         };
-        let has_all = |balances: &BTreeMap<Key, i64>| match &opened {
-            None => balances.keys().copied().eq(0..keys),
-            Some(opened) => balances.keys().eq(opened),
+        let keys = record.header.workload.keys;
+        let accounts = match self.total {
+            Total::OfWorkload => Accounts::Numbered(keys),
+            Total::OfFirst | Total::Known(_) => Accounts::Listed(first.keys().copied().collect()),
         };
         let total = match self.total {
             Total::OfWorkload => i128::from(keys) * i128::from(OPENING_BALANCE),
-            Total::OfFirst => first.map_or(0, sum_of),
+            Total::OfFirst => sum_of(first),
             Total::Known(total) => i128::from(total),
         };
         let mut violations: Vec<(Violation, &Operation)> = vec![];
-        for (o, balances) in &reads {
-            let sum = sum_of(balances);
-            if !has_all(balances) {
-                let (from, to) = match &opened {
-                    None => (0, keys.saturating_sub(1)),
-                    Some(all) => all.first().copied().zip(all.last().copied()).unwrap_or_default(),
-                };
-                violations.push((Violation::Accounts(balances.len(), [from, to]), *o));
-            } else if sum != total {
-                violations.push((Violation::Total(sum, total), *o));
-            } else if let Some((account, balance)) = balances.iter().find(|(_, v)| **v < 0)
-                && !self.overdrafts
-            {
-                violations.push((Violation::Overdrawn(*account, *balance), *o));
+        for &(read, balances) in &reads {
+            if let Some(violation) = self.find_violation(balances, &accounts, total) {
+                violations.push((violation, read));
             }
         }
         let finding = match violations.first() {
             None => Finding::pass(text::all_total(reads.len(), total)),
-            Some((violation, o)) => {
-                let summary = text::summary(record, violation, o, [violations.len(), reads.len()]);
-                let mut finding = Finding::new(violation.code(), summary)
-                    .during(describe::during(record, o))
-                    .with_evidence([text::FIRST_VIOLATION.to_string()])
-                    .with_operations(record, [*o]);
-                match violation {
-                    Violation::Accounts(..) => {}
-                    Violation::Total(sum, total) => {
-                        let figures = [("total", *sum as f64), ("expected_total", *total as f64)];
-                        finding
-                            .figures
-                            .extend(figures.map(|(name, value)| (name.to_string(), value)));
-                    }
-                    Violation::Overdrawn(account, _) => {
-                        finding.object = Some(format!("a{account}"))
-                    }
-                }
-                let transfers = describe::operations(record, concurrent_transfers(record, o));
-                let heading =
-                    (!transfers.is_empty()).then(|| text::CONCURRENT_TRANSFERS.to_string());
-                finding.with_evidence(heading).with_evidence(transfers)
+            Some((violation, read)) => {
+                let counts = [violations.len(), reads.len()];
+                violation.to_finding(record, read, text::summary(record, violation, read, counts))
             }
         };
         finding.with_figure("wrong_readings", violations.len() as f64)
+    }
+}
+
+impl Bank {
+    /// Returns the first error in a reading that must have these accounts and this total.
+    fn find_violation(
+        &self,
+        balances: &Balances,
+        accounts: &Accounts,
+        total: i128,
+    ) -> Option<Violation> {
+        if !accounts.are_those_of(balances) {
+            return Some(Violation::Accounts(balances.len(), accounts.first_and_last()));
+        }
+        let sum = sum_of(balances);
+        if sum != total {
+            return Some(Violation::Total(sum, total));
+        }
+        if self.overdrafts {
+            return None;
+        }
+        let (account, balance) = balances.iter().find(|(_, balance)| **balance < 0)?;
+        Some(Violation::Overdrawn(*account, *balance))
     }
 }
 
@@ -132,6 +142,42 @@ impl Violation {
             Violation::Overdrawn(..) => Code::Overdrawn,
         }
     }
+
+    /// Reports this error in `read`, with the transfers that overlap it.
+    fn to_finding(&self, record: &Record, read: &Operation, summary: String) -> Finding {
+        let finding = Finding::new(self.code(), summary)
+            .during(describe::during(record, read))
+            .with_evidence([text::FIRST_VIOLATION.to_string()])
+            .with_operations(record, [read]);
+        let finding = match self {
+            Violation::Accounts(..) => finding,
+            Violation::Total(sum, total) => finding
+                .with_figure("total", *sum as f64)
+                .with_figure("expected_total", *total as f64),
+            Violation::Overdrawn(account, _) => finding.about(format!("a{account}")),
+        };
+        let transfers = describe::operations(record, concurrent_transfers(record, read));
+        if transfers.is_empty() {
+            return finding;
+        }
+        finding.with_evidence([text::CONCURRENT_TRANSFERS.to_string()]).with_evidence(transfers)
+    }
+}
+
+/// Returns the successful readings of all accounts, in the order in which they returned.
+fn readings(record: &Record) -> Vec<(&Operation, &Balances)> {
+    let mut reads = vec![];
+    for operation in client_operations(record) {
+        if let Some(Reply::Balances(balances)) = reply(operation) {
+            reads.push((operation, &**balances));
+        }
+    }
+    reads.sort_by_key(|(read, _)| (read.returned, read.id));
+    reads
+}
+
+fn sum_of(balances: &Balances) -> i128 {
+    balances.values().copied().map(i128::from).sum()
 }
 
 /// Returns the transfers that may have taken effect during `read`.

@@ -187,36 +187,50 @@ fn counters(record: &Record) -> Loss<'_> {
 /// Returns the minimum and maximum number of acknowledged additions missing from a total. Each addition of unknown
 /// outcome may or may not be included.
 fn missing_additions(acked: &[i64], unknown: &[i64], total: i64) -> (usize, usize) {
-    let sum = |all: &[i64], counts: fn(i64) -> bool| {
-        all.iter().filter(|d| counts(**d)).map(|d| i128::from(*d)).sum::<i128>()
-    };
-    let missing = sum(acked, |_| true) - i128::from(total);
-    // The sum of the lost additions lies between these bounds.
-    let low = missing + sum(unknown, |d| d < 0);
-    let high = missing + sum(unknown, |d| d > 0);
-    let mut sorted = acked.to_vec();
-    // If nothing has to be missing, do not assume lost additions that cancel each other out.
-    sorted.retain(|delta| low > 0 || *delta > 0);
+    let mut sorted: Vec<i128> = acked.iter().copied().map(i128::from).collect();
     sorted.sort_unstable();
-    let largest_first = sorted.iter().rev().take_while(|d| **d > 0);
-    let min_lost = largest_first
-        .scan(0_i128, |lost, d| (*lost < low).then(|| *lost += i128::from(*d)))
-        .count();
-    let sums = sorted.iter().scan(0_i128, |lost, d| {
-        *lost += i128::from(*d);
-        Some(*lost)
-    });
+    let negative = &sorted[..sorted.partition_point(|delta| *delta < 0)];
+    let positive = &sorted[sorted.partition_point(|delta| *delta <= 0)..];
+
+    // The sum of the lost additions lies between these bounds.
+    let missing = sorted.iter().sum::<i128>() - i128::from(total);
+    let low = missing + unknown.iter().map(|delta| i128::from(*delta).min(0)).sum::<i128>();
+    let high = missing + unknown.iter().map(|delta| i128::from(*delta).max(0)).sum::<i128>();
+
+    // The fewest are lost if they are the largest ones.
+    let mut min_lost = 0;
+    let mut lost_sum = 0_i128;
+    for delta in positive.iter().rev() {
+        if lost_sum >= low {
+            break;
+        }
+        lost_sum += *delta;
+        min_lost += 1;
+    }
+
+    // The most are lost if they are the smallest ones. If nothing has to be missing, do not assume lost additions that
+    // cancel each other out.
+    let candidates = if low > 0 { sorted.as_slice() } else { positive };
     // The sums fall, then rise, so the last one within the limit has the most additions.
-    let max_lost = (1..).zip(sums).filter(|(_, lost)| *lost <= high).last().map_or(0, |(n, _)| n);
+    let max_additions = running_sums(candidates.iter())
+        .iter()
+        .rposition(|sum| *sum <= high)
+        .map_or(0, |last| last + 1);
     // A total that may be too high may lack subtractions.
-    let mut subtractions: Vec<_> =
-        acked.iter().filter(|d| **d < 0).map(|d| i128::from(*d)).collect();
-    subtractions.sort_unstable_by_key(|delta| Reverse(*delta));
-    let sums = subtractions.iter().scan(0, |lost, delta| {
-        *lost += delta;
-        Some(*lost)
-    });
-    (min_lost, max_lost.max(min_lost).max(sums.take_while(|lost| *lost >= low).count()))
+    let max_subtractions =
+        running_sums(negative.iter().rev()).iter().take_while(|sum| **sum >= low).count();
+    (min_lost, max_additions.max(max_subtractions).max(min_lost))
+}
+
+/// Returns the first delta, the sum of the first two, and so on.
+fn running_sums<'a>(deltas: impl Iterator<Item = &'a i128>) -> Vec<i128> {
+    let mut sums = vec![];
+    let mut sum = 0_i128;
+    for delta in deltas {
+        sum += *delta;
+        sums.push(sum);
+    }
+    sums
 }
 
 fn sets(record: &Record) -> Loss<'_> {

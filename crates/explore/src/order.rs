@@ -2,7 +2,7 @@
 //! position of a trial, so shards agree on it without talking to each other. Each shard takes its own positions by
 //! their priority, which depends on the traffic that it has measured.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::schedule::{Schedule, Step};
 use crate::{Proposal, Space, Stage};
@@ -18,6 +18,9 @@ const PAIRED_MAX: usize = 100;
 /// The fewest and the most faults of a mix.
 const MIX_SIZES: (u64, u64) = (3, 6);
 
+/// For any two groups, the pairs of faults that affect both at once.
+type PairQueues<'a> = BTreeMap<[&'a str; 2], VecDeque<Schedule>>;
+
 pub(crate) struct Order<'a> {
     space: &'a Space<'a>,
     seed: u64,
@@ -28,44 +31,46 @@ pub(crate) struct Order<'a> {
 }
 
 impl<'a> Order<'a> {
+    /// Lists the single faults by their ranks, then pairs that affect two groups at once, and then other pairs.
     pub fn new(space: &'a Space<'a>, seed: u64) -> Order<'a> {
         let cells = &space.matrix.cells;
         let mut draw = SeededRng::new(seed, "explore/order");
-        let step =
-            |cell: &usize, overlaps| Step { cell: *cell, length: space.lengths.high, overlaps };
         let mut singles: Vec<usize> = (0..cells.len()).collect();
         draw.shuffle(&mut singles);
         singles.sort_by_key(|cell| cells[*cell].rank);
-        let paired = &singles[..singles.len().min(PAIRED_MAX)];
-        let mut pairs = vec![];
-        for (a, b) in paired.iter().flat_map(|a| paired.iter().map(move |b| (a, b))) {
-            pairs.extend([false, true].map(|overlaps| vec![step(a, false), step(b, overlaps)]));
-        }
+        let mut pairs = all_pairs(space, &singles[..singles.len().min(PAIRED_MAX)]);
         draw.shuffle(&mut pairs);
         pairs.sort_by_key(|pair| pair.iter().map(|step| cells[step.cell].rank).sum::<u8>());
-        let mut schedule = |steps| Schedule { steps, seed: draw.below(1 << 32) };
-        let mut listed: Vec<_> =
-            singles.iter().map(|cell| schedule(vec![step(cell, false)])).collect();
-        let (across, others): (Vec<_>, Vec<_>) =
-            pairs.into_iter().map(schedule).partition(|pair| groups_at_once(space, pair).is_some());
+
+        let mut listed = vec![];
+        for cell in singles {
+            let steps = vec![longest_step(space, cell, false)];
+            listed.push(Schedule { steps, seed: draw.below(1 << 32) });
+        }
+        let mut queues = PairQueues::new();
+        let mut others = vec![];
+        for steps in pairs {
+            let pair = Schedule { steps, seed: draw.below(1 << 32) };
+            match groups_at_once(space, &pair) {
+                Some(groups) => queues.entry(groups).or_default().push_back(pair),
+                None => others.push(pair),
+            }
+        }
+
         // Any two groups get a pair before some get a second one.
-        let mut queues: BTreeMap<_, Vec<Schedule>> = BTreeMap::new();
-        across
-            .into_iter()
-            .rev()
-            .for_each(|pair| queues.entry(groups_at_once(space, &pair)).or_default().push(pair));
-        let mut round = || {
-            let next = |queue: &mut Vec<Schedule>| {
-                std::iter::from_fn(|| queue.pop()).find(|pair| is_worthwhile(space, pair))
-            };
-            Some(queues.values_mut().filter_map(next).collect::<Vec<_>>())
-                .filter(|round| !round.is_empty())
-        };
-        listed.extend(round().into_iter().flatten());
+        listed.extend(take_round(space, &mut queues));
         let first_pairs = cells.len()..listed.len();
+        // Further rounds get two thirds of the remaining room, and the other pairs get the rest.
         let end = (1 + PAIRS_PER_FAULT) * cells.len();
-        let room = end.saturating_sub(listed.len());
-        listed.extend(std::iter::from_fn(round).flatten().take(room * 2 / 3));
+        let rounds_end = listed.len() + end.saturating_sub(listed.len()) * 2 / 3;
+        while listed.len() < rounds_end {
+            let round = take_round(space, &mut queues);
+            if round.is_empty() {
+                break;
+            }
+            listed.extend(round);
+        }
+        listed.truncate(rounds_end);
         let room = end.saturating_sub(listed.len());
         listed.extend(others.into_iter().filter(|pair| is_worthwhile(space, pair)).take(room));
         Order { space, seed, listed, first_pairs }
@@ -130,6 +135,41 @@ impl<'a> Order<'a> {
         }
         mix
     }
+}
+
+/// The fault of a cell, with the greatest length.
+fn longest_step(space: &Space, cell: usize, overlaps: bool) -> Step {
+    Step { cell, length: space.lengths.high, overlaps }
+}
+
+/// Each ordered pair of these cells: one after the other, and overlapping.
+fn all_pairs(space: &Space, cells: &[usize]) -> Vec<Vec<Step>> {
+    let mut pairs = vec![];
+    for &first in cells {
+        for &second in cells {
+            for overlaps in [false, true] {
+                pairs.push(vec![
+                    longest_step(space, first, false),
+                    longest_step(space, second, overlaps),
+                ]);
+            }
+        }
+    }
+    pairs
+}
+
+/// Takes the next worthwhile pair from each queue, and drops those before it.
+fn take_round(space: &Space, queues: &mut PairQueues) -> Vec<Schedule> {
+    let mut round = vec![];
+    for queue in queues.values_mut() {
+        while let Some(pair) = queue.pop_front() {
+            if is_worthwhile(space, &pair) {
+                round.push(pair);
+                break;
+            }
+        }
+    }
+    round
 }
 
 /// The groups of two faults that overlap, if each is on one node of another group.

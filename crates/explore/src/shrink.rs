@@ -74,24 +74,16 @@ pub(crate) fn shrink(
     first: &Schedule,
     failure: &Failure,
 ) -> Progress {
-    let count = |schedule: &Schedule, failures, passes| {
-        let runs = trials.iter().filter(|trial| trial.proposal.schedule == *schedule);
-        Tally::until(
-            runs.map(|trial| {
-                trial.doubt().is_none().then(|| trial.failure_like(failure).is_some())
-            }),
-            failures,
-            passes,
-        )
-    };
-    let next = |stage, schedule: &Schedule, runs: usize| {
-        (runs > 0).then(|| (Proposal { stage, position: None, schedule: schedule.clone() }, runs))
-    };
     let mut schedule = first.clone();
-    let (estimate, missing) = count(first, ESTIMATE_FAILURES, RUNS_MAX);
+    // Repeat the first schedule, to estimate how often it fails.
+    let (estimate, missing) =
+        Tally::until(recurrences(trials, first, failure), ESTIMATE_FAILURES, RUNS_MAX);
     if missing > 0 || estimate.failures < CONFIRMATIONS {
-        return Progress { next: next(Stage::Repeat, first, missing), schedule, is_minimal: false };
+        let next = propose(Stage::Repeat, first, missing);
+        return Progress { next, schedule, is_minimal: false };
     }
+
+    // Move on to each smaller schedule that is confirmed, until all candidates are rejected.
     let passes = passes_to_reject(estimate.failures, estimate.passes);
     let mut rejected = vec![];
     loop {
@@ -102,25 +94,59 @@ pub(crate) fn shrink(
                 && space.plan(candidate).is_ok()
         };
         let Some(candidate) = candidates(space, &schedule).into_iter().find(is_open) else { break };
-        let runs = trials.iter().filter(|trial| trial.proposal.schedule == candidate);
-        let runs =
-            runs.filter(|trial| !matches!(trial.doubt(), Some(Doubt::Busy | Doubt::NotStarted)));
-        let doubts = runs.take(DOUBTS_MAX + 1).filter(|trial| trial.doubt().is_some()).count();
-        match count(&candidate, CONFIRMATIONS, passes) {
-            _ if doubts >= DOUBTS_MAX => rejected.push(candidate),
-            (Tally { failures: CONFIRMATIONS, .. }, _) => schedule = candidate,
-            (_, 0) => rejected.push(candidate),
-            (_, missing) => {
-                return Progress {
-                    next: next(Stage::Shrink, &candidate, missing),
-                    schedule,
-                    is_minimal: false,
-                };
-            }
+        if lacks_verdicts(trials, &candidate) {
+            rejected.push(candidate);
+            continue;
+        }
+        let (tally, missing) =
+            Tally::until(recurrences(trials, &candidate, failure), CONFIRMATIONS, passes);
+        if tally.failures == CONFIRMATIONS {
+            schedule = candidate;
+        } else if missing == 0 {
+            rejected.push(candidate);
+        } else {
+            let next = propose(Stage::Shrink, &candidate, missing);
+            return Progress { next, schedule, is_minimal: false };
         }
     }
-    let (_, missing) = count(&schedule, RUNS_MAX, RUNS_MAX);
-    Progress { next: next(Stage::Repeat, &schedule, missing), schedule, is_minimal: true }
+
+    // The minimal schedule gets all of its runs.
+    let (_, missing) = Tally::until(recurrences(trials, &schedule, failure), RUNS_MAX, RUNS_MAX);
+    Progress { next: propose(Stage::Repeat, &schedule, missing), schedule, is_minimal: true }
+}
+
+/// For each run of a schedule, whether the failure has recurred. `None`: the run has no verdict.
+fn recurrences(
+    trials: &[Trial],
+    schedule: &Schedule,
+    failure: &Failure,
+) -> impl Iterator<Item = Option<bool>> {
+    trials.iter().filter(move |trial| trial.proposal.schedule == *schedule).map(move |trial| {
+        if trial.doubt().is_some() {
+            return None;
+        }
+        Some(trial.failure_like(failure).is_some())
+    })
+}
+
+/// Whether too many of the first runs of a candidate have no verdict, see [`DOUBTS_MAX`].
+fn lacks_verdicts(trials: &[Trial], candidate: &Schedule) -> bool {
+    let doubts = trials
+        .iter()
+        .filter(|trial| trial.proposal.schedule == *candidate)
+        .filter(|trial| !matches!(trial.doubt(), Some(Doubt::Busy | Doubt::NotStarted)))
+        .take(DOUBTS_MAX + 1)
+        .filter(|trial| trial.doubt().is_some())
+        .count();
+    doubts >= DOUBTS_MAX
+}
+
+/// Returns [`Progress::next`] for a schedule that needs this many more runs.
+fn propose(stage: Stage, schedule: &Schedule, runs: usize) -> Option<(Proposal, usize)> {
+    if runs == 0 {
+        return None;
+    }
+    Some((Proposal { stage, position: None, schedule: schedule.clone() }, runs))
 }
 
 /// Whether `a` has the faults of `b`, and none of them is longer.

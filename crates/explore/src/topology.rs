@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 
 use crate::error::{Exclusion, SettingError};
 use firedrill_record::inventory::{Groups, Inventory, NodeId};
+use firedrill_scenario::fault::At;
 use firedrill_scenario::{Diagnostic, Scenario, Target, name_hint};
 
 /// How many nodes of a group without a known leader are tried one by one.
@@ -48,6 +49,11 @@ impl Subject {
         Subject::one(node.to_string(), Role::Node, std::slice::from_ref(node))
     }
 
+    /// All of these nodes at once.
+    fn whole(label: String, selection: Value, nodes: &[NodeId]) -> Subject {
+        Subject { label, selection, role: Role::Group, alternatives: vec![nodes.to_vec()] }
+    }
+
     pub fn candidates(&self) -> BTreeSet<&NodeId> {
         self.alternatives.iter().flatten().collect()
     }
@@ -85,62 +91,14 @@ impl Topology {
         let mut subjects = vec![];
         let mut named = BTreeSet::new();
         for entry in &entries.value {
-            let name = entry.strip_suffix("/all").unwrap_or(entry);
-            // With one group, its roles have no prefix.
-            let role = name
-                .split_once('/')
-                .filter(|(group, _)| groups.keys().eq([group]))
-                .map(|(_, role)| role);
-            if let Some(members) = groups
-                .get(name)
-                .or(scenario.members.get(name))
-                .filter(|m| m.len() > 1 && name != ALL)
-            {
-                let is_within =
-                    |s: &&Subject| s.candidates().iter().all(|node| members.contains(node));
-                subjects.extend(all.iter().filter(is_within).cloned());
-                named.extend(members.iter().cloned());
-            } else if name == ALL {
-                subjects.extend(all.iter().cloned());
-            } else if let Some(node) =
-                inventory.get(name).map(|node| &node.id).or_else(|| groups.get(name)?.first())
-            {
-                subjects.push(Subject::named(node));
-                named.insert(node.clone());
-            } else if let Some(subject) =
-                all.iter().find(|s| s.label == name || Some(s.label.as_str()) == role)
-            {
-                if name.contains('/') {
-                    named.extend(subject.candidates().into_iter().cloned());
-                }
-                let role = if matches!(subject.role, Role::Leader { .. }) {
-                    Role::Leader { follower: None }
-                } else {
-                    subject.role.clone()
-                };
-                subjects.push(Subject { role, ..subject.clone() });
-            } else if inventory.zones().contains(name) {
-                subjects.push(zone(inventory, name));
-            } else if !scenario.dependencies.contains_key(name) {
-                let roles = all.iter().filter(|s| s.size() == 1).map(|s| s.label.as_str());
-                let known = roles
-                    .chain(groups.keys().chain(scenario.dependencies.keys()).map(String::as_str))
-                    .chain(inventory.ids().map(NodeId::as_str));
-                let known: Vec<_> =
-                    known.chain(inventory.zones()).collect::<BTreeSet<_>>().into_iter().collect();
-                let is_role = matches!(name.rsplit('/').next(), Some("leader" | "follower"));
-                let error =
-                    if is_role { SettingError::UnknownRole } else { SettingError::UnknownNodes };
-                let message = error(entry.value.clone()).to_string();
-                return Err(scenario
-                    .sources
-                    .diagnose(entry.place, message, name_hint(name, &known))
-                    .into());
-            }
+            let Some(selected) = select(entry_name(entry), scenario, inventory, &groups, &all)
+            else {
+                return Err(diagnose_unknown(entry, scenario, inventory, &groups, &all).into());
+            };
+            subjects.extend(selected.subjects);
+            named.extend(selected.named);
         }
-        let is_listed = |name: &str| {
-            entries.iter().any(|entry| entry.strip_suffix("/all").unwrap_or(entry) == name)
-        };
+        let is_listed = |name: &str| entries.iter().any(|entry| entry_name(entry) == name);
         subjects.extend(dependencies(scenario, |name, group| {
             is_listed(name) || group.is_some_and(|group| is_listed(group) || is_listed(ALL))
         }));
@@ -204,6 +162,101 @@ impl Topology {
     }
 }
 
+/// What one entry of `explore.nodes` selects.
+#[derive(Default)]
+struct Selected {
+    subjects: Vec<Subject>,
+    /// The nodes that it names, directly or by their group.
+    named: Vec<NodeId>,
+}
+
+/// The name in an entry of `explore.nodes`. `GROUP/all` means the same as `GROUP`.
+fn entry_name(entry: &str) -> &str {
+    entry.strip_suffix("/all").unwrap_or(entry)
+}
+
+/// Resolves a name in `explore.nodes`. `all` has the subjects of the whole system. `None`: the name is unknown.
+fn select(
+    name: &str,
+    scenario: &Scenario,
+    inventory: &Inventory,
+    groups: &Groups,
+    all: &[Subject],
+) -> Option<Selected> {
+    if name == ALL {
+        return Some(Selected { subjects: all.to_vec(), named: vec![] });
+    }
+    if let Some(members) = groups.get(name).or(scenario.members.get(name))
+        && members.len() > 1
+    {
+        let subjects = all
+            .iter()
+            .filter(|subject| subject.candidates().iter().all(|node| members.contains(node)))
+            .cloned()
+            .collect();
+        return Some(Selected { subjects, named: members.clone() });
+    }
+    // A group of one node stands for that node.
+    let node = inventory.get(name).map(|node| &node.id).or_else(|| groups.get(name)?.first());
+    if let Some(node) = node {
+        return Some(Selected { subjects: vec![Subject::named(node)], named: vec![node.clone()] });
+    }
+    if let Some(selected) = select_by_label(name, groups, all) {
+        return Some(selected);
+    }
+    if inventory.zones().contains(name) {
+        return Some(Selected { subjects: vec![zone(inventory, name)], named: vec![] });
+    }
+    // The caller adds the dependencies, after all nodes.
+    if scenario.dependencies.contains_key(name) {
+        return Some(Selected::default());
+    }
+    None
+}
+
+/// Selects the subject with a label such as `leader` or `db/follower`.
+fn select_by_label(name: &str, groups: &Groups, all: &[Subject]) -> Option<Selected> {
+    // With one group, its roles have no prefix.
+    let short_name = match name.split_once('/') {
+        Some((group, role)) if groups.len() == 1 && groups.contains_key(group) => role,
+        _ => name,
+    };
+    let mut subject =
+        all.iter().find(|subject| subject.label == name || subject.label == short_name)?.clone();
+    // An entry that names the leader does not select a follower with it.
+    if let Role::Leader { follower } = &mut subject.role {
+        *follower = None;
+    }
+    let has_group = name.contains('/');
+    let named =
+        if has_group { subject.candidates().into_iter().cloned().collect() } else { vec![] };
+    Some(Selected { subjects: vec![subject], named })
+}
+
+/// Reports an entry of `explore.nodes` that selects nothing, with a hint from the known names.
+fn diagnose_unknown(
+    entry: &At<String>,
+    scenario: &Scenario,
+    inventory: &Inventory,
+    groups: &Groups,
+    all: &[Subject],
+) -> Diagnostic {
+    let mut known: BTreeSet<&str> = inventory.zones();
+    known.extend(all.iter().filter(|one| one.size() == 1).map(|one| one.label.as_str()));
+    known.extend(groups.keys().chain(scenario.dependencies.keys()).map(String::as_str));
+    known.extend(inventory.ids().map(NodeId::as_str));
+    let known: Vec<&str> = known.into_iter().collect();
+
+    let name = entry_name(entry);
+    let is_role = matches!(name.rsplit('/').next(), Some("leader" | "follower"));
+    let error = if is_role {
+        SettingError::UnknownRole(entry.value.clone())
+    } else {
+        SettingError::UnknownNodes(entry.value.clone())
+    };
+    scenario.sources.diagnose(entry.place, error.to_string(), name_hint(name, &known))
+}
+
 /// The dependencies that `is_wanted` accepts by their names and their groups.
 fn dependencies(
     scenario: &Scenario,
@@ -260,6 +313,8 @@ fn zone(inventory: &Inventory, name: &str) -> Subject {
     Subject { label, selection: json!({"zone": name}), role: Role::Zone, alternatives }
 }
 
+/// The selections of the whole system: the roles or the single nodes of each group, and the zones. If each trial gets a
+/// new system (`is_fresh`), also each whole group, and all nodes.
 fn subjects(
     scenario: &Scenario,
     inventory: &Inventory,
@@ -271,11 +326,6 @@ fn subjects(
     let workload_group = scenario.workload.as_ref().and_then(|workload| workload.group.as_deref());
     let is_uniform = groups.len() == 1;
     let mut all = vec![];
-    let whole = |label: String, selection, nodes: &[NodeId]| {
-        let subject =
-            Subject { label, selection, role: Role::Group, alternatives: vec![nodes.to_vec()] };
-        (is_fresh && nodes.len() > 1).then_some(subject)
-    };
     if has_leader && !is_uniform && workload_group.is_none() {
         all.push(Subject::one("leader".into(), Role::Leader { follower: None }, &everything));
     }
@@ -284,6 +334,7 @@ fn subjects(
             .groups
             .get(name)
             .is_some_and(|group| group.client.is_some() || group.leader.is_some());
+        // The prefix of the labels of its roles. `None`: its leader cannot be found.
         let prefix = if has_leader && is_uniform {
             Some(String::new())
         } else if has_query || has_leader && workload_group == Some(name) {
@@ -300,30 +351,26 @@ fn subjects(
             }
             _ => all.extend(nodes.iter().take(NODES_MAX).map(Subject::named)),
         }
-        if !is_uniform {
+        if is_fresh && !is_uniform && nodes.len() > 1 {
             let label = format!("{name}/all");
             let is_declared = scenario.members.get(name) == Some(nodes);
             let selection = if is_declared { json!(label) } else { json!(nodes) };
-            all.extend(whole(label, selection, nodes));
+            all.push(Subject::whole(label, selection, nodes));
         }
     }
-    // A zone of one node, or of all, adds nothing.
-    let zones: Vec<Subject> = inventory.zones().iter().map(|name| zone(inventory, name)).collect();
-    let is_useful = |zone: &Subject| (2..everything.len()).contains(&zone.size());
+    let mut zones: Vec<Subject> =
+        inventory.zones().iter().map(|name| zone(inventory, name)).collect();
     if has_leader && is_uniform {
+        // Only the leader's zone is tried, which may be any of them.
         let alternatives = zones.into_iter().flat_map(|zone| zone.alternatives).collect();
-        all.extend(
-            Some(Subject {
-                label: "leader's zone".into(),
-                alternatives,
-                ..zone(inventory, "leader")
-            })
-            .filter(is_useful),
-        );
-    } else {
-        all.extend(zones.into_iter().filter(is_useful));
+        let label = "leader's zone".to_string();
+        zones = vec![Subject { label, alternatives, ..zone(inventory, "leader") }];
     }
-    all.extend(whole("all nodes".into(), ALL.into(), &everything));
+    // A zone of one node, or of all, adds nothing.
+    all.extend(zones.into_iter().filter(|zone| (2..everything.len()).contains(&zone.size())));
+    if is_fresh && everything.len() > 1 {
+        all.push(Subject::whole("all nodes".into(), ALL.into(), &everything));
+    }
     unique(all)
 }
 

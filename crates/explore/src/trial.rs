@@ -117,6 +117,19 @@ pub struct Failure {
 }
 
 impl Failure {
+    /// Describes a failed case. If the run had several faults, the summary also says which of them are to blame.
+    fn of(case: &CaseReport, report: &RunReport) -> Failure {
+        let mut summary = case.summary.clone();
+        if report.faults.len() > 1
+            && let Some(blame) = &case.blame
+        {
+            for sentence in blame.sentences() {
+                summary = format!("{summary}; {sentence}");
+            }
+        }
+        Failure { check: case.name.clone(), code: case.code, summary, line: case.line }
+    }
+
     /// Whether its check has no verdict without a fault.
     pub(crate) fn needs_fault(&self) -> bool {
         let name = self.check.split(' ').next().unwrap_or_default();
@@ -216,30 +229,66 @@ impl Trial {
 }
 
 impl Outcome {
+    /// Judges a trial by its report. `after_outage`: the service was judged only after the heal.
     pub(crate) fn of(report: &RunReport, after_outage: bool) -> Outcome {
-        let with_status = |status| report.cases.iter().filter(move |case| case.status == status);
-        let failure = |case: &CaseReport| {
-            let mut summary = case.summary.clone();
-            if report.faults.len() > 1
-                && let Some(blame) = &case.blame
-            {
-                for sentence in blame.sentences() {
-                    summary = format!("{summary}; {sentence}");
-                }
-            }
-            Failure { check: case.name.clone(), code: case.code, summary, line: case.line }
-        };
         if report.verdict == Status::Fail {
-            return Outcome::Failed(with_status(Status::Fail).map(failure).collect());
+            let failures = cases_with(report, Status::Fail).map(|case| Failure::of(case, report));
+            return Outcome::Failed(failures.collect());
         }
-        let is_checked = with_status(Status::Pass)
+        let is_checked = cases_with(report, Status::Pass)
             .any(|case| case.kind == CaseKind::Check && case.code != Code::NotApplicable);
-        let has_started = report.faults.iter().any(|fault| fault.injected.is_some());
-        let is_unproven = with_status(Status::Inconclusive)
-            .any(|case| case.kind == CaseKind::Injection && case.code != Code::FaultNotInjected);
-        let doubt = |case: &CaseReport| match case.code {
+        let worst = worst_doubt(report, is_checked);
+
+        let last_recovery = report.recoveries.iter().max_by(|a, b| a.from_s.total_cmp(&b.from_s));
+        let is_down_at_end = last_recovery.is_some_and(|time| time.figure.at_least);
+        if is_down_at_end && matches!(worst, None | Some((Doubt::Unmeasured, _))) {
+            let reason = "the service was not back at the end; add the check `recovery`, or \
+                          raise `recover`";
+            return Outcome::Inconclusive(Doubt::Suspect, reason.into());
+        }
+        if let Some((doubt, case)) = worst {
+            let reason = if doubt == Doubt::NotStarted {
+                report.aborted.as_ref().unwrap_or(&case.summary).clone()
+            } else if case.kind == CaseKind::Drill {
+                case.summary.clone()
+            } else {
+                format!("{}: {}", case.name, case.summary)
+            };
+            return Outcome::Inconclusive(doubt, reason);
+        }
+        if !is_checked {
+            return Outcome::Inconclusive(Doubt::Unmeasured, "no check applies".into());
+        }
+
+        let figures = report.key_figures.as_ref();
+        let recovery = figures.and_then(|all| all.get(Metric::Recovery));
+        let counts_from_heal = figures.is_some_and(|all| all.counts_from_heal());
+        let ignored =
+            cases_with(report, Status::Inconclusive).map(|case| case.name.clone()).collect();
+        Outcome::Survived { recovery, counts_from_heal, after_outage, ignored }
+    }
+}
+
+fn cases_with(report: &RunReport, status: Status) -> impl Iterator<Item = &CaseReport> {
+    report.cases.iter().filter(move |case| case.status == status)
+}
+
+/// Returns the most serious doubt among the inconclusive cases, and the first case that has it. `is_checked`: a check
+/// has passed, so those that do not apply to the trial's faults raise no doubt.
+fn worst_doubt(report: &RunReport, is_checked: bool) -> Option<(Doubt, &CaseReport)> {
+    let has_started = report.faults.iter().any(|fault| fault.injected.is_some());
+    let is_unproven = cases_with(report, Status::Inconclusive)
+        .any(|case| case.kind == CaseKind::Injection && case.code != Code::FaultNotInjected);
+    let mut worst: Option<(Doubt, &CaseReport)> = None;
+    for case in cases_with(report, Status::Inconclusive) {
+        let is_ignored = is_checked && NOT_APPLICABLE.contains(&case.code);
+        let is_due_to_abort = case.code == Code::SteadyStateNotMeasured && report.aborted.is_some();
+        if is_ignored || is_due_to_abort {
+            continue;
+        }
+        let doubt = match case.code {
             Code::RunnerBusy => Doubt::Busy,
-            _ if !has_started && report.aborted.is_some() || report.run.is_none() => {
+            _ if (!has_started && report.aborted.is_some()) || report.run.is_none() => {
                 Doubt::NotStarted
             }
             Code::NodeDied | Code::Aborted | Code::NotRestored | Code::NoEnd | Code::NoRecord => {
@@ -257,41 +306,9 @@ impl Outcome {
             }
             _ => Doubt::Suspect,
         };
-        let open = with_status(Status::Inconclusive)
-            .filter(|case| !(is_checked && NOT_APPLICABLE.contains(&case.code)));
-        let open = open
-            .filter(|case| case.code != Code::SteadyStateNotMeasured || report.aborted.is_none());
-        let worst = open.rev().max_by_key(|case| doubt(case));
-        let last = report.recoveries.iter().max_by(|a, b| a.from_s.total_cmp(&b.from_s));
-        match worst {
-            _ if last.is_some_and(|time| time.figure.at_least)
-                && worst.map(doubt) <= Some(Doubt::Unmeasured) =>
-            {
-                let reason = "the service was not back at the end; add the check `recovery`, or \
-                              raise `recover`";
-                Outcome::Inconclusive(Doubt::Suspect, reason.into())
-            }
-            Some(case) if doubt(case) == Doubt::NotStarted => Outcome::Inconclusive(
-                Doubt::NotStarted,
-                report.aborted.as_ref().unwrap_or(&case.summary).clone(),
-            ),
-            Some(case) if case.kind == CaseKind::Drill => {
-                Outcome::Inconclusive(doubt(case), case.summary.clone())
-            }
-            Some(case) => {
-                Outcome::Inconclusive(doubt(case), format!("{}: {}", case.name, case.summary))
-            }
-            None if !is_checked => {
-                Outcome::Inconclusive(Doubt::Unmeasured, "no check applies".into())
-            }
-            None => {
-                let figures = report.key_figures.as_ref();
-                let recovery = figures.and_then(|all| all.get(Metric::Recovery));
-                let counts_from_heal = figures.is_some_and(|all| all.counts_from_heal());
-                let ignored =
-                    with_status(Status::Inconclusive).map(|case| case.name.clone()).collect();
-                Outcome::Survived { recovery, counts_from_heal, after_outage, ignored }
-            }
+        if worst.is_none_or(|(highest, _)| doubt > highest) {
+            worst = Some((doubt, case));
         }
     }
+    worst
 }

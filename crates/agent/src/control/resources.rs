@@ -191,45 +191,58 @@ impl InjectedFaults {
 
 /// Checks the processors, memory and disk throughput of a node.
 fn check_load(requested: &Resources, original: &Limits, measured: &Measured) -> Vec<Measurement> {
-    let mut findings = vec![];
-    let limits = measured.limits.as_ref();
-    let expected = measured.asked.as_ref();
-    let differs = |(file, value): (&String, &String)| {
-        let now = limits.and_then(|limits| limits.get(file));
-        (now != Some(value)).then(|| {
-            format!("{file} is {}, expected {value}", now.map_or("missing", String::as_str))
-        })
-    };
-    let differing: Vec<String> = expected.into_iter().flatten().filter_map(differs).collect();
-    if requested.has_limits() && expected.is_none() {
+    if requested.has_limits() && measured.asked.is_none() {
         return vec![refuted("the agent did not report which limits it set".into())];
     }
-    let is_set = |limit: &Limit| {
-        let mut files = files_of(*limit).iter();
-        expected.is_some_and(|expected| files.any(|file| expected.contains_key(*file)))
-    };
-    if let Some(limit) = requested.limits().iter().find(|limit| !is_set(limit)) {
-        return vec![refuted(format!("no limit of {limit:?} was set"))];
-    }
-    match (differing.is_empty(), requested.has_limits()) {
-        (false, _) => findings.push(refuted(differing.join("; "))),
-        (true, true) => {
-            let changed = |(file, value): &(&String, &String)| original.get(*file) != Some(*value);
-            let changes = limits.into_iter().flatten().filter(changed);
-            let changes: Vec<String> = changes
-                .map(|(file, value)| format!("{file} is {}", value.replace('\n', ", ")))
-                .collect();
-            findings.push(if changes.is_empty() {
-                refuted("its original limits are already as low, so the fault has no effect".into())
-            } else {
-                confirmed(format!("the kernel reports {}", changes.join("; ")))
-            });
+    let no_limits = Limits::new();
+    let expected = measured.asked.as_ref().unwrap_or(&no_limits);
+    let actual = measured.limits.as_ref().unwrap_or(&no_limits);
+    for limit in requested.limits() {
+        let is_set = files_of(limit).iter().any(|file| expected.contains_key(*file));
+        if !is_set {
+            return vec![refuted(format!("no limit of {limit:?} was set"))];
         }
-        (true, false) => findings.push(confirmed("its original limits are restored".into())),
+    }
+
+    let differences = describe_differences(expected, actual);
+    let mut findings = vec![];
+    if !differences.is_empty() {
+        findings.push(refuted(differences.join("; ")));
+    } else if requested.has_limits() {
+        findings.push(check_limits_changed(original, actual));
+    } else {
+        findings.push(confirmed("its original limits are restored".into()));
     }
     findings.extend(check_reads(requested, measured));
     findings.extend(check_stress(requested, measured));
     findings
+}
+
+/// Describes each file of a control group that does not have its expected value.
+fn describe_differences(expected: &Limits, actual: &Limits) -> Vec<String> {
+    let mut differences = vec![];
+    for (file, value) in expected {
+        match actual.get(file) {
+            Some(found) if found == value => {}
+            Some(found) => differences.push(format!("{file} is {found}, expected {value}")),
+            None => differences.push(format!("{file} is missing, expected {value}")),
+        }
+    }
+    differences
+}
+
+/// Checks that a fault has changed at least one of a node's original limits.
+fn check_limits_changed(original: &Limits, actual: &Limits) -> Measurement {
+    let changes: Vec<String> = actual
+        .iter()
+        .filter(|(file, value)| original.get(*file) != Some(*value))
+        .map(|(file, value)| format!("{file} is {}", value.replace('\n', ", ")))
+        .collect();
+    if changes.is_empty() {
+        refuted("its original limits are already as low, so the fault has no effect".into())
+    } else {
+        confirmed(format!("the kernel reports {}", changes.join("; ")))
+    }
 }
 
 /// Checks the CPU time and memory that the stress process takes from a node.

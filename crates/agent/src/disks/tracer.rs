@@ -167,6 +167,40 @@ struct State {
     written: Written,
 }
 
+/// The system call at which a thread has stopped.
+struct SystemCall {
+    /// -1: it is unknown.
+    number: libc::c_long,
+    /// The lower 32 bits of each argument, or 0 if it is unknown.
+    arguments: [u32; 6],
+}
+
+impl SystemCall {
+    /// Reads the call of a thread. The kernel prints its number in decimal, and its arguments as `0x...`.
+    fn read(thread: Thread) -> SystemCall {
+        let line = fs::read_to_string(format!("/proc/{thread}/syscall")).unwrap_or_default();
+        let mut fields = line.split(' ');
+        let number = fields.next().and_then(|text| text.parse::<libc::c_long>().ok()).unwrap_or(-1);
+        let mut arguments = [0; 6];
+        for (argument, text) in arguments.iter_mut().zip(fields) {
+            let value = text.get(2..).and_then(|digits| u64::from_str_radix(digits, 16).ok());
+            *argument = value.unwrap_or(0) as u32;
+        }
+        SystemCall { number, arguments }
+    }
+
+    /// Whether it empties a file.
+    fn truncates(&self) -> bool {
+        let has_truncate_flag = |flags: u32| flags.cast_signed() & libc::O_TRUNC != 0;
+        match (self.number, self.arguments) {
+            (libc::SYS_ftruncate, [_file, length, ..]) => length == 0,
+            (libc::SYS_openat, [_folder, _path, flags, ..]) => has_truncate_flag(flags),
+            (SYS_OPEN, [_path, flags, ..]) => has_truncate_flag(flags),
+            _ => false,
+        }
+    }
+}
+
 /// Waits for the threads that this one traces, and not for the agent's children.
 fn wait_options() -> WaitOptions {
     WaitOptions::from_bits_retain((libc::__WALL | libc::__WNOTHREAD).cast_unsigned())
@@ -294,53 +328,69 @@ impl State {
         is_held
     }
 
-    /// Notes a write to another file system. Returns whether the call syncs a disk.
+    /// Returns whether the call of a thread syncs a disk. Notes the node's [`Habits`], and a write to another file
+    /// system.
     fn inspect_call(&mut self, thread: Thread) -> bool {
-        let line = fs::read_to_string(format!("/proc/{thread}/syscall")).unwrap_or_default();
-        let mut fields = line.split(' ');
-        let call = fields.next().and_then(|number| number.parse::<libc::c_long>().ok());
-        let number = |text: &str| u64::from_str_radix(text.get(2..)?, 16).ok();
-        let [file, second, third, _, _, sixth] =
-            [(); 6].map(|()| fields.next().and_then(number).unwrap_or(0) as u32);
-        let truncates = |flags: u32| flags.cast_signed() & libc::O_TRUNC != 0;
+        let call = SystemCall::read(thread);
+        if call.truncates() {
+            self.truncated.insert(thread, SystemTime::now());
+            return false;
+        }
+        // Only `pwritev2` has flags in its last argument.
+        let [file, .., write_flags] = call.arguments;
         let link = PathBuf::from(format!("/proc/{thread}/fd/{file}"));
-        let is_on_disk = || device_of(&link).is_some_and(|device| self.devices.contains(&device));
-        match call.unwrap_or(-1) {
+        match call.number {
             libc::SYS_sync | libc::SYS_msync => true,
-            libc::SYS_fsync | libc::SYS_fdatasync if is_on_disk() => {
-                let truncated = self.truncated.remove(&thread).zip(created_at(&link));
-                self.habits.rewrites_files |=
-                    truncated.is_some_and(|(at, born)| born + CLOCK_TICK < at);
+            libc::SYS_fsync | libc::SYS_fdatasync if self.is_on_disk(&link) => {
+                self.note_sync(thread, &link);
                 true
             }
-            call if call == libc::SYS_ftruncate && second == 0
-                || call == libc::SYS_openat && truncates(third)
-                || call == SYS_OPEN && truncates(second) =>
-            {
-                self.truncated.insert(thread, SystemTime::now());
-                false
-            }
-            libc::SYS_syncfs if is_on_disk() => {
+            libc::SYS_syncfs if self.is_on_disk(&link) => {
                 self.habits.syncfs_callers.extend(self.threads.get(&thread).cloned());
                 true
             }
-            libc::SYS_pwritev2 if sixth & SYNC_FLAGS != 0 && is_on_disk() => true,
+            libc::SYS_pwritev2 if write_flags & SYNC_FLAGS != 0 && self.is_on_disk(&link) => true,
             libc::SYS_write
             | libc::SYS_writev
             | libc::SYS_pwrite64
             | libc::SYS_pwritev
             | libc::SYS_pwritev2 => {
-                if is_on_disk() {
-                    let flags = flags_of(thread.as_raw(), file).bits().cast_signed();
-                    return flags & libc::O_DSYNC != 0;
+                if self.is_on_disk(&link) {
+                    let open_flags = flags_of(thread.as_raw(), file).bits().cast_signed();
+                    return open_flags & libc::O_DSYNC != 0;
                 }
-                if file > 2 && self.written.len() < FILES_MAX && is_regular(&link) {
-                    let key = self.threads.get(&thread).cloned().zip(fs::read_link(&link).ok());
-                    self.written.extend(key.zip(File::open(&link).ok()));
+                let is_standard_stream = file <= 2;
+                if !is_standard_stream {
+                    self.note_write_elsewhere(thread, &link);
                 }
                 false
             }
             _ => false,
+        }
+    }
+
+    fn is_on_disk(&self, link: &Path) -> bool {
+        device_of(link).is_some_and(|device| self.devices.contains(&device))
+    }
+
+    /// Notes whether a thread syncs a file that existed before the thread's last truncation.
+    fn note_sync(&mut self, thread: Thread, link: &Path) {
+        let truncated_at = self.truncated.remove(&thread);
+        if let (Some(truncated_at), Some(created_at)) = (truncated_at, created_at(link))
+            && created_at + CLOCK_TICK < truncated_at
+        {
+            self.habits.rewrites_files = true;
+        }
+    }
+
+    /// Keeps a regular file open that a thread writes outside of the disks.
+    fn note_write_elsewhere(&mut self, thread: Thread, link: &Path) {
+        if self.written.len() >= FILES_MAX || !is_regular(link) {
+            return;
+        }
+        let node = self.threads.get(&thread).cloned();
+        if let (Some(node), Ok(path), Ok(file)) = (node, fs::read_link(link), File::open(link)) {
+            self.written.insert((node, path), file);
         }
     }
 }

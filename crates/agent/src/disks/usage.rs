@@ -1,5 +1,6 @@
 //! Finds out whether a node keeps its data on its disks. Otherwise a fault of these disks shows nothing.
 
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
@@ -10,6 +11,7 @@ use std::time::{Duration, SystemTime};
 use rustix::fs::{AtFlags, CWD, FileType, OFlags, Statx, StatxFlags, makedev, statx};
 
 use super::disk::Disk;
+use super::files::Root;
 use crate::error::DriveError;
 use crate::plaintext::log_files::{is_log, is_open_for_writing};
 use crate::plaintext::{Marks, Scan};
@@ -28,6 +30,22 @@ pub(super) fn has_marks(marks: &Marks, file: io::Result<File>) -> bool {
     !scan.found.is_empty()
 }
 
+/// A file on a disk that has changed since the start of the load.
+struct ChangedFile<'a> {
+    root: &'a Root,
+    path: PathBuf,
+}
+
+impl ChangedFile<'_> {
+    fn open(&self) -> io::Result<File> {
+        self.root.file(&self.path, OFlags::RDONLY)
+    }
+
+    fn is_log(&self) -> bool {
+        is_log(&self.path, self.open())
+    }
+}
+
 /// What to look for.
 pub(super) struct Survey<'a> {
     /// The start of the load.
@@ -39,6 +57,7 @@ pub(super) struct Survey<'a> {
 }
 
 impl Survey<'_> {
+    /// Finds out whether a node has written data to its disks, and which files elsewhere may have its data.
     /// `written`: files on other file systems that the node was seen to write.
     pub fn run(
         &self,
@@ -47,35 +66,63 @@ impl Survey<'_> {
         written: Vec<(PathBuf, File)>,
     ) -> Result<DiskFact, DriveError> {
         let roots = disks.iter().map(|disk| disk.root()).collect::<Result<Vec<_>, _>>()?;
-        let changed = disks.iter().zip(&roots).flat_map(|(disk, root)| {
-            root.changed_since(&disk.before_load).into_keys().map(move |path| (root, path))
-        });
-        let changed: Vec<_> = changed.into_iter().collect();
-        let open = |index: usize| changed[index].0.file(&changed[index].1, OFlags::RDONLY);
-        let is_marked = |file| self.marks.is_some_and(|marks| has_marks(marks, file));
-        let is_text_log = |index: usize| is_log(&changed[index].1, open(index));
-        let has_values = std::cell::LazyCell::new(|| {
-            (0..changed.len()).any(|index| !is_text_log(index) && is_marked(open(index)))
-        });
-        // A journal in text looks like a log of events.
-        let may_be_journal = |name: &Path, file| {
-            !names_events(name) && self.marks.is_none_or(|marks| has_marks(marks, file))
-        };
-        let has_written = (0..changed.len())
-            .any(|index| !is_text_log(index) || may_be_journal(&changed[index].1, open(index)));
-        let link = |file: &File| PathBuf::from(format!("/proc/self/fd/{}", file.as_raw_fd()));
-        let seen = written.iter().map(|(name, file)| (name.clone(), link(file)));
-        let others: BTreeMap<_, _> = members.iter().flat_map(writable_files).chain(seen).collect();
-        let elsewhere = others.into_iter().filter(|(name, link)| {
-            let Some(is_changed) = self.is_changed(name, link) else { return false };
-            match (is_log(name, File::open(link)), *has_values) {
-                (true, has_values) if has_values || names_events(name) => false,
-                (false, false) if is_changed => true,
-                _ => is_marked(File::open(link)),
+        let mut changed = vec![];
+        for (disk, root) in disks.iter().zip(&roots) {
+            for path in root.changed_since(&disk.before_load).into_keys() {
+                changed.push(ChangedFile { root, path });
             }
+        }
+        let has_written = changed
+            .iter()
+            .any(|file| !file.is_log() || self.may_be_journal(&file.path, file.open()));
+        // This reads whole files, and is needed only if the node also writes elsewhere.
+        let disks_have_values = LazyCell::new(|| {
+            changed.iter().any(|file| !file.is_log() && self.is_marked(file.open()))
         });
-        let elsewhere = elsewhere.map(|(name, _)| name.display().to_string());
-        Ok(DiskFact::Usage { has_written, elsewhere: elsewhere.take(LISTED_MAX).collect() })
+
+        // The names of the files that the node may have written, each with a link that opens it.
+        let mut links: BTreeMap<PathBuf, PathBuf> =
+            members.iter().flat_map(writable_files).collect();
+        for (name, file) in &written {
+            links.insert(name.clone(), format!("/proc/self/fd/{}", file.as_raw_fd()).into());
+        }
+        let elsewhere = links
+            .iter()
+            .filter(|(name, link)| self.may_have_data(name, link, || *disks_have_values))
+            .map(|(name, _)| name.display().to_string())
+            .take(LISTED_MAX)
+            .collect();
+        Ok(DiskFact::Usage { has_written, elsewhere })
+    }
+
+    /// Whether a file has values of the drill. False if the client cannot write marks.
+    fn is_marked(&self, file: io::Result<File>) -> bool {
+        self.marks.is_some_and(|marks| has_marks(marks, file))
+    }
+
+    /// Whether a log may be a journal in text, which looks like a log of events.
+    fn may_be_journal(&self, name: &Path, file: io::Result<File>) -> bool {
+        !names_events(name) && self.marks.is_none_or(|marks| has_marks(marks, file))
+    }
+
+    /// Whether a file is outside of the disks, and may have data of the node. `disks_have_values` returns whether the
+    /// drill's values were found on the disks.
+    fn may_have_data(
+        &self,
+        name: &Path,
+        link: &Path,
+        disks_have_values: impl FnOnce() -> bool,
+    ) -> bool {
+        let Some(is_changed) = self.is_changed(name, link) else { return false };
+        let is_text_log = is_log(name, File::open(link));
+        let is_data_on_disks = disks_have_values();
+        if is_text_log && (is_data_on_disks || names_events(name)) {
+            return false;
+        }
+        if !is_text_log && !is_data_on_disks && is_changed {
+            return true;
+        }
+        self.is_marked(File::open(link))
     }
 
     /// Whether the time of a file's last change is that of the load. Writes to a mapping may leave it as it is. `None`:

@@ -91,6 +91,7 @@ impl Survey {
         by_route.into_iter().collect()
     }
 
+    /// Adds the quiet connections to the proxies, and the TCP traffic past the proxies since the previous listing.
     fn add_tcp_connections(&mut self, reading: &mut Reading, members: &[Member]) -> io::Result<()> {
         let listed_at = Instant::now();
         // A paused node with a full backlog answers seconds later. The states are listed in the order in which a
@@ -101,47 +102,79 @@ impl Survey {
         let mut sockets = sockets::open_connections()?;
         let mut owners = owners(members);
         reading.quiet = self.quiet_connections(&sockets, &owners);
-        for socket in &listeners {
+        self.add_listeners(&listeners, &owners);
+        sockets.extend(self.closed_connections()?);
+
+        let all = self.connections(&sockets, &owners);
+        self.meter.forget(listed_at, |ends| all.contains_key(ends) || pending.contains(ends));
+        let all: Vec<_> = all.into_iter().filter(|(ends, _)| !self.meter.is_own(ends)).collect();
+        // An open socket that no node holds may belong to a client.
+        if all.iter().any(|(_, open)| open.inode != 0 && !owners.contains_key(&open.inode)) {
+            owners.extend(own_sockets());
+        }
+
+        // A connection that has come and gone since the previous listing does not show its caller.
+        let previous = self.known.take();
+        let mut servers = HashSet::new();
+        for (ends, connection) in &all {
+            let is_new = previous.as_ref().is_some_and(|known| !known.contains_key(ends));
+            if is_new && connection.inode == 0 {
+                let [_, server] = *ends;
+                servers.insert(server);
+            }
+        }
+        self.catch_callers(servers, members)?;
+        reading.flows.extend(self.measure_flows(all, previous.as_ref(), &owners));
+        Ok(())
+    }
+
+    /// Remembers the listening sockets that nodes hold.
+    fn add_listeners(&mut self, sockets: &[Socket], owners: &HashMap<u64, Party>) {
+        for socket in sockets {
             if let Some(Party::Node(node)) = owners.get(&socket.inode).cloned() {
                 let new = Listener { node, socket: *socket, callers: BTreeSet::new(), catches: 0 };
                 self.listeners.entry(socket.local).or_insert(new);
             }
         }
+    }
+
+    /// Lists the closed connections in the range of the listeners' ports.
+    fn closed_connections(&self) -> io::Result<Vec<Socket>> {
         let ports = || self.listeners.keys().map(SocketAddr::port);
-        if let Some((low, high)) = ports().min().zip(ports().max()) {
-            sockets.extend(sockets::closed_connections(low, high)?);
-        }
-        let all = self.connections(&sockets, &owners);
-        self.meter.forget(listed_at, |ends| all.contains_key(ends) || pending.contains(ends));
-        let all: Vec<_> = all.into_iter().filter(|(ends, _)| !self.meter.is_own(ends)).collect();
-        if all.iter().any(|(_, open)| open.inode != 0 && !owners.contains_key(&open.inode)) {
-            owners.extend(own_sockets());
-        }
-        let before = self.known.take();
-        let is_new = |ends: &Ends| before.as_ref().is_some_and(|known| !known.contains_key(ends));
-        let closed = all.iter().filter(|(ends, connection)| connection.inode == 0 && is_new(ends));
-        self.catch_callers(closed.map(|([_, server], _)| *server).collect(), members)?;
-        let mut flows = BTreeMap::<_, Volume>::new();
+        let (Some(low), Some(high)) = (ports().min(), ports().max()) else { return Ok(vec![]) };
+        sockets::closed_connections(low, high)
+    }
+
+    /// Returns the traffic of each route since the `previous` listing, and remembers the counts for the next one. The
+    /// first listing has no traffic.
+    fn measure_flows(
+        &mut self,
+        connections: Vec<(Ends, Connection)>,
+        previous: Option<&HashMap<Ends, [u64; 3]>>,
+        owners: &HashMap<u64, Party>,
+    ) -> BTreeMap<Route, Volume> {
+        let mut flows = BTreeMap::<Route, Volume>::new();
         let mut known = HashMap::new();
-        for (ends, Connection { inode, counts }) in all {
-            let earlier = before.as_ref().and_then(|known| known.get(&ends)).copied();
+        for (ends, Connection { inode, counts }) in connections {
+            let earlier = previous.and_then(|previous| previous.get(&ends)).copied();
             // A connection that has come and gone had at least a request and its answer.
             let counts = counts.or(earlier).unwrap_or([0, 0, 2]);
             known.insert(ends, counts);
+            // This also notes the caller at its listener, so the first listing needs it, too.
+            let Some(route) = self.route(ends, inode, owners) else { continue };
+            if previous.is_none() || route.caller == route.server {
+                continue;
+            }
+            let is_new = earlier.is_none();
             let [sent, received, messages] =
                 [0, 1, 2].map(|at| counts[at].saturating_sub(earlier.unwrap_or_default()[at]));
-            let volume = Volume::new(is_new(&ends).into(), messages, sent, received);
-            let route = self.route(ends, inode, &owners).filter(|r| r.caller != r.server);
-            if let Some(route) = route
-                && before.is_some()
-                && volume != Volume::default()
-            {
+            let volume = Volume::new(u64::from(is_new), messages, sent, received);
+            if volume != Volume::default() {
                 *flows.entry(route).or_default() += volume;
             }
         }
         self.known = Some(known);
-        reading.flows.extend(flows);
-        Ok(())
+        flows
     }
 
     /// The listener of a node at the second address. `is_local`: that is certainly an address of this machine.

@@ -45,6 +45,14 @@ impl Order<'_> {
     }
 }
 
+/// An appended element. Elements compare by their positions.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Element {
+    /// Its position in the order of its list. [`NONE`]: no read shows it, so it comes after all others.
+    place: u32,
+    value: i64,
+}
+
 impl<'a> Lists<'a> {
     /// Derives the orders from the longest reads.
     pub fn new(history: &'a Transactions, writes: &'a Writes) -> Lists<'a> {
@@ -124,52 +132,62 @@ impl<'a> Lists<'a> {
         let (Some(first), Some(second)) = (all.get(a as usize), all.get(b as usize)) else {
             return Dependency::ByVersions { key };
         };
-        let appended = |txn: &Transaction, from: usize| {
-            let key_steps = self.history.steps(txn).filter(|(k, _)| *k == key);
-            let places = key_steps.filter_map(|(_, action)| match action {
-                Action::Append(value) => {
-                    let write = self.writes.find(key, value)?;
-                    let place = self.places[write];
-                    (place == NONE || place as usize >= from).then_some((place, value))
-                }
-                _ => None,
-            });
-            places.min()
-        };
-        let reads = |txn: &Transaction| {
-            let key_steps = self.history.steps(txn).filter(|(k, _)| *k == key);
-            let seen = key_steps.filter_map(|(_, action)| match action {
-                Action::List(values) => self.seen(key, values),
-                Action::Nil => Some(0),
-                _ => None,
-            });
-            seen.collect::<Vec<_>>()
-        };
         match label {
             Label::Ww => {
                 let reader = self.orders[key as usize].reader;
-                let both = appended(first, 0).zip(appended(second, 0));
-                let is_read = both.is_some_and(|(_, (place, _))| place != NONE);
-                Dependency::Appended {
-                    key,
-                    values: both.map(|((_, x), (_, y))| [x, y]),
-                    reader,
-                    is_read,
-                }
+                let earlier = self.first_append(first, key, 0);
+                let later = self.first_append(second, key, 0);
+                let (Some(earlier), Some(later)) = (earlier, later) else {
+                    return Dependency::Appended { key, values: None, reader, is_read: false };
+                };
+                let values = Some([earlier.value, later.value]);
+                Dependency::Appended { key, values, reader, is_read: later.place != NONE }
             }
             Label::Wr => {
-                let seen = reads(second).into_iter().find_map(|len| {
-                    let place = len.checked_sub(1)?;
-                    let value = *self.orders[key as usize].values().get(place)?;
-                    (self.writer(key, place) == Some(a)).then_some(value)
+                // A read of `b` ends with an element that `a` appended.
+                let value = self.read_lengths(second, key).into_iter().find_map(|length| {
+                    let place = length.checked_sub(1)?;
+                    let last = *self.orders[key as usize].values().get(place)?;
+                    (self.writer(key, place) == Some(a)).then_some(last)
                 });
-                Dependency::AppendRead { key, value: seen }
+                Dependency::AppendRead { key, value }
             }
             _ => {
-                let missed = reads(first).into_iter().find_map(|len| appended(second, len));
-                Dependency::AppendMissed { key, value: missed.map(|(_, value)| value) }
+                // A read of `a` ends before an element that `b` appended.
+                let missed = self
+                    .read_lengths(first, key)
+                    .into_iter()
+                    .find_map(|length| self.first_append(second, key, length));
+                Dependency::AppendMissed { key, value: missed.map(|element| element.value) }
             }
         }
+    }
+
+    /// Returns the first element that a transaction appended to a list, at or after the position `from`.
+    fn first_append(&self, txn: &Transaction, key: u32, from: usize) -> Option<Element> {
+        self.history
+            .steps(txn)
+            .filter(|(step_key, _)| *step_key == key)
+            .filter_map(|(_, action)| {
+                let Action::Append(value) = action else { return None };
+                let write = self.writes.find(key, value)?;
+                Some(Element { place: self.places[write], value })
+            })
+            .filter(|element| element.place == NONE || element.place as usize >= from)
+            .min()
+    }
+
+    /// Returns how many elements of the order each of a transaction's reads of a list saw.
+    fn read_lengths(&self, txn: &Transaction, key: u32) -> Vec<usize> {
+        self.history
+            .steps(txn)
+            .filter(|(step_key, _)| *step_key == key)
+            .filter_map(|(_, action)| match action {
+                Action::List(values) => self.seen(key, values),
+                Action::Nil => Some(0),
+                _ => None,
+            })
+            .collect()
     }
 
     /// Adds the dependencies that follow from the versions of the lists.

@@ -1,13 +1,14 @@
 //! Describes the services of a Compose project, for `firedrill new --from`.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use serde_json::Value;
 
-use crate::compose::Compose;
 use crate::compose::isolate::configuration::texts;
 use crate::compose::isolate::mount::Mount;
 use crate::compose::output::as_text;
+use crate::compose::{Compose, Service};
 use crate::error::Error;
 use firedrill_scenario::draft::Component;
 
@@ -24,44 +25,98 @@ pub fn components(files: &[PathBuf]) -> Result<Vec<Component>, Error> {
 pub(crate) fn all_services(compose: &Compose) -> Result<Vec<Component>, Error> {
     let model = compose.model()?;
     let services = compose.services()?.into_iter().filter(|service| service.containers > 0);
-    let components = services.map(|service| {
-        let raw = &model["services"][&service.name];
-        let items = |field: &str| raw[field].as_array().into_iter().flatten();
-        let words = ["entrypoint", "command"].into_iter().flat_map(|field| {
-            raw[field].as_str().map(String::from).into_iter().chain(items(field).map(as_text))
-        });
-        let env = raw["environment"].as_object().into_iter().flatten();
-        // Compose prints a dollar sign as `$$`.
-        let value = |value: &Value| (!value.is_null()).then(|| as_text(value).replace("$$", "$"));
-        let keys =
-            raw["depends_on"].as_object().into_iter().flatten().map(|(name, _)| name.clone());
-        let links = items("depends_on").chain(items("links")).map(as_text);
-        let networks = raw["networks"].as_object().into_iter().flat_map(|all| all.values());
-        let aliases = networks.filter_map(|network| network["aliases"].as_array()).flatten();
-        let aliases = aliases.chain([&raw["container_name"], &raw["hostname"]]);
-        Component {
-            aliases: aliases.filter_map(Value::as_str).map(String::from).collect(),
-            depends_on: keys.chain(links.map(|link| link.split(':').take(1).collect())).collect(),
-            mounts: items("volumes").filter_map(Mount::parse).map(|mount| mount.target).collect(),
-            configuration: texts(raw, model).into_iter().map(|(_, text)| text).collect(),
-            image: raw["image"].as_str().unwrap_or_default().into(),
-            command: words.collect::<Vec<_>>().join(" ").replace("$$", "$"),
-            replicas: service.containers,
-            ports: items("ports").chain(items("expose")).filter_map(container_port).collect(),
-            is_published: items("ports").next().is_some(),
-            env: env.map(|(name, found)| (name.clone(), value(found))).collect(),
-            restart: raw["restart"].as_str().unwrap_or_default().split(':').take(1).collect(),
-            health_check: match &raw["healthcheck"]["test"] {
-                Value::Array(words) => words.iter().map(as_text).collect::<Vec<_>>().join(" "),
-                other => other.as_str().unwrap_or_default().into(),
-            },
-            accepts_agent: !service.host_network && service.joins.is_none(),
-            labels: service.labels,
-            name: service.name,
-            ..Component::default()
+    Ok(services.map(|service| describe(service, model)).collect())
+}
+
+/// Describes a service of the project with this model.
+fn describe(service: Service, model: &Value) -> Component {
+    let raw = &model["services"][&service.name];
+    let ports = items(&raw["ports"]);
+    let exposed = items(&raw["expose"]);
+    Component {
+        aliases: aliases(raw),
+        depends_on: dependencies(raw),
+        mounts: items(&raw["volumes"])
+            .iter()
+            .filter_map(Mount::parse)
+            .map(|mount| mount.target)
+            .collect(),
+        configuration: texts(raw, model).into_iter().map(|(_, text)| text).collect(),
+        image: raw["image"].as_str().unwrap_or_default().into(),
+        command: command_line(raw),
+        replicas: service.containers,
+        ports: ports.iter().chain(exposed).filter_map(container_port).collect(),
+        is_published: !ports.is_empty(),
+        env: environment(raw),
+        restart: before_colon(raw["restart"].as_str().unwrap_or_default()),
+        health_check: match &raw["healthcheck"]["test"] {
+            Value::Array(words) => words.iter().map(as_text).collect::<Vec<_>>().join(" "),
+            other => other.as_str().unwrap_or_default().into(),
+        },
+        accepts_agent: !service.host_network && service.joins.is_none(),
+        labels: service.labels,
+        name: service.name,
+        ..Component::default()
+    }
+}
+
+/// The other host names of a service.
+fn aliases(service: &Value) -> Vec<String> {
+    let mut names: Vec<&Value> = vec![];
+    if let Some(networks) = service["networks"].as_object() {
+        names.extend(networks.values().flat_map(|network| items(&network["aliases"])));
+    }
+    names.extend([&service["container_name"], &service["hostname"]]);
+    names.into_iter().filter_map(Value::as_str).map(String::from).collect()
+}
+
+/// The services in `depends_on`, which is a map or a list, and in `links`, whose entries may be `SERVICE:ALIAS`.
+fn dependencies(service: &Value) -> Vec<String> {
+    let mut names = vec![];
+    if let Some(conditions) = service["depends_on"].as_object() {
+        names.extend(conditions.keys().cloned());
+    }
+    for entry in items(&service["depends_on"]).iter().chain(items(&service["links"])) {
+        names.push(before_colon(&as_text(entry)));
+    }
+    names
+}
+
+/// The entry point and the command of a service, as one line.
+fn command_line(service: &Value) -> String {
+    let mut words = vec![];
+    for field in ["entrypoint", "command"] {
+        match &service[field] {
+            Value::String(line) => words.push(line.clone()),
+            other => words.extend(items(other).iter().map(as_text)),
         }
-    });
-    Ok(components.collect())
+    }
+    unescape(&words.join(" "))
+}
+
+/// The variables of a service, each with its value if it has one.
+fn environment(service: &Value) -> BTreeMap<String, Option<String>> {
+    let mut variables = BTreeMap::new();
+    for (name, value) in service["environment"].as_object().into_iter().flatten() {
+        let text = if value.is_null() { None } else { Some(unescape(&as_text(value))) };
+        variables.insert(name.clone(), text);
+    }
+    variables
+}
+
+/// The items of a list. Any other value has none.
+fn items(value: &Value) -> &[Value] {
+    value.as_array().map(Vec::as_slice).unwrap_or_default()
+}
+
+/// The text before the first colon, or all of it.
+fn before_colon(text: &str) -> String {
+    text.split(':').next().unwrap_or_default().to_string()
+}
+
+/// Restores the dollar signs, which Compose prints as `$$`.
+fn unescape(text: &str) -> String {
+    text.replace("$$", "$")
 }
 
 /// The container's TCP port in an entry of `ports` or `expose`.

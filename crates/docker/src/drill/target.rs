@@ -145,46 +145,39 @@ impl Docker {
         disks::label(options, &mut isolated.model);
         let decryption = options.decryption.as_deref();
         let trust = decryption.map(|one| Trust::add_to(&mut isolated.model, one));
-        let up = |isolated: &Isolated, mode: &[&str]| {
-            let mode: Vec<_> = mode.iter().map(ToString::to_string).collect();
-            let compose = compose.clone();
-            let project = project.clone();
-            let isolated = isolated.clone();
-            let guard = options.binary.clone();
-            let subject = format!("Compose to {}", compose.task());
-            Progress::wait_for(subject, options.ready_timeout, move |progress| {
-                let mode: Vec<_> = mode.iter().map(String::as_str).collect();
-                compose.up((&project, &isolated), &mode, &guard, progress)
-            })
-        };
         let services =
             isolated.model["services"].as_object().into_iter().flat_map(|all| all.keys());
-        let (cold, warm): (Vec<String>, Vec<String>) =
+        let (standbys, active): (Vec<String>, Vec<String>) =
             services.cloned().partition(|name| options.is_standby(&NodeId::new(name)));
-        let has_two_steps = !options.drives.is_empty() || !cold.is_empty() || trust.is_some();
-        let mode = if has_two_steps { "--no-start" } else { "--detach" };
+        // Drives and trusted certificates are added between the creation of the containers and their start. Standbys
+        // are only created.
+        let has_two_steps = !options.drives.is_empty() || !standbys.is_empty() || trust.is_some();
+        let first_mode = if has_two_steps { ["--no-start"] } else { ["--detach"] };
 
         // Wait for both, even if one fails. Otherwise the engine could complete the other after the cleanup.
-        let (image, mut started) = join(load_image, up(&isolated, &[mode])).await;
+        let first_step = compose_up(options, compose, project, &isolated, &first_mode);
+        let (image, first_result) = join(load_image, first_step).await;
         let image = image?;
-        if has_two_steps {
-            started?;
+        let started = if has_two_steps {
+            first_result?;
             if let Some(trust) = trust
                 && trust
                     .write_files(&mut isolated.model, api, &options.run, &image, project)
                     .await?
             {
-                up(&isolated, &[mode]).await?;
+                compose_up(options, compose, project, &isolated, &first_mode).await?;
             }
             if !options.drives.is_empty() {
                 self.drives.attach((api, &image), options, (compose, project)).await?;
             }
             let mut mode = vec!["--detach", "--no-recreate"];
-            if !cold.is_empty() {
-                mode.extend(warm.iter().map(String::as_str));
+            if !standbys.is_empty() {
+                mode.extend(active.iter().map(String::as_str));
             }
-            started = up(&isolated, &mode).await;
-        }
+            compose_up(options, compose, project, &isolated, &mode).await
+        } else {
+            first_result
+        };
         if let Err(error) = started {
             logs::save_unstarted(api, options).await;
             return Err(crash_loop::explain(api, options, error.into()).await);
@@ -336,6 +329,27 @@ impl Docker {
         let grace_ms = u64::try_from(grace.as_millis()).unwrap_or(u64::MAX);
         Some(What::Start { container, name, grace_ms, left })
     }
+}
+
+/// Runs `docker compose up` for the drill's own project, with the arguments `mode`.
+fn compose_up(
+    options: &Options,
+    compose: &Compose,
+    project: &str,
+    isolated: &Isolated,
+    mode: &[&str],
+) -> impl Future<Output = Result<(), Error>> + use<> {
+    // Compose runs on another thread, which needs its own copies.
+    let mode: Vec<String> = mode.iter().map(ToString::to_string).collect();
+    let compose = compose.clone();
+    let project = project.to_string();
+    let isolated = isolated.clone();
+    let guard = options.binary.clone();
+    let subject = format!("Compose to {}", compose.task());
+    Progress::wait_for(subject, options.ready_timeout, move |progress| {
+        let mode: Vec<_> = mode.iter().map(String::as_str).collect();
+        compose.up((&project, &isolated), &mode, &guard, progress)
+    })
 }
 
 async fn blocking<T: Send + 'static>(

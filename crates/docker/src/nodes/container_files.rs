@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use bollard::Docker as Api;
 use bollard::errors::Error as ApiError;
-use bollard::models::ChangeType;
+use bollard::models::{ChangeType, FilesystemChange, HostConfig, MountPoint};
 use bollard::query_parameters::DownloadFromContainerOptionsBuilder;
 use futures::TryStreamExt;
 
@@ -15,6 +16,9 @@ use firedrill_agent::plaintext::{Goal, Marks, Scan, log_files};
 
 /// How many bytes of one path are read into memory.
 const DOWNLOAD_MAX: usize = 1 << 30;
+/// Kinds of changes, as the engine's API numbers them.
+const MODIFIED: ChangeType = ChangeType::_0;
+const ADDED: ChangeType = ChangeType::_1;
 
 impl Member {
     /// Searches the files that it has changed, and its tmpfs mounts. Of a container that is down, it searches only
@@ -30,60 +34,26 @@ impl Member {
         let is_for_logs = matches!(marks.goal(), Goal::LogFiles(_));
         let mounts = found.mounts.unwrap_or_default();
         let host = found.host_config.unwrap_or_default();
+        let is_running = found.state.is_some_and(|state| state.running == Some(true));
         let mut scan = Scan::default();
-        if found.state.is_some_and(|state| state.running == Some(true)) {
-            let in_memory =
-                mounts.iter().filter(|mount| mount.source.as_deref().is_none_or(str::is_empty));
-            let in_memory = in_memory.filter_map(|mount| mount.destination.clone());
-            let paths = in_memory
-                .chain(host.tmpfs.unwrap_or_default().into_keys())
-                .chain(["/dev/shm".into()]);
-            let folders: Vec<_> = paths.map(|path| (format!("{}:{path}", self.id), path)).collect();
-            let helper = (api, context.options.run.as_str(), context.image.as_str());
-            scan = search_in_container(helper, &container, &folders, marks).await?.scan;
-        } else if !is_for_logs {
+        if !is_running && !is_for_logs {
             return Ok(scan);
         }
+        if is_running {
+            let folders: Vec<_> = folders_in_memory(&mounts, host)
+                .into_iter()
+                .map(|path| (format!("{}:{path}", self.id), path))
+                .collect();
+            let helper = (api, context.options.run.as_str(), context.image.as_str());
+            scan = search_in_container(helper, &container, &folders, marks).await?.scan;
+        }
+
         let changes = api.container_changes(&container).await?.unwrap_or_default();
-        let of_kind = |kind| {
-            changes
-                .iter()
-                .filter(move |change| change.kind == kind)
-                .map(|change| Path::new(&change.path))
-        };
-        let added: BTreeSet<_> = of_kind(ChangeType::_1).collect();
-        let modified = of_kind(ChangeType::_0);
-        let folders: BTreeSet<_> =
-            changes.iter().filter_map(|change| Path::new(&change.path).parent()).collect();
-        let is_mounted = |path: &Path| {
-            mounts.iter().flat_map(|mount| &mount.destination).any(|mount| path.starts_with(mount))
-        };
-        let is_chosen = |path: &&Path| {
-            if is_for_logs {
-                log_files::has_log_name(path) && !folders.contains(path)
-            } else if added.contains(path) {
-                // A new folder is read as a whole.
-                path.parent().is_none_or(|parent| !added.contains(parent))
-            } else {
-                !folders.contains(path)
+        for path in paths_to_search(&changes, is_for_logs) {
+            if is_mounted(path, &mounts) {
+                continue;
             }
-        };
-        for path in
-            added.iter().copied().chain(modified).filter(is_chosen).filter(|path| !is_mounted(path))
-        {
-            let options = DownloadFromContainerOptionsBuilder::default()
-                .path(&path.to_string_lossy())
-                .build();
-            let mut parts = Box::pin(api.download_from_container(&container, Some(options)));
-            let mut archive = vec![];
-            while archive.len() <= DOWNLOAD_MAX {
-                match parts.try_next().await {
-                    Ok(Some(part)) => archive.extend_from_slice(&part),
-                    Ok(None)
-                    | Err(ApiError::DockerResponseServerError { status_code: 404, .. }) => break,
-                    Err(error) => return Err(error.into()),
-                }
-            }
+            let archive = download(api, &container, path).await?;
             let name = format!("{}:{}", self.id, path.parent().unwrap_or(path).display());
             if archive.len() > DOWNLOAD_MAX {
                 scan.skip(&name, "it has more than 1 GiB outside volumes");
@@ -92,4 +62,66 @@ impl Member {
         }
         Ok(scan)
     }
+}
+
+/// Returns the folders of a container that are in memory.
+fn folders_in_memory(mounts: &[MountPoint], host: HostConfig) -> Vec<String> {
+    mounts
+        .iter()
+        .filter(|mount| mount.source.as_deref().is_none_or(str::is_empty))
+        .filter_map(|mount| mount.destination.clone())
+        .chain(host.tmpfs.unwrap_or_default().into_keys())
+        .chain(["/dev/shm".to_string()])
+        .collect()
+}
+
+fn is_mounted(path: &Path, mounts: &[MountPoint]) -> bool {
+    mounts
+        .iter()
+        .filter_map(|mount| mount.destination.as_ref())
+        .any(|mount| path.starts_with(mount))
+}
+
+/// Chooses the added paths to search, and then the modified ones. The engine also lists each folder above a change.
+fn paths_to_search(changes: &[FilesystemChange], is_for_logs: bool) -> Vec<&Path> {
+    let mut added: BTreeSet<&Path> = BTreeSet::new();
+    let mut modified = vec![];
+    let mut folders: BTreeSet<&Path> = BTreeSet::new();
+    for change in changes {
+        let path = Path::new(&change.path);
+        if change.kind == ADDED {
+            added.insert(path);
+        } else if change.kind == MODIFIED {
+            modified.push(path);
+        }
+        folders.extend(path.parent());
+    }
+    let is_chosen = |path: &&Path| {
+        if is_for_logs {
+            log_files::has_log_name(path) && !folders.contains(path)
+        } else if added.contains(path) {
+            // A new folder is read as a whole.
+            path.parent().is_none_or(|parent| !added.contains(parent))
+        } else {
+            !folders.contains(path)
+        }
+    };
+    added.iter().copied().chain(modified).filter(is_chosen).collect()
+}
+
+/// Downloads a path of a container as a tar archive, which is empty if the path is gone. Stops as soon as it has more
+/// than [`DOWNLOAD_MAX`] bytes.
+async fn download(api: &Api, container: &str, path: &Path) -> Result<Vec<u8>, Error> {
+    let options =
+        DownloadFromContainerOptionsBuilder::default().path(&path.to_string_lossy()).build();
+    let mut parts = Box::pin(api.download_from_container(container, Some(options)));
+    let mut archive = vec![];
+    while archive.len() <= DOWNLOAD_MAX {
+        match parts.try_next().await {
+            Ok(Some(part)) => archive.extend_from_slice(&part),
+            Ok(None) | Err(ApiError::DockerResponseServerError { status_code: 404, .. }) => break,
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Ok(archive)
 }

@@ -57,6 +57,30 @@ impl Scaling {
             workload: (group, port),
         })
     }
+
+    fn is_in_group(&self, node: &Member, group: &str) -> bool {
+        self.members.get(group).is_some_and(|all| all.contains(&node.id))
+    }
+
+    /// Whether an added container has the service of a node. One without a service must have the labels of exactly the
+    /// node's groups, among those that are selected by labels.
+    fn is_alike(&self, node: &Member, added: &ContainerState) -> bool {
+        if added.service.is_some() {
+            return node.service == added.service;
+        }
+        self.labels
+            .iter()
+            .all(|(group, selector)| self.is_in_group(node, group) == has_labels(added, selector))
+    }
+
+    /// Whether an added container belongs to a group. `alike` has the nodes that are like it.
+    fn joins_group(&self, added: &ContainerState, alike: &[&Member], group: &str) -> bool {
+        if let Some(selector) = self.labels.get(group) {
+            return has_labels(added, selector);
+        }
+        // A group that lists nodes by name gets no further ones, unless it has all nodes of their kind.
+        added.service.is_some() && alike.iter().all(|node| self.is_in_group(node, group))
+    }
 }
 
 /// A running container.
@@ -115,47 +139,43 @@ impl RunningTarget {
         Ok(groups.iter().map(size).collect())
     }
 
-    /// `None`: no node is like this container.
+    /// Finds the groups of a container, and whether it serves clients. `None`: no node is like this container.
     async fn classify<'a>(
         &'a self,
         scaling: &'a Scaling,
         state: ContainerState,
     ) -> Option<Counted<'a>> {
         let node = self.members.values().find(|member| member.container() == state.container);
-        let labelled: BTreeSet<&String> = scaling
-            .labels
-            .iter()
-            .filter(|(_, all)| has_labels(&state, all))
-            .map(|(name, _)| name)
-            .collect();
-        let is_in = |member: &Member, group: &String| {
-            scaling.members.get(group).is_some_and(|all| all.contains(&member.id))
-        };
-        let is_alike = |member: &&Member| match &state.service {
-            Some(_) => member.service == state.service,
-            None => {
-                scaling.labels.keys().all(|group| is_in(member, group) == labelled.contains(group))
-            }
-        };
-        let member = node.or_else(|| self.members.values().find(is_alike))?;
-        // A group that lists nodes by name gets no further ones, unless it has all nodes of their kind.
-        let is_own = |group: &&String| match node {
-            Some(node) => is_in(node, group),
-            None if scaling.labels.contains_key(*group) => labelled.contains(group),
-            None => {
-                state.service.is_some()
-                    && self.members.values().filter(is_alike).all(|member| is_in(member, group))
-            }
-        };
-        let groups = scaling.members.keys().filter(is_own).collect();
         let is_up =
             state.running && !state.restarting && !state.paused && state.healthy != Some(false);
-        let is_routed = is_up && (node.is_some() || self.accepts(member, &state).await);
-        if is_routed && node.is_none() {
+        if let Some(member) = node {
+            let groups =
+                scaling.members.keys().filter(|group| scaling.is_in_group(member, group)).collect();
+            return Some(Counted {
+                state,
+                member,
+                is_node: true,
+                groups,
+                is_routed: is_up,
+                is_ready: is_up,
+            });
+        }
+
+        // The container was added during the drill.
+        let alike: Vec<&Member> =
+            self.members.values().filter(|node| scaling.is_alike(node, &state)).collect();
+        let member = *alike.first()?;
+        let groups = scaling
+            .members
+            .keys()
+            .filter(|group| scaling.joins_group(&state, &alike, group))
+            .collect();
+        let is_routed = is_up && self.accepts(member, &state).await;
+        if is_routed {
             self.added.lock().insert(&state);
         }
-        let is_ready = is_routed && (node.is_some() || !self.refuses(member, &state).await);
-        Some(Counted { state, member, is_node: node.is_some(), groups, is_routed, is_ready })
+        let is_ready = is_routed && !self.refuses(member, &state).await;
+        Some(Counted { state, member, is_node: false, groups, is_routed, is_ready })
     }
 
     /// Whether the ready port of an added container is closed now.

@@ -17,6 +17,7 @@ const SURVIVORS: usize = 10;
 /// A fault can take the writes of one series at this many times: at its injection, its failover and its heal.
 const LOSSES_MAX: usize = 3;
 
+/// Adds the periods in which the writes of a finding were lost, and the faults during which they were written.
 pub(super) fn add<'a>(blame: &mut Blame<'a>, run: &'a Run, finding: &Finding) {
     let record = &run.record;
     let is_about_one_fault = matches!(finding.code, Code::DataLossTooHigh | Code::LostInFailback);
@@ -27,6 +28,7 @@ pub(super) fn add<'a>(blame: &mut Blame<'a>, run: &'a Run, finding: &Finding) {
     }
     lost.sort_by_key(|write| write.acknowledged_at);
     surviving.sort_unstable();
+    // The number of surviving writes that were acknowledged before a lost one.
     let rank = |write: &LostWrite| surviving.partition_point(|at| *at < write.acknowledged_at);
     let mut has_vanished = lost.is_empty();
     for series in lost.chunk_by(|one, next| rank(next) - rank(one) < SURVIVORS) {
@@ -39,26 +41,35 @@ pub(super) fn add<'a>(blame: &mut Blame<'a>, run: &'a Run, finding: &Finding) {
             blame.periods.extend(times);
             has_vanished = true;
         }
-        for (fault, [from, to]) in injected(record) {
-            let count = |period| {
-                series.iter().filter(|write| overlap([write.acknowledged_at; 2], period)).count()
-            };
-            if count([from - LAG, to + LAG]) == series.len()
-                && 2 * count([from, to]) > series.len()
+        for (fault, period) in injected(record) {
+            if is_written_during(series, period)
                 && blame.written_during.iter().all(|other| other.id != fault.id)
             {
                 blame.written_during.push(fault);
             }
         }
     }
+    // A counter does not show which additions are lost, only when its total dropped.
     if lost.is_empty() {
         blame.periods.extend(listed(record, finding).into_iter().find_map(|o| drop_of(record, o)));
     }
     blame.periods.sort_unstable();
-    blame.periods.clone().into_iter().for_each(|period| blame.add(record, period));
-    blame.written =
-        lost.first().zip(lost.last()).map(|(a, b)| [a.acknowledged_at, b.acknowledged_at]);
+    for period in blame.periods.clone() {
+        blame.add(record, period);
+    }
+    blame.written = match (lost.first(), lost.last()) {
+        (Some(first), Some(last)) => Some([first.acknowledged_at, last.acknowledged_at]),
+        _ => None,
+    };
     blame.kind = if has_vanished { Kind::Loss } else { Kind::Absence };
+}
+
+/// Whether most writes of a series were acknowledged in a period, and the others at most [`LAG`] before or after it.
+fn is_written_during(series: &[LostWrite], [from, to]: Period) -> bool {
+    let count_in = |period: Period| {
+        series.iter().filter(|write| overlap([write.acknowledged_at; 2], period)).count()
+    };
+    count_in([from - LAG, to + LAG]) == series.len() && 2 * count_in([from, to]) > series.len()
 }
 
 /// The fewest periods such that each of these contains one.
@@ -82,14 +93,19 @@ fn answers<'a>(
     own.filter_map(|o| Some((o, reply(o)?)))
 }
 
-/// Follows a lost write to a register or a queue.
-fn follow(record: &Record, write: &Operation) -> Option<LostWrite> {
-    let written = |o: &Operation| match o.call {
+/// The value that an operation writes to a register or a queue.
+fn written_value(operation: &Operation) -> Option<i64> {
+    match operation.call {
         Call::Write { value, .. } | Call::Cas { to: value, .. } => Some(value),
         Call::Enqueue { element, .. } => Some(element),
         _ => None,
-    };
-    let value = written(write)?;
+    }
+}
+
+/// Follows a lost write to a register or a queue. It has vanished between its last sighting and the first read that
+/// shows the loss, or else the last read. `None`: it is another operation, or no read ends after it.
+fn follow(record: &Record, write: &Operation) -> Option<LostWrite> {
+    let value = written_value(write)?;
     let acknowledged_at = latest_effect(write);
     let reads: Vec<_> = answers(record, write)
         .filter_map(|(o, reply)| match reply {
@@ -99,15 +115,23 @@ fn follow(record: &Record, write: &Operation) -> Option<LostWrite> {
         .collect();
     let sighting = reads.iter().rfind(|(_, found)| *found == Some(value));
     let seen_at = sighting.map_or(acknowledged_at, |(read, _)| read.invoked.max(acknowledged_at));
-    let newer = answers(record, write).filter(|(o, _)| o.invoked > write.invoked);
-    let newer: Vec<_> = newer.filter_map(|(o, _)| written(o)).collect();
-    // A register has lost a write if it has an older value. A queue may hand an element out again much later.
+    let newer_values: Vec<i64> = answers(record, write)
+        .filter(|(o, _)| o.invoked > write.invoked)
+        .filter_map(|(o, _)| written_value(o))
+        .collect();
     let is_queue = matches!(write.call, Call::Enqueue { .. });
     let shows_loss = |(read, found): &&(&Operation, Option<i64>)| {
-        let is_newer = found.is_some_and(|found| newer.contains(&found));
-        let is_after_fault =
-            || injected(record).any(|(_, own)| overlap(own, [seen_at, read.invoked]));
-        read.invoked > seen_at && if is_queue { is_newer && is_after_fault() } else { !is_newer }
+        if read.invoked <= seen_at {
+            return false;
+        }
+        let is_newer = found.is_some_and(|found| newer_values.contains(&found));
+        if is_queue {
+            // A queue may hand an element out again much later, so a newer element counts only after a fault.
+            is_newer && injected(record).any(|(_, period)| overlap(period, [seen_at, read.invoked]))
+        } else {
+            // A register has lost a write if it has an older value.
+            !is_newer
+        }
     };
     let (read, _) = reads.iter().find(shows_loss).or(reads.last())?;
     Some(LostWrite { acknowledged_at, vanished: [seen_at, latest_effect(read)] })

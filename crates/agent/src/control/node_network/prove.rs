@@ -104,35 +104,35 @@ impl NodeNetwork {
         node: &NetworkNode,
     ) -> Vec<Measurement> {
         let links = &self.links;
-        let link =
-            |map: &BTreeMap<Peer, Link>, peer: &Peer| map.get(peer).copied().unwrap_or_default();
-        let measured_here = |links: &Links, peer: &Peer| {
-            let to = if *peer == Peer::Clients { link(&links.to, peer) } else { Link::default() };
-            [link(&links.from, peer), to]
-        };
         let peers = topology.nodes().into_iter().filter(|other| other != id).map(Peer::Node);
         let clients = client_side(topology).map(|_| Peer::Clients);
         let mut due = vec![];
         let mut idle = vec![];
         for peer in peers.chain(clients) {
-            let [from, to] = measured_here(links, &peer);
-            let earlier = || self.replaced_links.iter().flat_map(|old| measured_here(old, &peer));
-            // If ports of a link have faults, its other traffic must still pass.
-            let has_port_faults = links.ports_from.contains_key(&peer)
-                || links.ports_to.contains_key(&peer)
-                || links.by_port.values().any(|links| links.involves(&peer));
-            let settled =
-                !has_port_faults && earlier().chain([from, to]).all(|link| link.is_healthy());
-            let was_refusing = earlier().any(|link| link.delivery.is_refusal());
-            if settled { &mut idle } else { &mut due }.push((peer, from, to, was_refusing));
+            let [from, to] = measured_at_node(links, &peer);
+            let earlier: Vec<Link> =
+                self.replaced_links.iter().flat_map(|old| measured_at_node(old, &peer)).collect();
+            let was_refusing = earlier.iter().any(|link| link.delivery.is_refusal());
+            let is_idle = from.is_healthy()
+                && to.is_healthy()
+                && earlier.iter().all(Link::is_healthy)
+                // If ports of a link have faults, its other traffic must still pass.
+                && !has_port_faults(links, &peer);
+            let link = PeerLink { peer, from, to, was_refusing };
+            if is_idle {
+                idle.push(link);
+            } else {
+                due.push(link);
+            }
         }
+        // One healthy link shows that the measurement itself works.
         if node.place.running && !node.place.paused {
             due.extend(idle.pop());
         }
-        let measured = due.iter().map(|(peer, from, to, was_refusing)| async move {
+        let measured = due.iter().map(|PeerLink { peer, from, to, was_refusing }| async move {
             match peer {
                 Peer::Node(other) => {
-                    let reverse = link(&links.to, peer);
+                    let reverse = links.to.get(peer).copied().unwrap_or_default();
                     measure_link(topology, other, (id, node), (*from, reverse), *was_refusing).await
                 }
                 Peer::Clients => {
@@ -143,6 +143,33 @@ impl NodeNetwork {
         });
         join_all(measured).await.into_iter().flatten().collect()
     }
+}
+
+/// The link between a node and a peer, as far as it is measured at the node.
+struct PeerLink {
+    peer: Peer,
+    /// The requested fault of the traffic from the peer.
+    from: Link,
+    /// The requested fault of the traffic to the peer, if the peer is the clients.
+    to: Link,
+    /// Whether an earlier fault made the link refuse connections.
+    was_refusing: bool,
+}
+
+/// Returns the faults of the traffic from and to a peer. The second one is healthy unless the peer is the clients.
+fn measured_at_node(links: &Links, peer: &Peer) -> [Link; 2] {
+    let from = links.from.get(peer).copied().unwrap_or_default();
+    if *peer != Peer::Clients {
+        return [from, Link::default()];
+    }
+    [from, links.to.get(peer).copied().unwrap_or_default()]
+}
+
+/// Whether single ports of the link with a peer have faults.
+fn has_port_faults(links: &Links, peer: &Peer) -> bool {
+    links.ports_from.contains_key(peer)
+        || links.ports_to.contains_key(peer)
+        || links.by_port.values().any(|of_port| of_port.involves(peer))
 }
 
 /// Measures the link from one node to another. `link` is the requested fault in this direction, and `reverse` in the

@@ -122,6 +122,27 @@ impl Wiring<'_> {
             .any(|((_, one), (_, next))| one != next)
     }
 
+    /// Converts the fault of one direction of the link with a peer that has these addresses. `None`: it has no effect.
+    fn peer_fault(
+        &self,
+        peer: &Peer,
+        addresses: BTreeSet<IpAddr>,
+        direction: Direction,
+        link: Link,
+    ) -> Option<LinkFault> {
+        if addresses.is_empty() || link.is_healthy() {
+            return None;
+        }
+        Some(LinkFault {
+            peers: addresses,
+            way: direction,
+            ports: BTreeSet::new(),
+            link,
+            segment: self.segment(peer, direction),
+            scope: Scope::Peer,
+        })
+    }
+
     /// The traffic of a link that the peer's addresses do not identify.
     fn segment(&self, peer: &Peer, direction: Direction) -> Segment {
         if self.addresses.hardware().is_empty() {
@@ -279,63 +300,64 @@ impl NodeNetwork {
     /// bandwidth limits once, where traffic is sent. Clients have no agent, so their delay is added to the answers, and
     /// their bandwidth is limited at the node.
     fn convert(&self, links: &Links, wiring: &Wiring<'_>) -> Vec<LinkFault> {
-        let Wiring { place, addresses, ports, cluster, .. } = wiring;
-        let none = BTreeSet::new();
-        let addresses = addresses.all().clone();
+        let clients = &wiring.place.clients;
+        let node_addresses = wiring.addresses.all().clone();
         let addresses_of = |peer: &Peer| match peer {
-            Peer::Node(id) => addresses.get(id).unwrap_or(&none),
-            Peer::Clients => &place.clients,
-            Peer::Outside(host) => self.outside.get(host).map_or(&none, |host| &host.addresses),
+            Peer::Node(id) => node_addresses.get(id).cloned().unwrap_or_default(),
+            Peer::Clients => clients.clone(),
+            Peer::Outside(host) => {
+                self.outside.get(host).map(|host| host.addresses.clone()).unwrap_or_default()
+            }
         };
-        let held = |peer: &Peer, direction, link: Link| {
-            let peers = addresses_of(peer).clone();
-            let ports = BTreeSet::new();
-            let has_effect = !peers.is_empty() && link != Link::default();
-            has_effect.then(|| LinkFault {
-                peers,
-                way: direction,
-                ports,
-                link,
-                segment: wiring.segment(peer, direction),
-                scope: Scope::Peer,
-            })
-        };
+        // The paths of a pod take their faults out of the links, so they are converted first.
         let mut links = links.clone();
-        let scoped = cluster.as_ref().map(|cluster| {
-            cluster.take_faults(&mut links, &place.clients, |peer| addresses_of(peer).clone())
-        });
-        let Links { from, ports_from, ports_to, .. } = &links;
-        let sent = sent(&links);
-        let arriving =
-            from.iter().filter_map(|(peer, link)| held(peer, Direction::In, received(peer, *link)));
-        let sent = sent.into_iter().filter_map(|(peer, link)| held(peer, Direction::Out, link));
-        let sent = merge_shared_addresses(sent);
-        let port_cut = |(peer, cut): (&Peer, &BTreeSet<Port>), direction| {
-            let mut link = held(peer, direction, Link::CUT)?;
-            link.segment.multicast = false; // its receiver drops it
-            Some(LinkFault { ports: numbers(cut, ports), ..link })
+        let cluster_faults = match &wiring.cluster {
+            Some(cluster) => cluster.take_faults(&mut links, clients, addresses_of),
+            None => vec![],
         };
-        let ports_in = ports_from.iter().filter_map(|cut| port_cut(cut, Direction::In));
-        let ports_out = ports_to.iter().filter_map(|cut| port_cut(cut, Direction::Out));
-        let gateways = links.gateways.iter().flat_map(|(gateway, [to, from])| {
-            [(Direction::Out, *to), (Direction::In, *from)].map(|(way, link)| LinkFault {
+
+        let mut faults = gateway_faults(&links);
+        for (peer, link) in &links.from {
+            let incoming = received(peer, *link);
+            faults.extend(wiring.peer_fault(peer, addresses_of(peer), Direction::In, incoming));
+        }
+        let outgoing = sent(&links).into_iter().filter_map(|(peer, link)| {
+            wiring.peer_fault(peer, addresses_of(peer), Direction::Out, link)
+        });
+        faults.extend(merge_shared_addresses(outgoing));
+        for (way, cuts) in [(Direction::In, &links.ports_from), (Direction::Out, &links.ports_to)] {
+            for (peer, ports) in cuts {
+                if let Some(mut cut) = wiring.peer_fault(peer, addresses_of(peer), way, Link::CUT) {
+                    cut.ports = numbers(ports, wiring.ports);
+                    cut.segment.multicast = false; // its receiver drops it
+                    faults.push(cut);
+                }
+            }
+        }
+        faults.extend(cluster_faults);
+        faults
+    }
+}
+
+/// Converts the faults of a node's connections to gateways.
+fn gateway_faults(links: &Links) -> Vec<LinkFault> {
+    let mut faults = vec![];
+    for (gateway, [to, from]) in &links.gateways {
+        for (way, link) in [(Direction::Out, *to), (Direction::In, *from)] {
+            if link.is_healthy() {
+                continue;
+            }
+            faults.push(LinkFault {
                 peers: [gateway.first].into(),
                 way,
                 ports: BTreeSet::new(),
                 link,
                 segment: Segment::default(),
                 scope: Scope::Gateway(*gateway),
-            })
-        });
-        gateways
-            .filter(|fault| !fault.link.is_healthy())
-            .chain(arriving)
-            .chain(sent)
-            .chain(ports_in)
-            .chain(ports_out)
-            .chain(scoped.unwrap_or_default())
-            .collect()
+            });
+        }
     }
+    faults
 }
 
 /// Nodes in one network namespace have the same addresses, and an address can be in only one shaped link.

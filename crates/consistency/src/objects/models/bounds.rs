@@ -62,6 +62,13 @@ fn largest(ops: &[Op<CounterCall>]) -> Vec<(u64, (i64, usize))> {
     reads
 }
 
+/// Returns the index of a read that returned before `invoked` with more than `found`. `reads` is from [`largest`].
+fn find_higher_read(reads: &[(u64, (i64, usize))], invoked: u64, found: i64) -> Option<usize> {
+    let count = reads.partition_point(|(returned, _)| *returned < invoked);
+    let &(_, (highest, at)) = reads[..count].last()?;
+    (highest > found).then_some(at)
+}
+
 /// The first read to return an impossible value.
 pub fn find_out_of_bounds(counter: &Counter, ops: &[Op<CounterCall>]) -> Option<OutOfBounds> {
     let adds = || {
@@ -73,27 +80,31 @@ pub fn find_out_of_bounds(counter: &Counter, ops: &[Op<CounterCall>]) -> Option<
     let called = RunningTotals::new(adds().map(|(op, by)| (op.invoked, by)));
     let settled = RunningTotals::new(adds().filter_map(|(op, by)| Some((op.returned?, by))));
     let only_rises = adds().all(|(_, by)| by >= 0);
-    let before = if only_rises { largest(ops) } else { vec![] };
-    let earlier = |invoked: u64, found: i64| {
-        let last = before.partition_point(|(returned, _)| *returned < invoked).checked_sub(1)?;
-        let (more, at) = before[last].1;
-        (more > found).then_some(at)
-    };
-    let reads = ops.iter().enumerate().filter_map(|(at, op)| match op.call {
-        CounterCall::Read(found) => Some((op.returned?.max(op.invoked), at, op.invoked, found)),
-        _ => None,
-    });
-    let violations = reads.filter_map(|(returned, at, invoked, found)| {
-        let (up, down) = settled.before(invoked);
-        let (more, less) = called.before(returned.saturating_add(1));
-        let least = counter.initial + up + less;
-        let most = counter.initial + down + more;
+    let largest_reads = if only_rises { largest(ops) } else { vec![] };
+
+    // The time of return of the first violation so far, and that violation.
+    let mut first: Option<(u64, OutOfBounds)> = None;
+    for (at, op) in ops.iter().enumerate() {
+        let CounterCall::Read(found) = op.call else { continue };
+        let Some(returned) = op.returned else { continue };
+        let returned = returned.max(op.invoked);
+        // The read must include the additions that returned before its call, and may include those called until its
+        // return.
+        let (certain_rise, certain_fall) = settled.before(op.invoked);
+        let (possible_rise, possible_fall) = called.before(returned.saturating_add(1));
+        let least = counter.initial + certain_rise + possible_fall;
+        let most = counter.initial + certain_fall + possible_rise;
         let is_within = (least..=most).contains(&found);
-        let earlier = if is_within { earlier(invoked, found) } else { None };
-        let out_of_bounds = OutOfBounds { at, found, least, most, earlier };
-        (!is_within || earlier.is_some()).then_some(((returned, at), out_of_bounds))
-    });
-    violations.min_by_key(|(when, _)| *when).map(|(_, out_of_bounds)| out_of_bounds)
+        let earlier =
+            if is_within { find_higher_read(&largest_reads, op.invoked, found) } else { None };
+        if is_within && earlier.is_none() {
+            continue;
+        }
+        if first.is_none_or(|(first_returned, _)| returned < first_returned) {
+            first = Some((returned, OutOfBounds { at, found, least, most, earlier }));
+        }
+    }
+    first.map(|(_, out_of_bounds)| out_of_bounds)
 }
 
 #[cfg(test)]

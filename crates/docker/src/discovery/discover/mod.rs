@@ -9,7 +9,8 @@ use std::time::Duration;
 use bollard::Docker as Api;
 use bollard::models::{
     ContainerInspectResponse, ContainerStateStatusEnum, ContainerSummary,
-    ContainerSummaryStateEnum, HealthStatusEnum, PortBinding, RestartPolicyNameEnum as Policy,
+    ContainerSummaryStateEnum, HealthStatusEnum, HealthcheckResult, PortBinding,
+    RestartPolicyNameEnum as Policy,
 };
 use bollard::query_parameters::InspectNetworkOptions;
 use bollard::query_parameters::ListContainersOptionsBuilder;
@@ -442,28 +443,23 @@ fn parse_state(inspected: ContainerInspectResponse) -> ContainerState {
     // A stopped container has only the ports of its configuration, without those that the engine chooses.
     let configured = host.port_bindings.unwrap_or_default();
     let bindings = bindings(configured.into_iter().chain(settings.ports.unwrap_or_default()));
-    // The engine lists the IPv4 address first, and current ports have priority over configured ones.
-    let first = bindings.iter().filter_map(|port_bindings| port_bindings.first());
-    let first = first.filter(|binding| binding.transport == Transport::Tcp);
-    let published = first.map(|binding| (binding.port, binding.address.to_string())).collect();
+    let published = published_addresses(&bindings);
     let hardware = networks.values().filter_map(|network| mac(network.mac_address.as_deref()?));
     let joins = host.network_mode.as_deref().and_then(|mode| mode.strip_prefix("container:"));
     let config = inspected.config.unwrap_or_default();
     let tcp = |port: &String| port.strip_suffix("/tcp").unwrap_or(port).parse::<u16>().ok();
     let exposed = config.exposed_ports.iter().flatten();
-    let restarts = host.restart_policy.and_then(|policy| policy.name);
-    let restarts = matches!(restarts, Some(Policy::ALWAYS | Policy::UNLESS_STOPPED));
+    let policy = host.restart_policy.and_then(|policy| policy.name);
+    let restarts = matches!(policy, Some(Policy::ALWAYS | Policy::UNLESS_STOPPED));
     let exited = state.status == Some(ContainerStateStatusEnum::EXITED);
     let last_check = state.health.as_ref().and_then(|health| health.log.as_ref()?.last());
-    let health_output = last_check.and_then(|check| {
-        let line = check.output.as_deref().and_then(|output| output.trim().lines().last());
-        let variables = config.env.iter().flatten().filter_map(|entry| entry.split_once('='));
-        let line = line.map(|line| shorten::text(&without_secrets(line.into(), variables), 200));
-        line.or_else(|| Some(format!("exit code {}", check.exit_code?)))
-    });
-    let health = state.health.and_then(|h| h.status);
-    let memory_limit = host.memory.and_then(|bytes| u64::try_from(bytes).ok());
-    let memory_limit = memory_limit.filter(|bytes| *bytes > 0).map(Bytes::of);
+    let env = config.env.as_deref().unwrap_or_default();
+    let health_output = last_check.and_then(|check| describe_health_check(check, env));
+    let health = state.health.and_then(|health| health.status);
+    let memory_limit = match host.memory {
+        Some(bytes @ 1..) => Some(Bytes::of(bytes.cast_unsigned())),
+        _ => None,
+    };
     ContainerState {
         container: inspected.id.unwrap_or_default(),
         image: inspected.image.unwrap_or_default(),
@@ -499,6 +495,28 @@ fn parse_state(inspected: ContainerInspectResponse) -> ContainerState {
         apparmor_profile: engine::special_profile(inspected.app_armor_profile),
         stop_timeout: config.stop_timeout.and_then(|s| s.try_into().ok()).map(Duration::from_secs),
     }
+}
+
+/// Returns the address on the host of each published TCP port. `bindings` has one list for each port.
+fn published_addresses(bindings: &[Vec<Binding>]) -> BTreeMap<u16, String> {
+    // The engine lists the IPv4 address first. A current port comes after the configured one, and so replaces it.
+    bindings
+        .iter()
+        .filter_map(|of_port| of_port.first())
+        .filter(|binding| binding.transport == Transport::Tcp)
+        .map(|binding| (binding.port, binding.address.to_string()))
+        .collect()
+}
+
+/// Returns the last line of a health check's output, without the secrets among the container's variables `env`. If the
+/// check has no output, returns its exit code.
+fn describe_health_check(check: &HealthcheckResult, env: &[String]) -> Option<String> {
+    let output = check.output.as_deref().unwrap_or_default();
+    let Some(line) = output.trim().lines().last() else {
+        return check.exit_code.map(|code| format!("exit code {code}"));
+    };
+    let variables = env.iter().filter_map(|entry| entry.split_once('='));
+    Some(shorten::text(&without_secrets(line.into(), variables), 200))
 }
 
 fn mac(text: &str) -> Option<Mac> {

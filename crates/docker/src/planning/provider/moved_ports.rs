@@ -94,17 +94,34 @@ fn check_monitoring(scenario: &Scenario, changes: &AddressChanges) -> Result<(),
     })
 }
 
+/// Rewrites the addresses in all parts of a scenario that connect to the drill's copy. Stops at the first conflict.
 fn rewrite_addresses(scenario: &mut Scenario, changes: &mut AddressChanges) -> Result<(), Located> {
-    let mut others = scenario.steps();
-    others.retain(|(kind, step)| {
-        step.nodes.is_some() || !matches!(kind, StepKind::Initialize | StepKind::Test)
-    });
-    let values = others.into_iter().flat_map(|(_, step)| step.env.values());
-    let unchanged: Vec<_> = values.map(|value| value.place).collect();
-    for located in
-        scenario.secrets().into_iter().filter(|located| !located.path.starts_with("notify."))
-    {
-        if unchanged.contains(&located.place) {
+    rewrite_secrets(scenario, changes)?;
+    rewrite_commands(scenario, changes)?;
+    rewrite_clients(scenario, changes)?;
+    rewrite_probes(scenario, changes)?;
+    rewrite_checks(scenario, changes)
+}
+
+/// Returns the places of the variables of steps that keep their addresses. Only `initialize` and tests that run outside
+/// of the nodes follow the ports.
+fn unchanged_variables(scenario: &Scenario) -> Vec<Place> {
+    let mut places = vec![];
+    for (kind, step) in scenario.steps() {
+        let follows_ports =
+            step.nodes.is_none() && matches!(kind, StepKind::Initialize | StepKind::Test);
+        if !follows_ports {
+            places.extend(step.env.values().map(|value| value.place));
+        }
+    }
+    places
+}
+
+/// Rewrites URLs, proxies and variables, which a scenario holds as secrets.
+fn rewrite_secrets(scenario: &mut Scenario, changes: &mut AddressChanges) -> Result<(), Located> {
+    let unchanged = unchanged_variables(scenario);
+    for located in scenario.secrets() {
+        if located.path.starts_with("notify.") || unchanged.contains(&located.place) {
             continue;
         }
         let path = &located.path;
@@ -115,18 +132,33 @@ fn rewrite_addresses(scenario: &mut Scenario, changes: &mut AddressChanges) -> R
         }
         let Some(old) = located.secret.reveal() else { continue };
         let new = changes.follow(old).map_err(at(located.place, path))?;
-        match located.secret.reference() {
-            _ if new == old => {}
-            Some(_) => located.secret.resolve(new),
-            None => *located.secret = Secret::literal(new),
+        if new == old {
+            continue;
+        }
+        if located.secret.reference().is_some() {
+            located.secret.resolve(new);
+        } else {
+            *located.secret = Secret::literal(new);
         }
     }
-    let invariants = scenario.invariants.iter_mut().map(|invariant| &mut invariant.command);
-    let invariants = invariants.filter(|one| one.nodes.is_none()).map(|one| &mut one.run);
-    let steps = scenario.initialize.iter_mut().chain(&mut scenario.tests);
-    let steps = steps.filter(|step| step.nodes.is_none());
-    let of_steps = steps.flat_map(|step| step.value.run.iter_mut().chain(&mut step.value.until));
-    for run in of_steps.chain(invariants) {
+    Ok(())
+}
+
+/// Rewrites the commands of `initialize`, tests and invariants that run outside of the nodes, and the leader queries.
+fn rewrite_commands(scenario: &mut Scenario, changes: &mut AddressChanges) -> Result<(), Located> {
+    let of_steps = scenario
+        .initialize
+        .iter_mut()
+        .chain(&mut scenario.tests)
+        .filter(|step| step.nodes.is_none())
+        .flat_map(|step| step.value.run.iter_mut().chain(&mut step.value.until));
+    let of_invariants = scenario
+        .invariants
+        .iter_mut()
+        .map(|invariant| &mut invariant.command)
+        .filter(|command| command.nodes.is_none())
+        .map(|command| &mut command.run);
+    for run in of_steps.chain(of_invariants) {
         rewrite_command(&mut run.value, changes).map_err(at(run.place, "this command"))?;
     }
     for query in scenario.groups.values_mut().filter_map(|group| group.value.leader.as_mut()) {
@@ -134,6 +166,11 @@ fn rewrite_addresses(scenario: &mut Scenario, changes: &mut AddressChanges) -> R
             rewrite_command(argv, changes).map_err(at(query.place, "this command"))?;
         }
     }
+    Ok(())
+}
+
+/// Rewrites the commands of `exec` clients, and checks their variables.
+fn rewrite_clients(scenario: &mut Scenario, changes: &mut AddressChanges) -> Result<(), Located> {
     for (_, client) in clients_mut(&mut scenario.workload, &mut scenario.groups) {
         let ClientSpec::Exec(exec) = &mut client.value else { continue };
         // firedrill cannot see where a program of the user connects to.
@@ -144,6 +181,11 @@ fn rewrite_addresses(scenario: &mut Scenario, changes: &mut AddressChanges) -> R
         let env = exec.env.iter().filter_map(|(k, v)| Some(format!("{k}={}\n", v.reveal()?)));
         changes.check(&env.collect::<String>()).map_err(at(client.place, "this client"))?;
     }
+    Ok(())
+}
+
+/// Rewrites the addresses of TCP probes, and the commands of probes.
+fn rewrite_probes(scenario: &mut Scenario, changes: &mut AddressChanges) -> Result<(), Located> {
     for probe in &mut scenario.probes {
         if let Some(tcp) = &mut probe.value.tcp {
             tcp.value.address =
@@ -154,12 +196,17 @@ fn rewrite_addresses(scenario: &mut Scenario, changes: &mut AddressChanges) -> R
                 .map_err(at(probe_command.place, "this probe"))?;
         }
     }
+    Ok(())
+}
+
+/// Rewrites the servers of `alert` checks. Fails if the command of an `exec` check names a moved port.
+fn rewrite_checks(scenario: &mut Scenario, changes: &mut AddressChanges) -> Result<(), Located> {
     for check in &mut scenario.checks {
         // This program runs after the copy is removed, so its addresses cannot follow.
         if let Some(Spec::Exec(exec)) = check.spec() {
             let line = exec.command.join(" ");
-            let checked = changes.check_docker_command(&line).and_then(|()| changes.check(&line));
-            checked.map_err(at(check.place, "this check"))?;
+            changes.check_docker_command(&line).map_err(at(check.place, "this check"))?;
+            changes.check(&line).map_err(at(check.place, "this check"))?;
         }
         if let RunCheck::Record(ScopedCheck { spec: Spec::Alert(alert), .. }) = &mut check.value
             && let Some(url) = &mut alert.prometheus

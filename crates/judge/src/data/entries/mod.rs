@@ -40,7 +40,8 @@ pub fn unread(run: &Run) -> impl Iterator<Item = &EntryPoint> {
         .filter(move |entry| answers(&run.record, |o| is_at(entry, o)).len() < keys)
 }
 
-/// Applies `measure` to the record, and to the data of each entry that differs. Returns the worst result.
+/// Applies `measure` to the record. If the data of any entry differs from the final reads, also applies it to the data
+/// of each entry that has answered. Returns the first of the worst results.
 pub fn measure_losses(
     run: &Run,
     record: &Record,
@@ -52,32 +53,50 @@ pub fn measure_losses(
         return usual;
     }
     let finals = answers(record, |o| o.stage == Stage::Final);
-    let is_usual = |(key, read): (&Option<Key>, &&Operation)| {
-        finals.get(key).is_none_or(|other| other.outcome.has_same_data(&read.outcome))
-    };
-    let all = entries.iter().map(|entry| (entry, answers(record, |o| is_at(entry, o))));
-    let all: Vec<_> = all.filter(|(_, own)| !own.is_empty()).collect();
-    if all.iter().all(|(_, own)| own.iter().all(is_usual)) {
-        return usual.with_evidence(text::same_data(all.iter().map(|(entry, _)| *entry)));
+    let answered: Vec<(&EntryPoint, Answers)> = entries
+        .iter()
+        .map(|entry| (entry, answers(record, |o| is_at(entry, o))))
+        .filter(|(_, reads)| !reads.is_empty())
+        .collect();
+    if answered.iter().all(|(_, reads)| has_same_data(reads, &finals)) {
+        return usual.with_evidence(text::same_data(answered.iter().map(|(entry, _)| *entry)));
     }
-    let lost = |measured: &Measurement| {
-        measured.figures.get("lost_writes").map_or(0, |count| *count as u64)
-    };
-    let mut results: Vec<_> =
-        all.iter().map(|(entry, own)| measure(&seen_from(record, entry, own))).collect();
-    let counts: Vec<_> =
-        all.iter().map(|(entry, _)| *entry).zip(results.iter().map(lost)).collect();
-    if record.header.workload.model == "set"
-        && counts.iter().filter(|(_, count)| *count > 0).count() > 1
-    {
-        results.push(measure(&common_elements(record, all.iter().map(|(_, own)| own))));
+
+    let mut results = vec![];
+    let mut counts = vec![];
+    for (entry, reads) in &answered {
+        let result = measure(&seen_from(record, entry, reads));
+        counts.push((*entry, lost_writes(&result)));
+        results.push(result);
     }
-    let rank = |measured: &Measurement| (measured.evaluation.rank(), lost(measured));
-    let mut worst = results.into_iter().fold(usual, |a, b| std::cmp::max_by_key(b, a, rank));
-    if lost(&worst) > 0 {
+    // Entries may lack different elements of a set, and so more in total than any one of them.
+    let entries_with_losses = counts.iter().filter(|(_, count)| *count > 0).count();
+    if record.header.workload.model == "set" && entries_with_losses > 1 {
+        results.push(measure(&common_elements(record, answered.iter().map(|(_, reads)| reads))));
+    }
+
+    let rank = |measured: &Measurement| (measured.evaluation.rank(), lost_writes(measured));
+    let mut worst = usual;
+    for result in results {
+        if rank(&result) > rank(&worst) {
+            worst = result;
+        }
+    }
+    if lost_writes(&worst) > 0 {
         worst.summary += &text::places(&counts);
     }
     worst
+}
+
+/// Whether the reads at an entry agree with the final reads, for each key that both have.
+fn has_same_data(reads: &Answers, finals: &Answers) -> bool {
+    reads.iter().all(|(key, read)| {
+        finals.get(key).is_none_or(|other| other.outcome.has_same_data(&read.outcome))
+    })
+}
+
+fn lost_writes(measured: &Measurement) -> u64 {
+    measured.figures.get("lost_writes").map_or(0, |count| *count as u64)
 }
 
 /// The record in which the reads at this entry are the final ones.

@@ -48,17 +48,16 @@ fn hidden_loss(required: RequiredReads, record: &Record) -> Option<Measurement> 
     }
 }
 
+/// Says which writes or reads a record lacks. `None`: it has all that are required.
 fn missing(required: RequiredReads, record: &Record) -> Option<Measurement> {
-    let writes = || client_operations(record).filter(|o| has_written(o));
-    let reads = || client_operations(record).filter(|o| has_read(o));
-    let Some(first) = writes().map(latest_effect).min() else {
+    let Some(first_write) = writes(record).map(latest_effect).min() else {
         return Some(Measurement::new(Code::NoSuccess, text::NO_WRITE));
     };
     if required == RequiredReads::CheckSpecific {
         return None;
     }
-    let last_read = reads().map(|o| o.invoked).max().unwrap_or_default();
-    if last_read < first {
+    let last_read = reads(record).map(|o| o.invoked).max().unwrap_or_default();
+    if last_read < first_write {
         return Some(Measurement::new(Code::NotReadAtEnd, text::NO_READ));
     }
     let is_later = |fault: &&FaultSpan| {
@@ -68,21 +67,49 @@ fn missing(required: RequiredReads, record: &Record) -> Option<Measurement> {
         let measured = Measurement::new(Code::NotReadAtEnd, text::no_read_after(fault));
         return Some(measured.during(Some(fault)));
     }
-    if required != RequiredReads::EachObject {
-        let finals = || client_operations(record).filter(|o| o.stage == Stage::Final);
-        let mut answered = BTreeMap::<_, Vec<&Call>>::new();
-        finals()
-            .filter(|o| o.outcome.is_ok())
-            .for_each(|o| answered.entry(object(&o.call)).or_default().push(&o.call));
-        let was_answered =
-            |call: &Call| answered.get(&object(call)).is_some_and(|all| all.contains(&call));
-        let is_blind = finals().any(|o| !o.outcome.is_ok() && !was_answered(&o.call));
-        return is_blind.then(|| Measurement::new(Code::NotReadAtEnd, text::NO_FINAL_READ));
+    if required == RequiredReads::EachObject {
+        let key = first_unread_object(record)?;
+        return Some(
+            Measurement::new(Code::NotReadAtEnd, text::unread(key)).about(format!("k{key}")),
+        );
     }
-    let written = latest(writes().filter_map(|o| Some((object(&o.call)?, latest_effect(o)))));
-    let read = latest(reads().filter_map(|o| Some((object(&o.call)?, o.invoked))));
-    let (key, _) = written.iter().find(|(key, at)| read.get(key) < Some(at))?;
-    Some(Measurement::new(Code::NotReadAtEnd, text::unread(*key)).about(format!("k{key}")))
+    if has_unanswered_final_read(record) {
+        return Some(Measurement::new(Code::NotReadAtEnd, text::NO_FINAL_READ));
+    }
+    None
+}
+
+fn writes(record: &Record) -> impl Iterator<Item = &Operation> {
+    client_operations(record).filter(|o| has_written(o))
+}
+
+fn reads(record: &Record) -> impl Iterator<Item = &Operation> {
+    client_operations(record).filter(|o| has_read(o))
+}
+
+/// Returns the first counter, set or log that was not read after its last write.
+fn first_unread_object(record: &Record) -> Option<Key> {
+    let last_writes =
+        latest(writes(record).filter_map(|o| Some((object(&o.call)?, latest_effect(o)))));
+    let last_reads = latest(reads(record).filter_map(|o| Some((object(&o.call)?, o.invoked))));
+    for (key, written_at) in last_writes {
+        if last_reads.get(&key).is_none_or(|read_at| *read_at < written_at) {
+            return Some(key);
+        }
+    }
+    None
+}
+
+/// Whether a final read has not succeeded in any of its attempts.
+fn has_unanswered_final_read(record: &Record) -> bool {
+    let finals = || client_operations(record).filter(|o| o.stage == Stage::Final);
+    let mut answered = BTreeMap::<_, Vec<&Call>>::new();
+    for read in finals().filter(|o| o.outcome.is_ok()) {
+        answered.entry(object(&read.call)).or_default().push(&read.call);
+    }
+    let was_answered =
+        |call: &Call| answered.get(&object(call)).is_some_and(|all| all.contains(&call));
+    finals().any(|o| !o.outcome.is_ok() && !was_answered(&o.call))
 }
 
 /// Returns the latest time of each key.
