@@ -112,58 +112,18 @@ struct Job<'a> {
 }
 
 impl Job<'_> {
+    /// `files`: the file of each scenario.
     fn new<'a>(
         args: &'a ScheduleArgs,
         files: &[PathBuf],
         mut scenarios: Vec<Scenario>,
     ) -> Result<Job<'a>, CliError> {
-        let mut run = vec!["run".to_string()];
-        for path in &args.scenarios {
-            run.push(path_argument(path)?);
-        }
-        if args.filter.recursive {
-            run.push("--recursive".into());
-        }
-        let environment = args.environment.as_ref().map(|name| format!("--environment={name}"));
-        for option in environment.clone().into_iter().chain(args.filter.label_arguments()) {
-            run.push(text("an option", &option)?);
-        }
-        run.extend(["--yes".into(), "--no-skip".into()]);
-        // A job that names its rules fails without them, instead of drilling at any time.
-        let found = scenarios.iter().filter_map(|scenario| scenario.sources.config());
-        let rules = found.filter(|config| config.has_rules()).map(|config| config.name.into());
-        let config = args.config.clone().into_iter().chain(rules).next();
-        let config = config.as_deref().map(path_argument).transpose()?;
-        let config = config.map(|file| format!("--config={file}"));
-        run.extend(config);
+        let run = run_arguments(args, &scenarios)?;
         let mut heals = BTreeSet::new();
-        let targets = files.iter().zip(&scenarios).flat_map(|(file, scenario)| {
-            scenario.target.platforms().into_iter().map(move |target| (file, target))
-        });
-        for (file, target) in targets {
-            let mut heal = vec!["heal".to_string(), "--machine".into()];
-            match &target {
-                Target::Local(_) | Target::External(_) | Target::Sites(_) => {}
-                Target::Docker(spec) => heal.push(match &spec.address() {
-                    Some(address) => format!("--engine={}", text("`engine`", address)?),
-                    None => "--engine".into(),
-                }),
-                Target::Kubernetes(spec) if spec.kubeconfig.is_some() => {
-                    heal.push(format!("--cluster-of={}", path_argument(file)?));
-                    heal.extend(environment.clone());
-                    heal.extend(args.allow_commands.then(|| "--allow-commands".into()));
-                }
-                Target::Kubernetes(spec) => {
-                    heal.push(format!(
-                        "--namespace={}",
-                        text("`namespace`", spec.own_namespace())?
-                    ));
-                    if let Some(context) = &spec.context {
-                        heal.push(format!("--context={}", text("`context`", context)?));
-                    }
-                }
+        for (file, scenario) in files.iter().zip(&scenarios) {
+            for target in scenario.target.platforms() {
+                heals.insert(heal_arguments(args, file, &target)?);
             }
-            heals.insert(heal);
         }
         Ok(Job {
             args,
@@ -261,39 +221,59 @@ impl Job<'_> {
         vec![(format!("{}.cron", self.name), text)]
     }
 
-    fn github(&self) -> Result<Vec<File>, CliError> {
-        let paths = self.args.scenarios.iter().chain(&self.args.config);
-        if paths.clone().any(|path| path.is_absolute() || path.starts_with("..")) {
-            return Err(UsageError::Expected("paths relative to the root of the repository").into());
+    /// Fails if a workflow of GitHub Actions cannot express the job.
+    fn check_for_github(&self) -> Result<(), UsageError> {
+        let mut paths = self.args.scenarios.iter().chain(&self.args.config);
+        if paths.any(|path| path.is_absolute() || path.starts_with("..")) {
+            return Err(UsageError::Expected("paths relative to the root of the repository"));
         }
+        // GitHub would evaluate this as the start of an expression.
+        let defect = "`${{`";
+        if self.heals.iter().flatten().chain(&self.run).any(|word| word.contains("${{")) {
+            return Err(UsageError::NotInJob { name: "an argument", defect });
+        }
+        for (&name, value) in &self.environment.values {
+            if value.contains("${{") {
+                return Err(UsageError::NotInJob { name, defect });
+            }
+        }
+        let is_valid = |name: &String| name.chars().all(|c| c.is_alphanumeric() || c == '_');
+        if !self.environment.secrets.iter().all(is_valid) {
+            return Err(UsageError::Expected("variables named with letters, digits and _"));
+        }
+        Ok(())
+    }
+
+    /// The `run` and the `env` of a step that runs firedrill with these arguments.
+    fn github_step(&self, words: &[String]) -> String {
         let Environment { values, secrets } = &self.environment;
-        let words = self.heals.iter().flatten().chain(&self.run).map(|word| ("an argument", word));
-        let mut texts = words.chain(values.iter().map(|(name, value)| (*name, value)));
-        if let Some((name, _)) = texts.find(|(_, text)| text.contains("${{")) {
-            return Err(UsageError::NotInJob { name, defect: "`${{`" }.into());
-        } else if secrets
-            .iter()
-            .any(|name| name.contains(|c: char| !c.is_alphanumeric() && c != '_'))
-        {
-            return Err(UsageError::Expected("variables named with letters, digits and _").into());
+        let command = format!("exec {}", shell("firedrill", words));
+        let mut step = format!("run: {}\n", json!(command));
+        if !values.is_empty() || !secrets.is_empty() {
+            step += "        env:\n";
         }
+        for (name, value) in values {
+            step += &format!("          {name}: {}\n", json!(value));
+        }
+        for name in secrets {
+            step += &format!("          {name}: ${{{{ secrets.{name} }}}}\n");
+        }
+        step
+    }
+
+    /// The job as a workflow of GitHub Actions.
+    fn github(&self) -> Result<Vec<File>, CliError> {
+        self.check_for_github()?;
         let name = &self.name;
         let times = &self.args.times;
         let cron = &times.cron;
         let zone = zone(times);
         let due = json!(shell("firedrill", &self.due("1h")));
-        let values = values.iter().map(|(name, value)| format!("{name}: {}", json!(value)));
-        let secrets = secrets.iter().map(|name| format!("{name}: ${{{{ secrets.{name} }}}}"));
-        let variables: String =
-            values.chain(secrets).map(|line| format!("          {line}\n")).collect();
-        let environment =
-            if variables.is_empty() { variables } else { format!("        env:\n{variables}") };
-        let step = |words: &[String]| {
-            format!("run: {}\n{environment}", json!(format!("exec {}", shell("firedrill", words))))
-        };
-        let run = step(&self.run);
-        let heal = |words| format!("      - if: always()\n        {}", step(words));
-        let heals: String = self.heals.iter().map(|words| heal(words)).collect();
+        let run = self.github_step(&self.run);
+        let mut heals = String::new();
+        for words in &self.heals {
+            heals += &format!("      - if: always()\n        {}", self.github_step(words));
+        }
         let text = format!(
             "name: {name}
 on:
@@ -323,6 +303,70 @@ jobs:
         );
         Ok(vec![(format!("{name}.yml"), text)])
     }
+}
+
+/// The arguments of the command that runs the scenarios.
+fn run_arguments(args: &ScheduleArgs, scenarios: &[Scenario]) -> Result<Vec<String>, UsageError> {
+    let mut run = vec!["run".to_string()];
+    for path in &args.scenarios {
+        run.push(path_argument(path)?);
+    }
+    if args.filter.recursive {
+        run.push("--recursive".into());
+    }
+    if let Some(name) = &args.environment {
+        run.push(text("an option", format!("--environment={name}"))?);
+    }
+    for option in args.filter.label_arguments() {
+        run.push(text("an option", option)?);
+    }
+    run.extend(["--yes".into(), "--no-skip".into()]);
+    // A job that names its rules fails without them, instead of drilling at any time.
+    if let Some(config) = args.config.clone().or_else(|| config_with_rules(scenarios)) {
+        run.push(format!("--config={}", path_argument(&config)?));
+    }
+    Ok(run)
+}
+
+/// The first configuration file of these scenarios that has rules.
+fn config_with_rules(scenarios: &[Scenario]) -> Option<PathBuf> {
+    scenarios
+        .iter()
+        .filter_map(|scenario| scenario.sources.config())
+        .find(|config| config.has_rules())
+        .map(|config| config.name.into())
+}
+
+/// The arguments of the command that heals one target of the scenario in `file`.
+fn heal_arguments(
+    args: &ScheduleArgs,
+    file: &Path,
+    target: &Target,
+) -> Result<Vec<String>, UsageError> {
+    let mut heal = vec!["heal".to_string(), "--machine".into()];
+    match target {
+        Target::Local(_) | Target::External(_) | Target::Sites(_) => {}
+        Target::Docker(spec) => match &spec.address() {
+            Some(address) => heal.push(format!("--engine={}", text("`engine`", address)?)),
+            None => heal.push("--engine".into()),
+        },
+        Target::Kubernetes(spec) if spec.kubeconfig.is_some() => {
+            heal.push(format!("--cluster-of={}", path_argument(file)?));
+            if let Some(name) = &args.environment {
+                heal.push(format!("--environment={name}"));
+            }
+            if args.allow_commands {
+                heal.push("--allow-commands".into());
+            }
+        }
+        Target::Kubernetes(spec) => {
+            heal.push(format!("--namespace={}", text("`namespace`", spec.own_namespace())?));
+            if let Some(context) = &spec.context {
+                heal.push(format!("--context={}", text("`context`", context)?));
+            }
+        }
+    }
+    Ok(heal)
 }
 
 fn shell(program: &str, words: &[String]) -> String {

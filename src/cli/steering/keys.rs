@@ -11,7 +11,7 @@ use rustix::termios::{self, LocalModes, OptionalActions, SpecialCodeIndex, Termi
 use tokio::runtime::Handle;
 
 use super::session::{RequestError, Session};
-use super::state::FaultState;
+use super::state::{Fault, FaultState, State};
 use crate::cli::display::live::Keyboard;
 use crate::cli::terminal;
 use firedrill_record::history::action::ActionKind;
@@ -128,12 +128,9 @@ impl Keys {
         *self.remark.lock() += result.err().unwrap_or_default();
     }
 
+    /// Takes the action of a key, or opens its question. `Err`: why the key has no effect now.
     fn command(&mut self, key: char) -> Result<(), &'static str> {
         let state = self.session.state.borrow();
-        let next = || {
-            let next = state.status.next.as_ref().and_then(|next| state.faults.get(&next.fault));
-            next.map(|fault| (fault.span.id, &fault.span.what)).ok_or("no fault is planned")
-        };
         let (question, text) = match key {
             'h' => return self.act(ActionKind::Hold),
             'c' => return self.act(ActionKind::Continue),
@@ -145,74 +142,68 @@ impl Keys {
             }
             'a' => {
                 let (fault, text) = state.question().ok_or("no step asks anything")?;
-                (
-                    Question::Confirm(ActionKind::Confirm { fault }),
-                    format!("[y/N] Is this done? {text}"),
-                )
+                let action = ActionKind::Confirm { fault };
+                (Question::Confirm(action), format!("[y/N] Is this done? {text}"))
             }
             'n' => (Question::Note, "Note".into()),
-            's' => next().map(|(fault, what)| {
-                (Question::Confirm(ActionKind::Skip { fault }), format!("[y/N] Skip {what}?"))
-            })?,
-            'i' => next().map(|(fault, what)| {
-                (
-                    Question::Confirm(ActionKind::InjectNow { fault }),
-                    format!("[y/N] Inject now: {what}?"),
-                )
-            })?,
-            'o' => {
-                let names = self
-                    .session
-                    .on_demand
-                    .iter()
-                    .zip(1..)
-                    .map(|((f, _), n)| format!("{n} {}", f.name));
-                let names = names
-                    .reduce(|a, b| format!("{a}, {b}"))
-                    .ok_or("the scenario has no fault on demand")?;
-                (Question::Demand, format!("Which one? {names}"))
+            's' => {
+                let next = &next_fault(&state)?.span;
+                let action = ActionKind::Skip { fault: next.id };
+                (Question::Confirm(action), format!("[y/N] Skip {}?", next.what))
             }
-            'e' => {
-                let active = state
-                    .faults
-                    .values()
-                    .filter(|f| matches!(f.state, FaultState::Active | FaultState::Unproven));
-                let folder = self.session.folder.get();
-                let scenario = &self.session.scenario;
-                let warnings = folder.map(|folder| heal_warnings(folder, scenario, state.now));
-                let warning = warnings.and_then(|mut all| all.pop_first());
-                let warning = warning.map(|(_, text)| format!(" {text}")).unwrap_or_default();
-                match &active.into_iter().collect::<Vec<_>>()[..] {
-                    [] => return Err("no fault is active"),
-                    [only] => (
-                        Question::Confirm(ActionKind::Heal { fault: only.span.id }),
-                        format!("[y/N] Heal {}?{warning}", only.span.what),
-                    ),
-                    all => {
-                        let all =
-                            all.iter().map(|f| format!("{} {}", f.span.number(), f.span.what));
-                        (
-                            Question::Heal,
-                            format!(
-                                "Heal which one? {}{warning}",
-                                all.into_iter().collect::<Vec<_>>().join(", ")
-                            ),
-                        )
-                    }
-                }
+            'i' => {
+                let next = &next_fault(&state)?.span;
+                let action = ActionKind::InjectNow { fault: next.id };
+                (Question::Confirm(action), format!("[y/N] Inject now: {}?", next.what))
             }
-            'm' => {
-                let all = state.faults.values().filter_map(|f| {
-                    Some((f, f.span.injected.as_ref()?.effective, f.expect.as_ref()?))
-                });
-                let latest = all.max_by_key(|(fault, at, _)| (fault.confirmed.is_none(), *at));
-                let (fault, _, expected) = latest.ok_or("no injected fault has a hypothesis")?;
-                (Question::Hypothesis(fault.span.id), format!("[y/n] Is it true? {expected}"))
-            }
+            'o' => self.demand_question()?,
+            'e' => self.heal_question(&state)?,
+            'm' => hypothesis_question(&state)?,
             _ => return Ok(()),
         };
         self.prompt = Some((question, text, String::new()));
         Ok(())
+    }
+
+    /// Asks which fault on demand to inject.
+    fn demand_question(&self) -> Result<(Question, String), &'static str> {
+        let mut choices = vec![];
+        for (index, (fault, _)) in self.session.on_demand.iter().enumerate() {
+            choices.push(format!("{} {}", index + 1, fault.name));
+        }
+        if choices.is_empty() {
+            return Err("the scenario has no fault on demand");
+        }
+        Ok((Question::Demand, format!("Which one? {}", choices.join(", "))))
+    }
+
+    /// Asks whether to heal the active fault, or which one if there are several.
+    fn heal_question(&self, state: &State) -> Result<(Question, String), &'static str> {
+        let mut warning = String::new();
+        if let Some(folder) = self.session.folder.get()
+            && let Some((_, text)) =
+                heal_warnings(folder, &self.session.scenario, state.now).pop_first()
+        {
+            warning = format!(" {text}");
+        }
+        let active: Vec<_> = state
+            .faults
+            .values()
+            .filter(|fault| matches!(fault.state, FaultState::Active | FaultState::Unproven))
+            .map(|fault| &fault.span)
+            .collect();
+        match &active[..] {
+            [] => Err("no fault is active"),
+            [only] => {
+                let action = ActionKind::Heal { fault: only.id };
+                Ok((Question::Confirm(action), format!("[y/N] Heal {}?{warning}", only.what)))
+            }
+            several => {
+                let choices: Vec<_> =
+                    several.iter().map(|span| format!("{} {}", span.number(), span.what)).collect();
+                Ok((Question::Heal, format!("Heal which one? {}{warning}", choices.join(", "))))
+            }
+        }
     }
 
     fn answer(&mut self, question: Question, answer: &str) -> Result<(), &'static str> {
@@ -267,6 +258,26 @@ impl Keys {
         });
         Ok(())
     }
+}
+
+/// The fault that the drill injects next.
+fn next_fault(state: &State) -> Result<&Fault, &'static str> {
+    let next = state.status.next.as_ref().and_then(|next| state.faults.get(&next.fault));
+    next.ok_or("no fault is planned")
+}
+
+/// Asks about the hypothesis of the latest injected fault. Those that are not marked yet come first.
+fn hypothesis_question(state: &State) -> Result<(Question, String), &'static str> {
+    let (fault, _, expected) = state
+        .faults
+        .values()
+        .filter_map(|fault| {
+            let injected_at = fault.span.injected.as_ref()?.effective;
+            Some((fault, injected_at, fault.expect.as_ref()?))
+        })
+        .max_by_key(|(fault, injected_at, _)| (fault.confirmed.is_none(), *injected_at))
+        .ok_or("no injected fault has a hypothesis")?;
+    Ok((Question::Hypothesis(fault.span.id), format!("[y/n] Is it true? {expected}")))
 }
 
 impl Drop for Keys {

@@ -183,6 +183,41 @@ impl SitesPlatform {
         Plan { inventory, faults: faults.collect(), links: vec![], watched, ..plan.clone() }
     }
 
+    /// What the whole drill may do to the nodes of a site, by their names there.
+    fn site_share(
+        &self,
+        site: usize,
+        name: &str,
+        site_plan: &Plan,
+        whole: &Prepared,
+    ) -> plan::SiteShare {
+        let scenario = &whole.scenario;
+        let inventory = &whole.plan.inventory;
+        let within_site = |nodes: &BTreeSet<NodeId>| -> BTreeSet<NodeId> {
+            nodes.iter().filter_map(|node| node.within(name)).collect()
+        };
+        let share = |node: NodeId, condition: Condition| {
+            self.share(site, &node, &condition).map(|(_, condition)| condition)
+        };
+
+        let mut possible_faults = plan::possible_faults_in(scenario, inventory, &share);
+        for fault in &mut possible_faults {
+            fault.nodes = fault.nodes.as_ref().map(within_site);
+        }
+        let standbys = within_site(&scenario.standbys(inventory));
+        let mut fences = plan::possible_fences(scenario, inventory);
+        for fence in &mut fences {
+            fence.nodes = within_site(&fence.nodes);
+        }
+        plan::SiteShare {
+            name: name.into(),
+            plan: Some(site_plan.clone()),
+            possible_faults,
+            standbys,
+            fences,
+        }
+    }
+
     /// Whether the workload may connect to a node of this site.
     fn serves_workload(&self, site: usize, scenario: &Scenario) -> bool {
         let has_ports = |target: &firedrill_scenario::Target| match target {
@@ -297,36 +332,25 @@ impl Platform for SitesPlatform {
     }
 
     fn sites(&self, prepared: &Prepared) -> Vec<(String, Prepared)> {
-        let Prepared { scenario: whole, plan, .. } = prepared;
-        let sites = whole.target.sites().into_iter().zip(&self.parts).enumerate();
-        let one = |(at, ((name, target), Part { inspection, .. })): (usize, ((&str, _), &Part))| {
-            let mut scenario = whole.of_site(name, target).with_members(inspection.groups.clone());
-            scenario.workload.take_if(|_| !self.serves_workload(at, whole));
-            let own =
-                |all: BTreeSet<NodeId>| all.iter().filter_map(|node| node.within(name)).collect();
-            let share = |node, condition| Some(self.share(at, &node, &condition)?.1);
-            let mut faults = plan::possible_faults_in(whole, &plan.inventory, &share);
-            faults.iter_mut().for_each(|fault| fault.nodes = fault.nodes.take().map(own));
-            let standbys = own(whole.standbys(&plan.inventory));
-            let plan = self.plan(at, plan);
-            let mut fences = plan::possible_fences(whole, &prepared.plan.inventory);
-            fences.iter_mut().for_each(|fence| fence.nodes = own(fence.nodes.clone()));
-            let share = plan::SiteShare {
-                name: name.into(),
-                plan: Some(plan.clone()),
-                possible_faults: faults,
-                standbys,
-                fences,
-            };
-            scenario.site = Some(share.into());
-            let platform = inspection.platform.clone();
+        let whole = &prepared.scenario;
+        let targets = whole.target.sites().into_iter().zip(&self.parts);
+        let mut sites = vec![];
+        for (site, ((name, target), part)) in targets.enumerate() {
+            let groups = part.inspection.groups.clone();
+            let mut scenario = whole.of_site(name, target).with_members(groups);
+            if scenario.workload.is_some() && !self.serves_workload(site, whole) {
+                scenario.workload = None;
+            }
+            let plan = self.plan(site, &prepared.plan);
+            scenario.site = Some(self.site_share(site, name, &plan, prepared).into());
+
+            let platform = part.inspection.platform.clone();
             let shaping = platform.shaping();
-            (
-                name.into(),
-                Prepared { scenario, plan, platform, shaping, notes: vec![], ..prepared.clone() },
-            )
-        };
-        sites.map(one).collect()
+            let of_site =
+                Prepared { scenario, plan, platform, shaping, notes: vec![], ..prepared.clone() };
+            sites.push((name.to_string(), of_site));
+        }
+        sites
     }
 
     fn create(

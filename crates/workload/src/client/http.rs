@@ -220,52 +220,25 @@ impl Http {
             has_new_logins,
             dns_cache,
         } = api;
-        let port = match &routing {
-            Routing::Nodes { port: Some(port), .. } => port,
-            _ => "client",
-        };
-        let nodes = match &Region::all_entries(book.regions())[..] {
-            [] => book.serving(port),
-            entries => entries.iter().flat_map(|entry| entry.servers.clone()).collect(),
-        };
-        if let Routing::Nodes { port: Some(port), .. } = &routing {
-            let lacks_port = |node: &&NodeId| {
-                !EntryPoint::is_url(node.as_str()) && !book.endpoints(node).contains_key(port)
-            };
-            // A platform's backends need not be nodes.
-            if let Some(node) = nodes.iter().find(lacks_port)
-                && book.backends().is_none()
-            {
-                let node = node.clone();
-                let port = port.clone();
-                return Err(client_error(HttpError::MissingPort { node, port }));
-            }
-        }
-        if nodes.is_empty() && !matches!(routing, Routing::Url(_)) {
-            return Err(client_error(Error::NoNodes));
-        }
-        let first = requests.iter().find(|request| request.is_safe()).or(requests.first());
-        let first = first.or(operations.as_ref().map(|all| &all.read.request));
-        let first = first.or(messaging.as_ref().map(Messaging::probe));
-        let first = first.ok_or_else(|| client_error(HttpError::NoRequests))?;
+        let nodes = serving_nodes(book, &routing)?;
+
+        // The health check is made from a request of the load, if possible one that changes nothing.
+        let first = requests
+            .iter()
+            .find(|request| request.is_safe())
+            .or(requests.first())
+            .or(operations.as_ref().map(|all| &all.read.request))
+            .or(messaging.as_ref().map(Messaging::probe))
+            .ok_or_else(|| client_error(HttpError::NoRequests))?;
         let is_strict =
             requests.len() == 1 && first.is_safe() && first.route.is_none() && login.is_empty();
-        let probe = if is_strict {
-            first.clone()
-        } else {
-            Request {
-                name: first.name.as_ref().map(|_| "probe".into()),
-                method: if first.is_safe() { first.method.clone() } else { Method::OPTIONS },
-                headers: first.headers.clone(),
-                path: first.path.clone(),
-                purpose: if operations.is_some() { Purpose::Read } else { Purpose::Page },
-                // 501: the server does not know the method.
-                status: vec![100..=499, 501..=501],
-                ..Request::get("")
-            }
-        };
-        let name = tls.as_ref().and_then(|tls| tls.server_name.clone());
-        let name = name.filter(|name| name.parse::<std::net::IpAddr>().is_err());
+        let purpose = if operations.is_some() { Purpose::Read } else { Purpose::Page };
+        let probe = if is_strict { first.clone() } else { lenient_probe(first, purpose) };
+
+        let name = tls
+            .as_ref()
+            .and_then(|tls| tls.server_name.clone())
+            .filter(|name| name.parse::<std::net::IpAddr>().is_err());
         let uses_tls = tls.is_some();
         let mut tls = tls.map_or_else(tls::plain, |tls| tls.config()).map_err(client_error)?;
         tls.alpn_protocols = match http2 {
@@ -275,6 +248,7 @@ impl Http {
         };
         let mut tls_without_sessions = tls.clone();
         tls_without_sessions.resumption = Resumption::disabled();
+
         let variables = Variables::default();
         variables.set("run", None, texts.run().into());
         let service = Arc::new(Service {
@@ -312,20 +286,18 @@ impl Http {
             tls_without_sessions: Arc::new(tls_without_sessions),
             name,
         });
-        let balancer = OnceLock::new();
         let steps = Steps::new(prepare, cleanup, users.map(|users| users.count));
         let pinned = (0..service.nodes.len()).map(|at| Arc::new(Session::pinned(at))).collect();
-        let (idle, sessions, avoided) = Default::default();
         Ok(Http {
             service,
-            balancer,
+            balancer: OnceLock::new(),
             renewal: None,
             keys,
-            sessions,
+            sessions: AtomicU32::new(0),
             steps,
-            idle,
+            idle: Arc::default(),
             pinned,
-            avoided,
+            avoided: Mutex::default(),
             settings,
         })
     }
@@ -502,6 +474,47 @@ impl Service {
         let urls = steps.filter_map(|step| self.url(server, &step.request, placeholders).ok());
         (self.login.len() == 1 || url.path() != "/")
             && urls.filter_map(|login| Url::parse(&login).ok()).any(|one| one.path() == url.path())
+    }
+}
+
+/// The servers for [`Service::nodes`]. Fails if one lacks the named port, or if requests have no receiver.
+fn serving_nodes(book: &AddressBook, routing: &Routing) -> Result<Vec<NodeId>, ClientError> {
+    let named_port = match routing {
+        Routing::Nodes { port, .. } => port.as_deref(),
+        Routing::Url(_) => None,
+    };
+    let nodes: Vec<NodeId> = match &Region::all_entries(book.regions())[..] {
+        [] => book.serving(named_port.unwrap_or("client")),
+        entries => entries.iter().flat_map(|entry| entry.servers.clone()).collect(),
+    };
+    // A platform's backends need not be nodes.
+    if let Some(port) = named_port
+        && book.backends().is_none()
+    {
+        for node in &nodes {
+            if !EntryPoint::is_url(node.as_str()) && !book.endpoints(node).contains_key(port) {
+                let error = HttpError::MissingPort { node: node.clone(), port: port.to_string() };
+                return Err(client_error(error));
+            }
+        }
+    }
+    if nodes.is_empty() && !matches!(routing, Routing::Url(_)) {
+        return Err(client_error(Error::NoNodes));
+    }
+    Ok(nodes)
+}
+
+/// A health check at the path of a request. It changes nothing, and fails only if the server has an error.
+fn lenient_probe(request: &Request, purpose: Purpose) -> Request {
+    Request {
+        name: request.name.as_ref().map(|_| "probe".into()),
+        method: if request.is_safe() { request.method.clone() } else { Method::OPTIONS },
+        headers: request.headers.clone(),
+        path: request.path.clone(),
+        purpose,
+        // 501: the server does not know the method.
+        status: vec![100..=499, 501..=501],
+        ..Request::get("")
     }
 }
 

@@ -108,23 +108,40 @@ impl Random {
     /// Replaces a spared key with the next free one of all `keys`. If none is free, it spares fewer.
     fn unreserved(&self, key: Key, keys: u32) -> Key {
         let Spared { reserved, busy, released, .. } = &self.spared;
-        let all = || (key..keys).chain(0..key);
-        let is_usable = |key: &Key| {
-            released.as_ref().is_none_or(|all| self.share.has(*key) || all.contains(key))
-        };
-        let first_free = |reserved: &[Option<Key>], busy: &[Key]| {
-            all()
-                .filter(is_usable)
-                .find(|key| !reserved.contains(&Some(*key)) && busy.binary_search(key).is_err())
-        };
-        let free = first_free(reserved, busy).or_else(|| first_free(reserved, &[]));
+        let candidates = || (key..keys).chain(0..key);
+
+        // First give up the busy keys, then the less important reserved one.
+        let free = self
+            .first_free(candidates(), reserved, busy)
+            .or_else(|| self.first_free(candidates(), reserved, &[]))
+            .or_else(|| self.first_free(candidates(), &reserved[..1], &[]));
+        if let Some(free) = free {
+            return free;
+        }
+
         // With few objects for each share, all give way to the first share.
-        let of_later_share = || if self.share.index > 0 { first_free(&[], &[]) } else { None };
-        let not_first = || all().find(|key| *key > 0 && released.is_some());
-        free.or_else(|| first_free(&reserved[..1], &[]))
-            .or_else(of_later_share)
-            .or_else(not_first)
-            .unwrap_or(key)
+        if self.share.index > 0
+            && let Some(free) = self.first_free(candidates(), &[], &[])
+        {
+            return free;
+        }
+        if released.is_none() {
+            return key;
+        }
+        candidates().find(|other| *other > 0).unwrap_or(key)
+    }
+    /// The first key that this share may use, and that is neither reserved nor busy. `busy` is sorted.
+    fn first_free(
+        &self,
+        mut candidates: impl Iterator<Item = Key>,
+        reserved: &[Option<Key>],
+        busy: &[Key],
+    ) -> Option<Key> {
+        let released = self.spared.released.as_ref();
+        candidates.find(|key| {
+            let is_usable = released.is_none_or(|all| self.share.has(*key) || all.contains(key));
+            is_usable && !reserved.contains(&Some(*key)) && busy.binary_search(key).is_err()
+        })
     }
     /// Returns a random number below `n`, or 0 if `n` is 0.
     fn below(&mut self, n: u32) -> u32 {

@@ -335,40 +335,61 @@ impl Subscribers {
         let clock = self.recording.clock;
         let limit = clock.now() + self.drain_limit(within);
         self.absences.send_modify(|absence| *absence = absence.cancel());
-        // A message that is sent just before the last one can arrive after it.
-        let last = |key| self.publishers.last_acknowledged(key).map(|at| at - SETTLE);
-        let is_done = |key, status: &Status| {
-            let has_had_time = status.subscribed_at.is_some_and(|at| at + within <= clock.now());
-            has_had_time && status.open_gaps == 0 && self.publishers.have_reached(status, last(key))
-        };
-        let are_done = || {
-            let is_idle = |key, status: &Status| self.is_refused(status) || is_done(key, status);
-            self.all_of(0..self.options.online(), is_done)
-                && self.all_of(self.offline_numbers(), is_idle)
-                && self.newcomers.have_late_joiners_subscribed()
-        };
-        // A newcomer does not reconnect, but it may still have to notice that its connection is dead.
-        let is_waiting = |(key, status): &(Key, Status)| {
-            !self.publishers.have_reached(status, last(*key))
-                && last(*key) > status.subscribed_at.map(|at| at + NEWCOMER_GRACE)
-        };
         sleep(within).await;
-        while clock.now() < limit
-            && (!are_done() || self.newcomers.subscribed().iter().any(is_waiting))
-        {
+        while clock.now() < limit && (!self.are_drained(within) || self.is_newcomer_waiting()) {
             sleep(POLL).await;
         }
+
         let at = clock.now();
         self.disconnect().await?;
-        let subscriptions = self.driver.subscriptions().into_iter();
-        let acknowledged: Vec<_> = subscriptions.flat_map(|all| all.acknowledged()).collect();
-        self.recording
-            .flush(|_| (!acknowledged.is_empty()).then_some(Entry::Acknowledged(acknowledged)));
-        let leaks = self.driver.subscriptions().map(|all| all.leaks()).unwrap_or_default();
-        self.recording.flush(|_| (!leaks.is_empty()).then_some(Entry::Leaks(leaks)));
+        self.record_driver_findings();
         record_stored(&*self.driver, self.options.keys, &self.recording).await;
         self.recording.flush(|lines| Some(Entry::Drained { at, lines }));
         Ok(())
+    }
+
+    /// The time after which a message counts as one of the last of its channel. A message that is sent just before
+    /// the very last one can arrive after it.
+    fn last_messages_at(&self, key: Key) -> Option<Time> {
+        self.publishers.last_acknowledged(key).map(|at| at - SETTLE)
+    }
+
+    /// Whether a subscriber has been subscribed for `within`, has no open gap, and has one of the last messages.
+    fn is_drained(&self, key: Key, status: &Status, within: Duration) -> bool {
+        status.subscribed_at.is_some_and(|at| at + within <= self.recording.clock.now())
+            && status.open_gaps == 0
+            && self.publishers.have_reached(status, self.last_messages_at(key))
+    }
+
+    /// Whether all subscribers that the system knows are drained, and the late joiners have subscribed.
+    fn are_drained(&self, within: Duration) -> bool {
+        self.all_of(0..self.options.online(), |key, status| self.is_drained(key, status, within))
+            && self.all_of(self.offline_numbers(), |key, status| {
+                self.is_refused(status) || self.is_drained(key, status, within)
+            })
+            && self.newcomers.have_late_joiners_subscribed()
+    }
+
+    /// Whether a newcomer lacks the last messages, although it subscribed in time. A newcomer does not reconnect, but
+    /// it may still have to notice that its connection is dead.
+    fn is_newcomer_waiting(&self) -> bool {
+        self.newcomers.subscribed().iter().any(|(key, status)| {
+            !self.publishers.have_reached(status, self.last_messages_at(*key))
+                && self.last_messages_at(*key) > status.subscribed_at.map(|at| at + NEWCOMER_GRACE)
+        })
+    }
+
+    /// Records the acknowledged and the leaked messages that the driver has collected. It flushes even without any.
+    fn record_driver_findings(&self) {
+        let acknowledged =
+            self.driver.subscriptions().map(|all| all.acknowledged()).unwrap_or_default();
+        let entry =
+            if acknowledged.is_empty() { None } else { Some(Entry::Acknowledged(acknowledged)) };
+        self.recording.flush(|_| entry);
+
+        let leaks = self.driver.subscriptions().map(|all| all.leaks()).unwrap_or_default();
+        let entry = if leaks.is_empty() { None } else { Some(Entry::Leaks(leaks)) };
+        self.recording.flush(|_| entry);
     }
 
     /// Ends all subscribers. Fails if observations of a generator are missing.

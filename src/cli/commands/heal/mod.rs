@@ -49,12 +49,17 @@ pub fn heal(args: HealArgs) -> Result<Exit, CliError> {
     if args.cluster_of.is_some() && !cfg!(feature = "kubernetes") {
         return Err(crate::cli::not_built(firedrill_scenario::TargetKind::Kubernetes));
     }
+
     #[cfg_attr(not(feature = "kubernetes"), expect(unused_mut))]
     let mut scopes = Scopes::open(&args.scopes)?;
     #[cfg(feature = "kubernetes")]
     let cluster = args.cluster_of.as_ref().map(|file| kubernetes::Cluster::read(file, &args));
     #[cfg(feature = "kubernetes")]
-    scopes.stores.extend(cluster.iter().flatten().flatten().flat_map(kubernetes::Cluster::stores));
+    if let Some(Ok(Some(cluster))) = &cluster {
+        scopes.stores.extend(cluster.stores());
+    }
+
+    // Find the runs: their folders, and their entries at the targets.
     let has_target = args.cluster_of.is_some()
         || args.scopes.engine.is_some()
         || !args.scopes.namespace.is_empty();
@@ -75,14 +80,11 @@ pub fn heal(args: HealArgs) -> Result<Exit, CliError> {
     let folders = folders.unwrap_or_default();
     let name = run.map(|run| run_of(folders.first().unwrap_or(run)));
     let mut entries = Entries::read(scopes, name.map(|name| (name, args.force)))?;
-    // The roles of earlier releases do not allow reading the entries.
+    let has_named_journal = run.is_some() && !folders.is_empty();
     let is_optional = |scope: &Scope, error: &StoreError| {
-        let is_of_scenario = matches!(scope, Scope::Namespace(_)) && args.cluster_of.is_some();
-        // The journal of a named run has its engine.
-        let is_replaced = run.is_some() && !folders.is_empty() || args.cluster_of.is_some();
-        is_of_scenario && matches!(error, StoreError::Forbidden(_))
-            || is_replaced && *scope == Scope::Engine(None) && args.scopes.engine.is_none()
+        is_store_optional(&args, has_named_journal, scope, error)
     };
+
     // `--forget` first clears what blocks other drills. It forgets fences only if nothing else is left.
     let had_fences = args.forget.is_some() && entries.found.is_empty() && entries.forget_fences();
     let is_unknown = folders.is_empty() && entries.found.is_empty() && !had_fences;
@@ -105,10 +107,14 @@ pub fn heal(args: HealArgs) -> Result<Exit, CliError> {
     }
     if args.forget.is_some() {
         let exit = entries.forget()?.max(entries.report_errors(is_optional));
-        folders.iter().for_each(|folder| journal::forget(folder));
+        for folder in &folders {
+            journal::forget(folder);
+        }
         terminal::say("nothing was reverted");
         return Ok(exit);
     }
+
+    // Heal by the journals and the entries, then by what the targets themselves show.
     let mut replayed = BTreeSet::new();
     #[cfg_attr(not(feature = "agents"), expect(unused_mut))]
     let (mut healed, left) = heal_runs(&args, &folders, &mut entries, &mut replayed)?;
@@ -119,27 +125,48 @@ pub fn heal(args: HealArgs) -> Result<Exit, CliError> {
     }
     #[cfg(feature = "kubernetes")]
     {
-        let (count, left) = match cluster.transpose() {
-            Ok(None) => kubernetes::heal_namespaces(&entries, &folders, &args),
-            Ok(Some(Some(cluster))) => cluster.heal(&folders, &args),
-            Ok(Some(None)) => Ok((0, Exit::Invalid)),
-            Err(error) => Err(error),
-        }?;
+        let (count, left) = match cluster.transpose()? {
+            None => kubernetes::heal_namespaces(&entries, &folders, &args)?,
+            Some(Some(cluster)) => cluster.heal(&folders, &args)?,
+            // `Cluster::read` has printed the errors of the scenario.
+            Some(None) => (0, Exit::Invalid),
+        };
         healed += count;
         exit = exit.max(left);
     }
+
     write_reports(&replayed, "`firedrill heal`");
     let has_fences = entries.report_fences();
-    match run {
-        _ if healed > 0 || exit != Exit::Pass => {}
-        _ if has_fences => terminal::say("nothing to heal: firedrill never lifts a fence"),
-        Some(run) => terminal::say(&format!("{}: nothing to heal", printable(&run_of(run)))),
-        None => {
-            let empty = if folders.is_empty() && !has_target { Some(&out) } else { None };
-            say_nothing_to_heal(&entries, empty);
-        }
+    if healed > 0 || exit != Exit::Pass {
+        return Ok(exit);
     }
-    Ok(exit)
+    if has_fences {
+        terminal::say("nothing to heal: firedrill never lifts a fence");
+    } else if let Some(run) = run {
+        terminal::say(&format!("{}: nothing to heal", printable(&run_of(run))));
+    } else {
+        let empty = if folders.is_empty() && !has_target { Some(&out) } else { None };
+        say_nothing_to_heal(&entries, empty);
+    }
+    Ok(Exit::Pass)
+}
+
+/// Whether healing can do without the entries of this scope, which could not be read. `has_named_journal`: the user
+/// has named a run whose folder exists.
+fn is_store_optional(
+    args: &HealArgs,
+    has_named_journal: bool,
+    scope: &Scope,
+    error: &StoreError,
+) -> bool {
+    let has_scenario = args.cluster_of.is_some();
+    match scope {
+        // The roles of earlier releases do not allow reading the entries.
+        Scope::Namespace(_) => has_scenario && matches!(error, StoreError::Forbidden(_)),
+        // The journal of a named run has its engine.
+        Scope::Engine(None) => args.scopes.engine.is_none() && (has_named_journal || has_scenario),
+        _ => false,
+    }
 }
 
 /// Replays the journals of these runs, and heals the other dead drills by their entries. Returns the number of healed
@@ -155,9 +182,9 @@ fn heal_runs(
     let mut finished = BTreeSet::new();
     let mut unfinished = BTreeSet::new();
     let mut exit = Exit::Pass;
+    // The folders of dead drills whose journals cannot be replayed here. Their entries heal them.
     let mut foreign = vec![];
     for folder in folders {
-        let state = |found: &Contents| (found.closed, found.open.len());
         let before = journal::find(folder).ok();
         let runner = before.as_ref().map(Contents::runner);
         if args.force && args.cluster_of.is_some() && runner == Some(Runner::Alive) {
@@ -167,27 +194,28 @@ fn heal_runs(
             continue;
         }
         // The next step of a job may run in another container, and have the same folder.
-        let is_refused = before.as_ref().is_none_or(|found| {
-            found.runner() == Runner::Unknown && !consent.is_over
-                || found.why_untrusted().is_some() && !consent.commands
-        });
-        if is_refused && entries.is_dead_at_target(&run_of(folder)) {
+        let can_replay = before.as_ref().is_some_and(|found| may_replay(found, consent));
+        if !can_replay && entries.is_dead_at_target(&run_of(folder)) {
             foreign.push(folder);
             continue;
         }
         match heal_one(folder, consent)? {
             None => {}
-            Some(Exit::Pass) => drop(finished.insert(run_of(folder))),
+            Some(Exit::Pass) => {
+                finished.insert(run_of(folder));
+            }
             Some(other) => {
                 exit = exit.max(other);
                 unfinished.insert(run_of(folder));
             }
         }
         let after = journal::find(folder).ok();
-        replayed.extend(
-            (after.as_ref().map(state) != before.as_ref().map(state)).then(|| folder.clone()),
-        );
+        let progress = |found: &Contents| (found.closed, found.open.len());
+        if after.as_ref().map(progress) != before.as_ref().map(progress) {
+            replayed.insert(folder.clone());
+        }
     }
+
     if !replayed.is_empty() {
         entries.refresh();
     }
@@ -195,12 +223,24 @@ fn heal_runs(
     for run in healed.difference(&finished) {
         terminal::data(&format!("{}: healed\n", printable(run)))?;
     }
-    for folder in foreign.into_iter().filter(|folder| healed.contains(&run_of(folder))) {
-        journal::forget(folder);
-        replayed.insert(folder.clone());
+    for folder in foreign {
+        if healed.contains(&run_of(folder)) {
+            journal::forget(folder);
+            replayed.insert(folder.clone());
+        }
     }
-    let count = finished.len() + healed.len();
-    Ok((count, if failed.is_empty() { exit } else { exit.max(Exit::NotRestored) }))
+    if !failed.is_empty() {
+        exit = exit.max(Exit::NotRestored);
+    }
+    Ok((finished.len() + healed.len(), exit))
+}
+
+/// Whether the user has given the consent that a journal needs: for a runner elsewhere, and for untrusted files.
+fn may_replay(found: &Contents, consent: Consent) -> bool {
+    if found.runner() == Runner::Unknown && !consent.is_over {
+        return false;
+    }
+    found.why_untrusted().is_none() || consent.commands
 }
 
 /// `empty`: the folder of runs, if it has none.

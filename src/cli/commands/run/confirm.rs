@@ -1,6 +1,6 @@
 //! Asks the user before a drill injects faults into a target that others may use.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use crate::cli::args::Verbosity;
@@ -107,48 +107,59 @@ pub fn to_drill(
     Ok(agreed)
 }
 
-/// Summarises a scenario's faults for the question. The caller counts the runs.
+/// Summarises a scenario's faults for the question. The caller counts the runs. `until`: see [`to_drill`].
 fn summary(prepared: &Prepared, until: Option<&str>) -> Impact {
     let Prepared { scenario, plan, .. } = prepared;
-    let planned = |fault: &PlannedFault| {
-        let start =
-            fault.gate.as_ref().map_or(format!("at {}", Span(fault.at)), ToString::to_string);
-        if !fault.kind().has_heal() {
-            return format!("{}: {start}", fault.what());
-        }
-        format!(
-            "{}: {start}, for {}{}",
-            fault.what(),
-            until.map_or("", |_| "at most "),
-            Span(fault.length)
-        )
-    };
-    let mut victims: Vec<_> = plan.certain_faults().iter().map(planned).collect();
-    let later: std::collections::BTreeSet<_> =
-        plan.faults[victims.len()..].iter().map(PlannedFault::what).collect();
-    victims.extend(
-        later.into_iter().map(|what| format!("{what}: again and again while the tests run")),
-    );
+    let certain = plan.certain_faults();
+    let mut victims: Vec<_> =
+        certain.iter().map(|fault| describe_planned(fault, until.is_some())).collect();
+    let repeated: BTreeSet<_> =
+        plan.faults[certain.len()..].iter().map(PlannedFault::what).collect();
+    for what in repeated {
+        victims.push(format!("{what}: again and again while the tests run"));
+    }
     victims.extend(on_demand(prepared));
-    let tests = format!("the tests have ended, which may take {}", scenario.longest_test());
-    let until = until.or(scenario.ends_with_tests().then_some(&tests));
-    let has_gates = plan.faults.iter().any(|fault| fault.gate.is_some());
-    let waits = if has_gates { ", and the waits" } else { "" };
-    let steps = if scenario.has_runbook() { ", and the steps" } else { "" };
-    let duration = format!("{}{waits}{steps}", Span(plan.load));
     Impact {
-        scenario: prepared.scenario.name.clone(),
+        scenario: scenario.name.clone(),
         file: prepared.file.clone(),
         runs: 0,
         place: prepared.platform.describe(),
-        nodes: prepared.plan.inventory.nodes().iter().map(|node| node.id.to_string()).collect(),
+        nodes: plan.inventory.nodes().iter().map(|node| node.id.to_string()).collect(),
         faults: BTreeMap::new(),
-        has_open_end: plan.certain_faults().len() < plan.faults.len(),
+        has_open_end: certain.len() < plan.faults.len(),
         victims,
-        duration: until.map_or(duration, |until| format!("until {until}")),
+        duration: describe_duration(prepared, until),
         guards: scenario.guards.iter().map(describe_guard).collect(),
         notes: prepared.notes.clone(),
     }
+}
+
+/// Describes a fault with its start and its length. `may_end_early`: the drill can end before its plan does.
+fn describe_planned(fault: &PlannedFault, may_end_early: bool) -> String {
+    let what = fault.what();
+    let start = match &fault.gate {
+        Some(gate) => gate.to_string(),
+        None => format!("at {}", Span(fault.at)),
+    };
+    if !fault.kind().has_heal() {
+        return format!("{what}: {start}");
+    }
+    let at_most = if may_end_early { "at most " } else { "" };
+    format!("{what}: {start}, for {at_most}{}", Span(fault.length))
+}
+
+/// Describes how long a drill takes.
+fn describe_duration(Prepared { scenario, plan, .. }: &Prepared, until: Option<&str>) -> String {
+    if let Some(until) = until {
+        return format!("until {until}");
+    }
+    if scenario.ends_with_tests() {
+        return format!("until the tests have ended, which may take {}", scenario.longest_test());
+    }
+    let has_gates = plan.faults.iter().any(|fault| fault.gate.is_some());
+    let waits = if has_gates { ", and the waits" } else { "" };
+    let steps = if scenario.has_runbook() { ", and the steps" } else { "" };
+    format!("{}{waits}{steps}", Span(plan.load))
 }
 
 /// Describes each fault on demand, and those that people may improvise.

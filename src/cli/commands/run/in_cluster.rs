@@ -24,8 +24,8 @@ use firedrill_core::runtime::{self, Runtime};
 use firedrill_core::secret::Secret;
 use firedrill_core::secret::files;
 use firedrill_kubernetes::{
-    CONFIG_PATH, GeneratorPods, JOB_RETENTION, Job, PodResources, SCENARIO_PATH, SecretKey,
-    provider,
+    CONFIG_PATH, DrillManifest, GeneratorPods, JOB_RETENTION, Job, PodResources, SCENARIO_PATH,
+    SecretKey, provider,
 };
 use firedrill_report::json::Document;
 use firedrill_runner::folder::SCENARIO_FILE;
@@ -51,6 +51,8 @@ pub fn run(args: &RunArgs, verbosity: Verbosity) -> Result<Exit, CliError> {
     exit
 }
 
+/// Plans the drill, runs it as a job, and removes the job. If the scenario or the cluster refuses the drill, `refusal`
+/// gets the reason.
 fn run_job(
     args: &RunArgs,
     verbosity: Verbosity,
@@ -62,17 +64,7 @@ fn run_job(
         [file] => &file.clone(),
         _ => return Err(UsageError::SeveralScenarios.into()),
     };
-    // Starting the job does not require the drill's permissions.
-    let programs = confirm::programs(args.yes);
-    let overrides = args.variation.overrides();
-    let read = confirm::restore_nodes(file, &overrides, &programs, &args.permit, args.yes)
-        .and_then(|()| {
-            let mut prepared = runner().plan(file, &overrides, &programs)?;
-            secrets::warn(&prepared.scenario);
-            secrets::resolve(&mut prepared.scenario, file)?;
-            Ok(prepared)
-        });
-    let prepared = match read {
+    let prepared = match plan_drill(args, file) {
         Ok(prepared) => prepared,
         Err(refused) => {
             *refusal = Some(refused);
@@ -85,59 +77,38 @@ fn run_job(
         let requirement = "--in-cluster requires";
         return Err(UsageError::NotKubernetes { file, requirement, found }.into());
     };
+
     let mut drill =
         manifests::drill_in_cluster(&prepared, spec, args.image.as_ref(), &args.variation)?;
     let mut references = manifests::secrets_for_cluster(&prepared)?.references;
     references.retain(|(path, _)| prepared.set.iter().all(|(other, _)| other != path));
     drill.monitor_arguments = vec!["in-pod".into()];
     drill.resources = PodResources::for_drill(&args.requests, &args.limits);
-    if args.variation.seed.is_none() {
-        drill.arguments.extend(["--seed".into(), prepared.plan.seed.to_string()]);
-    }
-    drill.arguments.extend(verbosity.arguments());
-    drill.arguments.extend(["--repeat".into(), args.repeat.to_string()]);
-    drill.arguments.extend((args.retries > 0).then(|| format!("--retries={}", args.retries)));
-    if let Some(commit) = operator::job_commit(&prepared.scenario) {
-        let value = serde_json::Value::from(commit);
-        drill.arguments.push(format!("--set=labels.{}={value}", operator::COMMIT_LABEL));
-    }
+    drill.arguments.extend(run_arguments(args, verbosity, &prepared));
     confirm::needs_nobody(&prepared)?;
-    let generators = args.load.generators.map(|count| {
-        let name = generators::TOKEN_VARIABLE.into();
-        let field = "--generators".into();
-        let value = Secret::literal(format!("{:032x}", rand::random::<u128>()));
-        drill.secrets.push(SecretKey { name, field, value });
-        drill.arguments.push(format!("--await-generators={count}"));
-        let zone_label = args.load.spread_zones.then(|| spec.zone_label.clone());
-        GeneratorPods { count, runner_port: super::generators::PORT, zone_label }
-    });
-    generators
-        .iter()
-        .try_for_each(|_| generators::check(&prepared, false))
-        .map_err(CliError::invalid)?;
-    drill.arguments.extend(args.permit.arguments());
-    drill.arguments.extend(args.strict.then(|| "--strict".into()));
-    // The metrics of earlier drills are here, so this process adds those of the report.
-    let wants_json = args.json.is_some() || args.metrics.is_some();
-    let reports = [(args.junit.is_some(), "--junit", JUNIT), (wants_json, "--json", JSON)];
-    for (_, option, path) in reports.into_iter().filter(|(is_requested, ..)| *is_requested) {
-        drill.arguments.extend([option.into(), path.into()]);
+    let mut generator_pods = None;
+    if let Some(count) = args.load.generators {
+        await_generators(&mut drill, count);
+        generators::check(&prepared, false).map_err(CliError::invalid)?;
+        let zone_label = if args.load.spread_zones { Some(spec.zone_label.clone()) } else { None };
+        generator_pods =
+            Some(GeneratorPods { count, runner_port: super::generators::PORT, zone_label });
     }
+    drill.arguments.extend(args.permit.arguments());
+    drill.arguments.extend(result_arguments(args));
+
     let outputs = output::Outputs::new(args.junit.clone(), args.json.clone());
     let declined = || outputs.write(&[confirm::declined(&prepared)], Exit::Invalid);
     if !confirm::to_drill(&[&prepared], None, args.yes, verbosity, declined)? {
         return Ok(Exit::Invalid);
     }
     fs::create_dir_all(&args.out).map_err(|e| CliError::write(&args.out, e))?;
-    let account = args.service_account.clone();
-    let account = account.unwrap_or_else(|| provider::object_name(&prepared.scenario.name));
-    let [_, runbooks] = prepared.plan.runbook_time();
-    let load = prepared.plan.load
-        + prepared.scenario.longest_test().0
-        + runbooks
-        + prepared.scenario.steady_state.wait.0;
-    let limit =
-        (load + EXTRA_TIME).saturating_mul(args.repeat * (args.retries + 1)) + JOB_RETENTION;
+
+    let account = match &args.service_account {
+        Some(account) => account.clone(),
+        None => provider::object_name(&prepared.scenario.name),
+    };
+    let limit = time_limit(args, &prepared);
     let lease = prepared.scenario.lease.0.max(LEASE_MIN);
     let which = provider::which(spec, file);
     let runtime = Runtime::multi_thread()?;
@@ -159,9 +130,10 @@ fn run_job(
                 return Ok(Exit::Invalid);
             }
         };
+
         let paths = PathMap::of(&prepared, &args.out).without(&references);
         let heartbeats = runtime::spawn(job.heartbeats());
-        let start = generators.as_ref().map(|pods| job.start_generators(pods));
+        let start = generator_pods.as_ref().map(|pods| job.start_generators(pods));
         let started = tokio::select! {
             started = OptionFuture::from(start) => started,
             () = commands.stopped() => None,
@@ -177,6 +149,7 @@ fn run_job(
             _ => watch(&job, args, &paths, &commands).await,
         };
         heartbeats.abort();
+
         // If the records could not be copied, keep the job that holds them.
         if watched.is_err()
             && let Some(left) = job.describe_leftovers().await
@@ -189,6 +162,71 @@ fn run_job(
         }
         watched
     })
+}
+
+/// Reads and plans the scenario, and resolves its secrets.
+fn plan_drill(args: &RunArgs, file: &Path) -> Result<Prepared, InvalidScenario> {
+    // Starting the job does not require the drill's permissions.
+    let programs = confirm::programs(args.yes);
+    let overrides = args.variation.overrides();
+    confirm::restore_nodes(file, &overrides, &programs, &args.permit, args.yes)?;
+    let mut prepared = runner().plan(file, &overrides, &programs)?;
+    secrets::warn(&prepared.scenario);
+    secrets::resolve(&mut prepared.scenario, file)?;
+    Ok(prepared)
+}
+
+/// The arguments for the seed, the verbosity, the number of runs, and the commit.
+fn run_arguments(args: &RunArgs, verbosity: Verbosity, prepared: &Prepared) -> Vec<String> {
+    let mut arguments: Vec<String> = vec![];
+    // The job must draw the plan that the user confirms.
+    if args.variation.seed.is_none() {
+        arguments.extend(["--seed".into(), prepared.plan.seed.to_string()]);
+    }
+    arguments.extend(verbosity.arguments());
+    arguments.extend(["--repeat".into(), args.repeat.to_string()]);
+    if args.retries > 0 {
+        arguments.push(format!("--retries={}", args.retries));
+    }
+    if let Some(commit) = operator::job_commit(&prepared.scenario) {
+        let value = serde_json::Value::from(commit);
+        arguments.push(format!("--set=labels.{}={value}", operator::COMMIT_LABEL));
+    }
+    arguments
+}
+
+/// Makes the drill wait for this number of load generators, which log in with a new token.
+fn await_generators(drill: &mut DrillManifest, count: u32) {
+    drill.secrets.push(SecretKey {
+        name: generators::TOKEN_VARIABLE.into(),
+        field: "--generators".into(),
+        value: Secret::literal(format!("{:032x}", rand::random::<u128>())),
+    });
+    drill.arguments.push(format!("--await-generators={count}"));
+}
+
+/// The arguments for the exit code and the reports.
+fn result_arguments(args: &RunArgs) -> Vec<String> {
+    let mut arguments = vec![];
+    if args.strict {
+        arguments.push("--strict");
+    }
+    if args.junit.is_some() {
+        arguments.extend(["--junit", JUNIT]);
+    }
+    // The metrics of earlier drills are here, so this process adds those of the report.
+    if args.json.is_some() || args.metrics.is_some() {
+        arguments.extend(["--json", JSON]);
+    }
+    arguments.into_iter().map(String::from).collect()
+}
+
+/// How long the job may exist: for all runs with their retries, and until their records are copied.
+fn time_limit(args: &RunArgs, Prepared { scenario, plan, .. }: &Prepared) -> Duration {
+    let [_, runbooks] = plan.runbook_time();
+    let load = plan.load + scenario.longest_test().0 + runbooks + scenario.steady_state.wait.0;
+    let runs = args.repeat * (args.retries + 1);
+    (load + EXTRA_TIME).saturating_mul(runs) + JOB_RETENTION
 }
 
 /// Replacements for paths in the job's output: the path in the pod, and the local one.

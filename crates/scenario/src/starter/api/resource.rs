@@ -7,7 +7,7 @@ use super::endpoint::{Endpoint, Endpoints, FORM, shape, variables};
 use super::harm::Harm;
 use super::ids::id_selector;
 use super::request::{Request, Sample};
-use super::schema::{Schema, has_word, json_path, words};
+use super::schema::{Field, Schema, has_word, json_path, words};
 use super::values::{id_placeholder, is_free_text};
 
 /// Words in the names of fields that hold what users write.
@@ -66,64 +66,89 @@ struct TextField<'a> {
     cost: usize,
 }
 
+/// Chooses the field with the lowest cost among those that take a free text, and that a read returns. The second
+/// argument is the result of [`objects`].
 fn text_field<'a>(
     create: &Endpoint<'a>,
     (start, stored): &(String, Schema<'a>),
 ) -> Option<TextField<'a>> {
     let payload = create.payload()?;
+    let is_form = create.body()?.media_type == FORM;
     let required = payload.schema.required();
-    let mut stored = stored.fields();
-    let is_undescribed = stored.is_empty();
-    stored.retain(|(_, field)| ["string", ""].contains(&field.kind()));
+    let stored = stored.fields();
     let wrappers = format!("data attributes result item {}", create.noun());
-    let choices = payload.schema.fields().into_iter().filter_map(|(inner, field)| {
-        let name = *inner.last()?;
+
+    let mut choices = vec![];
+    for (inner, field) in payload.schema.fields() {
+        let Some(&name) = inner.last() else { continue };
+        let is_foreign_key = field.text("description").contains("<fk ");
+        if !is_free_text(name, &field) || is_foreign_key {
+            continue;
+        }
         let is_required = required.contains(inner[0]);
         let path = [&payload.path[..], &inner].concat();
-        let is_form = create.body()?.media_type == FORM;
-        if !is_free_text(name, &field)
-            || field.text("description").contains("<fk ")
-            || inner.len() > 1 && !is_required
-            || is_form && path.len() > 1
-        {
-            return None;
+        let is_in_optional_object = inner.len() > 1 && !is_required;
+        let is_nested_in_form = is_form && path.len() > 1;
+        if is_in_optional_object || is_nested_in_form {
+            continue;
         }
-        let is_prose = |name: &str| has_word(&words(name).concat(), PROSE);
-        let is_outside = |other: &[&str]| other.len() > 1 && !has_word(other[0], &wrappers);
-        let others = stored.iter().map(|(other, _)| other);
-        let same = others
-            .clone()
-            .filter(|other| other.last() == Some(&name))
-            .min_by_key(|other| (**other != path, is_outside(other)));
-        let selector = if let Some(same) = same {
-            Sample::text(json_path(start, same))
-        } else if is_undescribed {
-            let reason = "the description does not say what this answer has";
-            Sample::Guess(json!(json_path(start, &path)), reason.into())
-        } else if is_prose(name) {
-            let similar = others
-                .filter(|other| !is_outside(other))
-                .find(|other| other.last().is_some_and(|last| is_prose(last)))?;
-            Sample::Guess(
-                json!(json_path(start, similar)),
-                format!("the answer has no `{name}`; this field may have its text"),
-            )
-        } else {
-            return None;
-        };
-        let name_cost = if is_prose(name) {
-            0
-        } else if has_word(&words(name).concat(), LABELS) {
-            2
-        } else if has_word(name, PROSE) || has_word(name, LABELS) {
-            3
-        } else {
-            4
-        };
-        let cost = name_cost + usize::from(!is_required) + 3 * selector.guesses().count();
-        Some(TextField { path, selector, cost })
-    });
-    choices.min_by_key(|choice| choice.cost)
+        let Some(selector) = text_selector(&path, start, &stored, &wrappers) else { continue };
+        let cost = name_cost(name) + usize::from(!is_required) + 3 * selector.guesses().count();
+        choices.push(TextField { path, selector, cost });
+    }
+    choices.into_iter().min_by_key(|choice| choice.cost)
+}
+
+/// Where a read returns the text that was written at `path`. `stored`: the fields of the read's objects, which are at
+/// the JSONPath `start`. `wrappers`: words in the names of fields that only wrap such an object.
+fn text_selector(path: &[&str], start: &str, stored: &[Field], wrappers: &str) -> Option<Sample> {
+    let name = *path.last()?;
+    if stored.is_empty() {
+        let reason = "the description does not say what this answer has";
+        return Some(Sample::Guess(json!(json_path(start, path)), reason.into()));
+    }
+    let texts: Vec<&[&str]> = stored
+        .iter()
+        .filter(|(_, field)| matches!(field.kind(), "string" | ""))
+        .map(|(other, _)| other.as_slice())
+        .collect();
+    let is_in_other_object = |other: &[&str]| other.len() > 1 && !has_word(other[0], wrappers);
+
+    let same = texts
+        .iter()
+        .copied()
+        .filter(|other| other.last() == Some(&name))
+        .min_by_key(|&other| (other != path, is_in_other_object(other)));
+    if let Some(same) = same {
+        return Some(Sample::text(json_path(start, same)));
+    }
+
+    if !is_prose(name) {
+        return None;
+    }
+    let similar = texts.into_iter().find(|&other| {
+        !is_in_other_object(other) && other.last().is_some_and(|last| is_prose(last))
+    })?;
+    let reason = format!("the answer has no `{name}`; this field may have its text");
+    Some(Sample::Guess(json!(json_path(start, similar)), reason))
+}
+
+/// Whether the whole name of a field is one of [`PROSE`].
+fn is_prose(name: &str) -> bool {
+    has_word(&words(name).concat(), PROSE)
+}
+
+/// The lower, the more likely a field with this name takes any text.
+fn name_cost(name: &str) -> usize {
+    if is_prose(name) {
+        0
+    } else if has_word(&words(name).concat(), LABELS) {
+        2
+    } else if has_word(name, PROSE) || has_word(name, LABELS) {
+        3
+    } else {
+        4
+    }
 }
 
 impl<'a> Resource<'a> {

@@ -32,6 +32,18 @@ struct Kind {
     names: &'static str,
 }
 
+impl Kind {
+    /// The first kind that shows this sign.
+    fn find(sign: impl Fn(&Kind) -> bool) -> Option<&'static Kind> {
+        KINDS.iter().find(|kind| sign(kind))
+    }
+
+    /// Whether the words of a health check name one of its programs.
+    fn has_check(&self, check: &[&str]) -> bool {
+        check.iter().any(|word| self.checks.contains(word))
+    }
+}
+
 const KINDS: [Kind; 4] = [
     Kind {
         client: "postgres",
@@ -104,37 +116,58 @@ impl Component {
         self.program().is_none() && KINDS.iter().any(|k| is_listed(self.image_name(), k.names))
     }
 
+    /// The port that its command or one of its variables sets.
+    fn stated_port(&self) -> Option<u16> {
+        if let Some(port) = self.option("--port").or(self.option("-p")) {
+            return port.parse().ok();
+        }
+        let (_, value) = self.variable(&["PGPORT", "MYSQL_TCP_PORT"])?;
+        value?.parse().ok()
+    }
+
+    /// The words of its health check. Empty if the check names a component that it calls, and so tests that one.
+    fn self_check_words(&self, all: &[Component]) -> Vec<&str> {
+        let check: Vec<&str> = words(&self.health_check).collect();
+        let checks_other =
+            all.iter().any(|other| self.calls(other) && check.contains(&other.name.as_str()));
+        if checks_other { vec![] } else { check }
+    }
+
+    /// Its kind and its port for clients, if it is a database server.
     fn database_kind(&self, all: &[Component]) -> Option<(&'static Kind, u16)> {
         let program = self.program().unwrap_or_default();
         if self.is_database_tool() || is_other_program(program) {
             return None;
         }
-        let variable = self.variable(&["PGPORT", "MYSQL_TCP_PORT"]).and_then(|(_, value)| value);
-        let option = self.option("--port").or(self.option("-p")).map(String::from);
-        let stated: Option<u16> = option.or(variable).and_then(|port| port.parse().ok());
-        let called: Vec<_> = all.iter().flat_map(|other| other.addresses_of(self)).collect();
-        let called_as = |kind: &Kind| called.iter().find(|at| has_word(at.scheme, kind.names));
-        let checks_other = all.iter().any(|other| {
-            self.calls(other) && words(&self.health_check).any(|word| word == other.name)
-        });
-        let is_checked = |kind: &Kind| {
-            !checks_other && words(&self.health_check).any(|word| kind.checks.contains(&word))
-        };
+        let stated_port = self.stated_port();
+        let check = self.self_check_words(all);
+        let addresses: Vec<_> = all.iter().flat_map(|other| other.addresses_of(self)).collect();
+        let address_as = |kind: &Kind| addresses.iter().find(|at| has_word(at.scheme, kind.names));
         let has_only_its_ports = |kind: &Kind| {
-            self.ports.iter().all(|port| kind.ports.contains(port) || Some(*port) == stated)
+            self.ports.iter().all(|port| kind.ports.contains(port) || Some(*port) == stated_port)
         };
+
         // The strongest sign first.
-        let signs: [&dyn Fn(&Kind) -> bool; 5] = [
-            &|kind| kind.programs.contains(&program),
-            &|kind| called_as(kind).is_some(),
-            &|kind| is_checked(kind) && has_only_its_ports(kind),
-            &|kind| self.ports.contains(&kind.ports[0]),
-            &|kind| has_word(self.image_name(), kind.names) && has_only_its_ports(kind),
-        ];
-        let kind = signs.iter().find_map(|sign| KINDS.iter().find(|kind| sign(kind)))?;
+        let kind = Kind::find(|kind| kind.programs.contains(&program))
+            .or_else(|| Kind::find(|kind| address_as(kind).is_some()))
+            .or_else(|| Kind::find(|kind| kind.has_check(&check) && has_only_its_ports(kind)))
+            .or_else(|| Kind::find(|kind| self.ports.contains(&kind.ports[0])))
+            .or_else(|| {
+                let image = self.image_name();
+                Kind::find(|kind| has_word(image, kind.names) && has_only_its_ports(kind))
+            })?;
+
+        if let Some(port) = stated_port {
+            return Some((kind, port));
+        }
         // The port of a Kubernetes Service may differ from that of its pods.
-        let called_port = || called_as(kind)?.port.filter(|port| self.ports.contains(port));
-        Some((kind, stated.or_else(called_port).unwrap_or(kind.ports[0])))
+        if let Some(address) = address_as(kind)
+            && let Some(port) = address.port
+            && self.ports.contains(&port)
+        {
+            return Some((kind, port));
+        }
+        Some((kind, kind.ports[0]))
     }
 
     /// Its client and its login, if it is a database server.

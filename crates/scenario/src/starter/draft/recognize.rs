@@ -237,30 +237,32 @@ pub(super) fn groups(all: &[Component], may_merge: bool) -> Vec<DraftGroup<'_>> 
         let stem = component.stem();
         let database = component.database(all);
         let client = database.as_ref().map(|database| database.client);
-        let name = if stem.is_empty() { client.unwrap_or("nodes").into() } else { stem.clone() };
         let is_like = |other: &Component| other.stem() == stem && other.image == component.image;
-        let is_taken = NODE_KEYWORDS.contains(&name.as_str())
-            || all.iter().any(|other| other.name == name && !is_like(other));
         let is_sibling = |group: &DraftGroup| {
-            group.components.iter().all(|other| is_like(other))
-                && group.database.as_ref().map(|database| database.client) == client
+            group.components.iter().all(|other| is_like(other)) && group.client() == client
         };
-        let is_free = !groups.iter().any(|group| group.name == name && !is_sibling(group));
-        match groups.iter_mut().find(|group| may_merge && !is_taken && is_free && is_sibling(group))
+
+        // A group gets a common name with its second member, so nothing else may have that name.
+        let common_name: String =
+            if stem.is_empty() { client.unwrap_or("nodes").into() } else { stem.clone() };
+        let is_name_taken = NODE_KEYWORDS.contains(&common_name.as_str())
+            || all.iter().any(|other| other.name == common_name && !is_like(other))
+            || groups.iter().any(|group| group.name == common_name && !is_sibling(group));
+
+        if may_merge
+            && !is_name_taken
+            && let Some(group) = groups.iter_mut().find(|group| is_sibling(group))
         {
-            Some(group) => {
-                group.name = name;
-                group.components.push(component);
-                // Often only the primary has the variables for the login.
-                if database.as_ref().is_some_and(|database| database.password.is_some()) {
-                    group.database = database;
-                }
+            group.name = common_name;
+            group.components.push(component);
+            // Often only the primary has the variables for the login.
+            if database.as_ref().is_some_and(|database| database.password.is_some()) {
+                group.database = database;
             }
-            None => {
-                let name = component.name.clone();
-                groups.push(DraftGroup { name, components: vec![component], database });
-            }
+            continue;
         }
+        let name = component.name.clone();
+        groups.push(DraftGroup { name, components: vec![component], database });
     }
     groups
 }
@@ -279,32 +281,27 @@ struct EntryRank {
     has_usual_port: bool,
 }
 
-/// The groups to which users may send HTTP requests, each with its port, the most likely first. It leaves out those
-/// that the first one clearly beats.
-pub(super) fn entry_points<'a>(groups: &'a [DraftGroup]) -> Vec<(&'a DraftGroup<'a>, u16)> {
-    let has_known_calls =
-        groups.iter().any(|g| !g.is_database() && !g.databases(groups).is_empty());
-    let candidates = groups.iter().filter(|group| !group.is_database()).filter_map(|group| {
-        let one = group.components.first()?;
-        // A project without anything else may be the monitoring itself. One that is built is not a standard tool.
-        let is_tool = one.is_for_operators()
-            && !one.image.is_empty()
-            && groups.iter().any(|group| group.database.is_some() || group.product().is_some());
-        let is_store = one.has_database_image() || one.product().is_some();
-        if is_tool || is_store || one.is_server(BACKGROUND) || group.is_store_proxy(groups) {
-            return None;
-        }
-        let port = one.http_port()?;
-        let is_proxy = one.is(PROXIES);
+impl EntryRank {
+    /// Ranks a group by its first member `one`, which serves HTTP at `port`. `has_known_calls`: whether any
+    /// application is known to reach a database.
+    fn of(
+        group: &DraftGroup,
+        one: &Component,
+        port: u16,
+        groups: &[DraftGroup],
+        has_known_calls: bool,
+    ) -> EntryRank {
         let calls_database = groups.iter().any(|other| other.is_database() && group.calls(other));
         let calls_any = groups.iter().any(|other| group.calls(other));
+        let has_address = groups.iter().any(|g| group.is_related(g, Component::has_address_of));
+
+        let is_proxy = one.is(PROXIES);
         let is_web_server = one.is(WEB_SERVERS) && !has_word(&one.name, "lb proxy gateway");
         let is_balancer = is_proxy && !is_web_server;
-        let has_address = groups.iter().any(|g| group.is_related(g, Component::has_address_of));
         let forwards = is_balancer || is_proxy && has_address;
         let looks_static = one.is(STATIC_SITES) && !calls_database && !forwards
             || is_web_server && has_known_calls && !calls_any;
-        let rank = EntryRank {
+        EntryRank {
             is_for_users: !one.is_for_operators(),
             is_application: !one.is(SIDE_SERVICES),
             is_dynamic: !one.serves_files().unwrap_or(looks_static),
@@ -313,21 +310,61 @@ pub(super) fn entry_points<'a>(groups: &'a [DraftGroup]) -> Vec<(&'a DraftGroup<
             is_on_path: calls_database || forwards,
             is_proxy,
             has_usual_port: HTTP_PORTS.contains(&port),
-        };
-        Some((rank, group, port))
-    });
-    let mut candidates: Vec<_> = candidates.into_iter().collect();
-    candidates.sort_by(|a, b| b.0.cmp(&a.0));
-    let signs = |rank: &EntryRank| {
-        (rank.is_for_users, rank.is_application, rank.is_dynamic, rank.is_published)
-    };
-    let Some((best, first, _)) = candidates.first() else { return vec![] };
+        }
+    }
+
+    /// Whether the two ranks differ only in the fields that count least.
+    fn is_close_to(&self, other: &EntryRank) -> bool {
+        self.is_for_users == other.is_for_users
+            && self.is_application == other.is_application
+            && self.is_dynamic == other.is_dynamic
+            && self.is_published == other.is_published
+    }
+}
+
+/// A group to which users may send HTTP requests.
+struct EntryCandidate<'a> {
+    group: &'a DraftGroup<'a>,
+    port: u16,
+    rank: EntryRank,
+}
+
+/// The groups that serve HTTP, except for stores and standard tools, the most likely entry point first.
+fn entry_candidates<'a>(groups: &'a [DraftGroup]) -> Vec<EntryCandidate<'a>> {
+    let has_known_calls =
+        groups.iter().any(|g| !g.is_database() && !g.databases(groups).is_empty());
+    let has_store = groups.iter().any(|g| g.database.is_some() || g.product().is_some());
+
+    let mut candidates = vec![];
+    for group in groups {
+        let Some(one) = group.components.first() else { continue };
+        // A project without anything else may be the monitoring itself. One that is built is not a standard tool.
+        let is_tool = one.is_for_operators() && !one.image.is_empty() && has_store;
+        let is_store = group.is_database() || one.has_database_image() || one.product().is_some();
+        if is_tool || is_store || one.is_server(BACKGROUND) || group.is_store_proxy(groups) {
+            continue;
+        }
+        let Some(port) = one.http_port() else { continue };
+        let rank = EntryRank::of(group, one, port, groups, has_known_calls);
+        candidates.push(EntryCandidate { group, port, rank });
+    }
+    candidates.sort_by(|a, b| b.rank.cmp(&a.rank));
+    candidates
+}
+
+/// The groups to which users may send HTTP requests, each with its port, the most likely first. It leaves out those
+/// that the first one clearly beats.
+pub(super) fn entry_points<'a>(groups: &'a [DraftGroup]) -> Vec<(&'a DraftGroup<'a>, u16)> {
+    let candidates = entry_candidates(groups);
+    let Some(best) = candidates.first() else { return vec![] };
     // The monitoring of a chat server is not what its users need.
     let has_chat = groups.iter().flat_map(|g| &g.components).any(|one| one.chat_port().is_some());
-    let is_close = |(rank, group, _): &&(EntryRank, &DraftGroup, u16)| {
-        signs(rank) == signs(best) && !first.calls(group) && (rank.is_for_users || !has_chat)
-    };
-    candidates.iter().filter(is_close).map(|(_, group, port)| (*group, *port)).collect()
+    candidates
+        .iter()
+        .filter(|other| other.rank.is_close_to(&best.rank) && !best.group.calls(other.group))
+        .filter(|other| other.rank.is_for_users || !has_chat)
+        .map(|other| (other.group, other.port))
+        .collect()
 }
 
 /// The group for a client program: the largest one of a known product, or else one with a port.

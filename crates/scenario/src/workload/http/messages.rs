@@ -16,7 +16,7 @@ use super::{
     Errors, HttpClient, HttpRequest, Login, Selector, literal_text, path_error, split_url,
 };
 use crate::error::place::{At, Place};
-use crate::error::{MessageError as Invalid, OperationError, RuleError};
+use crate::error::{MessageError as Invalid, OperationError};
 use crate::values::bounds;
 use crate::values::json::Json;
 use crate::values::tls::TlsOptions;
@@ -279,8 +279,27 @@ impl HttpClient {
 
     /// Checks the fields for publishing and subscribing. `place` is that of the client.
     pub(super) fn validate_messages(&self, place: Place, model: Model, keys: u32) -> Errors {
-        let mut errors: Errors = vec![];
-        let mut refuse = |place: Place, error: RuleError| errors.push((place, error));
+        let mut errors = self.fields_of_other_models(model);
+        if model != Model::Messages {
+            return errors;
+        }
+        let can_subscribe = self.subscribe.is_some() || self.frames.is_some();
+        let publish = match &self.publish {
+            Some(publish) if can_subscribe => publish,
+            _ => return vec![(place, Invalid::MissingRequests.into())],
+        };
+        self.validate_publish_frame(publish, &mut errors);
+        self.validate_websocket(&mut errors);
+        self.validate_subscription_placeholders(&mut errors);
+        if self.is_url_known() {
+            self.validate_channels(publish, place, keys, &mut errors);
+        }
+        self.validate_cursor(place, &mut errors);
+        errors
+    }
+
+    /// The errors for the fields that this model does not use.
+    fn fields_of_other_models(&self, model: Model) -> Errors {
         let of_messages = [
             ("publish", self.publish.as_ref().map(|at| at.place)),
             ("subscribe", self.subscribe.as_ref().map(|at| at.place)),
@@ -300,118 +319,163 @@ impl HttpClient {
             _ if self.frames.is_some() => &[], // the model has an error of its own
             _ => &of_messages,
         };
-        for (field, place) in unused.iter().filter_map(|(field, place)| Some((*field, (*place)?))) {
-            refuse(place, Invalid::OtherModel { field, model }.into());
+        let mut errors: Errors = vec![];
+        for &(field, place) in unused {
+            if let Some(place) = place {
+                errors.push((place, Invalid::OtherModel { field, model }.into()));
+            }
         }
-        if model != Model::Messages {
-            return errors;
-        }
-        let can_subscribe = self.subscribe.is_some() || self.frames.is_some();
-        let publish = match &self.publish {
-            Some(publish) if can_subscribe => publish,
-            _ => return vec![(place, Invalid::MissingRequests.into())],
+        errors
+    }
+
+    /// Checks that `frame` and `ack` come together, only for a WebSocket, and without the fields of a request.
+    fn validate_publish_frame(&self, publish: &HttpRequest, errors: &mut Errors) {
+        let (place, error) = match (&publish.frame, &publish.ack) {
+            (Some(frame), _) if self.frames.is_none() => {
+                (frame.place, Invalid::FrameWithoutWebsocket)
+            }
+            (Some(frame), None) => (frame.place, Invalid::FrameWithoutAck),
+            (Some(frame), _) if !publish.is_only_frame() => {
+                (frame.place, Invalid::FrameWithRequest)
+            }
+            (None, Some(ack)) => (ack.place, Invalid::AckWithoutFrame),
+            _ => return,
         };
-        match (&publish.frame, &publish.ack) {
-            (Some(frame), ..) if self.frames.is_none() => {
-                refuse(frame.place, Invalid::FrameWithoutWebsocket.into())
-            }
-            (Some(frame), None) => refuse(frame.place, Invalid::FrameWithoutAck.into()),
-            (Some(frame), ..) if !publish.is_only_frame() => {
-                refuse(frame.place, Invalid::FrameWithRequest.into())
-            }
-            (None, Some(condition)) => {
-                refuse(condition.place, Invalid::AckWithoutFrame.into());
-            }
-            _ => {}
-        }
-        if let Some((url, path)) =
-            self.url.as_ref().zip(self.websocket_path().filter(|p| p.starts_with('/')))
+        errors.push((place, error.into()));
+    }
+
+    /// Checks the path and the replies of a WebSocket.
+    fn validate_websocket(&self, errors: &mut Errors) {
+        let Some(frames) = &self.frames else { return };
+        if let Some(url) = &self.url
+            && let Some(path) = self.websocket_path()
+            && path.starts_with('/')
+            && let Some(error) = path_error(path)
         {
-            path_error(path).into_iter().for_each(|error| refuse(url.place, error));
+            errors.push((url.place, error));
         }
-        for reply in self.frames.iter().flat_map(|frames| &frames.replies) {
+        for reply in &frames.replies {
             if reply.send.is_none() && reply.capture.is_empty() {
-                refuse(reply.to.place, Invalid::EmptyReply.into());
+                errors.push((reply.to.place, Invalid::EmptyReply.into()));
             }
-            for source in reply.capture.values().filter(|s| !matches!(s.value, Selector::Json(_))) {
-                refuse(source.place, Invalid::CaptureWithoutPath.into());
+            for source in reply.capture.values() {
+                if !matches!(source.value, Selector::Json(_)) {
+                    errors.push((source.place, Invalid::CaptureWithoutPath.into()));
+                }
             }
         }
-        let captures =
-            self.prepare.iter().flat_map(|request| &request.capture).chain(self.session_captures());
-        for (name, selector) in captures.filter(|(name, _)| OF_SUBSCRIBERS.contains(&name.as_str()))
-        {
-            refuse(selector.place, Invalid::ReservedCapture(name.clone()).into());
+    }
+
+    /// Checks that no capture has the name of a subscriber's placeholder, and that subscriptions use only known ones.
+    fn validate_subscription_placeholders(&self, errors: &mut Errors) {
+        let of_prepare = self.prepare.iter().flat_map(|request| &request.capture);
+        for (name, selector) in of_prepare.chain(self.session_captures()) {
+            if OF_SUBSCRIBERS.contains(&name.as_str()) {
+                errors.push((selector.place, Invalid::ReservedCapture(name.clone()).into()));
+            }
         }
+
         let mut known: Vec<&str> = self.captures().map(|(name, _)| name).collect();
-        known.extend(["id", "uuid", "key", "run", "value", "attempt"].iter().chain(OF_SUBSCRIBERS));
+        known.extend(["id", "uuid", "key", "run", "value", "attempt"]);
+        known.extend_from_slice(OF_SUBSCRIBERS);
         known.extend(self.session_values());
         let texts = self.subscription_texts();
         for (text, is_strict) in &texts {
-            unclosed_base64(text).into_iter().for_each(|error| refuse(text.place, error));
-            let unknown = placeholders(text).find(|name| *is_strict && !known.contains(name));
-            unknown.into_iter().for_each(|name| refuse(text.place, self.unknown(name, &known)));
+            if let Some(error) = unclosed_base64(text) {
+                errors.push((text.place, error));
+            }
+            if *is_strict && let Some(name) = placeholders(text).find(|n| !known.contains(n)) {
+                errors.push((text.place, self.unknown(name, &known)));
+            }
         }
-        let is_known = self.url.as_ref().is_none_or(|url| literal_text(url).is_some());
-        let common = self.headers.values().chain(&self.url).filter_map(|text| literal_text(text));
-        let common: Vec<&str> = common.flat_map(placeholders).collect();
-        let subscription_uses = |name: &str| {
-            common.contains(&name)
-                || self.subscribe.as_ref().is_some_and(|request| request.uses(name) != Some(false))
-                || texts.iter().any(|(text, _)| placeholders(text).any(|other| other == name))
-        };
-        let of_keys = self.captures().filter_map(|(name, is_for_key)| is_for_key.then_some(name));
-        let of_keys: Vec<&str> = of_keys.chain(["key"]).collect();
-        let subscribes_by_key = of_keys.iter().any(|name| subscription_uses(name));
-        let of_users = self.prepare.iter().filter(|step| step.for_each.is_some_and(|e| e.user));
-        let mut of_users = of_users.flat_map(|step| step.capture.keys().map(String::as_str));
-        let logs_in = |name: &str| {
-            subscription_uses(name)
-                || self.login.steps.iter().any(|step| step.uses(name) != Some(false))
-        };
-        let subscribes_by_user = self.is_direct && (logs_in("user") || of_users.any(logs_in));
-        if self.is_direct && is_known && publish.frame.is_some() && !subscribes_by_user {
-            refuse(place, Invalid::SenderIsRecipient.into());
+    }
+
+    /// Whether the placeholders of the URL are known. A URL from a secret may have any.
+    fn is_url_known(&self) -> bool {
+        self.url.as_ref().is_none_or(|url| literal_text(url).is_some())
+    }
+
+    /// Whether a subscription may contain this placeholder.
+    fn subscription_uses(&self, name: &str) -> bool {
+        if self.is_in_url_or_headers(name)
+            || self.subscribe.as_ref().is_some_and(|request| request.may_use(name))
+        {
+            return true;
         }
-        let publishes_by_key = of_keys.iter().any(|name| publish.uses(name) != Some(false))
-            || (publish.frame.is_some() || self.frames.is_none())
-                && of_keys.iter().any(|n| common.contains(n))
+        let texts = self.subscription_texts();
+        texts.iter().any(|(text, _)| placeholders(text).any(|other| other == name))
+    }
+
+    /// Whether the subscription or the login contains `{user}`, or a value that is captured for each user.
+    fn subscription_names_user(&self) -> bool {
+        let captured = self
+            .prepare
+            .iter()
+            .filter(|step| step.for_each.is_some_and(|each| each.user))
+            .flat_map(|step| step.capture.keys().map(String::as_str));
+        ["user"].into_iter().chain(captured).any(|name| {
+            self.subscription_uses(name) || self.login.steps.iter().any(|step| step.may_use(name))
+        })
+    }
+
+    /// Checks that publishing, subscribing and reading the history each tell the channels apart.
+    fn validate_channels(
+        &self,
+        publish: &HttpRequest,
+        place: Place,
+        keys: u32,
+        errors: &mut Errors,
+    ) {
+        let subscribes_by_user = self.is_direct && self.subscription_names_user();
+        if self.is_direct && publish.frame.is_some() && !subscribes_by_user {
+            errors.push((place, Invalid::SenderIsRecipient.into()));
+        }
+        if keys <= 1 {
+            return;
+        }
+
+        let of_keys = self.key_placeholders();
+        let subscribes_by_key = of_keys.iter().any(|name| self.subscription_uses(name));
+        // Requests use only the host of a WebSocket's URL.
+        let is_key_in_all_requests =
+            self.frames.is_none() && of_keys.iter().any(|name| self.is_in_url_or_headers(name));
+        // A frame is sent over a connection like that of a subscriber.
+        let publishes_by_key = of_keys.iter().any(|name| publish.may_use(name))
+            || is_key_in_all_requests
             || publish.frame.is_some() && subscribes_by_key;
-        // The recipient reads its own history.
-        let reads_by_key = self.is_direct
-            || self.history.iter().all(|history| {
-                of_keys.iter().any(|name| {
-                    history.uses(name) != Some(false)
-                        || self.is_in_header(name)
-                        || self.frames.is_none() && common.contains(name)
-                })
-            });
+        let reads_by_key = match &self.history {
+            // The recipient of direct messages reads its own history.
+            Some(history) if !self.is_direct => {
+                is_key_in_all_requests
+                    || of_keys.iter().any(|name| history.may_use(name) || self.is_in_header(name))
+            }
+            _ => true,
+        };
         for (name, is_by_key) in [
             ("publish", publishes_by_key),
             ("subscribe", subscribes_by_key || subscribes_by_user),
             ("history", reads_by_key),
         ] {
-            if keys > 1 && is_known && !is_by_key {
-                refuse(place, OperationError::SameForAllKeys { name: name.into(), keys }.into());
+            if !is_by_key {
+                let error = OperationError::SameForAllKeys { name: name.into(), keys };
+                errors.push((place, error.into()));
             }
         }
+    }
+
+    /// Checks that a cursor is both received and sent, or neither. `place` is that of the client.
+    fn validate_cursor(&self, place: Place, errors: &mut Errors) {
         let receive = self.receive.as_deref().cloned().unwrap_or_default();
-        let sends_cursor = subscription_uses("cursor") || receive.query.is_some();
-        let is_number_or_text = |first: &Json| matches!(first, Json::Number(_) | Json::Text(_));
-        if receive.first_cursor.as_ref().is_some_and(|first| !is_number_or_text(first)) {
-            refuse(self.receive.as_ref().map_or(place, |at| at.place), Invalid::FirstCursor.into());
+        let receive_place = self.receive.as_ref().map_or(place, |at| at.place);
+        let has_cursor = receive.cursor.is_some() || receive.first_cursor.is_some();
+        let sends_cursor = self.subscription_uses("cursor") || receive.query.is_some();
+        if !matches!(receive.first_cursor, None | Some(Json::Number(_) | Json::Text(_))) {
+            errors.push((receive_place, Invalid::FirstCursor.into()));
         } else if self.frames.is_some() && sends_cursor && receive.cursor.is_none() {
-            refuse(place, Invalid::CursorWithoutPath.into());
-        } else if (receive.cursor.is_some() || receive.first_cursor.is_some())
-            && !sends_cursor
-            && is_known
-        {
-            refuse(
-                self.receive.as_ref().map_or(place, |at| at.place),
-                Invalid::CursorNotSent.into(),
-            );
+            errors.push((place, Invalid::CursorWithoutPath.into()));
+        } else if has_cursor && !sends_cursor && self.is_url_known() {
+            errors.push((receive_place, Invalid::CursorNotSent.into()));
         }
-        errors
     }
 }
 

@@ -83,6 +83,44 @@ impl Role {
     }
 }
 
+/// Whether any model has an operation of this name.
+fn is_operation_name(name: &str) -> bool {
+    Model::all().iter().any(|model| operation_names(*model).contains(&name))
+}
+
+/// Checks that a request has the fields and the placeholders that its role needs, and no field that it does not use.
+fn validate_role(request: &At<HttpRequest>, purpose: &str, role: &Role, errors: &mut Errors) {
+    let mut refuse = |error: Invalid| errors.push((request.place, error.into()));
+    for field in request.special_fields() {
+        let is_common = match field {
+            "refused" => purpose != "subscribe",
+            "url" | "group" => purpose != "subscribe" && request.frame.is_none(),
+            _ => false,
+        };
+        if !is_common && !role.fields.contains(&field) {
+            refuse(Invalid::UnusedField { field, purpose: purpose.into() });
+        }
+    }
+
+    let is_paged_history = purpose == "history" && request.next.is_some();
+    let required_field = if is_paged_history { Some("values") } else { role.required_field };
+    if let Some(field) = required_field
+        && !request.special_fields().any(|other| other == field)
+    {
+        refuse(Invalid::MissingResult { field, operation: purpose.into() });
+    }
+    for placeholder in role.required_placeholders {
+        if !request.may_use(placeholder) {
+            refuse(Invalid::MissingPlaceholder { placeholder, operation: purpose.into() });
+        }
+    }
+    if matches!(request.next, Some(NextPage::Json { .. }))
+        && !matches!(request.json.as_deref(), Some(Json::Map(_)))
+    {
+        refuse(Invalid::TokenWithoutJson);
+    }
+}
+
 /// The names in braces in a text. `{cursor+1}` counts as `cursor`, and `{base64(...)}` as the names inside it.
 fn names_in_braces(text: &str) -> impl Iterator<Item = &str> {
     let parts = text.split('{').skip(1).filter(|rest| !rest.starts_with("base64("));
@@ -184,6 +222,11 @@ impl HttpRequest {
         (is_used || self.body.as_ref().is_none_or(|body| body.reveal().is_some()))
             .then_some(is_used)
     }
+
+    /// Whether the request contains this placeholder, or has a body that has not been read yet.
+    pub(super) fn may_use(&self, name: &str) -> bool {
+        self.uses(name) != Some(false)
+    }
 }
 
 impl HttpClient {
@@ -266,6 +309,25 @@ impl HttpClient {
         texts.flat_map(placeholders).any(|other| other == name)
     }
 
+    /// Whether the client's own `url` or `headers` contain this placeholder.
+    pub(super) fn is_in_url_or_headers(&self, name: &str) -> bool {
+        self.headers
+            .values()
+            .chain(&self.url)
+            .filter_map(|text| literal_text(text))
+            .flat_map(placeholders)
+            .any(|other| other == name)
+    }
+
+    /// The names of the placeholders whose values differ between keys.
+    pub(super) fn key_placeholders(&self) -> Vec<&str> {
+        self.captures()
+            .filter(|(_, is_for_key)| *is_for_key)
+            .map(|(name, _)| name)
+            .chain(["key"])
+            .collect()
+    }
+
     /// Whether additions to a counter have an amount, and are not always 1.
     pub fn sends_amount(&self) -> bool {
         self.operations.get("add").is_some_and(|add| add.uses("value") == Some(true))
@@ -280,86 +342,93 @@ impl HttpClient {
     /// Checks the fields and the placeholders of all requests.
     pub(super) fn validate_roles(&self, errors: &mut Errors) {
         self.validate_captures(errors);
-        let mut captured: Vec<(&str, ForEach)> = vec![];
-        let mut of_login = vec![];
+        // The values that the requests so far have captured.
+        let mut of_prepare: Vec<(&str, ForEach)> = vec![];
+        let mut of_login: Vec<&str> = vec![];
         for (path, request) in self.all_requests() {
             let (list, name) = path.split_once('.').unwrap_or((&path, ""));
-            let purpose = if list == "operations" { name } else { list };
-            let is_known = |model: &Model| operation_names(*model).contains(&name);
-            if list == "operations" && !Model::all().iter().any(is_known) {
+            if list == "operations" && !is_operation_name(name) {
                 continue; // `validate_model` reports the name
             }
+            let purpose = if list == "operations" { name } else { list };
             let role = Role::of(purpose);
-            let mut refuse = |error: Invalid| errors.push((request.place, error.into()));
-            let is_used = |field: &&str| {
-                let is_common = *field == "refused"
-                    || ["url", "group"].contains(field) && request.frame.is_none();
-                role.fields.contains(field) || is_common && purpose != "subscribe"
-            };
-            for field in request.special_fields().filter(|field| !is_used(field)) {
-                refuse(Invalid::UnusedField { field, purpose: purpose.into() });
-            }
-            let is_paged_history = list == "history" && request.next.is_some();
-            let required_field = match role.required_field {
-                None if is_paged_history => Some("values"),
-                field => field,
-            };
-            if let Some(field) = required_field
-                && !request.special_fields().any(|other| other == field)
-            {
-                refuse(Invalid::MissingResult { field, operation: purpose.into() });
-            }
-            for placeholder in role.required_placeholders {
-                if request.uses(placeholder) == Some(false) {
-                    refuse(Invalid::MissingPlaceholder { placeholder, operation: purpose.into() });
-                }
-            }
-            if matches!(request.next, Some(NextPage::Json { .. }))
-                && !matches!(request.json.as_deref(), Some(Json::Map(_)))
-            {
-                refuse(Invalid::TokenWithoutJson);
-            }
+            validate_role(request, purpose, &role, errors);
+
             let each = request.for_each.unwrap_or_default();
-            let is_step = matches!(list, "prepare" | "cleanup");
             if each.user && self.users.is_none() {
                 errors.push((request.place, MessageError::WithoutUsers("for_each: user").into()));
             }
-            let has_key = each.key || !is_step;
-            let visible =
-                captured.iter().filter(|(_, other)| !is_step || each.has_values_of(*other));
-            let mut known: Vec<&str> = visible.map(|(name, _)| *name).collect();
-            known.extend(
-                self.session_values().filter(|name| *name == "user" || !is_step && list != "login"),
-            );
-            known.extend(["id", "uuid"].iter().chain(role.placeholders));
-            known.extend(self.has_run().then_some("int32"));
-            if list == "login" {
-                known.extend(&of_login);
-                of_login.extend(request.capture.keys().map(String::as_str));
-            }
-            known.extend(
-                has_key.then_some("key").into_iter().chain(self.has_run().then_some("run")),
-            );
-            if matches!(purpose, "remove" | "lookup" | "use" | "revoke") {
+
+            let mut known = self.known_placeholders(list, each, &role, &of_prepare, &of_login);
+            let refers_to_write = matches!(purpose, "remove" | "lookup" | "use" | "revoke");
+            if refers_to_write {
                 known.extend(self.write_captures());
-                let error = self.missing_reference(purpose, &role, request);
-                errors.extend(error.map(|error| (request.place, error.into())));
+                if let Some(error) = self.missing_reference(purpose, &role, request) {
+                    errors.push((request.place, error.into()));
+                }
             }
             self.validate_placeholders(request, &known, errors);
-            if list == "prepare" {
-                captured.extend(request.capture.keys().map(|name| (name.as_str(), each)));
+
+            let captured = request.capture.keys().map(String::as_str);
+            match list {
+                "prepare" => of_prepare.extend(captured.map(|name| (name, each))),
+                "login" => of_login.extend(captured),
+                _ => {}
             }
         }
+        self.validate_header_placeholders(errors);
+    }
+
+    /// The placeholders that a request of this list can use. `of_prepare` and `of_login`: the values that earlier
+    /// requests capture.
+    fn known_placeholders<'a>(
+        &'a self,
+        list: &str,
+        each: ForEach,
+        role: &Role,
+        of_prepare: &[(&'a str, ForEach)],
+        of_login: &[&'a str],
+    ) -> Vec<&'a str> {
+        // A step has the values of a key or a user only if it is repeated for each.
+        let is_step = matches!(list, "prepare" | "cleanup");
+        let is_logged_in = !is_step && list != "login";
+        let mut known: Vec<&'a str> = of_prepare
+            .iter()
+            .filter(|(_, other)| !is_step || each.has_values_of(*other))
+            .map(|(name, _)| *name)
+            .collect();
+        known.extend(self.session_values().filter(|name| *name == "user" || is_logged_in));
+        known.extend(["id", "uuid"]);
+        known.extend_from_slice(role.placeholders);
+        if self.has_run() {
+            known.push("int32");
+        }
+        if list == "login" {
+            known.extend_from_slice(of_login);
+        }
+        if each.key || !is_step {
+            known.push("key");
+        }
+        if self.has_run() {
+            known.push("run");
+        }
+        known
+    }
+
+    /// Checks the placeholders in the client's own `headers`.
+    fn validate_header_placeholders(&self, errors: &mut Errors) {
         if !self.has_run() {
             return;
         }
-        let known: Vec<_> =
-            self.captures().map(|(name, _)| name).chain(self.session_values()).collect();
-        let known = [&known[..], &["id", "uuid", "key", "run"]].concat();
+        let mut known: Vec<&str> = self.captures().map(|(name, _)| name).collect();
+        known.extend(self.session_values());
+        known.extend(["id", "uuid", "key", "run"]);
         for header in self.headers.values() {
-            let mut names = literal_text(header).into_iter().flat_map(placeholders);
-            let unknown = names.find(|name| !known.contains(name));
-            errors.extend(unknown.map(|name| (header.place, self.unknown(name, &known))));
+            if let Some(text) = literal_text(header)
+                && let Some(name) = placeholders(text).find(|name| !known.contains(name))
+            {
+                errors.push((header.place, self.unknown(name, &known)));
+            }
         }
     }
 
@@ -450,68 +519,87 @@ impl HttpClient {
         errors
     }
 
+    /// Checks `operations` against the model. `place` is that of the client.
     fn validate_operations(&self, place: Place, model: Model, keys: u32) -> Errors {
-        let names = operation_names(model);
-        let mut errors: Vec<(Place, Invalid)> = vec![];
-        if names.is_empty() {
-            if model != Model::Requests {
-                return vec![];
-            }
-            let unused = [
-                ("operations", self.operations.values().next().map(|first| first.place)),
-                ("visible_within", self.visible_within.map(|span| span.place)),
-            ];
-            for (field, place) in unused {
-                errors.extend(place.map(|place| (place, Invalid::NeedsDataModel(field))));
-            }
-            return errors.into_iter().map(|(place, error)| (place, error.into())).collect();
+        if model == Model::Requests {
+            return self.fields_of_data_models();
         }
-        for (name, request) in &self.operations {
-            if !names.contains(&name.as_str()) {
-                let name = name.clone();
-                errors.push((request.place, Invalid::UnknownOperation { name, model, names }));
-            }
+        if operation_names(model).is_empty() {
+            return vec![];
         }
-        let missing = names
-            .iter()
-            .take(if model == Model::Access { 3 } else { 2 })
-            .filter(|name| **name != "elements" || !self.reads_by_id())
-            .find(|name| !self.operations.contains_key(**name));
-        if let Some(list) = self.operations.get("elements")
-            && self.reads_by_id()
-        {
-            errors.push((list.place, Invalid::ListAndLookup));
+        let mut errors = self.validate_operation_names(place, model);
+        if let Some(first) = self.requests.first() {
+            errors.push((first.place, Invalid::NeedsRequestsModel("requests").into()));
         }
-        if let Some(name) = missing
-            && errors.is_empty()
-        {
-            errors.push((place, Invalid::MissingOperation { name, model, names }));
+        if let Some(path) = &self.path {
+            errors.push((path.place, Invalid::NeedsRequestsModel("path").into()));
         }
-        let requests = self.requests.first().map(|first| ("requests", first.place));
-        for (field, place) in
-            requests.into_iter().chain(self.path.iter().map(|p| ("path", p.place)))
-        {
-            errors.push((place, Invalid::NeedsRequestsModel(field)));
-        }
-        let of_keys = self.captures().filter_map(|(name, is_for_key)| is_for_key.then_some(name));
-        let of_keys: Vec<&str> = of_keys.chain(["key"]).collect();
-        let common = self.headers.values().chain(&self.url).filter_map(|text| literal_text(text));
-        let is_common = common.flat_map(placeholders).any(|name| of_keys.contains(&name));
-        let has_keys = keys > 1 && !is_common && model != Model::Access && !self.reads_by_id();
-        for (name, request) in
-            self.operations.iter().filter(|(name, _)| has_keys && *name != "remove")
-        {
-            if of_keys.iter().all(|name| request.uses(name) == Some(false)) {
-                errors.push((request.place, Invalid::SameForAllKeys { name: name.clone(), keys }));
-            }
+        if keys > 1 && model != Model::Access && !self.reads_by_id() {
+            self.validate_operation_keys(keys, &mut errors);
         }
         if let Some(append) = self.operations.get("append")
             && append.offset.is_none()
             && self.reads_from_offset()
         {
-            errors.push((append.place, Invalid::FromWithoutOffset));
+            errors.push((append.place, Invalid::FromWithoutOffset.into()));
         }
-        errors.into_iter().map(|(place, error)| (place, error.into())).collect()
+        errors
+    }
+
+    /// The errors for the fields that have no effect with the model `requests`.
+    fn fields_of_data_models(&self) -> Errors {
+        let mut errors: Errors = vec![];
+        if let Some(first) = self.operations.values().next() {
+            errors.push((first.place, Invalid::NeedsDataModel("operations").into()));
+        }
+        if let Some(span) = &self.visible_within {
+            errors.push((span.place, Invalid::NeedsDataModel("visible_within").into()));
+        }
+        errors
+    }
+
+    /// Checks that `operations` has the required calls of the model, and none of another model.
+    fn validate_operation_names(&self, place: Place, model: Model) -> Errors {
+        let names = operation_names(model);
+        let mut errors: Errors = vec![];
+        for (name, request) in &self.operations {
+            if !names.contains(&name.as_str()) {
+                let error = Invalid::UnknownOperation { name: name.clone(), model, names };
+                errors.push((request.place, error.into()));
+            }
+        }
+        if let Some(list) = self.operations.get("elements")
+            && self.reads_by_id()
+        {
+            errors.push((list.place, Invalid::ListAndLookup.into()));
+        }
+        // A misspelled operation would also be reported as missing.
+        if !errors.is_empty() {
+            return errors;
+        }
+
+        let required = if model == Model::Access { 3 } else { 2 };
+        for &name in names.iter().take(required) {
+            let is_replaced = name == "elements" && self.reads_by_id();
+            if !is_replaced && !self.operations.contains_key(name) {
+                return vec![(place, Invalid::MissingOperation { name, model, names }.into())];
+            }
+        }
+        vec![]
+    }
+
+    /// Checks that each operation but `remove` tells the keys apart.
+    fn validate_operation_keys(&self, keys: u32, errors: &mut Errors) {
+        let of_keys = self.key_placeholders();
+        if of_keys.iter().any(|name| self.is_in_url_or_headers(name)) {
+            return;
+        }
+        for (name, request) in &self.operations {
+            if name != "remove" && !of_keys.iter().any(|other| request.may_use(other)) {
+                let error = Invalid::SameForAllKeys { name: name.clone(), keys };
+                errors.push((request.place, error.into()));
+            }
+        }
     }
 
     /// Why a check of data cannot judge the operations of this client.

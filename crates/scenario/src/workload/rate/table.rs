@@ -87,6 +87,10 @@ fn is_time(cell: &str) -> bool {
     number(cell).is_some() || Written::parse(cell).is_some()
 }
 
+fn is_rate(cell: &str) -> bool {
+    !is_surely_time(cell) && DECIMALS.iter().any(|decimal| decimal.rate(cell, 1.0).is_some())
+}
+
 fn is_time_heading(heading: &str) -> bool {
     heading == "t"
         || has_word(heading, TIME_WORDS)
@@ -106,56 +110,32 @@ pub struct Table {
 pub struct Columns<'a> {
     pub times: Vec<Cell>,
     pub rates: Vec<&'a Cell>,
-    /// The texts above the times and above the rates: titles, the heading, and a unit.
-    pub captions: [Vec<&'a str>; 2],
+    /// The texts above the times: the heading, and a unit.
+    pub time_captions: Vec<&'a str>,
+    /// The texts above the rates: titles, the heading, and a unit.
+    pub rate_captions: Vec<&'a str>,
+}
+
+/// The positions of the columns of a table.
+struct Layout {
+    time: usize,
+    /// The further parts of the time: see [`Table::time_columns`].
+    clock: Vec<usize>,
+    rate: usize,
+    /// The other columns without numbers. They may name the series of a row.
+    labels: Vec<usize>,
 }
 
 impl Table {
+    /// Splits the text into cells, and finds the first values and their headings.
     pub fn parse(text: &str, delimiter: u8) -> Result<Table, RateError> {
-        let mut reader = csv::ReaderBuilder::new();
-        reader.delimiter(delimiter).has_headers(false).flexible(true);
-        let mut rows: Vec<Vec<Cell>> = vec![];
-        let mut line = 1;
-        let mut counted = 0;
-        for record in reader.from_reader(text.as_bytes()).into_records().flatten() {
-            // The reader's position is before the empty lines.
-            let start = record.position().map_or(counted, |position| position.byte() as usize);
-            let start =
-                text.len() - text.get(start..).unwrap_or_default().trim_start_matches('\n').len();
-            line += text[counted..start].matches('\n').count() as u64;
-            counted = start;
-            let cell = |text: &str| Cell { line, text: text.trim().trim_matches('"').into() };
-            let row: Vec<_> = record.iter().map(cell).collect();
-            let is_annotation = ["sep=", "#group", "#datatype", "#default"]
-                .iter()
-                .any(|start| row[0].text.starts_with(start));
-            if row.iter().any(|cell| !cell.text.is_empty()) && !is_annotation {
-                rows.push(row);
-            }
-        }
+        let mut rows = read_rows(text, delimiter);
         if has_series_as_rows(&rows) {
-            let width = rows.iter().map(Vec::len).max().unwrap_or(0);
-            rows.retain(|row| 2 * row.len() > width);
-            let column =
-                |at| rows.iter().map(|row| row.get(at).cloned().unwrap_or_default()).collect();
-            rows = (0..width).map(column).collect();
+            rows = transpose(rows);
         }
-        let is_value = |cell: &&Cell| is_time(&cell.text) || numbers::split(&cell.text).is_some();
-        let is_written = |cell: &Cell| number(&cell.text).is_none() && is_time(&cell.text);
-        let has_values = |row: &Vec<Cell>| {
-            let values = row
-                .iter()
-                .filter(|cell| is_value(cell) || is_missing(&cell.text) && !cell.text.is_empty());
-            values.count() > 1
-                && row.iter().any(|cell| is_time(&cell.text))
-                && (!has_word(&row[0].text, TOTAL_WORDS) || row.iter().any(is_written))
-        };
-        let head = rows.iter().position(has_values).ok_or(RateError::NoRows)?;
-        let words = |at: &usize| {
-            rows[*at].iter().filter(|cell| !cell.text.is_empty() && !is_time(&cell.text)).count()
-        };
-        let is_header = |at: &usize| rows[*at].iter().any(|cell| is_time_heading(&cell.text));
-        let header = (0..head).rev().max_by_key(|at| (words(at).min(2), is_header(at), words(at)));
+        let head = rows.iter().position(|row| has_values(row)).ok_or(RateError::NoRows)?;
+        // Of equally likely rows, the first one wins.
+        let header = (0..head).rev().max_by_key(|at| header_rank(&rows[*at]));
         Ok(Table { rows, head, header })
     }
 
@@ -190,41 +170,52 @@ impl Table {
             && numbers.windows(2).all(|pair| pair[0] + 1 == pair[1])
     }
 
+    /// Whether a column mostly has times that are no plain numbers, and have a property.
+    fn has_written_times(&self, column: usize, is_so: fn(Written) -> bool) -> bool {
+        self.has_mostly(column, |cell| {
+            number(cell).is_none() && Written::parse(cell).is_some_and(is_so)
+        })
+    }
+
+    /// Whether a column has small integers, and its heading names a unit of this many seconds.
+    fn counts_unit(&self, column: usize, seconds: f64) -> bool {
+        captions::time_unit(self.heading(column)) == Some(seconds)
+            && self.has_mostly(column, |cell| cell.parse::<u8>().is_ok())
+    }
+
     /// The column of the times, and those of further parts: the time of day after a date, or the hour and the minute.
+    /// `named`: the column of the rates, if the user has named it.
     fn time_columns(&self, width: usize, named: Option<usize>) -> (usize, Vec<usize>) {
-        let find =
-            |is_so: &dyn Fn(usize) -> bool| (0..width).find(|at| Some(*at) != named && is_so(*at));
-        let has = |column, is_so: fn(Written) -> bool| {
-            self.has_mostly(column, |cell| {
-                number(cell).is_none() && Written::parse(cell).is_some_and(is_so)
-            })
-        };
-        let date = find(&|at| has(at, |time| time.clock.is_none()));
-        let [hour, minute] = [3600.0, 60.0].map(|unit| {
-            find(&|at| {
-                captions::time_unit(self.heading(at)) == Some(unit)
-                    && self.has_mostly(at, |cell| cell.parse::<u8>().is_ok())
-            })
-        });
-        match (date, find(&|at| has(at, |time| time.dates.is_none())), hour, minute) {
-            (Some(date), Some(clock), ..) => return (date, vec![clock]),
-            (Some(date), _, Some(hour), minute) => {
-                return (date, [hour].into_iter().chain(minute).collect());
-            }
+        let candidates = || (0..width).filter(move |at| Some(*at) != named);
+
+        let date = candidates().find(|at| self.has_written_times(*at, |time| time.clock.is_none()));
+        let clock =
+            candidates().find(|at| self.has_written_times(*at, |time| time.dates.is_none()));
+        let hour = candidates().find(|at| self.counts_unit(*at, 3600.0));
+        let minute = candidates().find(|at| self.counts_unit(*at, 60.0));
+        match (date, clock, hour, minute) {
+            (Some(date), Some(clock), _, _) => return (date, vec![clock]),
+            (Some(date), None, Some(hour), Some(minute)) => return (date, vec![hour, minute]),
+            (Some(date), None, Some(hour), None) => return (date, vec![hour]),
             (None, None, Some(hour), Some(minute)) => return (hour, vec![minute]),
             _ => {}
         }
+
+        // One column has the whole time. The strongest sign first.
         let has_digits = |cell: &str| cell.contains(char::is_numeric);
-        let has_more = (0..width).filter(|at| self.has_mostly(*at, is_time)).count() > 2;
-        let first = find(&|at| has(at, |time| time.clock.is_some()))
-            .or_else(|| find(&|at| self.has_mostly(at, is_surely_time)))
-            .or_else(|| {
-                find(&|at| is_time_heading(self.heading(at)) && self.has_mostly(at, has_digits))
-            })
-            .or_else(|| {
-                find(&|at| self.has_mostly(at, is_time) && !(has_more && self.is_index(at)))
-            });
-        (first.unwrap_or(0), vec![])
+        let is_headed_as_time =
+            |at: &usize| is_time_heading(self.heading(*at)) && self.has_mostly(*at, has_digits);
+        // An index is the time only if there are no two other columns for the time and the rate.
+        let skips_index = (0..width).filter(|at| self.has_mostly(*at, is_time)).count() > 2;
+        let may_be_time =
+            |at: &usize| self.has_mostly(*at, is_time) && !(skips_index && self.is_index(*at));
+        let time = candidates()
+            .find(|at| self.has_written_times(*at, |time| time.clock.is_some()))
+            .or_else(|| candidates().find(|at| self.has_mostly(*at, is_surely_time)))
+            .or_else(|| candidates().find(is_headed_as_time))
+            .or_else(|| candidates().find(may_be_time))
+            .unwrap_or(0);
+        (time, vec![])
     }
 
     /// Joins the cells of a row that make up its time.
@@ -240,30 +231,42 @@ impl Table {
         }
     }
 
-    /// Chooses the columns, and leaves out totals, notes, and the rows without a rate. `name`: the heading of the
-    /// rates.
-    pub fn columns(&self, name: Option<&str>) -> Result<Columns<'_>, RateError> {
-        let width =
-            self.rows[self.header.unwrap_or(self.head)..].iter().map(Vec::len).max().unwrap_or(0);
-        let headings = |all: &[usize]| {
-            all.iter()
-                .map(|at| self.heading(*at).to_string())
-                .filter(|name| !name.is_empty())
-                .collect()
-        };
-        // Cells without a heading have an error of their own.
-        let width =
-            self.header.map(|row| self.rows[row].len()).filter(|own| *own > 1).unwrap_or(width);
-        let exact = (0..width).find(|at| Some(self.heading(*at)) == name);
-        let named = exact.or((0..width).find(|at| {
-            name.is_some_and(|name| self.heading(*at).eq_ignore_ascii_case(name.trim()))
-        }));
+    /// The number of headings, if there are several.
+    fn header_width(&self) -> Option<usize> {
+        let width = self.rows[self.header?].len();
+        if width > 1 { Some(width) } else { None }
+    }
+
+    /// The number of columns. Cells without a heading do not count, because they have an error of their own.
+    fn width(&self) -> usize {
+        self.header_width().unwrap_or_else(|| {
+            self.rows[self.header.unwrap_or(self.head)..].iter().map(Vec::len).max().unwrap_or(0)
+        })
+    }
+
+    /// The column with this heading, or else with one that differs only in case.
+    fn column_named(&self, name: &str, width: usize) -> Option<usize> {
+        (0..width)
+            .find(|at| self.heading(*at) == name)
+            .or_else(|| (0..width).find(|at| self.heading(*at).eq_ignore_ascii_case(name.trim())))
+    }
+
+    /// The error that asks the user to choose one of these columns.
+    fn column_error(&self, choices: &[usize]) -> RateError {
+        let headings = choices.iter().map(|at| self.heading(*at).to_string());
+        RateError::Column(headings.filter(|heading| !heading.is_empty()).collect())
+    }
+
+    /// Chooses the columns. `name`: the heading of the rates.
+    fn layout(&self, name: Option<&str>) -> Result<Layout, RateError> {
+        let width = self.width();
+        let named = name.and_then(|name| self.column_named(name, width));
         let (time, clock) = self.time_columns(width, named);
         let others: Vec<_> = (0..width).filter(|at| *at != time && !clock.contains(at)).collect();
-        let is_rate = |cell: &str| {
-            !is_surely_time(cell)
-                && DECIMALS.iter().any(|decimal| decimal.rate(cell, 1.0).is_some())
-        };
+        if name.is_some() && named.is_none() {
+            return Err(self.column_error(&others));
+        }
+
         let mut numeric: Vec<_> =
             others.iter().copied().filter(|at| self.has_mostly(*at, is_rate)).collect();
         if numeric.len() > 1 {
@@ -271,67 +274,146 @@ impl Table {
         }
         let rate = match (named, &numeric[..]) {
             (Some(column), _) => column,
-            (None, _) if name.is_some() => return Err(RateError::Column(headings(&others))),
             (None, [only]) => *only,
-            // Its first cell gives the error.
+            // Take any column with values. Its first cell gives the error.
             (None, []) => others
                 .iter()
                 .copied()
                 .find(|at| self.has_mostly(*at, |_| true))
                 .ok_or(RateError::NoRows)?,
-            (None, all) => return Err(RateError::Column(headings(all))),
+            (None, several) => return Err(self.column_error(several)),
         };
-        let last =
-            (self.head..self.rows.len()).rfind(|row| is_time(self.text(*row, time))).unwrap_or(0);
-        let mut times = vec![];
+        let labels = others.into_iter().filter(|at| *at != rate && !numeric.contains(at)).collect();
+        Ok(Layout { time, clock, rate, labels })
+    }
+
+    /// Whether a row is a note, a total, or repeats the headings. `last`: the last row with a time.
+    fn is_remark(&self, row: usize, layout: &Layout, last: usize) -> bool {
+        let time = self.text(row, layout.time);
+        // A time with a mistake still begins with a digit.
+        let is_mistyped =
+            time.starts_with(char::is_numeric) && is_rate(self.text(row, layout.rate));
+        if is_time(time) || is_mistyped {
+            return false;
+        }
+        let is_outside = row < self.head || row > last;
+        let is_total = self.rows[row].iter().any(|cell| has_word(&cell.text, TOTAL_WORDS));
+        is_outside || is_total || time == self.heading(layout.time)
+    }
+
+    /// Whether a row has a number directly after the last column with a heading.
+    fn has_extra_cell(&self, row: usize) -> bool {
+        let Some(width) = self.header_width() else { return false };
+        self.text(row, width).parse::<f64>().is_ok()
+    }
+
+    /// Chooses the columns, and leaves out totals, notes, and the rows without a rate. `name`: the heading of the
+    /// rates.
+    pub fn columns(&self, name: Option<&str>) -> Result<Columns<'_>, RateError> {
+        let layout = self.layout(name)?;
+        let first = self.header.map_or(0, |header| header + 1);
+        let last = (self.head..self.rows.len())
+            .rfind(|row| is_time(self.text(*row, layout.time)))
+            .unwrap_or(0);
+
+        let mut times: Vec<Cell> = vec![];
         let mut rates = vec![];
-        let mut previous = None::<usize>;
-        for row in self.header.map_or(0, |header| header + 1)..self.rows.len() {
-            let Some(cell) = self.rows[row].get(rate).filter(|cell| !is_missing(&cell.text)) else {
-                continue;
-            };
-            let text = self.text(row, time);
-            let is_outside = row < self.head || row > last;
-            // A time with a mistake still begins with a digit.
-            let is_remark =
-                !is_time(text) && (!text.starts_with(char::is_numeric) || !is_rate(&cell.text));
-            let is_total = self.rows[row].iter().any(|cell| has_word(&cell.text, TOTAL_WORDS));
-            if is_remark && (is_outside || is_total || text == self.heading(time)) {
+        let mut previous_row = None;
+        for row in first..self.rows.len() {
+            let Some(rate) = self.rows[row].get(layout.rate) else { continue };
+            if is_missing(&rate.text) || self.is_remark(row, &layout, last) {
                 continue;
             }
-            let header = self.header.map(|header| self.rows[header].len());
-            let is_number = |cell: &Cell| cell.text.parse::<f64>().is_ok();
-            if header
-                .is_some_and(|width| width > 1 && self.rows[row].get(width).is_some_and(is_number))
-            {
-                return Err(RateError::ExtraCell(cell.line));
+            if self.has_extra_cell(row) {
+                return Err(RateError::ExtraCell(rate.line));
             }
-            let text = self.time(row, time, &clock);
-            let is_other_series = |before: usize| {
-                others.iter().any(|at| {
-                    !numeric.contains(at)
-                        && *at != rate
-                        && self.text(before, *at) != self.text(row, *at)
-                })
-            };
-            if times.last().into_iter().chain(times.first()).any(|other: &Cell| other.text == text)
-                && previous.is_some_and(is_other_series)
+            let text = self.time(row, layout.time, &layout.clock);
+            // Several series either take turns, or each starts again at the first time.
+            let is_repeated = times.last().is_some_and(|other| other.text == text)
+                || times.first().is_some_and(|other| other.text == text);
+            if is_repeated
+                && let Some(previous) = previous_row
+                && layout.labels.iter().any(|at| self.text(previous, *at) != self.text(row, *at))
             {
-                return Err(RateError::SeveralSeries(cell.line));
+                return Err(RateError::SeveralSeries(rate.line));
             }
-            times.push(Cell { line: self.rows[row].get(time).unwrap_or(cell).line, text });
-            rates.push(cell);
-            previous = Some(row);
+            let line = self.rows[row].get(layout.time).unwrap_or(rate).line;
+            times.push(Cell { line, text });
+            rates.push(rate);
+            previous_row = Some(row);
         }
         if rates.len() > ROWS_MAX {
             return Err(RateError::TooManyRows(ROWS_MAX));
         }
+
         let header = self.header.unwrap_or(self.head);
-        let below = |column| (header..self.head).map(move |row| self.text(row, column));
         let titles = (0..header).map(|row| self.text(row, 0));
-        let captions = [below(time).collect(), titles.chain(below(rate)).collect()];
-        Ok(Columns { times, rates, captions })
+        let captions = |column| (header..self.head).map(move |row| self.text(row, column));
+        Ok(Columns {
+            times,
+            rates,
+            time_captions: captions(layout.time).collect(),
+            rate_captions: titles.chain(captions(layout.rate)).collect(),
+        })
     }
+}
+
+/// Splits a text into rows of cells. Leaves out empty rows and annotations.
+fn read_rows(text: &str, delimiter: u8) -> Vec<Vec<Cell>> {
+    let mut reader = csv::ReaderBuilder::new();
+    reader.delimiter(delimiter).has_headers(false).flexible(true);
+    let mut rows = vec![];
+    // `line` is the number of the line at the byte `counted`.
+    let mut line = 1;
+    let mut counted = 0;
+    for record in reader.from_reader(text.as_bytes()).into_records().flatten() {
+        // The reader's position is before the empty lines.
+        let position = record.position().map_or(counted, |position| position.byte() as usize);
+        let rest = text.get(position..).unwrap_or_default().trim_start_matches('\n');
+        let start = text.len() - rest.len();
+        line += text[counted..start].matches('\n').count() as u64;
+        counted = start;
+
+        let cell = |text: &str| Cell { line, text: text.trim().trim_matches('"').into() };
+        let row: Vec<_> = record.iter().map(cell).collect();
+        let is_annotation = ["sep=", "#group", "#datatype", "#default"]
+            .iter()
+            .any(|prefix| row[0].text.starts_with(prefix));
+        if row.iter().any(|cell| !cell.text.is_empty()) && !is_annotation {
+            rows.push(row);
+        }
+    }
+    rows
+}
+
+/// Turns columns into rows. Leaves out short rows, such as titles.
+fn transpose(mut rows: Vec<Vec<Cell>>) -> Vec<Vec<Cell>> {
+    let width = rows.iter().map(Vec::len).max().unwrap_or(0);
+    rows.retain(|row| 2 * row.len() > width);
+    (0..width)
+        .map(|at| rows.iter().map(|row| row.get(at).cloned().unwrap_or_default()).collect())
+        .collect()
+}
+
+/// Whether a row has a time and another value, and is not a total.
+fn has_values(row: &[Cell]) -> bool {
+    let is_value = |text: &str| {
+        is_time(text) || numbers::split(text).is_some() || is_missing(text) && !text.is_empty()
+    };
+    let values = row.iter().filter(|cell| is_value(&cell.text)).count();
+    if values < 2 || !row.iter().any(|cell| is_time(&cell.text)) {
+        return false;
+    }
+    // A series may be named like a total, but then its rows have a date or a time of day.
+    !has_word(&row[0].text, TOTAL_WORDS)
+        || row.iter().any(|cell| number(&cell.text).is_none() && is_time(&cell.text))
+}
+
+/// The greater, the more likely a row has the headings. Two texts count most, then a heading of times, then more texts.
+fn header_rank(row: &[Cell]) -> (usize, bool, usize) {
+    let texts = row.iter().filter(|cell| !cell.text.is_empty() && !is_time(&cell.text)).count();
+    let has_time_heading = row.iter().any(|cell| is_time_heading(&cell.text));
+    (texts.min(2), has_time_heading, texts)
 }
 
 /// Whether one row has all times.

@@ -83,41 +83,62 @@ impl Balancer {
     /// The server for a client's next request. `tried`: see [`Entries::choose`].
     pub(super) fn choose(&self, session: &Session, position: &Position, tried: &[usize]) -> Server {
         let service = &self.service;
-        let home = session.home;
-        let node = |index| {
-            let address = service.node_address(index);
-            let node = service.nodes.get(index).cloned();
-            Server { address, node, index: Some(index), ..Server::default() }
-        };
         if let Some(entries) = &self.entries {
             // Within a zone, firedrill is still the load balancer.
             let all = entries.choose(session.number, tried);
-            let home =
-                (session.number as usize / service.book.regions().len()).checked_rem(all.len());
-            return home.map_or_else(Server::default, |at| {
-                node(self.health.choose(all[at], |one| all.contains(&one)))
-            });
+            if all.is_empty() {
+                return Server::default();
+            }
+            let number_in_region = session.number as usize / service.book.regions().len();
+            let home = all[number_in_region % all.len()];
+            return self.node_server(self.health.choose(home, |one| all.contains(&one)));
         }
         if !service.is_at_nodes() {
             return Server::default();
         }
         let Some(backends) = service.book.backends() else {
-            return node(self.health.choose(home, |one| service.node_address(one).is_some()));
+            let index = self.health.choose(session.home, |one| service.node_address(one).is_some());
+            return self.node_server(index);
         };
-        let address = |backend: &Backend| service.address(&backend.endpoints);
-        let connected = position.connected.as_ref().and_then(|connected| {
-            backends.iter().find(|backend| address(backend).as_ref() == Some(connected))
-        });
-        let next = position.turn.checked_rem(backends.len()).map(|index| &backends[index]);
-        let known = position.backends.as_deref().unwrap_or_default();
-        let added = next.filter(|next| known.iter().all(|old| old.endpoints != next.endpoints));
-        added.or(connected).or(next).map_or_else(Server::default, |backend| Server {
-            address: address(backend),
+        let Some(backend) = self.choose_backend(position, &backends) else {
+            return Server::default();
+        };
+        Server {
+            address: service.address(&backend.endpoints),
             node: backend.node.clone(),
-            guest: backend.node.is_none().then(|| backend.name.clone()),
+            guest: if backend.node.is_none() { Some(backend.name.clone()) } else { None },
             index: None,
             backends: Some(Arc::clone(&backends)),
-        })
+        }
+    }
+
+    /// The node with this index as a server.
+    fn node_server(&self, index: usize) -> Server {
+        let address = self.service.node_address(index);
+        let node = self.service.nodes.get(index).cloned();
+        Server { address, node, index: Some(index), ..Server::default() }
+    }
+
+    /// The backend of a client's turn if that backend is new, or if the client has no connection to any. Otherwise
+    /// the one to which it is connected.
+    fn choose_backend<'a>(
+        &self,
+        position: &Position,
+        backends: &'a [Backend],
+    ) -> Option<&'a Backend> {
+        if backends.is_empty() {
+            return None;
+        }
+        let next = &backends[position.turn % backends.len()];
+        let known = position.backends.as_deref().unwrap_or_default();
+        let is_added = known.iter().all(|old| old.endpoints != next.endpoints);
+        if is_added || position.connected.is_none() {
+            return Some(next);
+        }
+        let connected = backends
+            .iter()
+            .find(|backend| self.service.address(&backend.endpoints) == position.connected);
+        Some(connected.unwrap_or(next))
     }
 
     /// Lets a client without a connection use another backend for its next request.

@@ -202,30 +202,69 @@ impl Connection {
         let own = self.own(placeholders);
         let text = self.service.url(server, request, own)?;
         let mut body = request.body.as_ref().map(|body| body.fill(own));
-        let to = match self.latest.take().filter(|(latest, _)| page.is_none() && *latest == text) {
-            Some((_, to)) => to,
-            None => {
+
+        // Most requests have the URL of the one before, so its parsed form is kept. A page changes the URL.
+        let to = match self.latest.take() {
+            Some((latest, to)) if page.is_none() && latest == text => to,
+            _ => {
                 let mut url = Url::parse(&text).map_err(invalid)?;
-                page.into_iter().for_each(|page| page.apply(&mut url, &mut body));
-                let has_own_url = matches!(request.route, Some(Route::Url(_)));
-                let url = if has_own_url {
-                    url
-                } else {
-                    self.use_name(url, server.is_some_and(EntryPoint::is_url))
-                };
-                if self.service.is_at_nodes() && !has_own_url {
-                    self.session.add_node(&url);
+                if let Some(page) = page {
+                    page.apply(&mut url, &mut body);
                 }
-                Arc::new(Destination::new(url)?)
+                self.new_destination(url, server, request)?
             }
         };
-        self.latest = page.is_none().then(|| (text, Arc::clone(&to)));
-        let mut headers: HeaderMap =
-            to.login.clone().map(|login| (AUTHORIZATION, login)).into_iter().collect();
+        if page.is_none() {
+            self.latest = Some((text, Arc::clone(&to)));
+        }
+
+        let headers = self.fill_headers(&to, request, placeholders, further_headers)?;
+        Ok(Outgoing {
+            method: request.method.clone(),
+            to,
+            headers,
+            body: body.unwrap_or_default().into(),
+            is_safe: request.is_safe(),
+        })
+    }
+
+    /// The destination of a URL. Unless the request has a URL of its own, this prepares the connection and the session
+    /// for the server.
+    fn new_destination(
+        &mut self,
+        mut url: Url,
+        server: Option<&str>,
+        request: &Request,
+    ) -> Result<Arc<Destination>, Error> {
+        let has_own_url = matches!(request.route, Some(Route::Url(_)));
+        if !has_own_url {
+            url = self.use_name(url, server.is_some_and(EntryPoint::is_url));
+            if self.service.is_at_nodes() {
+                self.session.add_node(&url);
+            }
+        }
+        Ok(Arc::new(Destination::new(url)?))
+    }
+
+    /// All headers of a request: the login of its URL, its own, the further ones, and those of a trace.
+    fn fill_headers(
+        &self,
+        to: &Destination,
+        request: &Request,
+        placeholders: Placeholders<'_>,
+        further_headers: &[(&str, &str)],
+    ) -> Result<HeaderMap, Error> {
+        let mut headers = HeaderMap::new();
+        if let Some(login) = &to.login {
+            headers.insert(AUTHORIZATION, login.clone());
+        }
         // A header with a token is left out until the token is captured.
         let own = self.own(placeholders);
-        let complete = request.headers.iter().filter(|(_, value)| value.is_complete(own));
-        let filled = complete.map(|(name, value)| (name.as_str(), value.fill(own)));
+        let filled = request
+            .headers
+            .iter()
+            .filter(|(_, value)| value.is_complete(own))
+            .map(|(name, value)| (name.as_str(), value.fill(own)));
         let further = further_headers.iter().map(|(name, value)| (*name, value.to_string()));
         for (name, value) in filled.chain(further) {
             let name = HeaderName::try_from(name).map_err(Error::external)?;
@@ -234,14 +273,7 @@ impl Connection {
         if self.service.has_traces {
             trace::add(&mut headers);
         }
-        let body = body.unwrap_or_default().into();
-        Ok(Outgoing {
-            method: request.method.clone(),
-            to,
-            headers,
-            body,
-            is_safe: request.is_safe(),
-        })
+        Ok(headers)
     }
 
     /// Sends a request, after a login if there is no session. If the service rejects an old session, logs in and sends
@@ -418,7 +450,7 @@ impl Connection {
         answer.map_err(RequestError::lost)
     }
 
-    /// Sends a request without a login.
+    /// Sends a request without a login. Fails if the answer is not one that the request expects.
     pub(super) async fn send(
         &mut self,
         server: Option<&str>,
@@ -439,6 +471,8 @@ impl Connection {
         if request.returns_secret {
             answer.cookies = self.session.cookies(&answer.url);
         }
+
+        // A redirect to the login means that the session has ended.
         let status = answer.status;
         let is_login_page = |to: &Url| {
             let is_moved = !self.is_logging_in && to.path() != url.path();
@@ -460,6 +494,7 @@ impl Connection {
             self.end_rejected_session(request);
             return Err(RequestError::rejected(answer, HttpError::RedirectToLogin));
         }
+
         let refused = Matcher::optional(request.refused.as_ref(), placeholders);
         if let Some(refused) = refused.map_err(RequestError::lost)? {
             let text = String::from_utf8_lossy(&answer.body);
@@ -471,6 +506,8 @@ impl Connection {
         if !request.accepts(status) {
             return Err(self.reject(answer, HttpError::Status(status)));
         }
+
+        // A redirect to an unusual place may lead to an error page with a good status.
         let landing = match &location {
             Some(location) if REDIRECTS.contains(&status) => location.path(),
             _ => answer.url.path(),
@@ -482,14 +519,17 @@ impl Connection {
             let error = HttpError::UnusualRedirect(self.session.redact(landing));
             return Err(self.reject(answer, error));
         }
-        let text = request.contains.as_ref().map(|text| text.fill(placeholders));
-        match text.filter(|text| memmem::find(&answer.body, text.as_bytes()).is_none()) {
-            Some(text) => {
-                Err(self.reject(answer, HttpError::MissingText(self.session.redact(&text))))
+
+        if let Some(expected) = &request.contains {
+            let text = expected.fill(placeholders);
+            if memmem::find(&answer.body, text.as_bytes()).is_none() {
+                return Err(self.reject(answer, HttpError::MissingText(self.session.redact(&text))));
             }
-            None if answer.has_only_errors() => Err(self.reject(answer, AnswerError::Reported)),
-            None => Ok(answer),
         }
+        if answer.has_only_errors() {
+            return Err(self.reject(answer, AnswerError::Reported));
+        }
+        Ok(answer)
     }
 }
 

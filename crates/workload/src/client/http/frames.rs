@@ -160,6 +160,30 @@ impl Matcher {
     }
 }
 
+/// What a reader has found in a frame.
+#[derive(Default)]
+struct Found {
+    /// Whether it has a message of this run.
+    has_message: bool,
+    /// Whether the path of the texts matches a value, which need not be such a message.
+    has_value: bool,
+}
+
+/// Decodes a text if the server sends messages in base64. The first message decides that, and sets `expects_base64`.
+fn decode_base64(expects_base64: &mut Option<bool>, texts: &Texts, text: &str) -> Option<String> {
+    if *expects_base64 == Some(false) {
+        return None;
+    }
+    let has_plain_message = texts.find(text).next().is_some();
+    if has_plain_message {
+        expects_base64.get_or_insert(false);
+        return None;
+    }
+    let decoded = base64_text::decode(text, texts.run())?;
+    *expects_base64 = Some(true);
+    Some(decoded)
+}
+
 /// Reads the frames of one subscriber.
 pub(super) struct Reader {
     value: Option<JpQuery>,
@@ -196,64 +220,82 @@ impl Reader {
 
     /// Passes the gap and the messages of a frame to the inbox, and keeps the cursor if the frame has a message.
     pub fn read(&mut self, frame: &Frame, texts: &Texts, inbox: &mut Inbox) {
-        if let Some((_, signal)) = self.gap.as_ref().filter(|(gap, _)| gap.matches(frame)) {
+        if let Some((gap, signal)) = &self.gap
+            && gap.matches(frame)
+        {
             inbox.announce_gap(signal);
         }
         if self.event.as_deref().is_some_and(|event| frame.event != Some(event)) {
             return inbox.ignore(|| format!("event: {}", frame.event.unwrap_or_default()));
         }
-        let mut has_own = false;
-        let mut has_any = false;
-        let expects_base64 = &mut self.expects_base64;
-        let mut decode = |text: &str| {
-            if *expects_base64 == Some(false) || texts.find(text).next().is_some() {
-                expects_base64.get_or_insert(false);
-                return None;
+
+        let Found { has_message, has_value } = self.deliver(frame, texts, inbox);
+        // Until the first message, a text of this run shows whether the path of the texts is right.
+        if self.expects_json.is_none() {
+            self.check_value_path(frame, has_message, texts, inbox);
+            if has_message {
+                self.expects_json = Some(frame.is_json);
             }
-            base64_text::decode(text, texts.run()).inspect(|_| *expects_base64 = Some(true))
-        };
-        match &self.value {
-            None => {
-                has_own = inbox.search(texts, decode(frame.text).as_deref().unwrap_or(frame.text))
-            }
-            Some(path) => frame.find(path).filter(|value| !value.is_null()).for_each(|value| {
-                has_any = true;
-                let text = text_of(value);
-                has_own |= inbox.receive(texts, &decode(&text).unwrap_or(text));
-            }),
         }
-        // A frame before the first message may only be an echo, so that message clears the mistake.
-        if let Some(path) = &self.value
-            && self.expects_json.is_none()
-            && texts.find(frame.text).next().is_some()
-        {
-            inbox.set_mistake((!has_own).then(|| {
-                MessagingError::NoValue { hint: frame.hint(path, true), frame: self.excerpt(frame) }
-                    .into()
-            }));
-        }
-        let is_json = frame.is_json;
-        self.expects_json = self.expects_json.or(has_own.then_some(is_json));
-        if !is_json
-            && self.expects_json == Some(true)
-            && frame.text.contains('{')
-            && texts.find(frame.text).next().is_some()
-        {
+        let is_damaged =
+            self.expects_json == Some(true) && !frame.is_json && frame.text.contains('{');
+        if is_damaged && texts.find(frame.text).next().is_some() {
             inbox.receive_damaged(frame.text);
         }
-        let lacked_cursor = self.cursor.is_none() && self.cursor_path.is_some();
-        if has_own || has_any {
+
+        let lacked_cursor = self.cursor.is_none();
+        if has_message || has_value {
             self.keep_cursor(frame, inbox);
         }
-        if has_own && lacked_cursor {
-            let hint = || self.cursor_path.iter().map(|path| frame.hint(path, false)).collect();
-            let mistake =
-                || MessagingError::NoCursor { frame: self.excerpt(frame), hint: hint() }.into();
-            inbox.set_mistake(self.cursor.is_none().then(mistake));
+        if has_message && lacked_cursor {
+            self.check_cursor_path(frame, inbox);
         }
-        if !has_own && !frame.text.is_empty() {
+        if !has_message && !frame.text.is_empty() {
             inbox.ignore(|| self.excerpt(frame));
         }
+    }
+
+    /// Passes the messages of a frame to the inbox.
+    fn deliver(&mut self, frame: &Frame, texts: &Texts, inbox: &mut Inbox) -> Found {
+        let Some(path) = &self.value else {
+            let decoded = decode_base64(&mut self.expects_base64, texts, frame.text);
+            let has_message = inbox.search(texts, decoded.as_deref().unwrap_or(frame.text));
+            return Found { has_message, has_value: false };
+        };
+        let mut found = Found::default();
+        for value in frame.find(path).filter(|value| !value.is_null()) {
+            let text = text_of(value);
+            let text = decode_base64(&mut self.expects_base64, texts, &text).unwrap_or(text);
+            found.has_message |= inbox.receive(texts, &text);
+            found.has_value = true;
+        }
+        found
+    }
+
+    /// Notes a mistake if a frame has a text of this run, but not at the path of the texts. Such a frame may only be
+    /// an echo, so a frame with a message clears the mistake.
+    fn check_value_path(&self, frame: &Frame, has_message: bool, texts: &Texts, inbox: &Inbox) {
+        let Some(path) = &self.value else { return };
+        if texts.find(frame.text).next().is_none() {
+            return;
+        }
+        if has_message {
+            return inbox.set_mistake(None);
+        }
+        let hint = frame.hint(path, true);
+        inbox
+            .set_mistake(Some(MessagingError::NoValue { hint, frame: self.excerpt(frame) }.into()));
+    }
+
+    /// Notes a mistake if there is still no cursor after this frame with a message, and otherwise clears the mistake.
+    fn check_cursor_path(&self, frame: &Frame, inbox: &Inbox) {
+        let Some(path) = &self.cursor_path else { return };
+        if self.cursor.is_some() {
+            return inbox.set_mistake(None);
+        }
+        let mistake =
+            MessagingError::NoCursor { frame: self.excerpt(frame), hint: frame.hint(path, false) };
+        inbox.set_mistake(Some(mistake.into()));
     }
 
     fn excerpt(&self, frame: &Frame) -> String {

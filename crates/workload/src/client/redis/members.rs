@@ -30,55 +30,68 @@ type Info = BTreeMap<String, String>;
 /// The primary that a server should follow, or itself. `Err`: why it is unknown.
 type Primary = Result<(NodeId, Info), RedisClientError>;
 
+/// How a server has answered `INFO replication`.
+struct ServerResponse {
+    address: String,
+    info: Result<Info, Error>,
+}
+
 impl Redis {
     /// Returns the state of each node.
     pub(super) async fn check_members(&self) -> Vec<(NodeId, MemberStatus)> {
         let leader = self.directory.leader(STATUS_TIMEOUT).await;
         let nodes = &self.directory.nodes;
-        let holds_data =
-            |node: &NodeId| self.servers.get().is_none_or(|servers| servers.contains(node));
-        let responses = join_all(nodes.iter().map(|node| async {
-            if !holds_data(node) {
-                return None;
-            }
-            let address = self.directory.book.endpoint(node, SERVER)?;
-            let response = self.directory.info(node, &address).await;
-            Some((address, response))
-        }));
-        let responses = responses.await;
-        let info_of = |primary: &NodeId| {
-            let response = nodes.iter().zip(&responses).find(|(node, _)| *node == primary)?.1;
-            let info = response.as_ref()?.1.as_ref().ok()?;
-            (info.get("role")? == "master").then(|| (primary.clone(), info.clone()))
-        };
+        let queries = join_all(nodes.iter().map(|node| self.query_server(node)));
+        let responses = queries.await;
         let cluster = if self.directory.cluster.is_known() {
             Some(self.directory.fetch_cluster_view(STATUS_TIMEOUT).await)
         } else {
             None
         };
-        let single = leader.as_ref().and_then(info_of);
-        let single = single.ok_or(RedisClientError::NoSinglePrimary);
-        let primary = |node: &NodeId| match &cluster {
-            None => single.clone(),
-            Some(view) => {
-                let primary = view.primary_of(node)?;
-                info_of(&primary).ok_or(RedisClientError::UnreachablePrimary(primary))
+
+        let single_primary: Primary = leader
+            .as_ref()
+            .and_then(|leader| confirm_primary(leader, nodes, &responses))
+            .ok_or(RedisClientError::NoSinglePrimary);
+        let mut checks = vec![];
+        for (node, response) in nodes.iter().zip(&responses) {
+            let primary = match &cluster {
+                None => single_primary.clone(),
+                Some(view) => view.primary_of(node).and_then(|primary| {
+                    confirm_primary(&primary, nodes, &responses)
+                        .ok_or(RedisClientError::UnreachablePrimary(primary))
+                }),
+            };
+            checks.push(self.check_member(node, response.as_ref(), primary, leader.as_ref()));
+        }
+        join_all(checks).await
+    }
+
+    /// Asks the server of a node for its replication state. `None`: the node has no server.
+    async fn query_server(&self, node: &NodeId) -> Option<ServerResponse> {
+        if self.servers.get().is_some_and(|servers| !servers.contains(node)) {
+            return None;
+        }
+        let address = self.directory.book.endpoint(node, SERVER)?;
+        let info = self.directory.info(node, &address).await;
+        Some(ServerResponse { address, info })
+    }
+
+    /// Checks the server of a node, or its Sentinel if it has no server.
+    async fn check_member(
+        &self,
+        node: &NodeId,
+        response: Option<&ServerResponse>,
+        primary: Primary,
+        leader: Option<&NodeId>,
+    ) -> (NodeId, MemberStatus) {
+        let member_status = match response {
+            Some(ServerResponse { address, info }) => {
+                self.check_server(node, address, info, &primary).await
             }
+            None => self.check_sentinel(node, leader).await,
         };
-        let leader = leader.as_ref();
-        let statuses = nodes.iter().zip(&responses).map(|(node, response)| {
-            let primary = primary(node);
-            async move {
-                let member_status = match response {
-                    Some((address, response)) => {
-                        self.check_server(node, address, response, &primary).await
-                    }
-                    None => self.check_sentinel(node, leader).await,
-                };
-                (node.clone(), member_status)
-            }
-        });
-        join_all(statuses).await
+        (node.clone(), member_status)
     }
 
     async fn check_server(
@@ -134,6 +147,21 @@ impl Directory {
             self.server_times.ask(node, STATUS_TIMEOUT, request).await?;
         response.map(|text| parse_info(&text)).map_err(|failure| failure.error)
     }
+}
+
+/// Returns a node with its `INFO`, if it has answered as a primary. `responses` are in the order of `nodes`.
+fn confirm_primary(
+    primary: &NodeId,
+    nodes: &[NodeId],
+    responses: &[Option<ServerResponse>],
+) -> Option<(NodeId, Info)> {
+    let index = nodes.iter().position(|node| node == primary)?;
+    let response = responses[index].as_ref()?;
+    let info = response.info.as_ref().ok()?;
+    if info.get("role")? != "master" {
+        return None;
+    }
+    Some((primary.clone(), info.clone()))
 }
 
 fn parse_info(text: &str) -> Info {
