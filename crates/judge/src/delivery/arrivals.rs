@@ -11,7 +11,7 @@ use super::{DeliveryCheck, DeliveryGuarantee, Facts, Order, gaps};
 use crate::spec::Since;
 use crate::times::window::Window;
 use firedrill_record::history::deliveries::{Delivery, Role, Stored, Subscriber};
-use firedrill_record::history::{FaultKind, FaultSpan, Key, Message, Outcome, Time};
+use firedrill_record::history::{FaultKind, Key, Message, Outcome, Time};
 
 /// A message may be on its way to a device for this long while the device goes offline. Real users leave at such
 /// moments too, but what happens then is not an effect of a fault.
@@ -250,71 +250,118 @@ impl Inspection<'_> {
     ) {
         let Some(first) = self.connections.all.first() else { return };
         let channel = self.channel();
-        let gaps = &self.connections.gaps;
-        let explained = (!gaps.is_empty()).then(|| gaps::explained(channel, &arrivals.times, gaps));
         let is_newcomer = self.connections.is_newcomer;
-        let fills = &self.connections.fills;
-        // The first read counts.
-        let filled =
-            fills.iter().rev().flat_map(|(_, at, all)| all.iter().map(move |one| (one, *at)));
-        let filled: HashMap<&Message, Time> = filled.collect();
-        // A subscriber that has a history to read has filled its gaps when it has read it after the last one.
-        let has_history = !is_newcomer && !self.facts.subscriptions.stored.is_empty();
-        let has_filled = fills.last().map(|(from, ..)| from) >= gaps.last().map(|(at, _)| at);
-        let mut listings = self.facts.subscriptions.stored.iter();
-        let is_cut = listings
-            .any(|one| one.key == self.subscriber.key && matches!(one.stored, Stored::Cut(_)));
+        let gaps = &self.connections.gaps;
+        let in_gap = if gaps.is_empty() {
+            vec![false; channel.len()]
+        } else {
+            gaps::explained(channel, &arrivals.times, gaps)
+        };
+        let filled = self.filled_messages();
+        let can_fill_gaps = self.can_fill_gaps();
         // A message that was already on its way may have been distributed before the subscription.
         let due_from = if is_newcomer { self.newcomer_due_from(arrivals) } else { first.from };
+
         for (position, publication) in channel.iter().enumerate() {
-            let is_due = publication.sent >= due_from && arrivals.times[position].is_none();
-            if !is_due {
+            if publication.sent < due_from || arrivals.times[position].is_some() {
                 continue;
             }
             // A message of unknown outcome is due when it has reached another subscriber.
             let is_unknown = matches!(publication.operation.outcome, Outcome::Unknown(_));
             let reached = if is_unknown && !is_newcomer { received[position] } else { None };
             let Some(acknowledged) = publication.acknowledged.or(reached) else { continue };
-            let is_over = |end: Time| {
-                let is_gone = self.connections.all.last().is_some_and(|last| last.end.is_some());
-                let waited = if is_gone && !is_newcomer {
-                    end.since(acknowledged)
-                } else {
-                    self.waited(acknowledged, end)
-                };
-                waited >= self.spec.within.0
-            };
-            let is_in_gap = explained.as_ref().is_some_and(|all| all[position]);
-            let filled_at =
-                if is_in_gap { filled.get(&publication.message).copied() } else { None };
-            if let Some(late) = filled_at.and_then(|at| self.lateness(publication, at)) {
+
+            let is_in_gap = in_gap[position];
+            if is_in_gap
+                && let Some(filled_at) = filled.get(&publication.message)
+                && let Some(late) = self.lateness(publication, *filled_at)
+            {
                 report(late);
             }
-            // Where losses are allowed, those of offline users would hide the others.
-            let is_lost = self.facts.subscriptions.is_direct
-                && received[position].is_none()
-                && self.spec.guarantee != DeliveryGuarantee::AtMostOnce;
-            let kind = match self.facts.subscriptions.drained {
-                _ if self.crosses_departure(publication, acknowledged) => continue,
-                end if (is_newcomer || is_unknown) && !end.is_some_and(is_over) => continue,
-                _ if is_in_gap && is_unknown => continue,
-                end if is_in_gap && has_history && !is_cut && filled_at.is_none() => {
-                    if has_filled || end.is_some_and(is_over) {
-                        Kind::Unfilled
-                    } else {
-                        Kind::Pending
-                    }
+            if self.crosses_departure(publication, acknowledged) {
+                continue;
+            }
+            if (is_newcomer || is_unknown) && !self.is_overdue(acknowledged) {
+                continue;
+            }
+            if is_in_gap && is_unknown {
+                continue;
+            }
+
+            let kind = if is_unknown {
+                Kind::Partial
+            } else if !is_in_gap {
+                self.classify_loss(acknowledged, received[position].is_some())
+            } else if can_fill_gaps && !filled.contains_key(&publication.message) {
+                if self.has_read_history_after_gaps() || self.is_overdue(acknowledged) {
+                    Kind::Unfilled
+                } else {
+                    Kind::Pending
                 }
-                _ if is_in_gap && !self.counts_gaps() => continue,
-                _ if is_in_gap => Kind::InGap,
-                _ if is_unknown => Kind::Partial,
-                Some(end) if is_over(end) && self.is_offline() && !is_lost => Kind::MissedOffline,
-                Some(end) if is_over(end) && received[position].is_some() => Kind::Missed,
-                Some(end) if is_over(end) => Kind::Lost,
-                _ => Kind::Pending,
+            } else if self.counts_gaps() {
+                Kind::InGap
+            } else {
+                continue;
             };
             let message = Some((publication.key, publication.message));
             report(self.problem(kind, message, publication.sent));
+        }
+    }
+
+    /// The messages that the subscriber has read from the history, each with the end of the first read that had it.
+    fn filled_messages(&self) -> HashMap<Message, Time> {
+        let mut filled: HashMap<Message, Time> = HashMap::default();
+        for &(_, at, messages) in &self.connections.fills {
+            for message in messages {
+                filled.entry(*message).or_insert(at);
+            }
+        }
+        filled
+    }
+
+    /// Whether the subscriber has a history to read, and that of its channel is not cut.
+    fn can_fill_gaps(&self) -> bool {
+        let listings = &self.facts.subscriptions.stored;
+        let is_cut = listings
+            .iter()
+            .any(|one| one.key == self.subscriber.key && matches!(one.stored, Stored::Cut(_)));
+        !self.connections.is_newcomer && !listings.is_empty() && !is_cut
+    }
+
+    /// Whether the subscriber has read the history after its last gap, which fills all of its gaps.
+    fn has_read_history_after_gaps(&self) -> bool {
+        let Some((gap_at, _)) = self.connections.gaps.last() else { return true };
+        self.connections.fills.last().is_some_and(|(read_from, ..)| read_from >= gap_at)
+    }
+
+    /// Whether the time for a missing message was over when the subscriptions were drained.
+    fn is_overdue(&self, acknowledged: Time) -> bool {
+        let Some(end) = self.facts.subscriptions.drained else { return false };
+        // The time does not pause for a subscriber that never came back.
+        let is_gone = self.connections.all.last().is_some_and(|last| last.end.is_some());
+        let waited = if is_gone && !self.connections.is_newcomer {
+            end.since(acknowledged)
+        } else {
+            self.waited(acknowledged, end)
+        };
+        waited >= self.spec.within.0
+    }
+
+    /// The problem of an acknowledged message that is missing outside the announced gaps.
+    fn classify_loss(&self, acknowledged: Time, has_reached_others: bool) -> Kind {
+        if !self.is_overdue(acknowledged) {
+            return Kind::Pending;
+        }
+        // Where losses are allowed, those of offline users would hide the others.
+        let is_lost_direct_message = self.facts.subscriptions.is_direct
+            && !has_reached_others
+            && self.spec.guarantee != DeliveryGuarantee::AtMostOnce;
+        if self.is_offline() && !is_lost_direct_message {
+            Kind::MissedOffline
+        } else if has_reached_others {
+            Kind::Missed
+        } else {
+            Kind::Lost
         }
     }
 
@@ -335,53 +382,87 @@ impl Inspection<'_> {
         if first_arrival.is_none_or(|at| first_fault.is_some_and(|fault| at > fault)) {
             return problem(Kind::NeverReceived, first_fault.unwrap_or_default());
         }
-        let end = self.facts.subscriptions.drained?;
-        let within = self.spec.within.0;
-        // Without messages, the backoff only grows. So a subscriber that received the last message may stay away.
-        let last = self.channel().iter().rposition(|one| one.acknowledged.is_some());
-        let has_last = last.is_some_and(|position| arrivals.times[position].is_some());
-        let load_end = self.facts.record.load.and_then(|load| load.ended);
-        if let Some((at, _)) = self.connections.all.last()?.end
-            && end.since(at) >= within
-            && (!has_last || load_end.is_none_or(|load_end| at <= load_end))
+
+        let drained = self.facts.subscriptions.drained?;
+        let last_connection = self.connections.all.last()?;
+        if let Some((disconnected_at, _)) = last_connection.end
+            && drained.since(disconnected_at) >= self.spec.within.0
+            && !self.may_stay_away(arrivals, disconnected_at)
         {
-            return problem(Kind::Disconnected, at);
+            return problem(Kind::Disconnected, disconnected_at);
         }
+
         // Even `at-most-once` does not allow a subscription to stop for good.
-        let newest = arrivals.order.iter().max().map(|position| self.channel()[*position].sent)?;
-        let last_start = newest.max(self.connections.all.last()?.from);
-        match self.offered(last_start) {
-            Some(length) if length >= within => return problem(Kind::Silent, last_start),
-            Some(length) if length > UNINTERRUPTED => return problem(Kind::Untested, last_start),
-            _ => {}
+        let newest_position = *arrivals.order.iter().max()?;
+        let newest_sent = self.channel()[newest_position].sent;
+        let silent_since = newest_sent.max(last_connection.from);
+        if let Some(length) = self.offered(silent_since) {
+            if length >= self.spec.within.0 {
+                return problem(Kind::Silent, silent_since);
+            }
+            if length > UNINTERRUPTED {
+                return problem(Kind::Untested, silent_since);
+            }
         }
+
         // It may have returned after the load, to an announced gap.
         if self.is_offline() {
             return None;
         }
-        // If the load ends with the last fault, the messages during that fault have to suffice.
-        let healed = |fault: &FaultSpan| Some(fault.healed.as_ref()?.effective);
-        let injected = |fault: &FaultSpan| Some(fault.injected.as_ref()?.effective);
-        let starts =
-            [faults.iter().filter_map(healed).max(), faults.iter().filter_map(injected).max()];
+        self.check_presence_after_faults(arrivals, newest_sent, first_fault)
+    }
+
+    /// Whether the subscriber received the last message, and was disconnected only after the load. It need not come
+    /// back then: without messages, the backoff only grows.
+    fn may_stay_away(&self, arrivals: &Arrivals, disconnected_at: Time) -> bool {
+        let last = self.channel().iter().rposition(|one| one.acknowledged.is_some());
+        let has_last = last.is_some_and(|position| arrivals.times[position].is_some());
+        let load_end = self.facts.record.load.and_then(|load| load.ended);
+        has_last && load_end.is_some_and(|load_end| disconnected_at > load_end)
+    }
+
+    /// Reports a subscriber that received no message from after the last fault. `newest_sent`: when the newest message
+    /// that it received was sent.
+    fn check_presence_after_faults(
+        &self,
+        arrivals: &Arrivals,
+        newest_sent: Time,
+        first_fault: Option<Time>,
+    ) -> Option<Problem> {
+        let within = self.spec.within.0;
+        let faults = &self.facts.record.faults;
+        let last_heal = faults.iter().filter_map(|f| Some(f.healed.as_ref()?.effective)).max();
+        let last_injection =
+            faults.iter().filter_map(|f| Some(f.injected.as_ref()?.effective)).max();
+
         // A channel that takes no message any more shows nothing about its subscribers.
         let sent =
-            self.facts.publications.since(self.subscriber.key, starts[0].unwrap_or_default());
-        let refused = sent.iter().rev().take_while(|p| p.acknowledged.is_none() && p.sent > newest);
-        if let Some((first, last)) = refused.last().zip(sent.last())
+            self.facts.publications.since(self.subscriber.key, last_heal.unwrap_or_default());
+        let first_refused = sent
+            .iter()
+            .rev()
+            .take_while(|one| one.acknowledged.is_none() && one.sent > newest_sent)
+            .last();
+        if let Some(first) = first_refused
+            && let Some(last) = sent.last()
             && last.sent.since(first.sent) >= within
         {
-            return problem(Kind::Untested, first.sent);
+            return Some(self.problem(Kind::Untested, None, first.sent));
         }
-        for start in starts.into_iter().flatten() {
+
+        // If the load ends with the last fault, the messages during that fault have to suffice.
+        for start in [last_heal, last_injection].into_iter().flatten() {
             let later = self.facts.publications.since(self.subscriber.key, start);
-            if arrivals.times[arrivals.times.len() - later.len()..].iter().any(Option::is_some) {
+            let later_arrivals = &arrivals.times[arrivals.times.len() - later.len()..];
+            if later_arrivals.iter().any(Option::is_some) {
                 return None;
             }
-            let Some(length) = self.offered(start) else { continue };
-            return problem(if length >= within { Kind::Silent } else { Kind::Untested }, start);
+            if let Some(length) = self.offered(start) {
+                let kind = if length >= within { Kind::Silent } else { Kind::Untested };
+                return Some(self.problem(kind, None, start));
+            }
         }
-        first_fault.and_then(|at| problem(Kind::Untested, at))
+        first_fault.map(|at| self.problem(Kind::Untested, None, at))
     }
 
     /// The time from the first to the last acknowledged message that was sent after `start`, if there is one.

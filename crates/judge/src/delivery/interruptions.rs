@@ -5,6 +5,7 @@
 //! still not arrive. A later disconnection or silence is an interruption of its own, from when messages stopped
 //! arriving.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use super::connections::Connections;
@@ -55,6 +56,43 @@ impl Recovery<'_> {
     }
 }
 
+/// The effect of one fault on one subscriber.
+struct Effect {
+    /// The interruption that counts from the injection or the heal.
+    first: Interruption,
+    /// Whether a disconnection is part of the first interruption.
+    is_first_disconnected: bool,
+    /// The interruptions by later disconnections and silences, until the next fault.
+    later: Vec<Interruption>,
+    /// Whether the subscriber was disconnected at any time until the next fault.
+    is_disconnected: bool,
+}
+
+impl Effect {
+    /// Whether the first interruption ended before `heal`, and no later one was going on at that time.
+    fn was_served_before(&self, heal: Time) -> bool {
+        self.first.to.is_some_and(|to| to < heal) && !self.was_silent_again_at(heal)
+    }
+
+    /// Whether the fault interrupted the subscriber at once, or a later interruption was going on at `heal`.
+    fn was_down_at(&self, heal: Time) -> bool {
+        self.is_first_disconnected
+            || self.first.least > UNINTERRUPTED
+            || self.was_silent_again_at(heal)
+    }
+
+    fn was_silent_again_at(&self, at: Time) -> bool {
+        self.later
+            .iter()
+            .any(|other| other.from + UNINTERRUPTED < at && other.to.is_none_or(|to| to >= at))
+    }
+
+    /// The longest interruption. One without an end counts as longer than all that ended.
+    fn longest(&self) -> Option<Interruption> {
+        self.later.iter().copied().chain([self.first]).max_by_key(|i| (i.to.is_none(), i.length))
+    }
+}
+
 pub struct Observer<'a> {
     pub facts: &'a Facts<'a>,
     pub spec: &'a ReconnectCheck,
@@ -72,31 +110,56 @@ impl<'a> Observer<'a> {
         from: Time,
         lost: Option<Time>,
     ) -> Interruption {
-        let publications = &self.facts.publications;
-        let back = |lost| connections.all.iter().find(|c| c.from >= lost).map_or(NEVER, |c| c.from);
-        let after = lost.map_or(from, back).max(from);
-        let later =
-            &subscriber.deliveries[subscriber.deliveries.partition_point(|d| d.at < after)..];
-        let is_new = |key, message| publications.get(key, message).is_some_and(|p| p.sent >= after);
-        let to = later.iter().find(|d| d.key == subscriber.key && is_new(d.key, d.message));
-        let to = to.map(|delivery| delivery.at);
-        let end = to.or(self.facts.subscriptions.drained).unwrap_or(self.load_end);
-        let open = connections.latest(end).filter(|c| c.end.is_none_or(|(at, _)| at >= end));
-        // While no message is on its way to a subscribed client, the system is not the one that keeps it waiting.
-        let known = open.map_or(end, |connection| {
-            let offered = publications.since(subscriber.key, from.max(connection.from));
-            let last = offered[..offered.partition_point(|p| p.sent <= end)].last();
-            match (to, offered.first(), last) {
-                (_, _, None) => connection.from,
-                (Some(_), Some(first), _) => connection.from.max(from) + end.since(first.sent),
-                (_, _, Some(last)) => last.sent,
+        let subscribed_at = match lost {
+            Some(lost) => {
+                let reconnection = connections.all.iter().find(|one| one.from >= lost);
+                reconnection.map_or(NEVER, |connection| connection.from.max(from))
             }
-        });
-        let least = known.since(from);
+            None => from,
+        };
+        let to = self.first_new_delivery(subscriber, subscribed_at);
+        let end = to.or(self.facts.subscriptions.drained).unwrap_or(self.load_end);
+        let least = self.earliest_end(subscriber, connections, from..end, to.is_some()).since(from);
+
         let excess = least.saturating_sub(self.spec.within.0);
         let has_failed = connections.local_failure.is_some_and(|(at, _)| at <= end);
         let is_local = has_failed || self.facts.stalled(from, end) >= excess;
         Interruption { subscriber: number, from, to, length: end.since(from), least, is_local }
+    }
+
+    /// When the first message of its channel that was sent at `from` or later arrived at a subscriber.
+    fn first_new_delivery(&self, subscriber: &Subscriber, from: Time) -> Option<Time> {
+        let first_later = subscriber.deliveries.partition_point(|delivery| delivery.at < from);
+        subscriber.deliveries[first_later..]
+            .iter()
+            .filter(|delivery| delivery.key == subscriber.key)
+            .find(|delivery| {
+                let publication = self.facts.publications.get(delivery.key, delivery.message);
+                publication.is_some_and(|publication| publication.sent >= from)
+            })
+            .map(|delivery| delivery.at)
+    }
+
+    /// When an interruption might have ended if publishers had sent without pauses. While no message is on its way to a
+    /// subscribed client, the system is not the one that keeps it waiting. `has_received`: a message arrived at `end`.
+    fn earliest_end(
+        &self,
+        subscriber: &Subscriber,
+        connections: &Connections,
+        Range { start, end }: Range<Time>,
+        has_received: bool,
+    ) -> Time {
+        let Some(connection) = connections.latest(end) else { return end };
+        if connection.end.is_some_and(|(closed_at, _)| closed_at < end) {
+            return end;
+        }
+        let subscribed_at = start.max(connection.from);
+        let later = self.facts.publications.since(subscriber.key, subscribed_at);
+        let offered = &later[..later.partition_point(|publication| publication.sent <= end)];
+        let (Some(first), Some(last)) = (offered.first(), offered.last()) else {
+            return connection.from;
+        };
+        if has_received { subscribed_at + end.since(first.sent) } else { last.sent }
     }
 
     /// When the first acknowledged message was sent after the last delivery before `at`.
@@ -150,45 +213,65 @@ impl<'a> Observer<'a> {
         }))
     }
 
+    /// Measures the effect of a fault on all subscribers, from `origin` until the `next` fault.
     fn recovery(&self, window: Window<'a>, [origin, next]: [Time; 2]) -> Recovery<'a> {
-        let Window { fault, injected, .. } = window;
-        let healed = fault.healed.as_ref().map_or(next, |healed| healed.effective);
-        let mut recovery =
-            Recovery { fault, origin, disconnected: 0, helped_by: None, interruptions: vec![] };
+        let mut disconnected = 0;
+        let mut helped_by = None;
+        let mut interruptions = vec![];
         for &(number, subscriber, ref connections) in self.online {
-            let ends = connections.ends().filter(|at| (injected.issued..next).contains(at));
-            let measure =
-                |from, lost| self.interruption((number, subscriber, connections), from, lost);
-            let back = measure(origin, None).to.map_or(healed, |at| at.min(healed));
-            let (during, later): (Vec<_>, Vec<_>) = ends.partition(|at| *at <= back);
-            recovery.disconnected += usize::from(during.len() + later.len() > 0);
-            let first = measure(origin, during.last().copied());
-            // After a disconnection just before the end of the load, there may be no message to wait for.
-            let silent_since =
-                |at| self.first_unanswered(subscriber, at).unwrap_or(at).clamp(back, at);
-            let later = later.into_iter().map(|at| measure(silent_since(at), Some(at)));
-            let silences = self.silences(subscriber, first.to.unwrap_or(NEVER), next);
-            let later = later.chain(silences.map(|from| measure(from, None)));
-            let is_owed = self.first_unanswered(subscriber, NEVER).is_some();
-            let least = self.spec.within.0.min(if is_owed { UNINTERRUPTED } else { Duration::MAX });
-            let later: Vec<_> =
-                later.filter(|other| other.to.is_some() || other.least > least).collect();
-            if self.spec.from == Since::Injection && recovery.helped_by.is_none() {
-                let is_silent_at = |heal: Time| {
-                    let mut begun = later.iter().filter(|other| other.from + UNINTERRUPTED < heal);
-                    begun.any(|other| other.to.is_none_or(|to| to >= heal))
-                };
-                let was_interrupted = !during.is_empty() || first.least > UNINTERRUPTED;
-                recovery.helped_by = window.helped_by(
+            let effect = self.effect((number, subscriber, connections), window, [origin, next]);
+            if effect.is_disconnected {
+                disconnected += 1;
+            }
+            if self.spec.from == Since::Injection && helped_by.is_none() {
+                helped_by = window.helped_by(
                     &self.facts.heals,
-                    |heal| first.to.is_some_and(|to| to < heal) && !is_silent_at(heal),
-                    |heal| was_interrupted || is_silent_at(heal),
+                    |heal| effect.was_served_before(heal),
+                    |heal| effect.was_down_at(heal),
                 );
             }
-            let longest =
-                later.into_iter().chain([first]).max_by_key(|i| (i.to.is_none(), i.length));
-            recovery.interruptions.extend(longest);
+            interruptions.extend(effect.longest());
         }
-        recovery
+        Recovery { fault: window.fault, origin, disconnected, helped_by, interruptions }
+    }
+
+    /// Measures the effect of a fault on one subscriber, from `origin` until the `next` fault.
+    fn effect(
+        &self,
+        observed: (usize, &Subscriber, &Connections),
+        window: Window,
+        [origin, next]: [Time; 2],
+    ) -> Effect {
+        let (_, subscriber, connections) = observed;
+        // The disconnections until the first new message, or until the heal, belong to the first interruption.
+        let healed = window.fault.healed.as_ref().map_or(next, |healed| healed.effective);
+        let first_message = self.interruption(observed, origin, None).to;
+        let back = first_message.map_or(healed, |at| at.min(healed));
+        let (first_ends, later_ends): (Vec<Time>, Vec<Time>) = connections
+            .ends()
+            .filter(|at| (window.injected.issued..next).contains(at))
+            .partition(|at| *at <= back);
+        let first = self.interruption(observed, origin, first_ends.last().copied());
+
+        let mut later = vec![];
+        for &lost in &later_ends {
+            let silent_since = self.first_unanswered(subscriber, lost).unwrap_or(lost);
+            later.push(self.interruption(observed, silent_since.clamp(back, lost), Some(lost)));
+        }
+        for from in self.silences(subscriber, first.to.unwrap_or(NEVER), next) {
+            later.push(self.interruption(observed, from, None));
+        }
+        // After a disconnection just before the end of the load, there may be no message to wait for.
+        let within = self.spec.within.0;
+        let is_owed_message = self.first_unanswered(subscriber, NEVER).is_some();
+        let tolerated = if is_owed_message { within.min(UNINTERRUPTED) } else { within };
+        later.retain(|other| other.to.is_some() || other.least > tolerated);
+
+        Effect {
+            first,
+            is_first_disconnected: !first_ends.is_empty(),
+            later,
+            is_disconnected: !first_ends.is_empty() || !later_ends.is_empty(),
+        }
     }
 }

@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use foldhash::HashSet;
 use hdrhistogram::Histogram;
 
-use super::arrivals::{Inspection, Kind, Problem};
+use super::arrivals::{Arrivals, Inspection, Kind, Problem};
 use super::connections::Connections;
+use super::publications::Publication;
 use super::total_order::{Edge, Graph};
 use super::{DeliveryCheck, Facts, Order, cursors, stored};
 use crate::spec::When;
@@ -69,6 +70,30 @@ impl Totals {
     pub fn add(&mut self, problem: Problem) {
         self.problems.entry(problem.kind).or_default().add(problem);
     }
+
+    /// Adds the gaps that were announced to one subscriber.
+    fn add_gaps(&mut self, inspection: &Inspection) {
+        let gaps = &inspection.connections.gaps;
+        if inspection.counts_gaps() {
+            for (at, signal) in gaps {
+                self.gaps.push((inspection.number, *at, signal.to_string()));
+            }
+        } else {
+            self.expected_gaps += gaps.len();
+        }
+    }
+
+    /// Adds the lags of one subscriber. `phases`: for each message of the channel, its position in [`PHASES`].
+    fn add_lags(&mut self, arrivals: &Arrivals, channel: &[Publication], phases: &[usize]) {
+        for ((arrival, publication), phase) in arrivals.times.iter().zip(channel).zip(phases) {
+            if let Some(at) = arrival
+                && let Some(lags) = self.lags.get_mut(*phase)
+            {
+                // The histogram grows, so it accepts any value.
+                let _ = lags.record(at.since(publication.sent).as_micros() as u64);
+            }
+        }
+    }
 }
 
 /// Whether the system has taken this subscriber for a member of its channel. It may know only the regular ones.
@@ -80,6 +105,7 @@ pub fn is_member(facts: &Facts, subscriber: &Subscriber) -> bool {
         || first.is_some_and(|first| first_fault.is_none_or(|at| first.at <= at))
 }
 
+/// Inspects the subscribers and the histories of each channel, and adds up the results.
 pub fn count(facts: &Facts, timeline: &Timeline, spec: &DeliveryCheck) -> Totals {
     let lags = PHASES.iter().filter_map(|_| Histogram::new(3).ok()).collect();
     let mut totals = Totals { lags, ..Totals::default() };
@@ -89,29 +115,24 @@ pub fn count(facts: &Facts, timeline: &Timeline, spec: &DeliveryCheck) -> Totals
     for subscribers in all.chunk_by(|(_, a), (_, b)| a.key == b.key) {
         let key = subscribers[0].1.key;
         let channel = facts.publications.channel(key);
-        let phase = |sent| PHASES.iter().position(|phase| *phase == timeline.phase(sent));
-        let phases: Vec<_> = channel.iter().map(|p| phase(p.sent).unwrap_or_default()).collect();
-        let mut received = vec![None::<Time>; channel.len()];
+        let phases: Vec<_> = channel.iter().map(|one| phase_position(timeline, one.sent)).collect();
+        let received = first_arrivals(facts, key, subscribers);
         let mut graph = Graph::default();
-        for delivery in subscribers.iter().flat_map(|(_, subscriber)| &subscriber.deliveries) {
-            if let Some(position) = facts.publications.position(key, delivery.message) {
-                received[position] =
-                    Some(received[position].map_or(delivery.at, |at| at.min(delivery.at)));
-            }
-        }
+
+        // If any device of a user may receive a message, most problems count for the user, and only the rest for the
+        // devices.
         let user = if facts.is_any_device(spec) { facts.users.get(key as usize) } else { None };
         if let Some(subscriber) = user {
             let number = facts.first_user() + key as usize;
             let connections = Connections::of(subscriber);
-            Inspection { facts, spec, number, subscriber, connections }.check(
-                &received,
-                |problem| {
-                    if !problem.kind.is_about_a_device() {
-                        totals.add(problem);
-                    }
-                },
-            );
+            let inspection = Inspection { facts, spec, number, subscriber, connections };
+            inspection.check(&received, |problem| {
+                if !problem.kind.is_about_a_device() {
+                    totals.add(problem);
+                }
+            });
         }
+
         for &(number, subscriber) in subscribers.iter().filter(|(_, one)| is_member(facts, one)) {
             let connections = Connections::of(subscriber);
             let inspection = Inspection { facts, spec, number, subscriber, connections };
@@ -123,31 +144,48 @@ pub fn count(facts: &Facts, timeline: &Timeline, spec: &DeliveryCheck) -> Totals
             if spec.order == Order::Total {
                 graph.add(number, &arrivals.order);
             }
-            let gaps = inspection.connections.gaps.iter();
-            if inspection.counts_gaps() {
-                totals.gaps.extend(gaps.map(|(at, signal)| (number, *at, signal.to_string())))
-            } else {
-                totals.expected_gaps += gaps.len();
-            }
+            totals.add_gaps(&inspection);
             // The figures stay comparable between drills whose faults restore different nodes.
-            if subscriber.role != Role::Regular {
-                continue;
+            if subscriber.role == Role::Regular {
+                totals.add_lags(&arrivals, channel, &phases);
+                totals.deliveries += subscriber.deliveries.len();
             }
-            for ((at, publication), phase) in arrivals.times.iter().zip(channel).zip(&phases) {
-                if let Some((at, lags)) = at.zip(totals.lags.get_mut(*phase)) {
-                    let _ = lags.record(at.since(publication.sent).as_micros() as u64); // it grows
-                }
-            }
-            totals.deliveries += subscriber.deliveries.len();
         }
+
         for &(position, _) in listings.iter().filter(|(_, listing)| listing.key == key) {
             let order = stored::check(facts, spec, position, |problem| totals.add(problem));
             if spec.order == Order::Total {
+                // In the graph, the numbers of the histories follow those of the subscribers.
                 graph.add(all.len() + position, &order);
             }
         }
-        totals.cycles.extend(graph.cycle(channel.len()).map(|cycle| (key, cycle)));
+        if let Some(cycle) = graph.cycle(channel.len()) {
+            totals.cycles.push((key, cycle));
+        }
     }
     cursors::check(facts, |problem| totals.add(problem));
     totals
+}
+
+/// The position in [`PHASES`] of the phase at this time.
+fn phase_position(timeline: &Timeline, at: Time) -> usize {
+    let current = timeline.phase(at);
+    PHASES.iter().position(|phase| *phase == current).unwrap_or_default()
+}
+
+/// For each message of a channel, when it first arrived at any of these subscribers.
+fn first_arrivals(
+    facts: &Facts,
+    key: Key,
+    subscribers: &[(usize, &Subscriber)],
+) -> Vec<Option<Time>> {
+    let mut arrivals = vec![None::<Time>; facts.publications.channel(key).len()];
+    for delivery in subscribers.iter().flat_map(|(_, subscriber)| &subscriber.deliveries) {
+        if let Some(position) = facts.publications.position(key, delivery.message)
+            && arrivals[position].is_none_or(|first| delivery.at < first)
+        {
+            arrivals[position] = Some(delivery.at);
+        }
+    }
+    arrivals
 }

@@ -13,67 +13,120 @@ use crate::{Code, Measurement, describe};
 /// Judges a run.
 pub fn judge(facts: &Facts, phases: &Timeline, spec: &DeliveryCheck) -> Measurement {
     let mut totals = count(facts, phases, spec);
-    newcomers::locked_out(facts, spec).into_iter().for_each(|problem| totals.add(problem));
-    let violations = || totals.problems.iter().filter(|(kind, _)| kind.violates(spec));
-    let is_overloaded = facts.is_overloaded();
-    let is_certain = |(kind, tally): &(&Kind, &Tally)| {
-        // Servers disconnect slow subscribers, and discard their messages.
-        let may_be_slow = (Kind::Disconnected..=Kind::Partial).contains(kind)
-            && !matches!(kind, Kind::Unstored | Kind::CursorReused);
-        tally.certain > 0 && !(is_overloaded && may_be_slow)
-    };
-    let has_too_many_gaps = spec.announced_gaps.is_some_and(|max| totals.gaps.len() as u64 > max);
-    let summary = || text::summary(facts, spec, &totals);
-    let unsure = |kind| totals.problems.get(&kind).and_then(|tally| tally.examples.first());
+    for problem in newcomers::locked_out(facts, spec) {
+        totals.add(problem);
+    }
+    let taken = taken_by_own_connections(facts, violations(&totals, spec));
+    let mut measured = find_leak(facts)
+        .or_else(|| judge_violations(facts, spec, &totals, taken))
+        .or_else(|| find_doubt(facts, spec, &totals))
+        .unwrap_or_else(|| pass(facts, spec, &totals))
+        .with_evidence(text::evidence(facts, spec, &totals));
+    if taken == Taken::Some {
+        measured = measured.with_evidence([text::MAY_BE_DIRECT.to_string()]);
+    }
     let may_lose = spec.guarantee == DeliveryGuarantee::AtMostOnce;
-    let taken = taken_by_own_connections(facts, violations());
-    let mut leaks = facts.subscriptions.leaks.iter();
-    let leak = leaks
-        .find_map(|&(user, key, message)| Some((user, key, facts.publications.get(key, message)?)));
-    let measured = if let Some((user, key, publication)) = leak {
+    with_figures(measured, facts, &totals, may_lose)
+}
+
+/// The kinds of problems that occurred and violate the check, the worst first.
+fn violations<'a>(
+    totals: &'a Totals,
+    spec: &'a DeliveryCheck,
+) -> impl Iterator<Item = (&'a Kind, &'a Tally)> + Clone {
+    totals.problems.iter().filter(move |(kind, _)| kind.violates(spec))
+}
+
+/// Reports the first message that leaked to another user than its recipient.
+fn find_leak(facts: &Facts) -> Option<Measurement> {
+    for &(user, key, message) in &facts.subscriptions.leaks {
+        let Some(publication) = facts.publications.get(key, message) else { continue };
+        let summary = text::leak(user, key, publication.sent);
         let mut measured =
-            Measurement::new(Code::WrongChannel, text::leak(user, key, publication.sent))
-                .about(text::channel(facts, key));
+            Measurement::new(Code::WrongChannel, summary).about(text::channel(facts, key));
         measured.operations.push(publication.operation.id);
-        measured
-    } else if taken == Taken::All && totals.cycles.is_empty() && !has_too_many_gaps {
-        Measurement::new(Code::SharedLogin, summary() + text::SHARED_LOGIN)
-    } else if let Some((kind, tally)) = violations().find(is_certain) {
-        about(facts, Measurement::new(code(*kind), summary()), tally.examples.first())
-    } else if let Some((key, _)) = totals.cycles.first() {
-        Measurement::new(Code::OrdersDiffer, summary()).about(text::channel(facts, *key))
-    } else if has_too_many_gaps
+        return Some(measured);
+    }
+    None
+}
+
+/// Reports the worst violation, or why the system may not be its cause. `None`: there is no violation.
+fn judge_violations(
+    facts: &Facts,
+    spec: &DeliveryCheck,
+    totals: &Totals,
+    taken: Taken,
+) -> Option<Measurement> {
+    let summary = || text::summary(facts, spec, totals);
+    let is_overloaded = facts.is_overloaded();
+    let has_too_many_gaps = spec.announced_gaps.is_some_and(|max| totals.gaps.len() as u64 > max);
+    if taken == Taken::All && totals.cycles.is_empty() && !has_too_many_gaps {
+        return Some(Measurement::new(Code::SharedLogin, summary() + text::SHARED_LOGIN));
+    }
+    for (&kind, tally) in violations(totals, spec) {
+        let is_explained_by_overload = is_overloaded && may_affect_slow_subscriber(kind);
+        if tally.certain > 0 && !is_explained_by_overload {
+            let measured = Measurement::new(code(kind), summary());
+            return Some(about(facts, measured, tally.examples.first()));
+        }
+    }
+    if let Some((key, _)) = totals.cycles.first() {
+        let channel = text::channel(facts, *key);
+        return Some(Measurement::new(Code::OrdersDiffer, summary()).about(channel));
+    }
+    if has_too_many_gaps
         && !is_overloaded
         && let Some((_, at, _)) = totals.gaps.first()
     {
-        Measurement::new(Code::TooManyGaps, summary()).during(text::latest_fault(facts.record, *at))
-    } else if violations().next().is_some() || has_too_many_gaps {
-        Measurement::new(Code::RunnerBusy, summary() + text::MAY_BE_LOCAL)
-    } else if let Some(problem) = unsure(Kind::NeverReceived) {
-        Measurement::new(Code::NoDeliveries, text::problem(facts, spec, problem))
-    } else if facts.subscriptions.drained.is_none() {
-        Measurement::new(Code::NotDrained, text::NOT_DRAINED)
-    } else if !may_lose && let Some(problem) = unsure(Kind::Pending) {
-        Measurement::new(Code::NotDrained, text::problem(facts, spec, problem))
-    } else if let Some(problem) = unsure(Kind::Untested) {
-        Measurement::new(Code::TooShort, text::problem(facts, spec, problem))
-    } else if !may_lose && let Some(listing) = stored::incomplete(facts) {
-        Measurement::new(Code::HistoryUnread, text::incomplete_history(facts, listing))
-    } else if !may_lose && resuming::is_untested(facts) {
-        Measurement::new(Code::ResumeUntested, text::NO_REPLAY)
-    } else {
-        let summary = summary() + &text::highest_lags(&totals) + text::undisturbed(facts);
-        let summary = summary + &text::untested_nodes(newcomers::untested(facts));
-        Measurement::new(Claim::violations(violations().count()).judge(Code::LostMessage), summary)
-    };
-    with_figures(
-        measured
-            .with_evidence(text::evidence(facts, spec, &totals))
-            .with_evidence((taken == Taken::Some).then(|| text::MAY_BE_DIRECT.to_string())),
-        facts,
-        &totals,
-        may_lose,
-    )
+        let fault = text::latest_fault(facts.record, *at);
+        return Some(Measurement::new(Code::TooManyGaps, summary()).during(fault));
+    }
+    if violations(totals, spec).next().is_some() || has_too_many_gaps {
+        return Some(Measurement::new(Code::RunnerBusy, summary() + text::MAY_BE_LOCAL));
+    }
+    None
+}
+
+/// Whether a correct server can cause this problem: servers disconnect slow subscribers, and discard their messages.
+fn may_affect_slow_subscriber(kind: Kind) -> bool {
+    (Kind::Disconnected..=Kind::Partial).contains(&kind)
+        && !matches!(kind, Kind::Unstored | Kind::CursorReused)
+}
+
+/// Why a run without violations has too little evidence for a pass.
+fn find_doubt(facts: &Facts, spec: &DeliveryCheck, totals: &Totals) -> Option<Measurement> {
+    let first_problem = |kind| totals.problems.get(&kind).and_then(|tally| tally.examples.first());
+    let may_lose = spec.guarantee == DeliveryGuarantee::AtMostOnce;
+    if let Some(problem) = first_problem(Kind::NeverReceived) {
+        return Some(Measurement::new(Code::NoDeliveries, text::problem(facts, spec, problem)));
+    }
+    if facts.subscriptions.drained.is_none() {
+        return Some(Measurement::new(Code::NotDrained, text::NOT_DRAINED));
+    }
+    if !may_lose && let Some(problem) = first_problem(Kind::Pending) {
+        return Some(Measurement::new(Code::NotDrained, text::problem(facts, spec, problem)));
+    }
+    if let Some(problem) = first_problem(Kind::Untested) {
+        return Some(Measurement::new(Code::TooShort, text::problem(facts, spec, problem)));
+    }
+    if !may_lose && let Some(listing) = stored::incomplete(facts) {
+        let summary = text::incomplete_history(facts, listing);
+        return Some(Measurement::new(Code::HistoryUnread, summary));
+    }
+    if !may_lose && resuming::is_untested(facts) {
+        return Some(Measurement::new(Code::ResumeUntested, text::NO_REPLAY));
+    }
+    None
+}
+
+/// The result of a run without violations and without doubts.
+fn pass(facts: &Facts, spec: &DeliveryCheck, totals: &Totals) -> Measurement {
+    let summary = text::summary(facts, spec, totals)
+        + &text::highest_lags(totals)
+        + text::undisturbed(facts)
+        + &text::untested_nodes(newcomers::untested(facts));
+    let claim = Claim::violations(violations(totals, spec).count());
+    Measurement::new(claim.judge(Code::LostMessage), summary)
 }
 
 /// How many of the violations are messages that another connection with the subscribers' login has acknowledged.

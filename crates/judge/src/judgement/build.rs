@@ -194,29 +194,46 @@ impl Requirement for ScopedCheck {
     }
 
     fn select(&self, Drill { run, has_data_loss_check, .. }: Drill) -> Result<Part, String> {
+        // These checks would report the writes that a restore is expected to lose.
         let misreads_losses =
             matches!(self.spec, Spec::Set | Spec::LostWrites(_) | Spec::Linearizable);
-        let reduced =
-            misreads_losses.then(|| restores::without_expected_losses(run, has_data_loss_check));
-        let (reduced, remark) = reduced.flatten().unzip();
-        let record = self.scope.select(reduced.as_ref().unwrap_or(run))?;
-        let mut record = record.or(reduced.map(|run| run.record));
+        let mut part = if misreads_losses
+            && let Some((reduced, remark)) =
+                restores::without_expected_losses(run, has_data_loss_check)
+        {
+            let in_scope = self.scope.select(&reduced)?;
+            Part { record: Some(in_scope.unwrap_or(reduced.record)), remark: Some(remark) }
+        } else {
+            Part { record: self.scope.select(run)?, remark: None }
+        };
+
         if let Spec::Recovery(rule) = &self.spec {
-            record = deploys::in_steps(run, record.as_ref().unwrap_or(&run.record), rule.from)
-                .or(record);
+            let record = part.record.as_ref().unwrap_or(&run.record);
+            if let Some(in_steps) = deploys::in_steps(run, record, rule.from) {
+                part.record = Some(in_steps);
+            }
         }
         if self.average().is_some_and(|average| average.when == spec::When::Faulted) {
-            record = deploys::without_end(run, record.as_ref().unwrap_or(&run.record)).or(record);
+            let record = part.record.as_ref().unwrap_or(&run.record);
+            if let Some(without_end) = deploys::without_end(run, record) {
+                part.record = Some(without_end);
+            }
         }
-        if self.spec == Spec::Convergence && self.scope == Scope::All {
-            record = entries::as_replicas(run).or(record);
+        if self.spec == Spec::Convergence {
+            if self.scope == Scope::All
+                && let Some(with_entries) = entries::as_replicas(run)
+            {
+                part.record = Some(with_entries);
+            }
+            // The nodes that refuse to serve are not compared.
+            let refusing = run.refusing_nodes();
+            if !refusing.is_empty() {
+                let record = part.record.get_or_insert_with(|| run.record.clone());
+                let inventory = &mut record.header.inventory;
+                let others = inventory.nodes().iter().filter(|node| !refusing.contains(&&node.id));
+                *inventory = Inventory::new(others.cloned().collect());
+            }
         }
-        let refusing = run.refusing_nodes();
-        if self.spec == Spec::Convergence && !refusing.is_empty() {
-            let inventory = &mut record.get_or_insert_with(|| run.record.clone()).header.inventory;
-            let others = inventory.nodes().iter().filter(|node| !refusing.contains(&&node.id));
-            *inventory = Inventory::new(others.cloned().collect());
-        }
-        Ok(Part { record, remark })
+        Ok(part)
     }
 }

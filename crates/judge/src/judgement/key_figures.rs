@@ -12,7 +12,8 @@ use crate::delivery::MessageCheck;
 use crate::service_levels::recovery::Context;
 pub use crate::service_levels::recovery::{ListedOutage, Recoveries, RecoveryTime};
 use crate::spec::{self, Since};
-use crate::times::load::{Load, Point};
+use crate::times::client_delay::ClientDelays;
+use crate::times::load::{Load, is_unanswered};
 use crate::times::outages::{Rule, gaps};
 use crate::{Analysis, Case, CaseKind, Code, RunCheck, Scope, Spec, Verdict, analyze};
 use firedrill_record::history::run::{NodeChange, Run};
@@ -21,6 +22,14 @@ use firedrill_record::quantity::Span;
 
 /// Latency counts from a scheduled start, and timers have a step of 1 ms.
 const LATENCY_RESOLUTION_MS: f64 = 0.5;
+
+/// A percentile of the latencies, with the same percentile of the runner's delays as its resolution. Both slices have
+/// the nanoseconds of each answer, and are reordered. `None`: they are empty.
+fn latency_percentile(latencies: &mut [u64], delays: &mut [u64], share: f64) -> Option<Figure> {
+    let rank = ((share * latencies.len() as f64).ceil() as usize).checked_sub(1)?;
+    let ms_at_rank = |nanos: &mut [u64]| *nanos.select_nth_unstable(rank).1 as f64 / 1e6;
+    Some(Figure::new(ms_at_rank(latencies), LATENCY_RESOLUTION_MS + ms_at_rank(delays)))
+}
 
 impl KeyFigures {
     /// Measures the figures. `cases` is the judgement of `checks`.
@@ -104,43 +113,42 @@ impl KeyFigures {
         figures
     }
 
+    /// Sets the definition of the recovery, the availability and the latency.
     fn measure_service(&mut self, analysis: &Analysis, rule: &spec::Recovery) {
-        let record = analysis.record;
         let from = if rule.from == Since::Heal { "the heal" } else { "the injection" };
         let spec::Recovery { window, success, rate, .. } = rule;
         let definition = format!("from {from}, window {window}, success {success}, rate {rate}");
         self.set_condition("recovery", definition);
+
         let Some(load) = &analysis.load else { return };
-        let step = 100.0 / load.points.len().max(1) as f64;
-        let availability = load.answers().len() as f64 / load.points.len() as f64 * 100.0;
+        let percent_per_operation = 100.0 / load.points.len().max(1) as f64;
         if !load.points.is_empty() {
-            self.set(Metric::Availability, Some(Figure::new(availability, step)));
+            let availability = load.answers().len() as f64 / load.points.len() as f64 * 100.0;
+            self.set(Metric::Availability, Some(Figure::new(availability, percent_per_operation)));
         }
-        let unanswered =
-            load.points.iter().filter(|point| crate::times::load::is_unanswered(load, point));
-        self.unanswered_percent = Some(step * unanswered.count() as f64);
-        let since_due = |end: &dyn Fn(&Point) -> Time| -> Vec<u64> {
-            let usual = load.answers().filter(|point| !load.is_new_user(point));
-            usual.map(|point| end(point).0.saturating_sub(point.due().0)).collect()
-        };
-        // A stall, a late start and a slow client are the runner's delays, so they add to the resolution.
-        let clients = crate::times::client_delay::ClientDelays::from_record(record);
-        let mut delays = since_due(&|point| {
-            if load.has_met_stall(point) {
+        let unanswered = load.points.iter().filter(|point| is_unanswered(load, point)).count();
+        self.unanswered_percent = Some(percent_per_operation * unanswered as f64);
+        self.measure_latency(analysis.record, load);
+    }
+
+    /// Sets the percentiles of the latency, which counts from the time at which an operation was due.
+    fn measure_latency(&mut self, record: &Record, load: &Load) {
+        let clients = ClientDelays::from_record(record);
+        let mut latencies = vec![];
+        let mut delays = vec![];
+        for point in load.answers().filter(|point| !load.is_new_user(point)) {
+            // A stall, a late start and a slow client are the runner's delays, so they add to the resolution.
+            let delayed_until = if load.has_met_stall(point) {
                 point.returned()
             } else {
                 point.at() + clients.during(*point).unwrap_or_default()
-            }
-        });
-        let mut latencies = since_due(&|point| point.returned());
-        for (metric, share) in [(Metric::LatencyP50, 0.5), (Metric::LatencyP99, 0.99)] {
-            let rank = ((share * latencies.len() as f64).ceil() as usize).checked_sub(1);
-            let figure = rank.map(|rank| {
-                let ms = |nanos: &mut [u64]| *nanos.select_nth_unstable(rank).1 as f64 / 1e6;
-                Figure::new(ms(&mut latencies), LATENCY_RESOLUTION_MS + ms(&mut delays))
-            });
-            self.set(metric, figure);
+            };
+            let due = point.due();
+            latencies.push(point.returned().0.saturating_sub(due.0));
+            delays.push(delayed_until.0.saturating_sub(due.0));
         }
+        self.set(Metric::LatencyP50, latency_percentile(&mut latencies, &mut delays, 0.5));
+        self.set(Metric::LatencyP99, latency_percentile(&mut latencies, &mut delays, 0.99));
     }
 
     fn measure_probes(&mut self, record: &Record, checks: &[RunCheck]) {

@@ -4,6 +4,7 @@
 //! a pass.
 
 use std::collections::HashMap;
+use std::ops::Range;
 use std::time::Duration;
 
 use super::facts::{self, Cause, Loss, UnluckyLoss};
@@ -15,6 +16,7 @@ use crate::{Code, Measurement};
 use firedrill_record::history::protection::Observation;
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{Key, Outcome, Stage, Time};
+use firedrill_record::quantity::Span;
 
 /// Without a loss, a restore counts only if clients wrote within this time before it, or within the limit. After a
 /// longer pause, even an old backup has all writes.
@@ -70,157 +72,263 @@ pub(super) fn check(run: &Run, spec: &DataLoss) -> Measurement {
     worst.with_evidence(text::unequal_nodes(&writes::items_by_node(run))).with_evidence(others)
 }
 
-/// `side`: 0 gives each missing write to the first fault that may have lost it, and 1 to the last.
-fn measure<'a>(writes: &Writes<'a>, fault: Injected<'a>, side: usize) -> Loss<'a> {
-    let is_own = |m: &&Missing| m.faults.is_some_and(|all| all[side].span.id == fault.span.id);
-    let mut own: Vec<&Missing> = writes.missing.iter().filter(is_own).collect();
-    own.sort_by_key(|missing| missing.write.acknowledged_at);
-    let missing: Vec<Write> = own.iter().map(|missing| missing.write).collect();
-    let is_lost_later = |m: &&Missing| m.faults.is_some_and(|[first, _]| first.from > fault.from);
-    let later = writes.missing.iter().filter(is_lost_later).map(|missing| &missing.write);
-    let kept = writes.surviving.iter().chain(later).filter(|w| w.acknowledged_at < fault.from);
-    let mut newest: HashMap<Key, Write> = HashMap::new();
-    for write in kept.clone() {
-        let known = newest.entry(write.key).or_insert(*write);
-        *known = std::cmp::max_by_key(*known, *write, |write| write.operation.invoked);
-    }
-    let is_certain = |m: &&&Missing| m.faults.is_some_and(|[a, b]| a.span.id == b.span.id);
-    let hole = own.iter().filter(is_certain).find_map(|Missing { write, .. }| {
-        let later = newest.get(&write.key)?;
-        (write.acknowledged_at < later.operation.invoked).then_some([*write, *later])
-    });
+/// Which fault a missing write counts for, if several may have lost it.
+#[derive(Clone, Copy)]
+enum Attribution {
+    FirstFault,
+    LastFault,
+}
+
+/// Measures the time from the oldest write that `fault` lost to that fault.
+fn measure<'a>(writes: &Writes<'a>, fault: Injected<'a>, attribution: Attribution) -> Loss<'a> {
+    let is_lost_by_fault = |missing: &&Missing| {
+        let Some([first, last]) = missing.faults else { return false };
+        match attribution {
+            Attribution::FirstFault => first.span.id == fault.span.id,
+            Attribution::LastFault => last.span.id == fault.span.id,
+        }
+    };
+    let mut lost: Vec<&Missing> = writes.missing.iter().filter(is_lost_by_fault).collect();
+    lost.sort_by_key(|missing| missing.write.acknowledged_at);
+    let missing: Vec<Write> = lost.iter().map(|missing| missing.write).collect();
+    let kept = kept_writes(writes, fault);
+
     let end = missing.last().map_or(fault.from, |write| write.acknowledged_at.max(fault.from));
     let start = missing.first().map_or(end, |write| write.acknowledged_at);
-    let all = writes.surviving.iter().chain(writes.missing.iter().map(|missing| &missing.write));
-    let before = all.map(|write| write.acknowledged_at).filter(|at| *at < start).max();
-    let effective = fault.span.injected.as_ref().map_or(end, |change| change.effective);
+    // The loss may begin as early as the previous write, and end as late as the fault took effect.
+    let earliest_start = writes
+        .surviving
+        .iter()
+        .chain(writes.missing.iter().map(|missing| &missing.write))
+        .map(|write| write.acknowledged_at)
+        .filter(|at| *at < start)
+        .max()
+        .unwrap_or(start);
+    let latest_end = fault.span.injected.as_ref().map_or(end, |change| change.effective);
     Loss {
         fault,
         missing,
         time: end.since(start),
-        resolution: start.since(before.unwrap_or(start)) + effective.since(end),
-        newest_kept: kept.max_by_key(|write| write.acknowledged_at).copied(),
-        hole,
+        resolution: start.since(earliest_start) + latest_end.since(end),
+        newest_kept: kept.iter().max_by_key(|write| write.acknowledged_at).copied(),
+        hole: find_hole(&lost, &kept),
     }
 }
 
+/// The writes before a fault that outlasted it, including those that a later fault lost.
+fn kept_writes<'a>(writes: &Writes<'a>, fault: Injected) -> Vec<Write<'a>> {
+    let lost_later = writes
+        .missing
+        .iter()
+        .filter(|missing| missing.faults.is_some_and(|[first, _]| first.from > fault.from))
+        .map(|missing| missing.write);
+    writes
+        .surviving
+        .iter()
+        .copied()
+        .chain(lost_later)
+        .filter(|write| write.acknowledged_at < fault.from)
+        .collect()
+}
+
+/// Finds a write that only one fault can have lost, and a later write to the same key that was kept.
+fn find_hole<'a>(lost: &[&Missing<'a>], kept: &[Write<'a>]) -> Option<[Write<'a>; 2]> {
+    let mut newest_kept: HashMap<Key, Write<'a>> = HashMap::new();
+    for write in kept {
+        let newest = newest_kept.entry(write.key).or_insert(*write);
+        if write.operation.invoked >= newest.operation.invoked {
+            *newest = *write;
+        }
+    }
+    for missing in lost {
+        let has_one_cause =
+            missing.faults.is_some_and(|[first, last]| first.span.id == last.span.id);
+        if has_one_cause
+            && let Some(later) = newest_kept.get(&missing.write.key)
+            && missing.write.acknowledged_at < later.operation.invoked
+        {
+            return Some([missing.write, *later]);
+        }
+    }
+    None
+}
+
+/// Judges the loss of one fault.
 fn judge(run: &Run, writes: &Writes, fault: Injected, spec: &DataLoss) -> Measurement {
-    let limit = spec.at_most;
     if fault.is_disaster() && fault.span.injected.iter().any(|change| change.unproven.is_some()) {
         return Measurement::new(Code::FaultNotProven, text::not_restored(fault))
             .during(Some(fault.span));
     }
-    let loss = measure(writes, fault, 0);
-    let worst = measure(writes, fault, 1);
-    let summary = text::loss(&loss, limit);
-    let is_restore = fault.is_disaster() || fault.is_copy();
-    let exceeds = loss.time > limit.0 || limit.0.is_zero() && !loss.missing.is_empty();
-    let measured = match (loss.hole, loss.newest_kept, writes.unread.first()) {
-        (Some(hole), ..) => Measurement::new(Code::HoleInData, text::hole(&loss, hole))
-            .about(format!("k{}", hole[0].key))
-            .with_operations(&run.record, hole.map(|write| write.operation)),
-        (_, None, None) if exceeds && is_restore => {
-            Measurement::new(Code::NothingRestored, summary)
-        }
-        _ if exceeds => Measurement::new(Code::DataLossTooHigh, summary),
-        (.., Some(key)) => return unread(run, fault, *key).during(Some(fault.span)),
-        (_, None, _) if loss.missing.is_empty() => {
-            Measurement::new(Code::NoSuccess, text::no_write_before(fault))
-        }
-        (_, None, _) => {
-            Measurement::new(Code::TooShort, summary).with_evidence([text::too_early(limit)])
-        }
-        _ if !worst.missing.is_empty() && worst.time + worst.resolution > limit.0 => {
-            Measurement::new(Code::TooUncertain, summary).with_evidence([text::at_most(&worst)])
-        }
-        _ if is_restore && loss.missing.is_empty() && loss.resolution > limit.0.max(IDLE_MAX) => {
-            Measurement::new(Code::TooUncertain, text::idle(&loss))
-        }
-        _ if facts::loads_nothing(run, fault) => {
-            Measurement::new(Code::DataNotDestroyed, text::nothing_loaded(fault))
-        }
-        (_, Some(kept), _) if restores::is_unexplained(run, fault, kept.operation.invoked) => {
-            Measurement::new(Code::DataNotDestroyed, text::not_destroyed(fault))
-        }
-        _ => match fault.is_copy().then(|| writes::age_of_newer_copy(run, fault)).flatten() {
-            // A slow restore must not improve the result.
-            Some(age) if age > limit.0 => {
-                Measurement::new(Code::TooUncertain, text::newer_copy(fault, age))
-            }
-            age => {
-                let unlucky = unlucky_loss(run, &loss, spec);
-                let (best, most) =
-                    unlucky.map_or((loss.time, Some(worst.time)), |u| (u.best, u.worst));
-                let evaluation = Claim::new(best, most, limit.0).judge(Code::DataLossTooHigh);
-                let remark = unlucky.map(text::unlucky);
-                let measured = Measurement::new(evaluation, summary + &remark.unwrap_or_default());
-                measured.with_evidence(age.map(|age| text::newer_copy(fault, age)))
-            }
-        },
+    let loss = measure(writes, fault, Attribution::FirstFault);
+    let mut measured = if let Some(violation) = find_violation(run, writes, &loss, spec.at_most) {
+        violation
+    } else if let Some(key) = writes.unread.first() {
+        return unread(run, fault, *key).during(Some(fault.span));
+    } else {
+        let worst = measure(writes, fault, Attribution::LastFault);
+        judge_within_limit(run, &loss, &worst, spec)
     };
+
+    if is_restore(fault) {
+        measured = measured.with_evidence(text::causes(run, &loss));
+    }
     let shows_oldest = measured.evaluation.is_violation() && loss.hole.is_none();
     let oldest = if shows_oldest { loss.missing.first() } else { None };
     let ms = |time: Duration| time.as_secs_f64() * 1e3;
     measured
         .during(Some(fault.span))
-        .with_evidence(is_restore.then(|| text::causes(run, &loss)).into_iter().flatten())
         .with_operations(&run.record, oldest.map(|write| write.operation))
         .with_figure("data_loss_ms", ms(loss.time))
         .with_figure("data_loss_resolution_ms", ms(loss.resolution))
         .with_figure("lost_writes", loss.missing.len() as f64)
 }
 
+/// Whether a fault restores a backup, into the system or into a copy.
+fn is_restore(fault: Injected) -> bool {
+    fault.is_disaster() || fault.is_copy()
+}
+
+/// Reports a hole in the data, or a loss that exceeds the limit.
+fn find_violation(run: &Run, writes: &Writes, loss: &Loss, limit: Span) -> Option<Measurement> {
+    if let Some(hole) = loss.hole {
+        let measured = Measurement::new(Code::HoleInData, text::hole(loss, hole))
+            .about(format!("k{}", hole[0].key))
+            .with_operations(&run.record, hole.map(|write| write.operation));
+        return Some(measured);
+    }
+    let exceeds_limit = loss.time > limit.0 || limit.0.is_zero() && !loss.missing.is_empty();
+    if !exceeds_limit {
+        return None;
+    }
+    let has_kept_nothing = loss.newest_kept.is_none() && writes.unread.is_empty();
+    let code = if is_restore(loss.fault) && has_kept_nothing {
+        Code::NothingRestored
+    } else {
+        Code::DataLossTooHigh
+    };
+    Some(Measurement::new(code, text::loss(loss, limit)))
+}
+
+/// Decides whether a loss within the limit proves that the limit holds. `worst`: the loss if each missing write counts
+/// for the last fault that may have lost it.
+fn judge_within_limit(run: &Run, loss: &Loss, worst: &Loss, spec: &DataLoss) -> Measurement {
+    let fault = loss.fault;
+    let limit = spec.at_most;
+    let summary = text::loss(loss, limit);
+    let Some(newest_kept) = loss.newest_kept else {
+        if loss.missing.is_empty() {
+            return Measurement::new(Code::NoSuccess, text::no_write_before(fault));
+        }
+        return Measurement::new(Code::TooShort, summary).with_evidence([text::too_early(limit)]);
+    };
+    if !worst.missing.is_empty() && worst.time + worst.resolution > limit.0 {
+        return Measurement::new(Code::TooUncertain, summary).with_evidence([text::at_most(worst)]);
+    }
+    if is_restore(fault) && loss.missing.is_empty() && loss.resolution > limit.0.max(IDLE_MAX) {
+        return Measurement::new(Code::TooUncertain, text::idle(loss));
+    }
+    if facts::loads_nothing(run, fault) {
+        return Measurement::new(Code::DataNotDestroyed, text::nothing_loaded(fault));
+    }
+    if restores::is_unexplained(run, fault, newest_kept.operation.invoked) {
+        return Measurement::new(Code::DataNotDestroyed, text::not_destroyed(fault));
+    }
+    // A slow restore must not improve the result.
+    let copy_age = if fault.is_copy() { writes::age_of_newer_copy(run, fault) } else { None };
+    if let Some(age) = copy_age
+        && age > limit.0
+    {
+        return Measurement::new(Code::TooUncertain, text::newer_copy(fault, age));
+    }
+
+    let (claim, summary) = match unlucky_loss(run, loss, spec) {
+        Some(unlucky) => {
+            (Claim::new(unlucky.best, unlucky.worst, limit.0), summary + &text::unlucky(unlucky))
+        }
+        None => (Claim::new(loss.time, Some(worst.time), limit.0), summary),
+    };
+    Measurement::new(claim.judge(Code::DataLossTooHigh), summary)
+        .with_evidence(copy_age.map(|age| text::newer_copy(fault, age)))
+}
+
 /// The loss if the fault had come just before the end of a backup. `None`: the drill has no schedule, or the restore
 /// had data that no backup can have.
 fn unlucky_loss(run: &Run, loss: &Loss, spec: &DataLoss) -> Option<UnluckyLoss> {
     let interval = spec.backup_interval?.0;
-    if !loss.fault.is_disaster() && !loss.fault.is_copy() {
+    if !is_restore(loss.fault) {
         return None;
     }
-    let backups = || facts::backups(run).filter(|backup| backup.from < loss.fault.to);
-    let mut interrupted = run.protection.iter().filter_map(|observation| match observation {
-        Observation::BackupInterrupted { from, to } if *from < loss.fault.to => Some(*from..*to),
-        _ => None,
-    });
-    let written_at = loss.newest_kept.map(|kept| kept.operation.invoked);
+    let backups: Vec<_> = facts::backups(run).filter(|one| one.from < loss.fault.to).collect();
+    let interrupted = interrupted_backups(run, loss.fault.to);
     // A backup counts only when it is complete, and its data may be as old as its start.
-    let longest = backups().map(|backup| backup.to.since(backup.from)).max().unwrap_or_default();
-    // A backup of a lagging replica is older still. Its data ends between the newest kept and the oldest missing write.
-    let lag = |start: Time, write: Option<&Write>| {
-        start.since(write.map_or(start, |w| w.acknowledged_at))
-    };
+    let longest = backups.iter().map(|one| one.to.since(one.from)).max().unwrap_or_default();
+
     // A backup may have saved its data before the fault interrupted it.
-    let if_interrupted = interrupted.clone().rfind(|b| written_at <= Some(b.end)).map(|b| {
-        interval + longest.max(b.end.since(b.start)) + lag(b.start, loss.newest_kept.as_ref())
-    });
-    let Some(latest) = backups().last().filter(|latest| written_at <= Some(latest.to)) else {
-        let best = loss.time;
-        let cause = Cause::Interrupted;
-        return Some(UnluckyLoss { best, worst: Some(best.max(if_interrupted?)), cause });
+    let if_interrupted =
+        interrupted.iter().rfind(|backup| may_have_restored_data(loss, backup.end)).map(|backup| {
+            let length = longest.max(backup.end.since(backup.start));
+            interval + length + lag(backup.start, loss.newest_kept.as_ref())
+        });
+    let latest = match backups.last() {
+        Some(latest) if may_have_restored_data(loss, latest.to) => *latest,
+        // Only an interrupted backup can explain the restored data.
+        _ => {
+            let worst = loss.time.max(if_interrupted?);
+            let cause = Cause::Interrupted;
+            return Some(UnluckyLoss { best: loss.time, worst: Some(worst), cause });
+        }
     };
+
+    // A backup of a lagging replica is older still. Its data ends between the newest kept and the oldest missing write.
     let start = facts::latest_backup(run, loss.fault.span).unwrap_or(latest).from;
-    let least = lag(start, loss.missing.first());
-    let most = lag(start, loss.newest_kept.as_ref());
-    let previous = backups().filter(|backup| backup.to <= start).last();
-    let is_latest_fresh = previous.as_ref().is_some_and(|previous| written_at > Some(previous.to));
-    let since_previous = previous.map(|previous| previous.to..start);
-    let is_frozen = !is_latest_fresh
-        && since_previous
-            .is_some_and(|time| loss.missing.iter().any(|w| time.contains(&w.acknowledged_at)));
-    let stale = stale_backups_in_a_row(backups(), is_latest_fresh);
-    // A backup that took far longer than all others before it was interrupted may never have ended.
-    let has_hung = interrupted.any(|b| b.end.since(b.start) > 2 * longest + HANG_MARGIN);
-    let best = (interval + least).max(loss.time);
-    let worst = best.max(interval.max(longest) * (1 + stale) + longest + most);
-    // Data that ends just at the start of the latest backup is from that one.
-    let (worst, cause) = match if_interrupted.filter(|other| !least.is_zero() && *other > worst) {
-        Some(worst) => (worst, Cause::Interrupted),
-        None if stale > 0 => (worst, Cause::Stale(stale)),
-        None => (worst, Cause::Schedule),
+    let least_lag = lag(start, loss.missing.first());
+    let most_lag = lag(start, loss.newest_kept.as_ref());
+    let best = (interval + least_lag).max(loss.time);
+
+    // The backups are frozen if the restore has no data from after the previous one, although clients wrote.
+    let previous = backups.iter().rfind(|backup| backup.to <= start);
+    let is_latest_fresh = previous.is_some_and(|backup| !may_have_restored_data(loss, backup.to));
+    if let Some(previous) = previous
+        && !is_latest_fresh
+        && loss.missing.iter().any(|write| (previous.to..start).contains(&write.acknowledged_at))
+    {
+        return Some(UnluckyLoss { best, worst: None, cause: Cause::Frozen });
+    }
+
+    let stale = stale_backups_in_a_row(backups.iter().copied(), is_latest_fresh);
+    let by_schedule = best.max(interval.max(longest) * (1 + stale) + longest + most_lag);
+    let (worst, cause) = match if_interrupted {
+        // Data that ends just at the start of the latest backup is from that one.
+        Some(worst) if !least_lag.is_zero() && worst > by_schedule => (worst, Cause::Interrupted),
+        _ if stale > 0 => (by_schedule, Cause::Stale(stale)),
+        _ => (by_schedule, Cause::Schedule),
     };
-    let cause = if is_frozen { Cause::Frozen } else { cause };
-    let worst = if has_hung || is_frozen { None } else { Some(worst) };
+    // A backup that took far longer than all others before it was interrupted may never have ended.
+    let has_hung =
+        interrupted.iter().any(|backup| backup.end.since(backup.start) > 2 * longest + HANG_MARGIN);
+    let worst = if has_hung { None } else { Some(worst) };
     Some(UnluckyLoss { best, worst, cause })
+}
+
+/// The times of the backups that began before `before` and were interrupted.
+fn interrupted_backups(run: &Run, before: Time) -> Vec<Range<Time>> {
+    run.protection
+        .iter()
+        .filter_map(|observation| match observation {
+            Observation::BackupInterrupted { from, to } if *from < before => Some(*from..*to),
+            _ => None,
+        })
+        .collect()
+}
+
+/// Whether a backup that ended at this time can contain the newest write that was restored.
+fn may_have_restored_data(loss: &Loss, backup_end: Time) -> bool {
+    loss.newest_kept.is_none_or(|kept| kept.operation.invoked <= backup_end)
+}
+
+/// How long before the start of a backup a write was acknowledged. Zero without a write.
+fn lag(backup_start: Time, write: Option<&Write>) -> Duration {
+    write.map_or(Duration::ZERO, |write| backup_start.since(write.acknowledged_at))
 }
 
 /// The longest series of backups that may have saved no new data: they wrote far less than the latest one, or about as

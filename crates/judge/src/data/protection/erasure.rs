@@ -49,9 +49,15 @@ fn reads(run: &Run) -> Vec<Read<'_>> {
     all
 }
 
-pub(super) fn check(run: &Run, within: Span) -> Measurement {
-    let faults = injected(&run.record);
-    let reads = reads(run);
+/// The removals of a run.
+struct Removals<'a> {
+    /// The first acknowledged removal of each element, by key and element.
+    erased: BTreeMap<(Key, i64), Time>,
+    /// The start and the error of each removal that was not acknowledged.
+    failures: Vec<(Time, &'a str)>,
+}
+
+fn removals(run: &Run) -> Removals<'_> {
     let mut erased = BTreeMap::new();
     let mut failures = vec![];
     for observation in &run.protection {
@@ -67,79 +73,150 @@ pub(super) fn check(run: &Run, within: Span) -> Measurement {
             _ => {}
         }
     }
-    let failure = failures.last().map(|(_, why)| *why);
-    let is_altered = has_altered_element(run, &reads);
-    let mut sightings = BTreeMap::new();
-    let mut last_reads = HashMap::new();
-    for Read { source, from, key, elements } in reads {
-        let copy = faults.iter().copied().find(|fault| source == Source::Copy(fault.span.id));
-        for &element in elements {
-            let Some(&erased_at) = erased.get(&(key, element)) else { continue };
-            // A copy cannot know of a removal after its restore has begun.
-            if from > erased_at + within.0 && copy.is_none_or(|copy| erased_at < copy.from) {
-                let source = source.clone();
-                let fault = copy.or(last_before(&faults, from));
-                let sighting = Sighting { key, element, erased_at, seen_at: from, source, fault };
-                sightings.entry((key, element)).or_insert(sighting);
-            }
-        }
-        last_reads.insert((copy.map(|copy| copy.span.id), key), from);
-    }
-    let mut sightings: Vec<Sighting> = sightings.into_values().collect();
-    sightings.sort_by_key(|sighting| sighting.seen_at);
-    let is_read =
-        |copy, key, after: Time| last_reads.get(&(copy, key)).is_some_and(|at| *at > after);
-    let unread = erased.iter().find(|((key, _), at)| !is_read(None, *key, **at + within.0));
-    let is_tested = |fault: &&Injected| {
-        let mut earlier = erased.iter().filter(|(_, at)| **at < fault.from).peekable();
-        if fault.is_copy() {
-            earlier.peek().is_some()
-                && earlier.all(|((key, _), at)| is_read(Some(fault.span.id), *key, *at + within.0))
-        } else {
-            earlier.peek().is_some() && earlier.all(|((key, _), _)| is_read(None, *key, fault.to))
-        }
-    };
-    let lives = run.record.operations.iter().filter_map(|operation| {
-        let Call::Insert { key, element } = operation.call else { return None };
-        Some((operation.returned?, *erased.get(&(key, element))?))
-    });
-    let measured = match (sightings.first(), unread, faults.iter().find(|fault| !is_tested(fault)))
-    {
-        (Some(first), ..) => Measurement::new(
-            Code::ErasedDataFound,
-            text::erased_found(first, sightings.len(), erased.len(), within),
+    Removals { erased, failures }
+}
+
+pub(super) fn check(run: &Run, within: Span) -> Measurement {
+    let faults = injected(&run.record);
+    let reads = reads(run);
+    let removals = removals(run);
+    let erased_count = removals.erased.len();
+    let sightings = sightings(&faults, &reads, &removals, within);
+    let measured = if let Some(first) = sightings.first() {
+        let summary = text::erased_found(first, sightings.len(), erased_count, within);
+        Measurement::new(Code::ErasedDataFound, summary)
+            .about(format!("k{}", first.key))
+            .during(first.fault.map(|fault| fault.span))
+            .with_evidence(sightings.iter().skip(1).take(10).map(text::sighting))
+    } else if let Some(doubt) = find_doubt(run, &faults, &reads, &removals, within) {
+        doubt
+    } else {
+        Measurement::new(
+            Claim::violations(sightings.len()).judge(Code::ErasedDataFound),
+            text::erased(erased_count, removals.failures.len(), within),
         )
-        .about(format!("k{}", first.key))
-        .during(first.fault.map(|fault| fault.span))
-        .with_evidence(sightings.iter().skip(1).take(10).map(text::sighting)),
-        _ if erased.is_empty() => Measurement::new(Code::NoSuccess, text::no_removal(failure)),
-        (_, Some(((key, _), _)), _) => {
-            Measurement::new(Code::NotReadAtEnd, text::erasure_unread(*key))
-        }
-        (.., Some(fault)) => {
-            Measurement::new(Code::TooShort, text::untested(text::REMOVAL, *fault))
-                .during(Some(fault.span))
-        }
-        _ if is_altered => Measurement::new(Code::TooUncertain, text::ALTERED),
-        _ if has_empty_restore(run, &faults) => {
-            Measurement::new(Code::NoSuccess, text::EMPTY_RESTORE)
-        }
-        _ if have_ceased(&faults, erased.values().copied(), failures.iter().map(|(at, _)| *at)) => {
-            Measurement::new(Code::NoSuccess, text::ceased(text::REMOVAL, failure))
-        }
-        _ => match facts::harmless_restore(run, &faults, &lives.collect::<Vec<_>>()) {
-            Some(fault) => {
-                Measurement::new(Code::TooShort, text::harmless_restore(text::REMOVAL, fault))
-            }
-            None => Measurement::new(
-                Claim::violations(sightings.len()).judge(Code::ErasedDataFound),
-                text::erased(erased.len(), failures.len(), within),
-            ),
-        },
     };
     measured
-        .with_figure("erased_elements", erased.len() as f64)
+        .with_figure("erased_elements", erased_count as f64)
         .with_figure("erased_elements_found", sightings.len() as f64)
+}
+
+/// The fault that restored the copy from which a read is. `None`: the read is from the system.
+fn copy_of<'a>(faults: &[Injected<'a>], read: &Read) -> Option<Injected<'a>> {
+    faults.iter().copied().find(|fault| read.source == Source::Copy(fault.span.id))
+}
+
+/// For each erased element, the first read that saw it too late. Sorted by time.
+fn sightings<'a>(
+    faults: &[Injected<'a>],
+    reads: &[Read],
+    removals: &Removals,
+    within: Span,
+) -> Vec<Sighting<'a>> {
+    let mut by_element = BTreeMap::new();
+    for read in reads {
+        let Read { key, from: seen_at, .. } = *read;
+        let copy = copy_of(faults, read);
+        for &element in read.elements {
+            let Some(&erased_at) = removals.erased.get(&(key, element)) else { continue };
+            // A copy cannot know of a removal after its restore has begun.
+            if seen_at > erased_at + within.0 && copy.is_none_or(|copy| erased_at < copy.from) {
+                let source = read.source.clone();
+                let fault = copy.or(last_before(faults, seen_at));
+                let sighting = Sighting { key, element, erased_at, seen_at, source, fault };
+                by_element.entry((key, element)).or_insert(sighting);
+            }
+        }
+    }
+    let mut all: Vec<Sighting> = by_element.into_values().collect();
+    all.sort_by_key(|sighting| sighting.seen_at);
+    all
+}
+
+/// Why the reads prove nothing, although they saw no erased element.
+fn find_doubt(
+    run: &Run,
+    faults: &[Injected],
+    reads: &[Read],
+    Removals { erased, failures }: &Removals,
+    within: Span,
+) -> Option<Measurement> {
+    let last_error = failures.last().map(|(_, why)| *why);
+    if erased.is_empty() {
+        return Some(Measurement::new(Code::NoSuccess, text::no_removal(last_error)));
+    }
+    let last_reads = LastReads::of(faults, reads);
+    for (&(key, _), &erased_at) in erased {
+        if !last_reads.has_read_after(None, key, erased_at + within.0) {
+            return Some(Measurement::new(Code::NotReadAtEnd, text::erasure_unread(key)));
+        }
+    }
+    if let Some(fault) = faults.iter().find(|one| !is_tested(**one, erased, &last_reads, within)) {
+        let summary = text::untested(text::REMOVAL, *fault);
+        return Some(Measurement::new(Code::TooShort, summary).during(Some(fault.span)));
+    }
+    if has_altered_element(run, reads) {
+        return Some(Measurement::new(Code::TooUncertain, text::ALTERED));
+    }
+    if has_empty_restore(run, faults) {
+        return Some(Measurement::new(Code::NoSuccess, text::EMPTY_RESTORE));
+    }
+    if have_ceased(faults, erased.values().copied(), failures.iter().map(|(at, _)| *at)) {
+        return Some(Measurement::new(Code::NoSuccess, text::ceased(text::REMOVAL, last_error)));
+    }
+    let fault = facts::harmless_restore(run, faults, &lives(run, erased))?;
+    Some(Measurement::new(Code::TooShort, text::harmless_restore(text::REMOVAL, fault)))
+}
+
+/// The start of the last read of each key: in the system (`None`), and in the copy of each fault, by its id.
+struct LastReads(HashMap<(Option<u32>, Key), Time>);
+
+impl LastReads {
+    /// `reads` must be sorted by their starts.
+    fn of(faults: &[Injected], reads: &[Read]) -> LastReads {
+        let mut starts = HashMap::new();
+        for read in reads {
+            let copy = copy_of(faults, read).map(|copy| copy.span.id);
+            starts.insert((copy, read.key), read.from);
+        }
+        LastReads(starts)
+    }
+
+    fn has_read_after(&self, copy: Option<u32>, key: Key, after: Time) -> bool {
+        self.0.get(&(copy, key)).is_some_and(|at| *at > after)
+    }
+}
+
+/// Whether elements were erased before a fault, and each of their keys was read after its heal, or in its copy.
+fn is_tested(
+    fault: Injected,
+    erased: &BTreeMap<(Key, i64), Time>,
+    last_reads: &LastReads,
+    within: Span,
+) -> bool {
+    let mut earlier = erased.iter().filter(|(_, at)| **at < fault.from).peekable();
+    if earlier.peek().is_none() {
+        return false;
+    }
+    earlier.all(|(&(key, _), &erased_at)| {
+        if fault.is_copy() {
+            last_reads.has_read_after(Some(fault.span.id), key, erased_at + within.0)
+        } else {
+            last_reads.has_read_after(None, key, fault.to)
+        }
+    })
+}
+
+/// When each erased element was inserted, and when it was erased.
+fn lives(run: &Run, erased: &BTreeMap<(Key, i64), Time>) -> Vec<(Time, Time)> {
+    run.record
+        .operations
+        .iter()
+        .filter_map(|operation| {
+            let Call::Insert { key, element } = operation.call else { return None };
+            Some((operation.returned?, *erased.get(&(key, element))?))
+        })
+        .collect()
 }
 
 /// Whether a read has an element that was never inserted into its set. It may be an erased one in another form.

@@ -10,140 +10,244 @@ use crate::{Code, Measurement};
 use firedrill_record::history::protection::AccessCall;
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{Key, Stage, Time};
+use firedrill_record::inventory::NodeId;
 use firedrill_record::quantity::Span;
 
-pub(super) fn check(run: &Run, within: Span) -> Measurement {
-    let mut granted = BTreeMap::new();
-    let mut revoked = HashMap::new();
-    let mut in_doubt = BTreeSet::new();
-    let mut uses = vec![];
-    for operation in &run.record.operations {
-        let is_ok = operation.outcome.is_ok();
-        let at = latest_effect(operation);
-        match AccessCall::of(&operation.call) {
-            Some(AccessCall::Grant(key)) if is_ok => _ = granted.insert(key, at),
-            Some(AccessCall::Revoke(key)) if is_ok => _ = revoked.entry(key).or_insert(at),
-            Some(AccessCall::Revoke(key)) if may_take_effect(operation) => _ = in_doubt.insert(key),
-            Some(AccessCall::Use(credential)) if is_ok => {
-                let is_accepted = operation.outcome == AccessCall::answer(true);
-                uses.push(Use { operation, credential, is_accepted });
+/// The grants, the revocations and the uses of the credentials of a run.
+struct Access<'a> {
+    /// The time of each grant that no revocation can have undone.
+    granted: BTreeMap<Key, Time>,
+    /// The time of the first acknowledged revocation of each credential.
+    revoked: HashMap<Key, Time>,
+    /// When each revoked credential was granted, and when it was revoked.
+    lives: Vec<(Time, Time)>,
+    /// The requests without a credential, in the order of their starts.
+    anonymous_uses: Vec<Use<'a>>,
+    /// The uses that began later than the limit after a revocation, in order, each with the time of that revocation.
+    late_uses: Vec<(Use<'a>, Time)>,
+    /// The last use of each credential after the load: at the system (`None`), and at each replica.
+    last_uses: BTreeMap<(Option<&'a NodeId>, Key), Use<'a>>,
+}
+
+impl<'a> Access<'a> {
+    fn of(run: &'a Run, within: Span) -> Access<'a> {
+        let mut granted = BTreeMap::new();
+        let mut revoked = HashMap::new();
+        let mut maybe_revoked = BTreeSet::new();
+        let mut uses = vec![];
+        for operation in &run.record.operations {
+            let is_ok = operation.outcome.is_ok();
+            let at = latest_effect(operation);
+            match AccessCall::of(&operation.call) {
+                Some(AccessCall::Grant(key)) if is_ok => {
+                    granted.insert(key, at);
+                }
+                Some(AccessCall::Revoke(key)) if is_ok => {
+                    revoked.entry(key).or_insert(at);
+                }
+                Some(AccessCall::Revoke(key)) if may_take_effect(operation) => {
+                    maybe_revoked.insert(key);
+                }
+                Some(AccessCall::Use(credential)) if is_ok => {
+                    let is_accepted = operation.outcome == AccessCall::answer(true);
+                    uses.push(Use { operation, credential, is_accepted });
+                }
+                _ => {}
             }
-            _ => {}
         }
+        let lives =
+            granted.iter().filter_map(|(key, at)| Some((*at, *revoked.get(key)?))).collect();
+        granted.retain(|key, _| !revoked.contains_key(key) && !maybe_revoked.contains(key));
+
+        uses.sort_by_key(|used| used.operation.invoked);
+        let mut anonymous_uses = vec![];
+        let mut late_uses = vec![];
+        let mut last_uses = BTreeMap::new();
+        for used in uses {
+            let operation = used.operation;
+            if used.credential == AccessCall::ANONYMOUS {
+                anonymous_uses.push(used);
+            }
+            if let Some(&revoked_at) = revoked.get(&used.credential)
+                && operation.invoked > revoked_at + within.0
+            {
+                late_uses.push((used, revoked_at));
+            }
+            if operation.stage != Stage::Load {
+                let is_at_replica = operation.stage == Stage::Replica;
+                let replica = if is_at_replica { operation.node.as_ref() } else { None };
+                last_uses.insert((replica, used.credential), used);
+            }
+        }
+        Access { granted, revoked, lives, anonymous_uses, late_uses, last_uses }
     }
-    let lives: Vec<_> =
-        granted.iter().filter_map(|(key, at)| Some((*at, *revoked.get(key)?))).collect();
-    granted.retain(|key, _| !revoked.contains_key(key) && !in_doubt.contains(key));
-    uses.sort_by_key(|used| used.operation.invoked);
-    let faults = injected(&run.record);
-    let anonymous = || uses.iter().filter(|used| used.credential == AccessCall::ANONYMOUS);
-    let late: Vec<(Use, Time)> = uses
-        .iter()
-        .filter_map(|used| Some((*used, *revoked.get(&used.credential)?)))
-        .filter(|(used, at)| used.operation.invoked > *at + within.0)
-        .collect();
-    // The last answer of the system, and of each replica.
-    let last = uses.iter().filter(|used| used.operation.stage != Stage::Load).map(|used| {
-        let is_at_replica = used.operation.stage == Stage::Replica;
-        let node = if is_at_replica { used.operation.node.as_ref() } else { None };
-        ((node, used.credential), *used)
-    });
-    let last: BTreeMap<_, _> = last.collect();
-    let is_lost = |used: &&Use| !used.is_accepted && granted.contains_key(&used.credential);
-    let refused: Vec<&Use> = last.values().filter(is_lost).collect();
-    let refused_keys: BTreeSet<_> = refused.iter().map(|used| used.credential).collect();
-    let kept = granted.iter().filter(|(key, _)| !refused_keys.contains(key));
-    let kept: Vec<Time> = kept.map(|(_, at)| *at).collect();
-    let (newer, lost): (Vec<&Use>, Vec<&Use>) = refused
-        .into_iter()
-        .partition(|used| is_after_backup(run, &faults, &kept, granted[&used.credential]));
-    let is_empty_restore = faults
-        .iter()
-        .rfind(|fault| fault.is_disaster())
-        .is_some_and(|disaster| !newer.is_empty() && kept.iter().all(|at| *at > disaster.from));
-    let accepted: Vec<&(Use, Time)> = late.iter().filter(|(used, _)| used.is_accepted).collect();
-    let count = |all: &mut dyn Iterator<Item = Key>| all.collect::<BTreeSet<_>>().len();
-    let accepted_count = count(&mut accepted.iter().map(|(used, _)| used.credential));
-    let lost_count = count(&mut lost.iter().map(|used| used.credential));
 
-    let newer_count = count(&mut newer.iter().map(|used| used.credential));
+    /// The late uses of revoked credentials that the system accepted, each with the time of the revocation.
+    fn accepted_late_uses(&self) -> impl Iterator<Item = &(Use<'a>, Time)> {
+        self.late_uses.iter().filter(|(used, _)| used.is_accepted)
+    }
 
-    let cause = |used: &Use| last_before(&faults, used.operation.invoked);
-    let violation = |code: Code, summary: String, used: &Use| {
-        let violation = Measurement::new(code, summary).during(cause(used).map(|fault| fault.span));
-        Measurement { operations: vec![used.operation.id], ..violation }
-    };
-    let violations = [
-        anonymous()
-            .find(|used| used.is_accepted)
-            .map(|used| violation(Code::AnonymousAccess, text::anonymous(used, cause(used)), used)),
-        accepted.first().map(|(used, at)| {
-            let summary = text::revoked_accepted(used, *at, cause(used), accepted_count, within);
-            violation(Code::RevokedAccess, summary, used)
-        }),
-        lost.first().map(|used| {
-            violation(
-                Code::AccessLost,
-                text::access_lost(used, cause(used), lost_count, granted.len()),
-                used,
-            )
-        }),
-    ];
-    let mut violations = violations.into_iter().flatten();
-    let is_tested = |fault: &&Injected| {
+    /// The number of revoked credentials that the system accepted too late.
+    fn accepted_count(&self) -> usize {
+        count_credentials(self.accepted_late_uses().map(|(used, _)| *used))
+    }
+
+    /// Whether a credential that was revoked before the heal of a fault was used after it. A copy needs no such use.
+    fn is_tested(&self, fault: Injected) -> bool {
         fault.is_copy()
-            || late.iter().any(|(used, at)| *at < fault.to && used.operation.invoked > fault.to)
-    };
-    let unread = [AccessCall::ANONYMOUS].into_iter().chain(granted.keys().copied());
-    let unread = unread.into_iter().find(|key| !last.contains_key(&(None, *key)));
-    let failed = run.record.operations.iter().filter(|operation| !operation.outcome.is_ok());
-    let failed_revocations =
-        failed.filter(|o| matches!(AccessCall::of(&o.call), Some(AccessCall::Revoke(_))));
-    let error = text::last_error(&run.record);
-    let measured = match (violations.next(), unread, faults.iter().find(|fault| !is_tested(fault)))
-    {
-        (Some(first), ..) => first.with_evidence(violations.map(|other| other.summary)),
-        _ if late.is_empty() || granted.is_empty() => {
-            Measurement::new(Code::NoSuccess, text::no_revocation(revoked.len(), error))
-        }
-        (_, Some(key), _) => {
-            Measurement::new(Code::NotReadAtEnd, text::credential_unread(key, error))
-        }
-        (.., Some(fault)) => {
-            Measurement::new(Code::TooShort, text::untested(text::REVOCATION, *fault))
-                .during(Some(fault.span))
-                .with_evidence(error.map(text::error))
-        }
-        _ if is_empty_restore => Measurement::new(Code::NoSuccess, text::NO_GRANT_RESTORED),
-        _ if have_ceased(
-            &faults,
-            revoked.values().copied(),
-            failed_revocations.map(|o| o.invoked),
-        ) =>
-        {
-            Measurement::new(Code::NoSuccess, text::ceased(text::REVOCATION, error))
-        }
-        _ => match facts::harmless_restore(run, &faults, &lives) {
-            Some(fault) => {
-                Measurement::new(Code::TooShort, text::harmless_restore(text::REVOCATION, fault))
-            }
-            None => Measurement::new(
-                Claim::violations(accepted_count + lost_count).judge(Code::RevokedAccess),
-                text::revoked(
-                    revoked.len(),
-                    late.len(),
-                    anonymous().count(),
-                    granted.len() - newer_count,
-                    within,
-                ) + &text::lost_grants(newer_count),
-            ),
-        },
+            || self.late_uses.iter().any(|(used, revoked_at)| {
+                *revoked_at < fault.to && used.operation.invoked > fault.to
+            })
+    }
+}
+
+/// The last uses of granted credentials that the system or a replica refused.
+struct Refusals<'a> {
+    /// The refusals of grants that were newer than the backup that a disaster restored. These are to be expected.
+    after_backup: Vec<Use<'a>>,
+    /// All other refusals.
+    lost: Vec<Use<'a>>,
+    /// Whether a restore explains some refusals, and no grant from before the last disaster still works.
+    is_empty_restore: bool,
+}
+
+impl<'a> Refusals<'a> {
+    fn of(run: &Run, faults: &[Injected], access: &Access<'a>) -> Refusals<'a> {
+        let granted = &access.granted;
+        let refused: Vec<Use<'a>> = access
+            .last_uses
+            .values()
+            .filter(|used| !used.is_accepted && granted.contains_key(&used.credential))
+            .copied()
+            .collect();
+        let refused_keys: BTreeSet<Key> = refused.iter().map(|used| used.credential).collect();
+        let kept: Vec<Time> = granted
+            .iter()
+            .filter(|(key, _)| !refused_keys.contains(key))
+            .map(|(_, at)| *at)
+            .collect();
+        let (after_backup, lost): (Vec<_>, Vec<_>) = refused
+            .into_iter()
+            .partition(|used| is_after_backup(run, faults, &kept, granted[&used.credential]));
+        let last_disaster = faults.iter().rfind(|fault| fault.is_disaster());
+        let is_empty_restore = !after_backup.is_empty()
+            && last_disaster.is_some_and(|disaster| kept.iter().all(|at| *at > disaster.from));
+        Refusals { after_backup, lost, is_empty_restore }
+    }
+
+    /// The number of granted credentials that were refused without a restore to explain it.
+    fn lost_count(&self) -> usize {
+        count_credentials(self.lost.iter().copied())
+    }
+}
+
+/// The number of different credentials in these uses.
+fn count_credentials<'a>(uses: impl Iterator<Item = Use<'a>>) -> usize {
+    uses.map(|used| used.credential).collect::<BTreeSet<_>>().len()
+}
+
+pub(super) fn check(run: &Run, within: Span) -> Measurement {
+    let faults = injected(&run.record);
+    let access = Access::of(run, within);
+    let refusals = Refusals::of(run, &faults, &access);
+    let accepted_count = access.accepted_count();
+    let lost_count = refusals.lost_count();
+    let after_backup_count = count_credentials(refusals.after_backup.iter().copied());
+
+    let mut violations = violations(&faults, &access, &refusals, within).into_iter();
+    let measured = if let Some(first) = violations.next() {
+        first.with_evidence(violations.map(|other| other.summary))
+    } else if let Some(doubt) = find_doubt(run, &faults, &access, &refusals) {
+        doubt
+    } else {
+        let summary = text::revoked(
+            access.revoked.len(),
+            access.late_uses.len(),
+            access.anonymous_uses.len(),
+            access.granted.len() - after_backup_count,
+            within,
+        );
+        Measurement::new(
+            Claim::violations(accepted_count + lost_count).judge(Code::RevokedAccess),
+            summary + &text::lost_grants(after_backup_count),
+        )
     };
     measured
-        .with_figure("revoked_credentials", revoked.len() as f64)
+        .with_figure("revoked_credentials", access.revoked.len() as f64)
         .with_figure("revoked_credentials_accepted", accepted_count as f64)
         .with_figure("granted_credentials_refused", lost_count as f64)
-        .with_figure("granted_credentials_after_backup", newer_count as f64)
+        .with_figure("granted_credentials_after_backup", after_backup_count as f64)
+}
+
+/// The first violation of each kind, the worst kind first.
+fn violations(
+    faults: &[Injected],
+    access: &Access,
+    refusals: &Refusals,
+    within: Span,
+) -> Vec<Measurement> {
+    let mut all = vec![];
+    if let Some(used) = access.anonymous_uses.iter().find(|used| used.is_accepted) {
+        let cause = last_before(faults, used.operation.invoked);
+        all.push(violation(Code::AnonymousAccess, text::anonymous(used, cause), used, cause));
+    }
+    if let Some((used, revoked_at)) = access.accepted_late_uses().next() {
+        let cause = last_before(faults, used.operation.invoked);
+        let summary =
+            text::revoked_accepted(used, *revoked_at, cause, access.accepted_count(), within);
+        all.push(violation(Code::RevokedAccess, summary, used, cause));
+    }
+    if let Some(used) = refusals.lost.first() {
+        let cause = last_before(faults, used.operation.invoked);
+        let summary = text::access_lost(used, cause, refusals.lost_count(), access.granted.len());
+        all.push(violation(Code::AccessLost, summary, used, cause));
+    }
+    all
+}
+
+fn violation(code: Code, summary: String, used: &Use, cause: Option<Injected>) -> Measurement {
+    let measured = Measurement::new(code, summary).during(cause.map(|fault| fault.span));
+    Measurement { operations: vec![used.operation.id], ..measured }
+}
+
+/// Why the uses prove nothing, although they show no violation.
+fn find_doubt(
+    run: &Run,
+    faults: &[Injected],
+    access: &Access,
+    refusals: &Refusals,
+) -> Option<Measurement> {
+    let error = text::last_error(&run.record);
+    if access.late_uses.is_empty() || access.granted.is_empty() {
+        let summary = text::no_revocation(access.revoked.len(), error);
+        return Some(Measurement::new(Code::NoSuccess, summary));
+    }
+    for key in [AccessCall::ANONYMOUS].into_iter().chain(access.granted.keys().copied()) {
+        if !access.last_uses.contains_key(&(None, key)) {
+            return Some(Measurement::new(Code::NotReadAtEnd, text::credential_unread(key, error)));
+        }
+    }
+    if let Some(fault) = faults.iter().find(|fault| !access.is_tested(**fault)) {
+        let measured = Measurement::new(Code::TooShort, text::untested(text::REVOCATION, *fault))
+            .during(Some(fault.span))
+            .with_evidence(error.map(text::error));
+        return Some(measured);
+    }
+    if refusals.is_empty_restore {
+        return Some(Measurement::new(Code::NoSuccess, text::NO_GRANT_RESTORED));
+    }
+    let failed_revocations = run
+        .record
+        .operations
+        .iter()
+        .filter(|operation| !operation.outcome.is_ok())
+        .filter(|operation| matches!(AccessCall::of(&operation.call), Some(AccessCall::Revoke(_))))
+        .map(|operation| operation.invoked);
+    if have_ceased(faults, access.revoked.values().copied(), failed_revocations) {
+        return Some(Measurement::new(Code::NoSuccess, text::ceased(text::REVOCATION, error)));
+    }
+    let fault = facts::harmless_restore(run, faults, &access.lives)?;
+    Some(Measurement::new(Code::TooShort, text::harmless_restore(text::REVOCATION, fault)))
 }
 
 /// Whether a grant of this time came between a backup and the disaster that restored it. With continuous archiving, the

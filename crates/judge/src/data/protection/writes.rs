@@ -105,100 +105,213 @@ pub(super) fn follow<'a>(
     faults: &[Injected<'a>],
     copy: Option<Injected<'a>>,
 ) -> Writes<'a> {
-    let removed = removed(run);
-    let mut keys = BTreeMap::<Key, (Vec<Write>, Vec<Read>)>::new();
-    let mut reads = vec![];
-    // The final reads are repeated when the entries have caught up.
-    let finals =
-        run.record.operations.iter().filter(|o| o.stage == Stage::Final && o.outcome.is_ok());
-    let latest: HashMap<_, _> = finals.map(|o| (legend::key(&o.call), o.id)).collect();
-    for operation in client_operations(&run.record) {
-        let (Some(reply), acknowledged_at) = (reply(operation), latest_effect(operation)) else {
-            continue;
-        };
-        let is_early = copy.is_none_or(|copy| acknowledged_at < copy.from);
-        let items = written(&operation.call).into_iter();
-        for (key, item) in items.filter(|item| is_early && !removed.contains(item)) {
-            keys.entry(key).or_default().0.push(Write { operation, key, item, acknowledged_at });
-        }
-        let read = (operation.invoked, acknowledged_at, &operation.call, reply);
-        let is_last = operation.stage == Stage::Final
-            && (run.geography.entries.is_empty()
-                || latest.get(&legend::key(&operation.call)) == Some(&operation.id));
-        reads.extend(copy.is_none().then_some((is_last, read)));
-    }
-    let own = copy.map_or(Source::System, |copy| Source::Copy(copy.span.id));
-    reads.extend(run.protection.iter().filter_map(|observation| match observation {
-        Observation::Read { source, from, to, call, reply } if *source == own => {
-            Some((copy.is_some(), (*from, *to, call, reply)))
-        }
-        Observation::Read { source: Source::Replica(_), from, to, call, reply }
-            if copy.is_none() =>
-        {
-            Some((true, (*from, *to, call, reply)))
-        }
-        _ => None,
-    }));
-    if copy.is_none() {
-        let at_entries = entries::last_reads(run);
-        reads.extend(
-            at_entries
-                .filter_map(|o| Some((true, (o.invoked, latest_effect(o), &o.call, reply(o)?)))),
-        );
-    }
-    reads.sort_by_key(|(_, (from, ..))| *from);
-    for (is_last, (from, to, call, reply)) in reads {
-        for (key, is_whole, items) in found(call, reply) {
-            let read = Read { from, to, is_whole, is_last: is_last && is_whole, items };
-            keys.entry(key).or_default().1.push(read);
-        }
-    }
+    let answers = match copy {
+        Some(copy) => answers_of_copy(run, copy),
+        None => answers_of_system(run),
+    };
+    let mut reads_of_keys = reads_by_key(answers);
     let mut all = Writes::default();
-    for (key, (writes, reads)) in keys.into_iter().filter(|(_, (writes, _))| !writes.is_empty()) {
-        let Some(last) = reads.iter().rfind(|read| read.is_last) else {
+    for (key, writes) in writes_by_key(run, copy) {
+        let reads = reads_of_keys.remove(&key).unwrap_or_default();
+        let Some(last_read) = reads.iter().rfind(|read| read.is_last) else {
             all.unread.push(key);
             continue;
         };
-        if run.reads_by_id() {
-            let mut items = reads.iter().flat_map(|read| &read.items);
-            let other = items.find_map(|item| Key::try_from(-item).ok().filter(|other| *other > 0));
-            if let Some(other) = other {
-                all.replaced.insert(key, other);
+        if run.reads_by_id()
+            && let Some(other) = replacing_key(&reads)
+        {
+            all.replaced.insert(key, other);
+        }
+        let newest = newest_writes(&reads, &writes);
+        for (read, written_at) in reads.iter().zip(&newest) {
+            if let Some(written_at) = written_at {
+                all.newest.push((read.to, *written_at));
             }
         }
-        // A write is missing if any node answers without it.
-        let answers =
-            reads.iter().filter(|read| read.is_last).map(|read| read.items.iter().collect());
-        let present: HashSet<&i64> = answers.reduce(|a: HashSet<_>, b| &a & &b).unwrap_or_default();
-        let starts: HashMap<i64, Time> =
-            writes.iter().map(|w| (w.item, w.operation.invoked)).collect();
-        let newest =
-            |read: &Read| read.items.iter().filter_map(|item| starts.get(item)).max().copied();
-        let newest: Vec<_> = reads.iter().map(newest).collect();
-        all.newest
-            .extend(reads.iter().zip(&newest).filter_map(|(read, at)| Some((read.to, (*at)?))));
-        let (surviving, missing): (Vec<_>, Vec<_>) =
-            writes.into_iter().partition(|write| present.contains(&write.item));
-        all.surviving.extend(surviving);
-        let items = reads.iter().flat_map(|read| read.items.iter().map(|item| (*item, read.from)));
-        let seen: HashMap<i64, Time> = items.filter(|(item, _)| !present.contains(item)).collect();
-        all.missing.extend(missing.into_iter().map(|write| {
-            let seen_at = seen.get(&write.item).copied().unwrap_or_default();
-            let seen_at = seen_at.max(write.acknowledged_at);
-            let mut later =
-                reads.iter().zip(&newest).skip(reads.partition_point(|read| read.from <= seen_at));
-            // Without a newer write and without a fault since, the answer may only be old.
-            let shows_loss = |(read, newest): &(&Read, &Option<Time>)| {
-                let is_between = |fault: &Injected| fault.from <= read.to && fault.to >= seen_at;
-                read.is_whole
-                    && (**newest > Some(write.acknowledged_at) || faults.iter().any(is_between))
+
+        let present = present_items(&reads);
+        let sightings = last_sightings(&reads, &present);
+        for write in writes {
+            if present.contains(&write.item) {
+                all.surviving.push(write);
+                continue;
+            }
+            let last_sighting = sightings.get(&write.item).copied().unwrap_or_default();
+            let seen_at = last_sighting.max(write.acknowledged_at);
+            let missed_at =
+                first_miss(&reads, &newest, faults, &write, seen_at).unwrap_or(last_read.to);
+            let suspects = match copy {
+                Some(copy) => Some([copy, copy]),
+                None => causes(faults, seen_at, missed_at),
             };
-            let missed_at = later.find(shows_loss).map_or(last.to, |(read, _)| read.to);
-            let faults = copy.map(|copy| [copy; 2]).or_else(|| causes(faults, seen_at, missed_at));
-            Missing { write, faults, vanished: [seen_at, missed_at.max(seen_at)] }
-        }));
+            let vanished = [seen_at, missed_at.max(seen_at)];
+            all.missing.push(Missing { write, faults: suspects, vanished });
+        }
     }
     all
+}
+
+/// The acknowledged writes that no removal may have undone. With `copy`, only those before that fault.
+fn writes_by_key<'a>(run: &'a Run, copy: Option<Injected>) -> BTreeMap<Key, Vec<Write<'a>>> {
+    let removed = removed(run);
+    let mut by_key = BTreeMap::<Key, Vec<Write>>::new();
+    for operation in client_operations(&run.record) {
+        let acknowledged_at = latest_effect(operation);
+        if reply(operation).is_none() || copy.is_some_and(|copy| acknowledged_at >= copy.from) {
+            continue;
+        }
+        for (key, item) in written(&operation.call) {
+            if !removed.contains(&(key, item)) {
+                let write = Write { operation, key, item, acknowledged_at };
+                by_key.entry(key).or_default().push(write);
+            }
+        }
+    }
+    by_key
+}
+
+/// A call with its reply, which may show the items of several keys.
+struct Answer<'a> {
+    from: Time,
+    to: Time,
+    call: &'a Call,
+    reply: &'a Reply,
+    /// Whether it shows the state at the end.
+    is_last: bool,
+}
+
+impl<'a> Answer<'a> {
+    /// `None`: the operation has no reply.
+    fn of(operation: &'a Operation, is_last: bool) -> Option<Answer<'a>> {
+        Some(Answer {
+            from: operation.invoked,
+            to: latest_effect(operation),
+            call: &operation.call,
+            reply: reply(operation)?,
+            is_last,
+        })
+    }
+}
+
+/// The answers of the copy that a fault restored.
+fn answers_of_copy<'a>(run: &'a Run, copy: Injected) -> Vec<Answer<'a>> {
+    let mut answers = vec![];
+    for observation in &run.protection {
+        if let Observation::Read { source, from, to, call, reply } = observation
+            && *source == Source::Copy(copy.span.id)
+        {
+            answers.push(Answer { from: *from, to: *to, call, reply, is_last: true });
+        }
+    }
+    answers
+}
+
+/// The answers of the system, of its replicas and of its entries.
+fn answers_of_system(run: &Run) -> Vec<Answer<'_>> {
+    // The final reads are repeated when the entries have caught up.
+    let latest_final_reads: HashMap<_, _> = run
+        .record
+        .operations
+        .iter()
+        .filter(|operation| operation.stage == Stage::Final && operation.outcome.is_ok())
+        .map(|operation| (legend::key(&operation.call), operation.id))
+        .collect();
+    let mut answers = vec![];
+    for operation in client_operations(&run.record) {
+        let is_last = operation.stage == Stage::Final
+            && (run.geography.entries.is_empty()
+                || latest_final_reads.get(&legend::key(&operation.call)) == Some(&operation.id));
+        answers.extend(Answer::of(operation, is_last));
+    }
+    for observation in &run.protection {
+        let Observation::Read { source, from, to, call, reply } = observation else { continue };
+        let is_last = match source {
+            Source::System => false,
+            Source::Replica(_) => true,
+            _ => continue,
+        };
+        answers.push(Answer { from: *from, to: *to, call, reply, is_last });
+    }
+    answers.extend(entries::last_reads(run).filter_map(|operation| Answer::of(operation, true)));
+    answers
+}
+
+/// The reads of each key, in the order of their starts.
+fn reads_by_key(mut answers: Vec<Answer>) -> HashMap<Key, Vec<Read>> {
+    answers.sort_by_key(|answer| answer.from);
+    let mut by_key = HashMap::<Key, Vec<Read>>::new();
+    for Answer { from, to, call, reply, is_last } in answers {
+        for (key, is_whole, items) in found(call, reply) {
+            let read = Read { from, to, is_whole, is_last: is_last && is_whole, items };
+            by_key.entry(key).or_default().push(read);
+        }
+    }
+    by_key
+}
+
+/// The first other key whose value these reads by id have shown. Such a read has that key as a negative item.
+fn replacing_key(reads: &[Read]) -> Option<Key> {
+    reads
+        .iter()
+        .flat_map(|read| &read.items)
+        .filter_map(|item| Key::try_from(-item).ok())
+        .find(|other| *other > 0)
+}
+
+/// For each read, the start of the newest of these writes that it has.
+fn newest_writes(reads: &[Read], writes: &[Write]) -> Vec<Option<Time>> {
+    let starts: HashMap<i64, Time> =
+        writes.iter().map(|write| (write.item, write.operation.invoked)).collect();
+    reads
+        .iter()
+        .map(|read| read.items.iter().filter_map(|item| starts.get(item)).max().copied())
+        .collect()
+}
+
+/// The items that all last reads have. A write is missing if any node answers without it.
+fn present_items(reads: &[Read]) -> HashSet<i64> {
+    reads
+        .iter()
+        .filter(|read| read.is_last)
+        .map(|read| read.items.iter().copied().collect::<HashSet<i64>>())
+        .reduce(|common, items| &common & &items)
+        .unwrap_or_default()
+}
+
+/// For each item that is not `present` at the end, the start of the last read that has it.
+fn last_sightings(reads: &[Read], present: &HashSet<i64>) -> HashMap<i64, Time> {
+    let mut sightings = HashMap::new();
+    for read in reads {
+        for item in &read.items {
+            if !present.contains(item) {
+                sightings.insert(*item, read.from);
+            }
+        }
+    }
+    sightings
+}
+
+/// The end of the first read after `seen_at` that shows a write to be gone. `newest`: see [`newest_writes`].
+fn first_miss(
+    reads: &[Read],
+    newest: &[Option<Time>],
+    faults: &[Injected],
+    write: &Write,
+    seen_at: Time,
+) -> Option<Time> {
+    let first_later = reads.partition_point(|read| read.from <= seen_at);
+    for (read, written_at) in reads[first_later..].iter().zip(&newest[first_later..]) {
+        if !read.is_whole {
+            continue;
+        }
+        // Without a newer write and without a fault since, the answer may only be old.
+        let has_newer_write = written_at.is_some_and(|at| at > write.acknowledged_at);
+        let is_between = |fault: &Injected| fault.from <= read.to && fault.to >= seen_at;
+        if has_newer_write || faults.iter().any(is_between) {
+            return Some(read.to);
+        }
+    }
+    None
 }
 
 /// A failover can lose writes shortly after its heal, so without an active fault, the one before is the cause.

@@ -4,13 +4,16 @@
 //! number for any other time is then exact. Otherwise it is an average, with the error of a random count
 //! and that of its bursts. Calls may follow their operations with a delay.
 
+use std::borrow::Cow;
 use std::collections::{BTreeSet, HashMap, HashSet};
+use std::ops::Range;
 use std::time::Duration;
 
 use super::Facts;
 use super::measures::Expected;
 use crate::times::load::Point;
-use firedrill_record::history::calls::value_of;
+use firedrill_record::history::calls::{DependencyCall, value_of};
+use firedrill_record::history::run::Run;
 use firedrill_record::history::{Operation, Time};
 
 /// How long after the start of its operation a call may come, without counting as an irregularity. A service needs a
@@ -69,72 +72,122 @@ fn delay(facts: &Facts, all: &[&Operation]) -> Duration {
         .map_or(Duration::ZERO, |delay| delay - LAG / 4)
 }
 
+/// The kinds of operations in the steady state. A combination of kinds is a mask with one bit for each.
+struct Kinds<'a> {
+    run: &'a Run,
+    /// The first [`KINDS_MAX`] names, sorted.
+    names: Vec<Cow<'a, str>>,
+}
+
+impl<'a> Kinds<'a> {
+    fn of(run: &'a Run, steady: &[&Operation]) -> Kinds<'a> {
+        let names: BTreeSet<_> = steady.iter().map(|one| run.operation_name(&one.call)).collect();
+        Kinds { run, names: names.into_iter().take(KINDS_MAX).collect() }
+    }
+
+    /// The bit for the kind of an operation, or 0 if that is not among the names.
+    fn bit(&self, operation: &Operation) -> u32 {
+        let name = self.run.operation_name(&operation.call);
+        self.names.iter().position(|known| *known == name).map_or(0, |position| 1 << position)
+    }
+
+    /// The masks of all combinations of at least one kind.
+    fn masks(&self) -> Range<u32> {
+        1..1 << self.names.len()
+    }
+}
+
+/// A combination of kinds of operations that each cause the same whole number of calls.
+#[derive(Clone, Copy)]
+struct Fit {
+    mask: u32,
+    /// The calls for each operation.
+    factor: f64,
+    /// By how many calls the counts differ at most, beyond those that may still be on their way.
+    error: f64,
+}
+
+impl Fit {
+    /// Tests whether the kinds in `mask` explain the calls until `end`. `operations`: the time at which each can cause
+    /// its first call, and the bit of its kind.
+    fn of(
+        mask: u32,
+        operations: &[(Time, u32)],
+        calls: &[&DependencyCall],
+        end: Time,
+    ) -> Option<Fit> {
+        let starts: Vec<Time> =
+            operations.iter().filter(|(_, bit)| bit & mask != 0).map(|(at, _)| *at).collect();
+        if starts.len() < OPERATIONS_MIN {
+            return None;
+        }
+        let factor = (calls.len() as f64 / starts.len() as f64).round();
+        let owed = |at: Time| factor * starts.partition_point(|start| *start <= at) as f64;
+        let mut error: f64 = 0.0;
+        for (earlier_calls, at) in calls.iter().map(|call| call.at).chain([end]).enumerate() {
+            let surplus = earlier_calls as f64 - owed(at);
+            let shortfall = owed(at - LAG) - factor - earlier_calls as f64;
+            error = error.max(surplus.max(shortfall));
+        }
+        if factor < 1.0 || error > factor.min(ERROR_MAX) {
+            return None;
+        }
+        Some(Fit { mask, factor, error })
+    }
+}
+
+/// The longest time without a call between `from` and `to`.
+fn longest_pause(calls: &[&DependencyCall], from: Time, to: Time) -> Duration {
+    let mut times = vec![from];
+    times.extend(calls.iter().map(|call| call.at));
+    times.push(to);
+    times.windows(2).map(|pair| pair[1].since(pair[0])).max().unwrap_or_default()
+}
+
 impl Baseline {
     /// `None`: the steady state has no call or no operation.
     pub fn of(facts: &Facts) -> Option<Baseline> {
-        let (from, to) = (facts.load.started_at, facts.load.first_fault);
         let all: Vec<_> = facts.load.points.iter().filter_map(Point::operation).collect();
+        // The times of the operations are shifted by the delay, so that they line up with their calls.
         let delay = delay(facts, &all);
+        let from = facts.load.started_at + delay;
+        let to = facts.load.first_fault;
         let steady = &all[..all.partition_point(|operation| operation.invoked + delay < to)];
-        let calls = facts.between(from + delay, to);
-        let kind = |operation: &Operation| facts.run.operation_name(&operation.call);
-        let kinds: Vec<_> = steady
+        let calls = facts.between(from, to);
+        if steady.is_empty() || calls.is_empty() {
+            return None;
+        }
+
+        let kinds = Kinds::of(facts.run, steady);
+        let starts: Vec<_> =
+            steady.iter().map(|one| (one.invoked + delay, kinds.bit(one))).collect();
+        let best_fit = kinds
+            .masks()
+            .filter_map(|mask| Fit::of(mask, &starts, calls, to))
+            .min_by(|a, b| a.error.total_cmp(&b.error));
+        let (factor, sample) = match best_fit {
+            Some(fit) => (fit.factor, None),
+            None => (calls.len() as f64 / steady.len() as f64, Some(calls.len() as f64)),
+        };
+
+        // Without a fit, calls may come in bursts, and the last operations may still wait for the next one.
+        let pause =
+            if best_fit.is_some() { Duration::ZERO } else { longest_pause(calls, from, to) };
+        let waiting = starts.iter().filter(|(at, _)| *at + pause >= to).count() as f64;
+        let waiting_share = waiting / steady.len() as f64;
+        if waiting_share >= 1.0 {
+            return None;
+        }
+
+        let causes = all
             .iter()
-            .map(|operation| kind(operation))
-            .collect::<BTreeSet<_>>()
-            .into_iter()
-            .collect();
-        let bit = |operation: &Operation| {
-            kinds
-                .iter()
-                .position(|known| *known == kind(operation))
-                .filter(|at| *at < KINDS_MAX)
-                .map_or(0, |at| 1 << at)
-        };
-        let bits: Vec<_> =
-            steady.iter().map(|operation| (operation.invoked + delay, bit(operation))).collect();
-        // By how many calls the counts of a combination differ, beyond those that may still be on their way.
-        let fit = |mask: u32| {
-            let starts: Vec<_> =
-                bits.iter().filter(|(_, bit)| bit & mask != 0).map(|(at, _)| *at).collect();
-            let factor = (calls.len() as f64 / starts.len() as f64).round();
-            let owed = |at: Time| factor * starts.partition_point(|start| *start <= at) as f64;
-            let times = calls.iter().map(|call| call.at).chain([to]);
-            let error = |(before, at): (usize, Time)| {
-                (before as f64 - owed(at)).max(owed(at - LAG) - factor - before as f64)
-            };
-            let error = times.enumerate().map(error).fold(0.0, f64::max);
-            (factor >= 1.0 && error <= factor.min(ERROR_MAX) && starts.len() >= OPERATIONS_MIN)
-                .then_some((error, mask, factor))
-        };
-        let fits = (1..1 << kinds.len().min(KINDS_MAX)).filter_map(fit);
-        let (mask, factor, sample) = match fits.min_by(|a, b| a.0.total_cmp(&b.0)) {
-            Some((_, mask, factor)) => (Some(mask), factor, None),
-            None => (None, calls.len() as f64 / steady.len() as f64, Some(calls.len() as f64)),
-        };
-        let causes =
-            all.iter().filter(|operation| mask.is_none_or(|mask| bit(operation) & mask != 0));
-        let causes = causes
+            .filter(|operation| best_fit.is_none_or(|fit| kinds.bit(operation) & fit.mask != 0))
             .map(|operation| {
                 (operation.invoked + delay, operation.returned.unwrap_or(facts.ended) + delay)
             })
             .collect();
-        let times: Vec<_> = [from + delay]
-            .into_iter()
-            .chain(calls.iter().map(|call| call.at))
-            .chain([to])
-            .collect();
-        let pause = if sample.is_some() {
-            times.windows(2).map(|pair| pair[1].since(pair[0])).max()
-        } else {
-            None
-        };
-        let waiting =
-            bits.iter().filter(|(at, _)| *at + pause.unwrap_or_default() >= to).count() as f64;
-        let waiting_share = waiting / steady.len() as f64;
         let first_calls = first_calls(facts);
-        let baseline = Baseline { causes, factor, sample, waiting_share, waiting, first_calls };
-        (!calls.is_empty() && waiting_share < 1.0).then_some(baseline)
+        Some(Baseline { causes, factor, sample, waiting_share, waiting, first_calls })
     }
 
     /// Whether the number of calls follows from the operations.

@@ -60,26 +60,35 @@ fn losses<'a, 'w>(facts: &Facts, writes: &'w [Write<'a>]) -> (Vec<&'w Write<'a>>
     // Each connection that firedrill has reset to see its calls can cost one.
     let mut excused = facts.run.calls.resets(&facts.check.to, Time::ZERO, facts.load.started_at);
     for write in writes.iter().filter(|write| write.operation.outcome.is_ok()) {
-        let from = write.operation.invoked;
         let due = deadline(facts, write.operation.returned.unwrap_or(facts.ended));
         if write.accepted().any(|call| call.at <= due) {
             continue;
-        } else if from < facts.load.first_fault && excused > 0 {
+        }
+        if write.operation.invoked < facts.load.first_fault && excused > 0 {
             excused -= 1;
             continue;
         }
-        let missed = |reason: &str| (Code::CallsMissed, reason.into());
-        let doubt = facts
-            .doubt(from, due)
-            .or_else(|| {
-                write.calls.iter().any(|call| call.at <= due).then(|| missed(text::UNANSWERED))
-            })
-            .or_else(|| (facts.ended < due).then(|| (Code::TooShort, text::ENDED_EARLY.into())))
-            .or_else(|| partial(facts.between(from, due)));
-        lost.extend(doubt.is_none().then_some(write));
-        first_doubt = first_doubt.or(doubt);
+        match doubt_of_loss(facts, write, due) {
+            Some(doubt) => first_doubt = first_doubt.or(Some(doubt)),
+            None => lost.push(write),
+        }
     }
     (lost, first_doubt)
+}
+
+/// Why the dependency may have accepted a call for this write in time, although the record shows none.
+fn doubt_of_loss(facts: &Facts, write: &Write, due: Time) -> Option<Doubt> {
+    let from = write.operation.invoked;
+    if let Some(doubt) = facts.doubt(from, due) {
+        return Some(doubt);
+    }
+    if write.calls.iter().any(|call| call.at <= due) {
+        return Some((Code::CallsMissed, text::UNANSWERED.into()));
+    }
+    if facts.ended < due {
+        return Some((Code::TooShort, text::ENDED_EARLY.into()));
+    }
+    partial(facts.between(from, due))
 }
 
 fn partial(calls: &[&DependencyCall]) -> Option<Doubt> {
@@ -88,22 +97,35 @@ fn partial(calls: &[&DependencyCall]) -> Option<Doubt> {
 
 /// Why a write may have had more calls than the record shows.
 fn hidden_duplicates(facts: &Facts, writes: &[Write]) -> Option<Doubt> {
-    let unanswered =
-        writes.iter().any(|write| write.at_most(facts.check.idempotency_key.is_some()) > 1);
-    let accepted = facts.calls.iter().filter(|call| call.acceptance == Acceptance::Yes);
-    let last = accepted.flat_map(|call| call.values.iter().map(move |value| (value, call)));
-    let has_lost_answers =
-        last.into_iter().collect::<HashMap<_, _>>().values().any(|call| call.has_lost_answer());
-    let is_short = Window::all(&facts.run.record)
-        .any(|window| facts.ended.since(window.end()) < facts.check.observation(has_lost_answers));
-    let is_recent = |write: &Write| facts.ended < write.operation.invoked + facts.check.within();
-    let is_short = is_short || writes.iter().any(is_recent);
-    facts
-        .doubt(facts.load.started_at, facts.ended)
-        .or_else(|| unanswered.then(|| (Code::CallsMissed, text::UNANSWERED.into())))
-        .or_else(|| is_short.then(|| (Code::TooShort, text::ENDED_EARLY.into())))
-        .or_else(|| partial(&facts.calls))
-        .or_else(|| repeated_in_call(facts))
+    if let Some(doubt) = facts.doubt(facts.load.started_at, facts.ended) {
+        return Some(doubt);
+    }
+    let has_key = facts.check.idempotency_key.is_some();
+    if writes.iter().any(|write| write.at_most(has_key) > 1) {
+        return Some((Code::CallsMissed, text::UNANSWERED.into()));
+    }
+    if has_ended_early(facts, writes) {
+        return Some((Code::TooShort, text::ENDED_EARLY.into()));
+    }
+    partial(&facts.calls).or_else(|| repeated_in_call(facts))
+}
+
+/// Whether the observation ended so soon after a fault or a write that a repetition may still have followed.
+fn has_ended_early(facts: &Facts, writes: &[Write]) -> bool {
+    let needed = facts.check.observation(has_lost_answers(facts));
+    Window::all(&facts.run.record).any(|window| facts.ended.since(window.end()) < needed)
+        || writes.iter().any(|write| facts.ended < write.operation.invoked + facts.check.within())
+}
+
+/// Whether the caller missed the answer to the last accepted call for some value, and so has a reason to repeat it.
+fn has_lost_answers(facts: &Facts) -> bool {
+    let mut last_calls = HashMap::new();
+    for call in facts.calls.iter().filter(|call| call.acceptance == Acceptance::Yes) {
+        for value in call.values.iter() {
+            last_calls.insert(value, *call);
+        }
+    }
+    last_calls.values().any(|call| call.has_lost_answer())
 }
 
 /// A call may have a value several times, as in a title and a text. The steady state shows how often.
@@ -121,24 +143,41 @@ fn repeated_in_call(facts: &Facts) -> Option<Doubt> {
 
 /// Why the faults would not have shown a violation.
 fn missing_witness(facts: &Facts, acknowledged: usize) -> Option<Doubt> {
-    let mut own = CallFault::all(facts.run);
-    own.retain(|fault| fault.to == facts.check.to);
+    if let Some(fault) = Window::first_without_witness(facts.load) {
+        return Some((Code::NoWitness, describe::no_witness(fault)));
+    }
+    if acknowledged == 0 {
+        return Some((Code::NoWitness, text::NO_WRITE.into()));
+    }
+    let mut faults = CallFault::all(facts.run);
+    faults.retain(|fault| fault.to == facts.check.to);
+    if !faults.is_empty() && !faults.iter().any(|fault| has_met_write(facts, fault)) {
+        return Some((Code::NoWitness, text::SPARED.into()));
+    }
+    None
+}
+
+/// Whether a fault of the dependency has matched the call for a write, or has blocked all such calls.
+fn has_met_write(facts: &Facts, fault: &CallFault) -> bool {
+    let is_for_write = |call: &DependencyCall| !call.values.is_empty() && facts.check.selects(call);
+    let heal = fault.window.fault.healed.as_ref().map_or(facts.ended, |heal| heal.issued);
+    let during = facts.between(fault.window.injected.effective, heal);
     // A refused call without a value, such as a login, can block the calls for writes.
-    let has_met_write = |fault: &CallFault| {
-        let of_write = |call: &DependencyCall| !call.values.is_empty() && facts.check.selects(call);
-        let heal = fault.window.fault.healed.as_ref().map_or(facts.ended, |heal| heal.issued);
-        let during = facts.between(fault.window.injected.effective, heal);
-        let is_blocked = !during.iter().any(|call| of_write(call) && call.answer.is_success());
-        fault
-            .matched()
-            .any(|call| of_write(call) || is_blocked && call.acceptance == Acceptance::No)
-    };
-    let is_spared = !own.is_empty() && !own.iter().any(has_met_write);
-    let unmet = Window::first_without_witness(facts.load).map(describe::no_witness);
-    let reason = unmet
-        .or((acknowledged == 0).then(|| text::NO_WRITE.into()))
-        .or(is_spared.then(|| text::SPARED.into()));
-    reason.map(|reason| (Code::NoWitness, reason))
+    let is_blocked = !during.iter().any(|call| is_for_write(call) && call.answer.is_success());
+    fault
+        .matched()
+        .any(|call| is_for_write(call) || is_blocked && call.acceptance == Acceptance::No)
+}
+
+/// Whether the accepted calls for a write include a repetition. `can_have_several`: a write can cause several different
+/// calls.
+fn is_repeated(write: &Write, can_have_several: bool) -> bool {
+    let contents: HashSet<_> = write.accepted().map(|call| call.hash).collect();
+    if contents.len() < write.accepted().count() {
+        return true;
+    }
+    // A call with another content is a repetition only if the caller had a reason for one.
+    !can_have_several && write.accepted().any(|call| call.has_lost_answer())
 }
 
 pub(super) fn judge(facts: &Facts, guarantee: DeliveryGuarantee) -> Measurement {
@@ -148,49 +187,49 @@ pub(super) fn judge(facts: &Facts, guarantee: DeliveryGuarantee) -> Measurement 
             text::no_values(&facts.check.to, facts.calls.len()),
         );
     }
+    let forbids_losses = guarantee != DeliveryGuarantee::AtMostOnce;
+    let forbids_duplicates = guarantee != DeliveryGuarantee::AtLeastOnce;
     let writes = writes(facts);
-    let record = &facts.run.record;
     let acknowledged = writes.iter().filter(|write| write.operation.outcome.is_ok()).count();
-    let (mut lost, mut doubt) = losses(facts, &writes);
-    let mut repeated: Vec<_> = writes.iter().filter(|write| write.accepted().count() > 1).collect();
-    // A call with another content is a repetition only if the caller had a reason for one.
-    let has_several = facts.can_have_several_calls();
-    let candidates = repeated.len();
-    repeated.retain(|write| {
-        let contents: HashSet<_> = write.accepted().map(|call| call.hash).collect();
-        contents.len() < write.accepted().count()
-            || !has_several && write.accepted().any(|call| call.has_lost_answer())
-    });
-    let is_open =
-        has_several || repeated.len() < candidates && guarantee != DeliveryGuarantee::AtLeastOnce;
-    let figures =
-        [("writes", acknowledged), ("lost_calls", lost.len()), ("duplicate_calls", repeated.len())];
-    let summary = text::guarantee(facts, &writes, &lost, &repeated);
-    match guarantee {
-        DeliveryGuarantee::AtLeastOnce => repeated.clear(),
-        DeliveryGuarantee::AtMostOnce => {
-            (lost, doubt) = (vec![], hidden_duplicates(facts, &writes))
-        }
-        DeliveryGuarantee::ExactlyOnce => {
-            doubt = doubt.or_else(|| hidden_duplicates(facts, &writes))
-        }
+    let (lost, loss_doubt) = losses(facts, &writes);
+    let can_have_several = facts.can_have_several_calls();
+    // The writes with several accepted calls. Those of the `ambiguous` ones differ, and may not be repetitions.
+    let (repeated, ambiguous): (Vec<&Write>, Vec<&Write>) = writes
+        .iter()
+        .filter(|write| write.accepted().count() > 1)
+        .partition(|write| is_repeated(write, can_have_several));
+
+    let mut violations: Vec<&Write> = vec![];
+    if forbids_losses {
+        violations.extend(lost.iter().copied());
     }
-    let doubt = is_open.then(|| (Code::CallsUnreadable, text::SEVERAL_CALLS.into())).or(doubt);
-    let code = if lost.is_empty() { Code::DuplicateCall } else { Code::LostCall };
-    let violations = [lost, repeated].concat();
-    let doubt = doubt.or_else(|| missing_witness(facts, acknowledged));
-    let shown = || violations.iter().take(text::EXAMPLES_MAX);
-    let fault = shown().find_map(|write| {
-        describe::overlapping(
-            record,
-            write.operation.invoked,
-            write.calls.last().map_or(facts.ended, |call| call.ended),
-        )
+    if forbids_duplicates {
+        violations.extend(repeated.iter().copied());
+    }
+    let has_forbidden_loss = forbids_losses && !lost.is_empty();
+    let code = if has_forbidden_loss { Code::LostCall } else { Code::DuplicateCall };
+
+    let doubt = if can_have_several || forbids_duplicates && !ambiguous.is_empty() {
+        Some((Code::CallsUnreadable, text::SEVERAL_CALLS.into()))
+    } else if forbids_losses && loss_doubt.is_some() {
+        loss_doubt
+    } else if forbids_duplicates && let Some(doubt) = hidden_duplicates(facts, &writes) {
+        Some(doubt)
+    } else {
+        missing_witness(facts, acknowledged)
+    };
+
+    let record = &facts.run.record;
+    let examples = &violations[..violations.len().min(text::EXAMPLES_MAX)];
+    let fault = examples.iter().find_map(|write| {
+        let end = write.calls.last().map_or(facts.ended, |call| call.ended);
+        describe::overlapping(record, write.operation.invoked, end)
     });
-    let measured = conclude(violations.len(), code, summary, doubt)
+    let summary = text::guarantee(facts, &writes, &lost, &repeated);
+    conclude(violations.len(), code, summary, doubt)
         .during(fault)
-        .with_evidence(shown().map(|write| text::example(record, write)));
-    figures
-        .into_iter()
-        .fold(measured, |measured, (name, count)| measured.with_figure(name, count as f64))
+        .with_evidence(examples.iter().map(|write| text::example(record, write)))
+        .with_figure("writes", acknowledged as f64)
+        .with_figure("lost_calls", lost.len() as f64)
+        .with_figure("duplicate_calls", repeated.len() as f64)
 }

@@ -277,6 +277,34 @@ fn conclude(
     )
 }
 
+/// Judges `at_most` for the calls for writes alone, and if these are no storm, for all calls.
+fn judge_at_most(facts: &Facts, drill: Drill, limit: CallLimit) -> Measurement {
+    // Health checks and other calls without a value dilute the storm of those that have one.
+    if facts.calls.iter().any(|call| call.values.is_empty())
+        && let Some(mut of_writes) = Facts::new(facts.check, drill)
+    {
+        of_writes.calls.retain(|call| !call.values.is_empty());
+        let measured = of_writes.judge_limit(limit);
+        if measured.evaluation == Code::TooManyCalls {
+            return Measurement { summary: text::of_writes(&measured.summary), ..measured };
+        }
+    }
+    facts.judge_limit(limit)
+}
+
+/// Joins the results of the parts of a check: the summaries of the worst ones, and the figures and the evidence of all.
+fn join_parts(facts: &Facts, parts: &[Measurement]) -> Measurement {
+    let (evaluation, deciding) = combine(parts, |part| part.evaluation);
+    let worst = parts.iter().filter(|part| part.evaluation.rank() == evaluation.rank());
+    let resets = facts.run.calls.resets(&facts.check.to, Time::ZERO, facts.load.started_at);
+    let mut measured =
+        deciding.cloned().unwrap_or_else(|| Measurement::new(evaluation, String::new()));
+    measured.summary = text::joined(worst.map(|part| part.summary.as_str()), resets);
+    measured.figures = parts.iter().flat_map(|part| part.figures.clone()).collect();
+    measured.evidence = parts.iter().flat_map(|part| part.evidence.clone()).collect();
+    measured
+}
+
 impl Requirement for CallsCheck {
     fn name(&self) -> &'static str {
         "calls"
@@ -298,47 +326,33 @@ impl Requirement for CallsCheck {
         let Some(facts) = Facts::new(self, drill) else {
             return Measurement::new(Code::CallsMissed, text::not_recorded(&self.to));
         };
-        if let (Some(limit), [], false) = (self.at_most, &facts.calls[..], self.needs_requests())
-            && let Some(connections) = connections(drill.run, &self.to)
-        {
-            let measured = facts.of_connections(&connections).judge_limit(limit);
-            return measured.with_figure("connections", connections.len() as f64);
-        }
         if facts.calls.is_empty() {
+            // Outside HTTP, `at_most` counts new connections.
+            if let Some(limit) = self.at_most
+                && !self.needs_requests()
+                && let Some(connections) = connections(drill.run, &self.to)
+            {
+                let measured = facts.of_connections(&connections).judge_limit(limit);
+                return measured.with_figure("connections", connections.len() as f64);
+            }
             let (code, summary) = facts
                 .blind
                 .unwrap_or_else(|| (Code::NoCalls, text::no_calls(self, &drill.run.calls)));
             return Measurement::new(code, summary);
         }
-        // Health checks and other calls without a value dilute the storm of those that have one.
-        let of_writes = Facts::new(self, drill).map(|mut own| {
-            own.calls.retain(|call| !call.values.is_empty());
-            own
-        });
-        let amplification = |limit| {
-            let mut own = of_writes.iter().map(|own| own.judge_limit(limit));
-            let storm = own.find(|measured| measured.evaluation == Code::TooManyCalls);
-            let is_part = |_: &Measurement| facts.calls.iter().any(|call| call.values.is_empty());
-            let storm = storm
-                .filter(is_part)
-                .map(|storm| Measurement { summary: text::of_writes(&storm.summary), ..storm });
-            storm.unwrap_or_else(|| facts.judge_limit(limit))
-        };
-        let at_most = if drill.run.record.faults.is_empty() { None } else { self.at_most };
-        let parts = [
-            self.guarantee.map(|guarantee| guarantee::judge(&facts, guarantee)),
-            at_most.map(amplification),
-            self.retry_after.then(|| waits::judge(&facts)),
-        ];
-        let parts: Vec<_> = parts.into_iter().flatten().collect();
-        let (evaluation, deciding) = combine(&parts, |part| part.evaluation);
-        let worst = parts.iter().filter(|part| part.evaluation.rank() == evaluation.rank());
-        let mut measured =
-            deciding.cloned().unwrap_or_else(|| Measurement::new(evaluation, String::new()));
-        let resets = drill.run.calls.resets(&self.to, Time::ZERO, facts.load.started_at);
-        measured.summary = text::joined(worst.map(|part| part.summary.as_str()), resets);
-        measured.figures = parts.iter().flat_map(|part| part.figures.clone()).collect();
-        measured.evidence = parts.iter().flat_map(|part| part.evidence.clone()).collect();
-        measured.with_figure("calls", facts.calls.len() as f64)
+
+        let mut parts = vec![];
+        if let Some(guarantee) = self.guarantee {
+            parts.push(guarantee::judge(&facts, guarantee));
+        }
+        if let Some(limit) = self.at_most
+            && !drill.run.record.faults.is_empty()
+        {
+            parts.push(judge_at_most(&facts, drill, limit));
+        }
+        if self.retry_after {
+            parts.push(waits::judge(&facts));
+        }
+        join_parts(&facts, &parts).with_figure("calls", facts.calls.len() as f64)
     }
 }

@@ -13,7 +13,7 @@ use crate::times::window::Window;
 use crate::{Case, CaseKind, Code, Finding, Scope, ScopedCheck, Spec, Verdict, legend};
 use firedrill_record::history::disks::DiskFact;
 use firedrill_record::history::run::Run;
-use firedrill_record::history::{FaultSpan, NodeEventKind, Operation, Outcome, Stage, Time};
+use firedrill_record::history::{FaultSpan, Key, NodeEventKind, Operation, Outcome, Stage, Time};
 use firedrill_record::inventory::NodeId;
 
 /// The end of the names of these cases.
@@ -109,43 +109,66 @@ fn judge(run: &Run, facts: &Facts, checks_data: bool) -> Option<Finding> {
 fn unreadable(run: &Run, fault: &FaultSpan) -> Option<Finding> {
     let record = &run.record;
     let healed = fault.healed.as_ref()?.effective;
-    record.end.as_ref().filter(|end| end.aborted.is_none())?;
-    let later = || record.operations.iter().filter(|operation| operation.invoked > healed);
-    let is_at_victim =
-        |read: &Operation| read.node.as_ref().is_some_and(|node| fault.nodes.contains(node));
-    let mut attempts = HashMap::<_, Vec<&Operation>>::new();
-    for read in later().filter(|read| {
-        read.stage == Stage::Final || read.stage == Stage::Replica && is_at_victim(read)
-    }) {
-        let replica = if read.stage == Stage::Replica { read.node.as_ref() } else { None };
-        attempts.entry((replica, legend::key(&read.call))).or_default().push(read);
+    if record.end.as_ref()?.aborted.is_some() {
+        return None;
     }
     let timeout = record.header.workload.timeout.0;
-    let is_error = |read: &&Operation| {
+    // With a single key, only the last writes of the load can show that the system runs.
+    let since = record.load?.ended? - timeout;
+    let later: Vec<&Operation> =
+        record.operations.iter().filter(|operation| operation.invoked > healed).collect();
+
+    // An error counts only if it came well before the timeout.
+    let is_prompt_error = |read: &Operation| {
         !read.outcome.is_ok()
             && read.returned.is_some_and(|at| at.since(read.invoked) < timeout / 2)
     };
-    let has_answered = |replica: Option<&NodeId>, since: Time| {
-        later().any(|o| {
-            o.outcome.is_ok()
-                && o.invoked >= since
-                && replica.is_none_or(|node| o.node.as_ref() == Some(node))
-        })
-    };
-    // With a single key, only the last writes of the load can show that the system runs.
-    let since = record.load.and_then(|load| load.ended)? - timeout;
-    let refused = attempts.iter().filter(|((replica, _), all)| {
-        all.len() > 1 && all.iter().all(is_error) && has_answered(*replica, since)
-    });
-    let (key, last) = refused
-        .filter_map(|((_, key), all)| Some(((*key)?, *all.last()?)))
-        .min_by_key(|(key, last)| (*key, last.id))?;
+    let mut refused = vec![];
+    for ((replica, key), attempts) in reads_at_end(&later, fault) {
+        if attempts.len() > 1
+            && attempts.iter().all(|read| is_prompt_error(read))
+            && has_answered(&later, replica, since)
+            && let Some(last) = attempts.last()
+        {
+            refused.push((key, *last));
+        }
+    }
+
+    let (key, last) = refused.into_iter().min_by_key(|(key, last)| (*key, last.id))?;
     let (Outcome::Fail(error) | Outcome::Unknown(error)) = &last.outcome else { return None };
     Some(
         Finding::new(Code::DataUnreadable, text::unreadable(key, error))
             .about(format!("k{key}"))
             .with_operations(record, [last]),
     )
+}
+
+/// The attempts to read each key at the end: from the system (`None`), and from each victim of the fault.
+fn reads_at_end<'a>(
+    operations: &[&'a Operation],
+    fault: &FaultSpan,
+) -> HashMap<(Option<&'a NodeId>, Key), Vec<&'a Operation>> {
+    let mut attempts = HashMap::<_, Vec<&Operation>>::new();
+    for &read in operations {
+        let replica = match &read.node {
+            Some(node) if read.stage == Stage::Replica && fault.nodes.contains(node) => Some(node),
+            _ if read.stage == Stage::Final => None,
+            _ => continue,
+        };
+        if let Some(key) = legend::key(&read.call) {
+            attempts.entry((replica, key)).or_default().push(read);
+        }
+    }
+    attempts
+}
+
+/// Whether an operation that began at `since` or later succeeded: at this replica, or with `None`, at any node.
+fn has_answered(operations: &[&Operation], replica: Option<&NodeId>, since: Time) -> bool {
+    operations.iter().any(|operation| {
+        operation.outcome.is_ok()
+            && operation.invoked >= since
+            && replica.is_none_or(|node| operation.node.as_ref() == Some(node))
+    })
 }
 
 /// Compares the replicas of damaged nodes with the system's answers, also if the scenario has no `convergence`. Another

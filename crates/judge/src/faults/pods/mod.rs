@@ -7,6 +7,7 @@ mod text;
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use crate::times::analysis::Analysis;
 use crate::times::early_detection::PROPAGATION_TIME;
@@ -89,8 +90,10 @@ pub(crate) fn explain_delay(run: &Run, analysis: &Analysis, finding: &mut Findin
     }
 }
 
+/// Describes how the cluster's delay explains the errors after the loss of a machine: the service waited for the
+/// replacement of its last pod, or for the cluster to notice the loss. `None`: neither explains them.
 fn delay(run: &Run, load: &Load, window: Window) -> Option<String> {
-    let lost: Vec<_> = facts(run, window.fault)
+    let lost: Vec<(&NodeId, &LostPod)> = facts(run, window.fault)
         .filter_map(|(node, fact)| match fact {
             ClusterFact::MachineLost(pod) => Some((node, pod)),
             _ => None,
@@ -99,38 +102,49 @@ fn delay(run: &Run, load: &Load, window: Window) -> Option<String> {
     let (_, first) = lost.first()?;
     let start = window.injected.issued;
     let heal = window.fault.healed.as_ref().map_or(load.ended_at, |heal| heal.issued);
-    let has_errors = |from: Time, to: Time| load.between(from, to).iter().any(|one| !one.is_ok());
-    let has_errors_until = |at: Time| has_errors(start.max(at - PROPAGATION_TIME), at);
-    // The first event of this kind during the fault, or else the heal.
-    let time_of = |node: &NodeId, noticed: Noticed| {
-        let kind = NodeEventKind::Noticed(noticed);
-        let mut events = run.record.nodes.iter().filter(|event| (start..heal).contains(&event.at));
-        events
-            .find(|event| event.node == *node && event.kind == kind)
-            .map_or(heal, |event| event.at)
-    };
+    let just_before = |at: Time| start.max(at - PROPAGATION_TIME);
 
-    let is_last_pod = |pod: &LostPod| {
-        lost.iter().filter(|(_, other)| other.owner == pod.owner).count() >= pod.replicas
-    };
-    let without_replica = lost
-        .iter()
-        .find(|(node, pod)| is_last_pod(pod) && has_errors_until(time_of(node, Noticed::Ready)));
-    if let Some((_, pod)) = without_replica {
-        return Some(text::waits_for_replacement(pod));
+    for &(node, pod) in &lost {
+        let lost_replicas = lost.iter().filter(|(_, other)| other.owner == pod.owner).count();
+        if lost_replicas < pod.replicas {
+            continue;
+        }
+        let ready_at = first_notice(run, node, Noticed::Ready, start..heal).unwrap_or(heal);
+        if has_errors(load, just_before(ready_at), ready_at) {
+            return Some(text::waits_for_replacement(pod));
+        }
     }
 
-    let noticed_at = lost.iter().map(|(node, _)| time_of(node, Noticed::NotReady)).max()?;
+    let noticed_at = lost
+        .iter()
+        .map(|(node, _)| first_notice(run, node, Noticed::NotReady, start..heal).unwrap_or(heal))
+        .max()?;
+    if !has_errors(load, just_before(noticed_at), noticed_at) {
+        return None;
+    }
     let updated_at = noticed_at + PROPAGATION_TIME;
     let is_explained = if updated_at < heal {
-        !has_errors(updated_at, heal)
+        !has_errors(load, updated_at, heal)
     } else {
         // If the other pods served nothing either, the system has a problem of its own.
-        load.between(start.max(heal - PROPAGATION_TIME), heal)
-            .iter()
-            .any(|one| one.is_ok() && one.returned() < heal)
+        load.between(just_before(heal), heal).iter().any(|one| one.is_ok() && one.returned() < heal)
     };
-    (has_errors_until(noticed_at) && is_explained).then(|| text::waits_for_detection(first))
+    if is_explained { Some(text::waits_for_detection(first)) } else { None }
+}
+
+/// Whether an operation of the load in this time did not succeed.
+fn has_errors(load: &Load, from: Time, to: Time) -> bool {
+    load.between(from, to).iter().any(|one| !one.is_ok())
+}
+
+/// When the cluster first noticed this state of a node within `time`.
+fn first_notice(run: &Run, node: &NodeId, noticed: Noticed, time: Range<Time>) -> Option<Time> {
+    let kind = NodeEventKind::Noticed(noticed);
+    run.record
+        .nodes
+        .iter()
+        .find(|event| time.contains(&event.at) && event.node == *node && event.kind == kind)
+        .map(|event| event.at)
 }
 
 /// Says why the losses of machines were milder than real ones. `checks_data`: a check would notice a lost write.

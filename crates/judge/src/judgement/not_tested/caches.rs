@@ -8,6 +8,7 @@ use crate::times::outages::Rule;
 use crate::times::window::Window;
 use crate::traffic::{busy_at_times, whole_groups};
 use firedrill_record::history::run::{GroupRecord, NodeState, Run};
+use firedrill_record::inventory::NodeId;
 
 /// Whether these faults have ended the processes of a whole group.
 fn end_group(run: &Run, faults: &[u32], group: &GroupRecord) -> bool {
@@ -41,23 +42,41 @@ pub(crate) fn cached_reads(run: &Run, analysis: &Analysis) -> Option<String> {
     }
     let load = analysis.load.as_ref()?;
     let groups = whole_groups(run);
-    Window::all(&run.record).find_map(|window| {
-        let down = groups.iter().find(|group| end_group(run, &[window.fault.id], group))?;
-        if !spares_reads(load, &window) {
-            return None;
+    for window in Window::all(&run.record) {
+        let down = groups.iter().find(|group| end_group(run, &[window.fault.id], group));
+        if let Some(down) = down
+            && spares_reads(load, &window)
+        {
+            let caches = possible_caches(run, load, &window, &groups);
+            if !caches.is_empty() {
+                return Some(text::cached_reads(&down.name, window.fault, &caches));
+            }
         }
-        let traffic = run.traffic.within(load.started_at, window.end());
-        let busy = busy_at_times(run, traffic);
-        let serves = |node| {
-            !traffic.measures(node) || busy.iter().any(|route| route.server.node() == Some(node))
-        };
-        let later = Window::all(&run.record)
-            .filter(|other| other.injected.issued >= window.injected.issued);
-        let later: Vec<_> = later.map(|other| other.fault.id).collect();
-        let kept = groups
-            .iter()
-            .filter(|group| group.nodes.iter().any(serves) && !end_group(run, &later, group));
-        let kept: Vec<_> = kept.map(|group| group.name.as_str()).collect();
-        (!kept.is_empty()).then(|| text::cached_reads(&down.name, window.fault, &kept))
-    })
+    }
+    None
+}
+
+/// The names of the groups that may have served the load until the end of a fault, and that neither this fault nor the
+/// later ones have ended.
+fn possible_caches<'a>(
+    run: &Run,
+    load: &Load,
+    window: &Window,
+    groups: &[&'a GroupRecord],
+) -> Vec<&'a str> {
+    let traffic = run.traffic.within(load.started_at, window.end());
+    let busy = busy_at_times(run, traffic);
+    let may_serve = |node: &NodeId| {
+        !traffic.measures(node) || busy.iter().any(|route| route.server.node() == Some(node))
+    };
+    let faults_since: Vec<u32> = Window::all(&run.record)
+        .filter(|other| other.injected.issued >= window.injected.issued)
+        .map(|other| other.fault.id)
+        .collect();
+    groups
+        .iter()
+        .copied()
+        .filter(|group| group.nodes.iter().any(may_serve) && !end_group(run, &faults_since, group))
+        .map(|group| group.name.as_str())
+        .collect()
 }

@@ -7,21 +7,35 @@ use crate::delivery::resuming::faults_without_backlog;
 use crate::delivery::{DeliveryGuarantee, MessageCheck};
 use firedrill_record::history::deliveries::{Role, Subscriber, SubscriberEvent};
 
+/// Says why a passed `delivery` check shows nothing about users who are offline during a fault.
 pub(super) fn offline_users(Pass { run, passed, .. }: &Pass) -> Option<String> {
-    let guarantees = passed.iter().filter_map(|(check, _)| match check {
-        RunCheck::Messages(MessageCheck::Delivery(check), _) => Some(check.guarantee),
-        _ => None,
-    });
-    let forbids_losses = guarantees.map(|one| one != DeliveryGuarantee::AtMostOnce).max()?;
-    let faults = Some(faults_without_backlog(run)).filter(|faults| !faults.is_empty())?;
+    let guarantees: Vec<DeliveryGuarantee> = passed
+        .iter()
+        .filter_map(|(check, _)| match check {
+            RunCheck::Messages(MessageCheck::Delivery(check), _) => Some(check.guarantee),
+            _ => None,
+        })
+        .collect();
+    if guarantees.is_empty() {
+        return None;
+    }
+    let faults = faults_without_backlog(run);
+    if faults.is_empty() {
+        return None;
+    }
     let subscriptions = run.subscriptions.as_ref()?;
-    let all = subscriptions.subscribers.iter().chain(&subscriptions.additional);
-    let offline: Vec<_> = all.filter(|one| one.role == Role::Offline).collect();
+    let offline: Vec<_> = subscriptions
+        .subscribers
+        .iter()
+        .chain(&subscriptions.additional)
+        .filter(|one| one.role == Role::Offline)
+        .collect();
+    let allows_losses = guarantees.iter().all(|one| *one == DeliveryGuarantee::AtMostOnce);
     let has_left =
         |one: &&Subscriber| one.events.iter().any(|(_, event)| *event == SubscriberEvent::Left);
     let reason = if offline.is_empty() {
         text::NO_OFFLINE_SUBSCRIBERS.into()
-    } else if !forbids_losses {
+    } else if allows_losses {
         return None;
     } else if offline.iter().all(|one| one.deliveries.is_empty()) {
         text::OFFLINE_SUBSCRIBERS_REFUSED.into()

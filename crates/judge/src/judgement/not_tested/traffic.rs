@@ -127,56 +127,87 @@ fn acts_within_node(kind: FaultKind) -> bool {
 
 /// The nodes that had at most health checks whenever a fault stopped them, and those that served only before it.
 fn unused_around_stops(run: &Run) -> Option<String> {
-    let mut before = BTreeSet::new();
-    let mut after: BTreeSet<_> = untested_nodes(run).into_iter().collect();
-    let mut used = BTreeSet::new();
-    // Other clients follow a leader, so a node that returns as a follower gets no operation.
-    let is_balanced = run.record.header.workload.client == "http";
+    let mut used_before = BTreeSet::new();
+    let mut unused_before = BTreeSet::new();
+    let mut unused_after: BTreeSet<_> = untested_nodes(run).into_iter().collect();
     for window in Window::all(&run.record) {
         let issued = window.injected.issued;
-        let healed = window.end();
         let earlier = run.traffic.around(issued - RECENT, issued);
         let nodes: Vec<_> = stopped(run, window.fault).filter(|n| earlier.measures(n)).collect();
         if nodes.is_empty() {
             continue;
         }
-        let was_busy = busy_at_times(run, earlier);
+        let busy_before = busy_at_times(run, earlier);
         for node in nodes {
-            // A load balancer may use the node again only after some time, and after further faults.
-            let stops = Window::all(&run.record)
-                .filter(|w| stopped(run, w.fault).any(|other| other == node));
-            let next = stops.map(|w| w.injected.issued).filter(|at| *at > issued).min();
-            let next = next.unwrap_or(Time(u64::MAX));
-            let later = run.traffic.within(healed, next);
-            let serves =
-                |all: &BTreeSet<&Route>| all.iter().any(|route| route.server.node() == Some(node));
-            let talks =
-                |all: &BTreeSet<&Route>| all.iter().any(|route| route.peer_of(node).is_some());
             let has_answered = answered(run, node, Time::ZERO..issued);
-            if !has_answered && !talks(&was_busy) {
-                before.insert(node.as_str());
+            if !has_answered && !talks(&busy_before, node) {
+                unused_before.insert(node.as_str());
                 continue;
             }
-            used.insert(node.as_str());
-            if later.length() > RETURN_TIME
-                && !run.refusing_nodes().contains(&node)
-                && !may_be_standby(run, node)
-                && later.measures(node)
-                && !answered(run, node, healed..next)
-            {
-                let is_busy = busy_at_times(run, later);
-                let is_unused = is_balanced && has_answered
-                    || serves(&was_busy) && !serves(&is_busy) && !had_only_bursts(run, node)
-                    || talks(&was_busy) && !talks(&is_busy);
-                after.extend(
-                    (is_unused && !has_rejoined(run, node, healed)).then_some(node.as_str()),
-                );
+            used_before.insert(node.as_str());
+            if is_unused_after_stop(run, node, window, &busy_before, has_answered) {
+                unused_after.insert(node.as_str());
             }
         }
     }
-    before.retain(|node| !used.contains(node));
-    after.extend(dropped_out(run).into_iter().flatten().map(NodeId::as_str));
-    (before.len() + after.len() > 0).then(|| text::unused_nodes(before, after))
+    unused_before.retain(|node| !used_before.contains(node));
+    unused_after.extend(dropped_out(run).into_iter().map(NodeId::as_str));
+    if unused_before.is_empty() && unused_after.is_empty() {
+        return None;
+    }
+    Some(text::unused_nodes(unused_before, unused_after))
+}
+
+/// Whether a node that was in use before a fault stopped it did not get its work back after the heal. `busy_before`:
+/// the routes that were busy just before the fault. `has_answered`: the node had answered operations of the load.
+fn is_unused_after_stop(
+    run: &Run,
+    node: &NodeId,
+    window: Window,
+    busy_before: &BTreeSet<&Route>,
+    has_answered: bool,
+) -> bool {
+    // A load balancer may use the node again only after some time, and after further faults.
+    let healed = window.end();
+    let next_stop = Window::all(&run.record)
+        .filter(|other| stops_node(run, other.fault, node))
+        .map(|other| other.injected.issued)
+        .filter(|at| *at > window.injected.issued)
+        .min()
+        .unwrap_or(Time(u64::MAX));
+    let later = run.traffic.within(healed, next_stop);
+    if later.length() <= RETURN_TIME || !later.measures(node) {
+        return false;
+    }
+    if run.refusing_nodes().contains(&node) || may_be_standby(run, node) {
+        return false;
+    }
+    if answered(run, node, healed..next_stop) {
+        return false;
+    }
+
+    let busy_after = busy_at_times(run, later);
+    // Other clients follow a leader, so a node that returns as a follower gets no operation.
+    let is_balanced = run.record.header.workload.client == "http";
+    let has_lost_load = is_balanced && has_answered;
+    let has_lost_callers =
+        serves(busy_before, node) && !serves(&busy_after, node) && !had_only_bursts(run, node);
+    let has_lost_peers = talks(busy_before, node) && !talks(&busy_after, node);
+    (has_lost_load || has_lost_callers || has_lost_peers) && !has_rejoined(run, node, healed)
+}
+
+/// Whether a node is the server of one of these routes.
+fn serves(routes: &BTreeSet<&Route>, node: &NodeId) -> bool {
+    routes.iter().any(|route| route.server.node() == Some(node))
+}
+
+/// Whether a node is at either end of one of these routes.
+fn talks(routes: &BTreeSet<&Route>, node: &NodeId) -> bool {
+    routes.iter().any(|route| route.peer_of(node).is_some())
+}
+
+fn stops_node(run: &Run, fault: &FaultSpan, node: &NodeId) -> bool {
+    stopped(run, fault).any(|other| other == node)
 }
 
 /// Whether the workload's client talks to a database itself, and sends its load to the leader.
@@ -212,28 +243,38 @@ fn had_only_bursts(run: &Run, node: &NodeId) -> bool {
 }
 
 /// The nodes that served the load before the first fault, but not after the last heal, although no fault stopped them.
-fn dropped_out(run: &Run) -> Option<Vec<&NodeId>> {
-    let healed = Window::all(&run.record).map(|window| window.end()).max()?;
-    let ended = run.record.load?.ended.filter(|at| at.since(healed) > RECENT)?;
-    // A standby, and a node that an autoscaler has removed, are meant to get no load.
-    let is_exempt = |node: &NodeId| {
-        let mut events = run.record.nodes.iter().filter(|event| event.node == *node);
-        events.any(|event| {
-            matches!(event.kind, NodeEventKind::Leads | NodeEventKind::Ended(_)) && event.at < ended
-        }) || follows_leader(run)
-            || may_be_standby(run, node)
-            || Window::all(&run.record)
-                .any(|window| stopped(run, window.fault).any(|other| other == node))
-    };
-    let has_none = |node: &NodeId| {
+fn dropped_out(run: &Run) -> Vec<&NodeId> {
+    let last_heal = Window::all(&run.record).map(|window| window.end()).max();
+    let load_end = run.record.load.and_then(|load| load.ended);
+    let (Some(healed), Some(ended)) = (last_heal, load_end) else { return vec![] };
+    if ended.since(healed) <= RECENT {
+        return vec![];
+    }
+    let has_no_load = |node: &NodeId| {
         // The share includes the calls of other nodes, which may still be waiting to repeat them.
         has_share(run, node, |share| share.is_absent_since(healed))
             && !had_only_bursts(run, node)
             && !answered(run, node, ended - RECENT..ended)
     };
-    let servers =
-        busy_at_times(run, steady(run)).into_iter().filter_map(|route| route.server.node());
-    Some(servers.filter(|node| !is_exempt(node) && has_none(node)).collect())
+    busy_at_times(run, steady(run))
+        .into_iter()
+        .filter_map(|route| route.server.node())
+        .filter(|node| !may_get_no_load(run, node, ended) && has_no_load(node))
+        .collect()
+}
+
+/// Whether a node may be without load at the end for a known reason. A standby, and a node that an autoscaler has
+/// removed, are meant to get none. A node that a fault stopped is judged by [`is_unused_after_stop`].
+fn may_get_no_load(run: &Run, node: &NodeId, load_end: Time) -> bool {
+    let has_led_or_ended = run.record.nodes.iter().any(|event| {
+        event.node == *node
+            && event.at < load_end
+            && matches!(event.kind, NodeEventKind::Leads | NodeEventKind::Ended(_))
+    });
+    has_led_or_ended
+        || follows_leader(run)
+        || may_be_standby(run, node)
+        || Window::all(&run.record).any(|window| stops_node(run, window.fault, node))
 }
 
 fn stopped<'a>(run: &'a Run, fault: &FaultSpan) -> impl Iterator<Item = &'a NodeId> {
