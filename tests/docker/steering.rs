@@ -63,7 +63,7 @@ fn game_day_is_improvised_repaired_by_hand_and_written_up() {
     let steps: Vec<&str> = text.lines().filter(|line| line.contains("- {at: ")).collect();
     assert_eq!(steps.len(), 2, "{text}");
     home.write("tonight.yaml", &format!("{start}faults:\n{}\n", steps.join("\n")));
-    home.run("plan tonight.yaml").expect(0, &["delay", "kill n1"]);
+    home.run("plan tonight.yaml").expect(0, &["20ms of latency to n2", "kill n1"]);
 }
 
 #[test]

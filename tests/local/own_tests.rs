@@ -140,7 +140,7 @@ fn home_with_js_suite(header: &str, run: &str) -> Home {
             "name: js
 target: {{local: {{nodes: {{db: dc1}}, ports: [client], command: [sh, db, '{{data}}', '{{listen.client.host}}', '{{listen.client.port}}']}}}}
 tests: [{{name: js, run: [{run}], faults: on-request, junit: junit.xml}}]
-faults: [{{every: 500ms, for: 10s, inject: {{kill: {{nodes: db}}}}}}]"
+faults: [{{every: 500ms, for: 1s, inject: {{kill: {{nodes: db}}}}}}]"
         ),
     );
     home

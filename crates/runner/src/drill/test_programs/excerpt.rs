@@ -1,4 +1,4 @@
-//! Selects the lines of a failure that a reader needs: the assertion, and the place in the test itself.
+//! Selects the lines of a failure that a reader needs: the place in the test itself, and the assertion.
 
 const LINES_MAX: usize = 12;
 /// Parts of the frames of JavaScript's libraries.
@@ -6,14 +6,13 @@ const FOREIGN_FRAMES: [&str; 3] = ["node_modules", "node:", "(<anonymous>)"];
 
 /// `test`: the name of the case, which for Java starts with its class.
 pub(super) fn select<'a>(lines: &[&'a str], test: &str) -> Vec<&'a str> {
-    let (mut selected, own_frame) = if lines.iter().any(|line| is_error_of_pytest(line)) {
+    let (messages, own_frame) = if lines.iter().any(|line| is_error_of_pytest(line)) {
         of_pytest(lines)
     } else {
         of_stack_trace(lines, test)
     };
-    selected.truncate(LINES_MAX - own_frame.len());
-    selected.extend(own_frame);
-    selected
+    // A terminal shows only the first lines.
+    own_frame.into_iter().chain(messages).take(LINES_MAX).collect()
 }
 
 fn is_error_of_pytest(line: &str) -> bool {
@@ -76,11 +75,11 @@ mod tests {
         let cause = format!("{library}E   OSError\nThe above exception was the direct cause:\n");
         let long =
             format!("{cause}def test_pay():\n>   pay()\ntest_a.py:7: \n{library}E   Lost: 503");
-        assert_eq!(selected(&long, "test_pay"), "E   Lost: 503\ntest_a.py:7: \n>   pay()");
+        assert_eq!(selected(&long, "test_pay"), "test_a.py:7: \n>   pay()\nE   Lost: 503");
         let short = format!("test_a.py:7: in test_pay\n    pay()\n{library}E   Lost: 503");
         assert_eq!(
             selected(&short, "test_pay"),
-            "E   Lost: 503\ntest_a.py:7: in test_pay\n    pay()"
+            "test_a.py:7: in test_pay\n    pay()\nE   Lost: 503"
         );
     }
 
@@ -89,9 +88,9 @@ mod tests {
         let library = " at org.pg.Stream.read(Stream.java:9)\n".repeat(20);
         let own = " at shop.OrdersTest.pay(OrdersTest.java:7)";
         let java = format!("IOException\n{library}{own}\n{library}");
-        assert_eq!(selected(&java, "shop.OrdersTest.pay"), format!("IOException\n{own}"));
+        assert_eq!(selected(&java, "shop.OrdersTest.pay"), format!("{own}\nIOException"));
         let node =
             "Expected: 200\n at query (/a/node_modules/pg/index.js:4:1)\n at /a/pay.test.js:7:2";
-        assert_eq!(selected(node, "pays"), "Expected: 200\n at /a/pay.test.js:7:2");
+        assert_eq!(selected(node, "pays"), " at /a/pay.test.js:7:2\nExpected: 200");
     }
 }
