@@ -80,8 +80,7 @@ fn is_word(c: char) -> bool {
 /// Hides the secrets in a text of any format: known ones, JSON Web Tokens, and the values after names such as
 /// `password`.
 pub fn mask(text: &str) -> String {
-    let mut text = scrub(text).into_owned();
-    credentials(&text).into_iter().for_each(|login| text.replace_range(login, REDACTED));
+    let text = mask_logins(&scrub(text));
     let mut masked = String::new();
     let mut rest = text.as_str();
     while let Some(start) = rest.find(is_word) {
@@ -96,6 +95,24 @@ pub fn mask(text: &str) -> String {
             masked.extend([&rest[..value.start], REDACTED]);
             rest = &rest[value.end..];
         }
+    }
+    masked + rest
+}
+
+/// Hides the user and the password of each URL.
+fn mask_logins(text: &str) -> String {
+    let mut masked = String::new();
+    let mut rest = text;
+    while let Some(scheme_end) = rest.find("://") {
+        let host_start = scheme_end + "://".len();
+        masked += &rest[..host_start];
+        rest = match credentials(rest) {
+            Some(login) => {
+                masked += REDACTED;
+                &rest[login.end..]
+            }
+            None => &rest[host_start..],
+        };
     }
     masked + rest
 }
@@ -146,6 +163,7 @@ mod tests {
             ("/ws?access_token=ab&room=1", "/ws?access_token=X&room=1"),
             ("CONNECT\npasscode:a b\nhost:h", "CONNECT\npasscode:X\nhost:h"),
             ("http://me:ab@api/a", "http://X@api/a"),
+            ("http://api/a failed: redis://:ab@db", "http://api/a failed: redis://X@db"),
             (r#"["login","eyJhbGc.eyJzdWI.c2ln"]"#, r#"["login","X"]"#),
         ] {
             assert_eq!(mask(text).replace(REDACTED, "X"), expected);

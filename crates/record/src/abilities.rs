@@ -78,7 +78,7 @@ impl Abilities {
     }
 }
 
-/// The kind of a target, and that of each of its sites. Its text is `docker`, or `sites (east: kubernetes, west: docker)`.
+/// The kind of a target, and of each of its sites. Its text is `docker`, or `sites (east: kubernetes, west: docker)`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TargetLayout {
     /// `None`: this version does not know it.

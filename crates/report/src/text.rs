@@ -65,7 +65,7 @@ pub fn render(runs: &[RunReport], detail: Detail, colour: Colour) -> String {
     out
 }
 
-/// Of the cases of test suites, keeps only the first failures. The case of their program follows, and counts the others.
+/// Of the cases of test suites, keeps only the first failures. Their program's case follows, and counts the others.
 fn shown_cases(run: &RunReport) -> Vec<&CaseReport> {
     let mut cases = vec![];
     let mut suite_failures = 0;

@@ -12,7 +12,7 @@ use super::traced_calls::{TracingTotals, check_stalls};
 use crate::error::ControlError;
 use crate::node_process::protocol::{Clocks, Done, Measured, Order, Room};
 use crate::node_process::{Limits, files_of};
-use firedrill_core::condition::{ClockSkew, Condition, Disk, Limit, Replaced, Resources, Stall};
+use firedrill_core::condition::{ClockSkew, Condition, Disk, Replaced, Resources, Stall};
 use firedrill_record::quantity::Bytes;
 
 /// Faults that an agent injects among a node's processes.

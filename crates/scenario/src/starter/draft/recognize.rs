@@ -71,7 +71,8 @@ impl Component {
         let mut roots = text.split("location/{").skip(1).filter_map(|rest| rest.split('}').next());
         // `@` leads to another location of nginx.
         let forwards = roots.any(|block| block.contains("_pass") || block.contains('@'));
-        let has_files = text.contains("location") || text.contains("file_server");
+        let names_files = ["root", "alias", "try_files"].iter().any(|word| text.contains(word));
+        let has_files = text.contains("location") && names_files || text.contains("file_server");
         Some(has_files && !forwards && !text.contains("fastcgi"))
     }
 

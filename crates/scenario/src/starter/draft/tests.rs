@@ -570,8 +570,8 @@ fn suite_on_kubernetes_keeps_pods_down_and_sets_the_agent_s_drills_apart() {
 fn check_data_adds_the_check_of_the_model() {
     let checks = |model: &str, checks: &str| {
         let text = format!(
-            "target: {{local: {{}}}}\nduration: 9s\nworkload: {model}\ncheck_data: true\n\
-             checks: [{checks}]"
+            "target: {{docker: {{containers: [a], ports: {{client: 1}}}}}}\nduration: 9s\n\
+             workload: {model}\ncheck_data: true\nchecks: [{checks}]"
         );
         let scenario = Scenario::parse("s.yaml", &text, &[]).unwrap();
         scenario.checks.iter().map(|check| check.name()).collect::<Vec<_>>()
