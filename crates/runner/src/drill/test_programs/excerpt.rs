@@ -1,8 +1,8 @@
 //! Selects the lines of a failure that a reader needs: the place in the test itself, and the assertion.
 
 const LINES_MAX: usize = 12;
-/// Parts of the frames of JavaScript's libraries.
-const FOREIGN_FRAMES: [&str; 3] = ["node_modules", "node:", "(<anonymous>)"];
+/// Parts of the frames of JavaScript's libraries, and of firedrill's hooks.
+const FOREIGN_FRAMES: [&str; 3] = ["node_modules", "node:", "/tests/firedrill/"];
 
 /// `test`: the name of the case, which for Java starts with its class.
 pub(super) fn select<'a>(lines: &[&'a str], test: &str) -> Vec<&'a str> {
@@ -53,7 +53,9 @@ fn of_stack_trace<'a>(lines: &[&'a str], test: &str) -> (Vec<&'a str>, Vec<&'a s
     let own = if is_java {
         frames.iter().find(|frame| frame.contains(class))
     } else {
-        frames.iter().find(|frame| !FOREIGN_FRAMES.iter().any(|part| frame.contains(part)))
+        // A frame without a colon, such as `Promise.all`, has no file.
+        let mut in_files = frames.iter().filter(|frame| frame.contains(':'));
+        in_files.find(|frame| !FOREIGN_FRAMES.iter().any(|part| frame.contains(part)))
     };
     match own {
         Some(own) => (messages, vec![own]),
@@ -89,8 +91,7 @@ mod tests {
         let own = " at shop.OrdersTest.pay(OrdersTest.java:7)";
         let java = format!("IOException\n{library}{own}\n{library}");
         assert_eq!(selected(&java, "shop.OrdersTest.pay"), format!("{own}\nIOException"));
-        let node =
-            "Expected: 200\n at query (/a/node_modules/pg/index.js:4:1)\n at /a/pay.test.js:7:2";
+        let node = "Expected: 200\n at async Promise.all\n at /node_modules/pg.js:4:1\n at /a/pay.test.js:7:2";
         assert_eq!(selected(node, "pays"), " at /a/pay.test.js:7:2\nExpected: 200");
     }
 }
