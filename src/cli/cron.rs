@@ -49,33 +49,56 @@ pub enum CronError {
     Unusable(&'static str),
 }
 
+/// Parses a field, which is a list with commas. `what` names it in errors. `all` are its valid values, and `names` are
+/// words for them, from the first.
 fn field(
     text: &str,
     what: &'static str,
     all: RangeInclusive<i8>,
     names: &[&str],
 ) -> Result<Field, CronError> {
-    let value = |text: &str| {
-        let named = names.iter().position(|name| name.eq_ignore_ascii_case(text));
-        named
-            .map(|at| at as i8 + all.start())
-            .or(text.parse().ok())
-            .filter(|value| all.contains(value))
-    };
-    let part = |text: &str| {
-        let (range, step) =
-            text.split_once('/').map_or((text, None), |(range, step)| (range, Some(step)));
-        let (from, to) = match range.split_once('-') {
-            _ if range == "*" => (*all.start(), *all.end()),
-            Some((from, to)) => (value(from)?, value(to)?),
-            None => (value(range)?, step.map_or(value(range)?, |_| *all.end())),
+    if text == "*" {
+        return Ok(None);
+    }
+    let mut values = BTreeSet::new();
+    for item in text.split(',') {
+        let Some(item_values) = parse_item(item, &all, names) else {
+            return Err(CronError::Field(text.into(), what));
         };
-        let step = step.unwrap_or("1").parse().ok().filter(|step| *step > 0 && from <= to)?;
-        Some((from..=to).step_by(step))
+        values.extend(item_values);
+    }
+    Ok(Some(values))
+}
+
+/// Returns the values of one item of a list: `*`, `5` or `1-5`, each with an optional step such as `/2`.
+fn parse_item(item: &str, all: &RangeInclusive<i8>, names: &[&str]) -> Option<Vec<i8>> {
+    let (range, step) = match item.split_once('/') {
+        Some((range, step)) => (range, Some(step)),
+        None => (item, None),
     };
-    let parts: Option<Vec<_>> = text.split(',').map(part).collect();
-    let values = parts.ok_or_else(|| CronError::Field(text.into(), what))?.into_iter().flatten();
-    Ok((text != "*").then(|| values.collect()))
+    let (from, to) = if range == "*" {
+        (*all.start(), *all.end())
+    } else if let Some((from, to)) = range.split_once('-') {
+        (parse_value(from, all, names)?, parse_value(to, all, names)?)
+    } else {
+        // With a step, a single value starts a range that has no end.
+        let value = parse_value(range, all, names)?;
+        (value, if step.is_some() { *all.end() } else { value })
+    };
+    let step: usize = step.unwrap_or("1").parse().ok()?;
+    if step == 0 || from > to {
+        return None;
+    }
+    Some((from..=to).step_by(step).collect())
+}
+
+/// Parses a name or a number. `None`: it is neither, or is outside `all`.
+fn parse_value(text: &str, all: &RangeInclusive<i8>, names: &[&str]) -> Option<i8> {
+    let value: i8 = match names.iter().position(|name| name.eq_ignore_ascii_case(text)) {
+        Some(index) => index as i8 + all.start(),
+        None => text.parse().ok()?,
+    };
+    all.contains(&value).then_some(value)
 }
 
 impl FromStr for Cron {

@@ -117,31 +117,39 @@ impl Pairs {
     }
 }
 
+/// Compares the runs of one drill in B with those in A.
 fn compare_drill(mut a: Set, mut b: Set) -> Compared {
     let mut notes = vec![];
     for (letter, set) in [("A", &a), ("B", &b)] {
         notes.extend(set.notes.iter().map(|note| format!("in {letter}, {note}")));
     }
-    let first = a.runs.first().zip(b.runs.first());
-    let differences = first.map(|(a, b)| a.figures.differences(&b.figures)).unwrap_or_default();
+    let differences = match (a.runs.first(), b.runs.first()) {
+        (Some(a), Some(b)) => a.figures.differences(&b.figures),
+        _ => vec![],
+    };
     let are_unlike = differences.iter().any(|[name, ..]| *name != "scenario");
-    notes.extend(
-        differences.iter().map(|[name, a, b]| format!("A has {name} `{a}`, but B has `{b}`")),
-    );
+    for [name, in_a, in_b] in differences {
+        notes.push(format!("A has {name} `{in_a}`, but B has `{in_b}`"));
+    }
     notes.extend(separate(&mut a, &mut b));
-    let [of_a, of_b] =
-        [&a, &b].map(|set| set.runs.iter().map(|run| &run.figures).collect::<Vec<_>>());
-    let figures = comparison::compare(&of_a, &of_b);
-    let step = |runs: &[&KeyFigures]| Some(runs.first()?.get(Metric::Availability)?.resolution);
-    if step(&of_a).zip(step(&of_b)).is_some_and(|(a, b)| is_diluted(a, b) || is_diluted(b, a)) {
+
+    let figures_a: Vec<_> = a.runs.iter().map(|run| &run.figures).collect();
+    let figures_b: Vec<_> = b.runs.iter().map(|run| &run.figures).collect();
+    let figures = comparison::compare(&figures_a, &figures_b);
+    if let Some(resolution_a) = availability_resolution(&figures_a)
+        && let Some(resolution_b) = availability_resolution(&figures_b)
+        && (is_diluted(resolution_a, resolution_b) || is_diluted(resolution_b, resolution_a))
+    {
         notes.push("the loads differ in length, which changes the availability".into());
     }
-    let slower_faults = comparison::slower_faults(&of_a, &of_b);
+    let slower_faults = comparison::slower_faults(&figures_a, &figures_b);
     notes.extend(slower_faults.clone());
-    let [verdicts_a, verdicts_b] =
-        [&a, &b].map(|set| set.runs.iter().map(|run| run.verdict).collect::<Vec<_>>());
+
+    let verdicts_a: Vec<_> = a.runs.iter().map(|run| run.verdict).collect();
+    let verdicts_b: Vec<_> = b.runs.iter().map(|run| run.verdict).collect();
     let verdicts = Verdicts::compare(&verdicts_a, &verdicts_b);
     notes.extend(verdicts.describe());
+
     // The runs that B lacks may be its worst.
     let has_doubt = figures.is_empty() || b.is_partial || are_unlike || !slower_faults.is_empty();
     let results = figures.iter().map(|comparison| comparison.result).chain([verdicts.result]);
@@ -154,6 +162,12 @@ fn compare_drill(mut a: Set, mut b: Set) -> Compared {
     let runs = [a.runs.len(), b.runs.len()];
     let Set { scenario, target, environment, name, .. } = b;
     Compared { scenario, target, environment, figures, verdicts, notes, name, runs, exit }
+}
+
+/// The share of one operation in the availability of the first run. A longer load has a smaller one.
+fn availability_resolution(runs: &[&KeyFigures]) -> Option<f64> {
+    let availability = runs.first()?.get(Metric::Availability)?;
+    Some(availability.resolution)
 }
 
 /// Removes the runs that both sets have from the larger one, and returns a note if there are any. A folder of runs may

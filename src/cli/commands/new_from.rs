@@ -1,6 +1,7 @@
 //! `firedrill new --from`: reads an existing system, and writes a scenario or a suite for it. Never overwrites a file.
 
 use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 
 use super::new::{is_folder, write_draft};
@@ -67,6 +68,7 @@ fn object(source: &Path) -> Option<Object> {
     (!is_file).then(|| (namespace, kind, name.into()))
 }
 
+/// Reads the components of Compose files. The origin names the files relative to the folder of `scenario`.
 fn from_compose(
     files: &[PathBuf],
     scenario: &Path,
@@ -84,19 +86,34 @@ fn from_compose(
     #[cfg(feature = "docker")]
     let components = firedrill_docker::components(&files);
     let components = components.map_err(CliError::invalid)?;
-    let folder = scenario.parent().filter(|folder| *folder != "").unwrap_or(Path::new("."));
+    let folder = match scenario.parent() {
+        Some(parent) if !parent.as_os_str().is_empty() => parent,
+        _ => Path::new("."),
+    };
+    // A relative path can only be computed from a folder that exists.
     if form == Form::Suite {
         fs::create_dir_all(folder).map_err(|source| CliError::write(folder, source))?;
     }
-    let relative = |file: &PathBuf| {
-        let folder = fs::canonicalize(folder)?;
-        let file = fs::canonicalize(file)?;
-        let common = folder.iter().zip(&file).take_while(|(a, b)| a == b).count();
-        let up = folder.iter().skip(common).map(|_| "..".as_ref());
-        Ok(up.chain(file.iter().skip(common)).collect::<PathBuf>().display().to_string())
-    };
-    let files = files.iter().map(relative).collect::<Result<_, _>>();
-    Ok((Origin::Compose(files.map_err(|source| CliError::write(scenario, source))?), components))
+    let mut relative_files = vec![];
+    for file in &files {
+        let path =
+            relative_path(folder, file).map_err(|source| CliError::write(scenario, source))?;
+        relative_files.push(path.display().to_string());
+    }
+    Ok((Origin::Compose(relative_files), components))
+}
+
+/// Returns the path that leads from a folder to a file. Both must exist.
+fn relative_path(folder: &Path, file: &Path) -> io::Result<PathBuf> {
+    let folder = fs::canonicalize(folder)?;
+    let file = fs::canonicalize(file)?;
+    let common = folder.iter().zip(&file).take_while(|(a, b)| a == b).count();
+    let mut path = PathBuf::new();
+    for _ in folder.iter().skip(common) {
+        path.push("..");
+    }
+    path.extend(file.iter().skip(common));
+    Ok(path)
 }
 
 #[cfg(feature = "kubernetes")]

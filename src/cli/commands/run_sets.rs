@@ -75,22 +75,16 @@ impl Set {
     /// `all` is not empty.
     fn new(all: &[&RunSummary]) -> Result<Set, CliError> {
         let RunSummary { scenario, target, environment, .. } = all[0].clone();
-        // A run counts once, even if another folder has a copy of it.
-        let mut seen = BTreeSet::new();
-        let mut all = all.to_vec();
-        all.retain(|run| {
-            let mut is_new = |name: &String| name.is_empty() || seen.insert(name.clone());
-            is_new(&run.run) && is_new(&run.began)
-        });
+        let mut all = without_copies(all);
         // An attempt that was repeated shows the noise, but its missing verdict says nothing.
         let replaced = replaced(&all);
         all.retain(|run| run.comparable().is_some() || !replaced.contains(&run.run));
-        let comparable = |run: &&RunSummary| {
-            let figures = run.comparable()?.clone();
+        let mut runs: Vec<Run> = vec![];
+        for run in &all {
+            let Some(figures) = run.comparable() else { continue };
             let verdict = if replaced.contains(&run.run) { Status::Skipped } else { run.verdict };
-            Some(Run { name: run.run.clone(), figures, verdict })
-        };
-        let mut runs: Vec<_> = all.iter().filter_map(comparable).collect();
+            runs.push(Run { name: run.run.clone(), figures: figures.clone(), verdict });
+        }
         let varies = KeyFigures::forget_varying_faults(
             runs.iter_mut().map(|run| &mut run.figures).collect(),
         );
@@ -101,22 +95,39 @@ impl Set {
                 return Err(UsageError::MixedRuns { runs, difference }.into());
             }
         }
-        let counts = [
-            (all.len() - runs.len(), "left out, because the drill was inconclusive"),
-            (all.iter().filter(|run| run.verdict == Status::Fail).count(), "failed a check"),
-            (if varies { runs.len() } else { 0 }, "differ in their faults, which adds noise"),
-        ];
-        let notes = counts.iter().filter(|(count, _)| *count > 0);
+
+        let mut notes = vec![];
+        let left_out = all.len() - runs.len();
+        if left_out > 0 {
+            let count = plural(left_out, "run");
+            notes.push(format!("{count} left out, because the drill was inconclusive"));
+        }
+        let failed = all.iter().filter(|run| run.verdict == Status::Fail).count();
+        if failed > 0 {
+            notes.push(format!("{} failed a check", plural(failed, "run")));
+        }
+        if varies {
+            let count = plural(runs.len(), "run");
+            notes.push(format!("{count} differ in their faults, which adds noise"));
+        }
         Ok(Set {
             name: scenario.clone(),
             scenario,
             target,
             environment,
-            notes: notes.map(|(n, text)| format!("{} {text}", plural(*n, "run"))).collect(),
-            is_partial: all.len() > runs.len(),
+            notes,
+            is_partial: left_out > 0,
             runs,
         })
     }
+}
+
+/// Returns each run once, even if another folder has a copy of it. A copy has the name or the start time of an earlier
+/// run.
+fn without_copies<'a>(all: &[&'a RunSummary]) -> Vec<&'a RunSummary> {
+    let mut seen = BTreeSet::new();
+    let mut is_new = |text: &String| text.is_empty() || seen.insert(text.clone());
+    all.iter().copied().filter(|run| is_new(&run.run) && is_new(&run.began)).collect()
 }
 
 /// Reads a run, a folder of runs, a JSON report or a baseline.

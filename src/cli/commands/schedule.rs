@@ -150,28 +150,29 @@ impl Job<'_> {
     }
 
     fn systemd(&self) -> Vec<File> {
-        let Job { name, folder, .. } = self;
-        let quote = |word: &String| {
-            if shell_quote(word) == *word && !word.contains('%') {
-                word.clone()
-            } else {
-                json!(word.replace('%', "%%").replace('$', "$$")).to_string()
-            }
-        };
-        let command = |words: &[String]| {
-            [&self.binary].into_iter().chain(words).map(quote).collect::<Vec<_>>().join(" ")
-        };
-        let due = command(&self.due("10m"));
-        let run = command(&self.run);
-        let folder = folder.replace('%', "%%");
+        let name = &self.name;
+        vec![
+            (format!("{name}.service"), self.systemd_service()),
+            (format!("{name}.timer"), self.systemd_timer()),
+        ]
+    }
+
+    /// The unit that runs the drills, and heals after them.
+    fn systemd_service(&self) -> String {
+        let due = self.systemd_command(&self.due("10m"));
+        let run = self.systemd_command(&self.run);
+        let folder = self.folder.replace('%', "%%");
         let secrets = self.secrets_remark("in a file, and name it with EnvironmentFile=");
-        let settings = self.environment.values.iter().map(|(name, value)| {
-            format!("Environment={}\n", json!(format!("{name}={value}").replace('%', "%%")))
-        });
-        let heals = self.heals.iter().map(|heal| format!("ExecStopPost=-{}\n", command(heal)));
-        let settings: String = settings.collect();
-        let heals: String = heals.collect();
-        let service = format!(
+        let mut settings = String::new();
+        for (name, value) in &self.environment.values {
+            let assignment = format!("{name}={value}").replace('%', "%%");
+            settings += &format!("Environment={}\n", json!(assignment));
+        }
+        let mut heals = String::new();
+        for heal in &self.heals {
+            heals += &format!("ExecStopPost=-{}\n", self.systemd_command(heal));
+        }
+        format!(
             "[Unit]\nDescription=Failover drills\n\
              # At a shutdown, the drill heals before these stop.\n\
              After=network.target docker.service podman.socket\n\n\
@@ -182,20 +183,28 @@ impl Job<'_> {
              # The runner heals on SIGTERM. If it dies, its watchdog must live to heal.\n\
              KillMode=process\nTimeoutStopSec=10min\n\
              # If both were killed:\n{heals}"
-        );
+        )
+    }
+
+    /// The unit that starts the service at the scheduled times.
+    fn systemd_timer(&self) -> String {
         let times = &self.args.times;
-        let events = times
-            .cron
-            .calendar_events()
-            .into_iter()
-            .map(|event| format!("OnCalendar={event} {}\n", zone(times)));
-        let timer = format!(
+        let mut events = String::new();
+        for event in times.cron.calendar_events() {
+            events += &format!("OnCalendar={event} {}\n", zone(times));
+        }
+        format!(
             "[Unit]\nDescription=Schedule of failover drills\n\n[Timer]\n\
-             {}AccuracySec=1s\nPersistent=false\n\n\
-             [Install]\nWantedBy=timers.target\n",
-            events.collect::<String>()
-        );
-        vec![(format!("{name}.service"), service), (format!("{name}.timer"), timer)]
+             {events}AccuracySec=1s\nPersistent=false\n\n\
+             [Install]\nWantedBy=timers.target\n"
+        )
+    }
+
+    /// The command line of a unit that runs firedrill with these arguments.
+    fn systemd_command(&self, arguments: &[String]) -> String {
+        let mut words = vec![systemd_quote(&self.binary)];
+        words.extend(arguments.iter().map(|argument| systemd_quote(argument)));
+        words.join(" ")
     }
 
     fn cron(&self) -> Vec<File> {
@@ -367,6 +376,14 @@ fn heal_arguments(
         }
     }
     Ok(heal)
+}
+
+/// Quotes a word of a unit's command line, if necessary. systemd expands `%` and `$` also between quotes.
+fn systemd_quote(word: &str) -> String {
+    if shell_quote(word) == word && !word.contains('%') {
+        return word.to_string();
+    }
+    json!(word.replace('%', "%%").replace('$', "$$")).to_string()
 }
 
 fn shell(program: &str, words: &[String]) -> String {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use super::event_text::{hook_name, one_line, samples};
+use firedrill_core::condition::Condition;
 use firedrill_core::event::{Event, EventKind, Progress, Start};
 use firedrill_core::status::Status;
 use firedrill_record::history::action::{Action, ActionKind};
@@ -107,7 +108,8 @@ impl State {
                 }
             }
             EventKind::LoadStarted(_) => {
-                (self.load_start, self.phase) = (Some(*at), self.under_load())
+                self.load_start = Some(*at);
+                self.phase = self.under_load();
             }
             EventKind::Injecting { id, what } => {
                 self.fault(*id, what, false, |_| FaultState::Injecting)
@@ -115,10 +117,9 @@ impl State {
             EventKind::Injected { fault, conditions } => {
                 let unproven = fault.injected.iter().any(|change| change.unproven.is_some());
                 self.fault(fault.id, &fault.what, unproven, |_| FaultState::Active(*at));
-                let changes = conditions.iter().flat_map(|all| changes::of_fault(fault, all));
-                let states = changes.filter_map(|change| Some((change.node, change.state?)));
-                let own = self.faults.iter_mut().find(|own| own.planned.id == fault.id);
-                own.into_iter().zip([states]).for_each(|(own, all)| own.node_states.extend(all));
+                if let Some(conditions) = conditions {
+                    self.add_node_states(fault, conditions);
+                }
             }
             EventKind::Healed(fault) => {
                 let unproven = fault.healed.iter().any(|change| change.unproven.is_some());
@@ -161,7 +162,8 @@ impl State {
             EventKind::Steady(_) if self.phase == GETTING_READY => {
                 let first = self.faults.iter().map(|fault| fault.planned.planned_at).min();
                 let started = at.since(Time::ZERO).saturating_sub(first.unwrap_or_default());
-                (self.load_start, self.phase) = (Some(Time::ZERO + started), self.under_load());
+                self.load_start = Some(Time::ZERO + started);
+                self.phase = self.under_load();
                 self.delay = Duration::ZERO;
             }
             _ => {}
@@ -199,6 +201,18 @@ impl State {
             fault.what = one_line(what);
             fault.state = next(fault.state);
             fault.unproven |= unproven;
+        }
+    }
+
+    /// Notes the states in which an injected fault keeps its nodes.
+    fn add_node_states(&mut self, span: &FaultSpan, conditions: &BTreeMap<NodeId, Condition>) {
+        let Some(fault) = self.faults.iter_mut().find(|fault| fault.planned.id == span.id) else {
+            return;
+        };
+        for change in changes::of_fault(span, conditions) {
+            if let Some(state) = change.state {
+                fault.node_states.push((change.node, state));
+            }
         }
     }
 

@@ -377,15 +377,15 @@ impl Service {
         key: u32,
         arguments: &'a [(&'a str, serde_json::Value)],
     ) -> Placeholders<'a> {
-        let is_derived = self.resends || self.reads_by_id();
-        let value = arguments.iter().find(|(name, _)| is_derived && *name == "value");
-        let text = value.and_then(|(_, value)| value.as_str()).filter(|text| !text.is_empty());
-        // 53 bits, the limit of JSON numbers in JavaScript.
-        let hash = |text| {
-            Sha256::digest(text)[..7].iter().fold(0, |id, byte| id << 8 | u64::from(*byte)) >> 3
-        };
-        let new = self.placeholders(key);
-        Placeholders { id: text.map_or(new.id, hash), arguments, ..new }
+        let mut placeholders = Placeholders { arguments, ..self.placeholders(key) };
+        if (self.resends || self.reads_by_id())
+            && let Some((_, value)) = arguments.iter().find(|(name, _)| *name == "value")
+            && let Some(text) = value.as_str()
+            && !text.is_empty()
+        {
+            placeholders.id = id_of_value(text);
+        }
+        placeholders
     }
 
     fn is_at_nodes(&self) -> bool {
@@ -516,6 +516,13 @@ fn lenient_probe(request: &Request, purpose: Purpose) -> Request {
         status: vec![100..=499, 501..=501],
         ..Request::get("")
     }
+}
+
+/// Derives a request ID from the hash of a value. It has 53 bits, the limit of JSON numbers in JavaScript.
+fn id_of_value(text: &str) -> u64 {
+    let hash = Sha256::digest(text);
+    let first_56_bits = hash[..7].iter().fold(0_u64, |bits, byte| bits << 8 | u64::from(*byte));
+    first_56_bits >> 3
 }
 
 fn client_error(error: impl Into<Error>) -> ClientError {

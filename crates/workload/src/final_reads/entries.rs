@@ -33,31 +33,25 @@ impl std::fmt::Debug for AtEntries<'_> {
 }
 
 impl Reader {
+    /// Repeats the answered final reads at each entry, while an entry has other data than the normal path. An entry
+    /// that answers none of them is not asked again.
     pub(super) async fn read_entries(
         self: &Arc<Self>,
         AtEntries { mut entries, until, matters, .. }: AtEntries<'_>,
     ) {
-        let results = self.results.lock().clone().into_iter().enumerate();
-        let mut open: Vec<_> =
-            results.filter_map(|(at, (call, outcome))| outcome.map(|_| (at, call))).collect();
+        let mut open = self.answered_reads();
         let until = until.max(self.clock.now() + CATCH_UP_TIMEOUT);
         let mut pause = BACKLOG_PAUSE;
         while !entries.is_empty() {
             *self.deadline.lock() = self.clock.now() + BACKLOG_TIMEOUT * 2;
             let answers = join_all(entries.iter().map(|entry| self.read_entry(entry, &open))).await;
-            let mut has_answered = answers.iter().map(|all| !all.is_empty());
-            entries.retain(|_| has_answered.next() == Some(true));
-            let differs = |index: usize, position: usize| {
-                let usual = &self.results.lock()[position].1;
-                let mut all = answers.iter().filter_map(|all| all.get(index));
-                all.any(|own| usual.iter().any(|usual| !usual.has_same_data(own)))
-            };
-            open = open
+            entries = entries
                 .into_iter()
-                .enumerate()
-                .filter(|(index, (at, _))| differs(*index, *at))
-                .map(|(_, one)| one)
+                .zip(&answers)
+                .filter(|(_, outcomes)| !outcomes.is_empty())
+                .map(|(entry, _)| entry)
                 .collect();
+            open = self.differing_reads(open, &answers);
             if open.is_empty() || self.clock.now() >= until || !matters().await {
                 return;
             }
@@ -72,6 +66,40 @@ impl Reader {
                 open.iter().map(|(at, call)| Job::Repeat(*at, call.clone())).collect();
             Arc::clone(self).run_jobs(Session::open).await;
         }
+    }
+
+    /// Returns the final reads that have an outcome, each with its position in the results.
+    fn answered_reads(&self) -> Vec<(usize, Call)> {
+        let results = self.results.lock();
+        let mut reads = vec![];
+        for (position, (call, outcome)) in results.iter().enumerate() {
+            if outcome.is_some() {
+                reads.push((position, call.clone()));
+            }
+        }
+        reads
+    }
+
+    /// Returns the reads for which an entry has other data than the normal path. `answers` has the outcomes of each
+    /// entry, in the order of `reads`.
+    fn differing_reads(
+        &self,
+        reads: Vec<(usize, Call)>,
+        answers: &[Vec<Outcome>],
+    ) -> Vec<(usize, Call)> {
+        let mut differing = vec![];
+        for (index, (position, call)) in reads.into_iter().enumerate() {
+            let results = self.results.lock();
+            let (_, Some(usual)) = &results[position] else { continue };
+            let differs = answers
+                .iter()
+                .filter_map(|outcomes| outcomes.get(index))
+                .any(|outcome| !usual.has_same_data(outcome));
+            if differs {
+                differing.push((position, call));
+            }
+        }
+        differing
     }
 
     /// Returns the answers up to the first call that gets none.

@@ -85,6 +85,7 @@ impl Subscribers {
         Ok(all)
     }
 
+    /// Starts the subscribers, except the regular ones with a number below `first`.
     fn start_from(
         first: u32,
         options: &Options,
@@ -110,41 +111,43 @@ impl Subscribers {
         });
         for (number, key) in regular.chain(offline) {
             let mut member = Member::new(&**driver, (number, key), options, &recording)?;
-            fill_gaps(&mut member, key).map(|task| tasks.spawn(task));
-            let device = options.is_direct.then(|| Device {
-                user: key,
-                all: key * options.each..(key + 1) * options.each,
-                restored: Arc::clone(&restored),
-            });
-            let absent = (number >= options.online())
-                .then(|| ((options.offline, device), absences.subscribe(), publishers.clone()));
-            tasks.spawn(async move {
-                sleep(START_INTERVAL * number).await;
-                match absent {
-                    Some((options, absences, all)) => {
-                        come_and_go(member, options, absences, all).await
-                    }
-                    None => member.stay_subscribed().await,
-                }
-            });
+            if let Some(task) = fill_gaps(&mut member, key) {
+                tasks.spawn(task);
+            }
+            let delay = START_INTERVAL * number;
+            if number < options.online() {
+                tasks.spawn(async move {
+                    sleep(delay).await;
+                    member.stay_subscribed().await;
+                });
+            } else {
+                let device = options.is_direct.then(|| Device {
+                    user: key,
+                    all: key * options.each..(key + 1) * options.each,
+                    restored: Arc::clone(&restored),
+                });
+                let absences = absences.subscribe();
+                let task =
+                    come_and_go(member, (options.offline, device), absences, publishers.clone());
+                tasks.spawn(async move {
+                    sleep(delay).await;
+                    task.await;
+                });
+            }
         }
         let newcomers = Arc::new(Newcomers::new(options, driver, &recording, &publishers));
         if !options.is_direct {
             tasks.spawn(Arc::clone(&newcomers).run());
         }
-        let reaches_all = (!options.is_direct).into();
-        let options = options.clone();
-        let driver = Arc::clone(driver);
-        let has_joiner = false.into();
         Ok(Subscribers {
-            options,
+            options: options.clone(),
             recording,
             publishers,
             newcomers,
-            driver,
+            driver: Arc::clone(driver),
             absences,
-            has_joiner,
-            reaches_all,
+            has_joiner: AtomicBool::new(false),
+            reaches_all: AtomicBool::new(!options.is_direct),
             restored,
             tasks,
             remote: None,
@@ -191,32 +194,39 @@ impl Subscribers {
     /// Returns how much longer the load may have to continue after a heal: until the subscribers are back, the offline
     /// ones have returned, and new ones have tested the channels and the restored nodes. `None`: it need not.
     pub fn time_to_recover(&self, healed_at: Time, within: Duration) -> Option<Duration> {
-        let Options { offline, .. } = self.options;
-        let recovered_at = self.absences.borrow().recovered_at.filter(|at| *at >= healed_at);
-        let left = |from: Time| {
-            let left = (from + within + self.options.longest_reconnection())
-                .since(self.recording.clock.now());
-            Some(left).filter(|left| !left.is_zero())
+        let recovered_at = self.absences.borrow().recovered_at;
+        let recovered_at = match recovered_at {
+            Some(at) if at >= healed_at => at,
+            // The offline subscribers return only after the others have recovered from this heal.
+            _ => return self.time_left(healed_at, within),
         };
-        let are_others_done =
-            recovered_at.is_some() && self.are_back(healed_at) && self.have_tested_nodes(within);
-        let are_additional_done = || {
-            let has_returned = |_, status: &Status| {
-                self.is_refused(status)
-                    || self.publishers.have_reached(status, status.subscribed_at)
-            };
-            self.all_of(self.offline_numbers(), has_returned)
-                && self.newcomers.have_late_joiners_received(within)
-        };
-        let returned_at = recovered_at.map(|at| at + offline.length.unwrap_or_default());
-        let mut for_additional = returned_at.and_then(left);
-        if for_additional.is_some() && are_additional_done() {
+        let are_others_done = self.are_back(healed_at) && self.have_tested_nodes(within);
+        let returned_at = recovered_at + self.options.offline.length.unwrap_or_default();
+        let mut for_additional = self.time_left(returned_at, within);
+        if for_additional.is_some() && self.are_additional_done(within) {
             for_additional = None;
         }
         if are_others_done {
             return for_additional;
         }
-        left(healed_at).max(for_additional)
+        self.time_left(healed_at, within).max(for_additional)
+    }
+
+    /// The rest of the time that subscribers have after `from`: `within`, and the longest reconnection. `None`: it is
+    /// over.
+    fn time_left(&self, from: Time, within: Duration) -> Option<Duration> {
+        let deadline = from + within + self.options.longest_reconnection();
+        let left = deadline.since(self.recording.clock.now());
+        if left.is_zero() { None } else { Some(left) }
+    }
+
+    /// Whether the offline subscribers have returned, and the late joiners have received their messages.
+    fn are_additional_done(&self, within: Duration) -> bool {
+        let has_returned = |_, status: &Status| {
+            self.is_refused(status) || self.publishers.have_reached(status, status.subscribed_at)
+        };
+        self.all_of(self.offline_numbers(), has_returned)
+            && self.newcomers.have_late_joiners_received(within)
     }
 
     /// Sends new subscribers and publishers to the nodes of a fault that was healed; to all, if it names none. With

@@ -67,7 +67,7 @@ pub async fn serve(
     let (mut orders, sender) = protocol::split(stream);
     sender.send(&name);
     // The tasks end with their drill.
-    let mut part = None;
+    let mut part: Option<Arc<Part>> = None;
     let mut tasks = vec![];
     loop {
         let order = match orders.next().await {
@@ -81,11 +81,10 @@ pub async fn serve(
                 let started = Part::new(*start, sender.clone(), factory).map(Arc::new);
                 answer(id, result(started.as_ref()));
                 part = started.ok();
-                tasks = part
-                    .clone()
-                    .map(|part| spawn(part.send_batches()))
-                    .into_iter()
-                    .collect::<Vec<_>>();
+                tasks = match &part {
+                    Some(part) => vec![spawn(Arc::clone(part).send_batches())],
+                    None => vec![],
+                };
             }
             (Order::Addresses(snapshot), Some(part)) => part.book.load(snapshot),
             (Order::Tick(time), Some(part)) => part.outbox.tick(time),
@@ -96,8 +95,12 @@ pub async fn serve(
                 part.load(from, corners, retries)
             }
             (Order::Curve(corners), Some(part)) => {
-                let both = part.work.lock().pace.clone().zip(RateCurve::new(corners));
-                both.into_iter().for_each(|(pace, curve)| pace.follow(curve));
+                let pace = part.work.lock().pace.clone();
+                if let Some(pace) = pace
+                    && let Some(curve) = RateCurve::new(corners)
+                {
+                    pace.follow(curve);
+                }
             }
             (Order::BeginInjection { id }, Some(part)) => {
                 part.driver.note_fault();

@@ -20,7 +20,7 @@ use crate::messages::{self, Collector, RemoteSubscribers};
 use crate::{Clock, Share, Sink};
 use firedrill_core::runtime;
 use firedrill_record::history::{RateCurve, Time};
-use firedrill_record::inventory::AddressBook;
+use firedrill_record::inventory::{AddressBook, Snapshot};
 
 /// The length of the intervals for which delays are recorded.
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -109,6 +109,35 @@ impl State {
     }
 }
 
+/// Sends the time to the generators after each `period`, and the book if it has changed. `last_sent`: the copy that
+/// they have. Also records when the runner was too busy to do so in time.
+async fn send_updates(
+    generators: Arc<Generators>,
+    state: Arc<Mutex<State>>,
+    book: AddressBook,
+    mut last_sent: Snapshot,
+    period: Duration,
+    clock: Clock,
+) {
+    loop {
+        let from = clock.now();
+        sleep(period).await;
+        // Operations may pass through the runner's proxies.
+        let delay = clock.now().since(from + period);
+        if delay > INTERVAL
+            && let Some(merge) = &mut state.lock().merge
+        {
+            merge.add_saturation(from, delay);
+        }
+        generators.send(&Order::Tick(clock.now()));
+        let current = book.snapshot();
+        if current != last_sent {
+            generators.send(&Order::Addresses(current.clone()));
+            last_sent = current;
+        }
+    }
+}
+
 impl std::fmt::Debug for RemoteLoad {
     fn fmt(&self, f: &mut std::fmt::Formatter) -> std::fmt::Result {
         f.debug_struct("RemoteLoad").field("generators", &self.generators).finish_non_exhaustive()
@@ -125,20 +154,26 @@ impl RemoteLoad {
         run: &str,
         clock: Clock,
     ) -> Result<Arc<RemoteLoad>, GeneratorError> {
-        let mut known = book.snapshot();
-        let driver = local.run_state().map(|own| own.state()).unwrap_or_default();
+        let snapshot = book.snapshot();
+        let driver_state = local.run_state().map(|run_state| run_state.state()).unwrap_or_default();
         let count = generators.links().count();
-        let order = |index, id| {
-            let share = Share { index, count: count as u32 };
-            let run = run.into();
-            let start =
-                Start { run, now: clock.now(), share, book: known.clone(), state: driver.clone() };
+        let start_order = |index, id| {
+            let start = Start {
+                run: run.into(),
+                now: clock.now(),
+                share: Share { index, count: count as u32 },
+                book: snapshot.clone(),
+                state: driver_state.clone(),
+            };
             Order::Start { id, start: Box::new(start) }
         };
         generators.require_near().await?;
         // Batches of the previous drill may still be on their way.
-        generators.links().for_each(|link| *link.consumer.lock() = None);
-        generators.require(order).await?;
+        for link in generators.links() {
+            *link.consumer.lock() = None;
+        }
+        generators.require(start_order).await?;
+
         let latest = vec![Receipt { arrival: clock.now(), ..Receipt::default() }; count];
         let backlogs = (0..count).map(|_| Backlog::default()).collect();
         let state = Arc::new(Mutex::new(State { backlogs, latest, ..State::default() }));
@@ -149,32 +184,20 @@ impl RemoteLoad {
                 if batch.earliest > arrival {
                     return Err(GeneratorError::FastClock);
                 }
-                state.upgrade().map_or(Ok(()), |state| state.lock().receive(index, batch, arrival))
+                let Some(state) = state.upgrade() else { return Ok(()) };
+                state.lock().receive(index, batch, arrival)
             }));
         }
-        let all = generators.clone();
-        let shared = state.clone();
-        let updates = runtime::spawn(async move {
-            loop {
-                let from = clock.now();
-                sleep(batch_period(count)).await;
-                // Operations may pass through the runner's proxies.
-                let wait = clock.now().since(from + batch_period(count));
-                if wait > INTERVAL {
-                    shared
-                        .lock()
-                        .merge
-                        .iter_mut()
-                        .for_each(|merge| merge.add_saturation(from, wait));
-                }
-                all.send(&Order::Tick(clock.now()));
-                let current = book.snapshot();
-                if current != known {
-                    all.send(&Order::Addresses(current.clone()));
-                    known = current;
-                }
-            }
-        });
+
+        let period = batch_period(count);
+        let updates = runtime::spawn(send_updates(
+            Arc::clone(&generators),
+            Arc::clone(&state),
+            book,
+            snapshot,
+            period,
+            clock,
+        ));
         Ok(Arc::new(RemoteLoad {
             generators,
             local,

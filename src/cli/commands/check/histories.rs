@@ -249,17 +249,14 @@ fn logs(path: &Path, source: Source, args: &CheckArgs) -> Result<CheckResult, In
     Ok(("log", finding, started_at.elapsed().as_secs_f64()))
 }
 
+/// Checks a history of registers, locks, queues or accounts.
 fn operations(
     path: &Path,
     mut source: Source,
     model: HistoryModel,
     args: &CheckArgs,
 ) -> Result<CheckResult, InvalidScenario> {
-    let mut is_intervals = || match args.format {
-        HistoryFormat::Auto => objects::is_intervals(source.peek()),
-        format => format == HistoryFormat::Intervals,
-    };
-    if model == HistoryModel::Queue && is_intervals() {
+    if model == HistoryModel::Queue && has_intervals(&mut source, args) {
         return object(path, source, Kind::Queue, args);
     }
     let format = match args.format {
@@ -277,50 +274,81 @@ fn operations(
     };
     let read = source.operations(format).map_err(|e| unreadable(path, &e))?;
     warn_unused(path, read.unused.as_ref());
-    let (check, of, initial): (Box<dyn Check>, _, _) = match model {
-        HistoryModel::Queue => (Box::new(Fifo { budget: args.budget() }), "queue", None),
-        HistoryModel::Bank => {
-            let total = args.initial.map_or(Total::OfFirst, Total::Known);
-            (Box::new(Bank { total, overdrafts: args.overdrafts }), "bank", None)
-        }
-        _ if !args.consistency_model.is_empty() => {
-            if args.initial.or(read.initial).is_some() {
-                let why = "--consistency-model: session guarantees require registers without an \
-                           initial value: leave out --initial, and writes of nil";
-                return Err(InvalidScenario::new(path, why));
-            }
-            let guarantees =
-                args.consistency_model.iter().filter_map(|name| Guarantee::from_name(name));
-            (Box::new(Sessions(guarantees.collect())), "register", None)
-        }
-        _ => {
-            // A lock is free at first.
-            let free = (model == HistoryModel::Lock).then_some(0);
-            let initial = free.or(args.initial).or(read.initial);
-            let check = Linearizable { initial, ..Linearizable::within(args.budget()) };
-            (Box::new(check), "register", initial)
-        }
-    };
-    let silent = !read.operations.iter().any(|o| answered(&o.outcome, initial));
+    let ChosenCheck { check, of, initial } = choose_check(path, model, read.initial, args)?;
+    let has_success = read.operations.iter().any(|o| answered(&o.outcome, initial));
     let record = Record::of_operations(of, read.operations);
     let are_locks = model == HistoryModel::Lock;
     let names = Names { keys: read.keys, values: read.values, are_locks };
     let started_at = Instant::now();
-    let mut finding = if silent {
-        Finding::new(Code::NoSuccess, hints::NO_SUCCESS)
-    } else {
+    let mut finding = if has_success {
         check.check_named(&record, &names)
+    } else {
+        Finding::new(Code::NoSuccess, hints::NO_SUCCESS)
     };
     let seconds = started_at.elapsed().as_secs_f64();
     if of == "register" && !are_locks && args.consistency_model.is_empty() {
-        let numbers = i64::MIN.saturating_add_unsigned(names.values.len() as u64);
-        let initial = initial_value(&record, &finding, initial, args.budget())
-            .filter(|initial| *initial >= numbers);
-        finding.evidence.extend(initial.map(hints::initial_value));
+        // Lower numbers stand for values that are names, which `--initial` cannot express.
+        let lowest_number = i64::MIN.saturating_add_unsigned(names.values.len() as u64);
+        if let Some(value) = initial_value(&record, &finding, initial, args.budget())
+            && value >= lowest_number
+        {
+            finding.evidence.push(hints::initial_value(value));
+        }
     }
     finding.evidence.extend(names.legend(&record, &finding));
     parallel::dispose(record.operations.len(), record);
     Ok((check.name(), finding, seconds))
+}
+
+/// Whether a history is in the format of intervals, according to `--format` or to its first lines.
+fn has_intervals(source: &mut Source, args: &CheckArgs) -> bool {
+    match args.format {
+        HistoryFormat::Auto => objects::is_intervals(source.peek()),
+        format => format == HistoryFormat::Intervals,
+    }
+}
+
+/// The check for a history of operations.
+struct ChosenCheck {
+    check: Box<dyn Check>,
+    /// The model of the record that it judges.
+    of: &'static str,
+    /// The initial value of registers that it assumes.
+    initial: Option<i64>,
+}
+
+/// Chooses the check for a model. `recorded_initial`: the initial value of registers according to the history.
+fn choose_check(
+    path: &Path,
+    model: HistoryModel,
+    recorded_initial: Option<i64>,
+    args: &CheckArgs,
+) -> Result<ChosenCheck, InvalidScenario> {
+    if model == HistoryModel::Queue {
+        let check = Box::new(Fifo { budget: args.budget() });
+        return Ok(ChosenCheck { check, of: "queue", initial: None });
+    }
+    if model == HistoryModel::Bank {
+        let total = args.initial.map_or(Total::OfFirst, Total::Known);
+        let check = Box::new(Bank { total, overdrafts: args.overdrafts });
+        return Ok(ChosenCheck { check, of: "bank", initial: None });
+    }
+    let stated_initial = args.initial.or(recorded_initial);
+    if !args.consistency_model.is_empty() {
+        if stated_initial.is_some() {
+            let why = "--consistency-model: session guarantees require registers without an \
+                       initial value: leave out --initial, and writes of nil";
+            return Err(InvalidScenario::new(path, why));
+        }
+        let guarantees =
+            args.consistency_model.iter().filter_map(|name| Guarantee::from_name(name)).collect();
+        let check = Box::new(Sessions(guarantees));
+        return Ok(ChosenCheck { check, of: "register", initial: None });
+    }
+    // A lock is free at first.
+    let initial = if model == HistoryModel::Lock { Some(0) } else { stated_initial };
+    let check = Box::new(Linearizable { initial, ..Linearizable::within(args.budget()) });
+    Ok(ChosenCheck { check, of: "register", initial })
 }
 
 /// Finds an initial value with which the history is linearizable, because the recorder may have omitted it. The

@@ -25,8 +25,12 @@ use firedrill_runner::judge::{CheckOptions, recorded_run};
 pub fn check(mut args: CheckArgs, verbosity: Verbosity) -> Result<Exit, CliError> {
     let outputs = output::Outputs::new(args.junit.clone(), args.json.clone());
     outputs.check_distinct()?;
-    let is_input = |path: &&mut PathBuf| path.as_os_str() == "-";
-    args.records.iter_mut().filter(is_input).for_each(|path| *path = "/dev/stdin".into());
+    for path in &mut args.records {
+        if path.as_os_str() == "-" {
+            *path = "/dev/stdin".into();
+        }
+    }
+
     let mut reports = vec![];
     let mut printed = Ok(());
     let mut is_invalid = false;
@@ -52,9 +56,16 @@ pub fn check(mut args: CheckArgs, verbosity: Verbosity) -> Result<Exit, CliError
         }
     };
     limits::each(&args.records, args.bounds(), judge, collect);
-    let exit =
-        Exit::merge([Exit::of(&reports)].into_iter().chain(is_invalid.then_some(Exit::Invalid)));
-    let diagrams = args.explain.map_or(Ok(()), |folder| diagrams::write_all(&mut reports, &folder));
+
+    let mut exit = Exit::of(&reports);
+    if is_invalid {
+        exit = Exit::merge([exit, Exit::Invalid]);
+    }
+    // Each output is written even if an earlier one has failed. The first error is reported.
+    let diagrams = match args.explain {
+        Some(folder) => diagrams::write_all(&mut reports, &folder),
+        None => Ok(()),
+    };
     let written = outputs.write(&reports, exit);
     let summary = output::summary(&reports, verbosity);
     Ok(worst(exit, printed.and(diagrams).and(written).and(summary).err()))

@@ -75,7 +75,7 @@ fn prepare(args: &ExploreArgs, file: &Path) -> Result<Prepared, InvalidScenario>
     Ok(base)
 }
 
-/// `None`: nothing was injected, because of `--dry-run` or the user's answer.
+/// Runs or resumes a search. `None`: nothing was injected, because of `--dry-run` or the user's answer.
 fn search(
     args: &ExploreArgs,
     base: &Prepared,
@@ -89,35 +89,44 @@ fn search(
         &Space::new(&base.scenario, &base.plan.inventory, support).map_err(UsageError::Scenario)?;
     let shard = args.shard.unwrap_or_default();
     let seed = args.variation.seed.or(base.scenario.seed);
-    let mut state = Exploration::new(
-        space,
-        seed.or(args.shard.map(|_| 0)).unwrap_or(base.plan.seed),
-        shard,
-        &args.variation.set,
-    );
-    let mut folder = None;
+    // The shards of a search need the same seed.
+    let default_seed = if args.shard.is_some() { 0 } else { base.plan.seed };
+    let mut state =
+        Exploration::new(space, seed.unwrap_or(default_seed), shard, &args.variation.set);
+    let mut resumed_folder = None;
     if args.resume {
         let (found, saved) = Folder::latest(&args.out, &state.scenario, shard, seed)?;
         state.seed = saved.seed;
         state
             .matches(&saved)
             .map_err(|error| ExploreError::NotResumable(found.path.clone(), error))?;
-        folder = Some(found);
+        resumed_folder = Some(found);
         state = saved;
     } else if args.dry_run {
         terminal::data(&(report::preview(space, &state, true) + "\n"))?;
         return Ok(None);
     }
+
     let mut search = Search::new(space, state.seed, shard);
     search.stops_at_failure = args.fail_fast;
-    let first = search.next(&state.trials, &[]).and_then(|first| space.plan(&first.schedule).ok());
-    check_options(args, base, first.map(|plan| Span(plan.load)).unwrap_or_default())?;
-    missing_program(base).map_or(Ok(()), |missing| Err(CliError::failed(missing)))?;
+    let first_load = search
+        .next(&state.trials, &[])
+        .and_then(|first| space.plan(&first.schedule).ok())
+        .map(|plan| Span(plan.load))
+        .unwrap_or_default();
+    check_options(args, base, first_load)?;
+    if let Some(missing) = missing_program(base) {
+        return Err(CliError::failed(missing));
+    }
     if !ask(args, base, &report::preview(space, &state, base.keeps_data), verbosity)? {
         terminal::say("nothing was changed");
         return Ok(None);
     }
-    let folder = folder.map_or_else(|| Folder::create(&args.out, &state.scenario), Ok)?;
+
+    let folder = match resumed_folder {
+        Some(folder) => folder,
+        None => Folder::create(&args.out, &state.scenario)?,
+    };
     let runtime = Runtime::multi_thread()?;
     let (controller, commands) = firedrill_runner::channel();
     runtime.block_on(async { signals::forward_to(controller.clone(), false) })?;
@@ -131,16 +140,17 @@ fn search(
         outputs,
         show: terminal::show(verbosity),
     };
+    // The result is printed even if it could not be saved.
     let saved = trials.run(&runtime, &controller);
     let report = print_result(&trials.state, &trials.folder)?;
     saved?;
+
     let mut named = base.clone();
     named.scenario.name.clone_from(&report.scenario);
     let report = runtime.block_on(notify::not_run(&named, report, &commands));
-    report
-        .undelivered
-        .iter()
-        .for_each(|why| terminal::say(&plain(&format!("not notified: {why}"))));
+    for why in &report.undelivered {
+        terminal::say(&plain(&format!("not notified: {why}")));
+    }
     Ok(Some(report))
 }
 

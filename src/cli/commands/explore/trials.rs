@@ -51,51 +51,73 @@ impl Trials<'_> {
         let mut pool = Pool::new(self.args.jobs, controller.clone());
         let mut running = Vec::<Proposal>::new();
         let mut remaining = self.args.trials.unwrap_or(u32::MAX);
-        let mut stop = None;
+        // The first reason to start no more trials.
+        let mut stop = None::<Stop>;
         // The shortest time that a trial took in addition to its load.
         let mut overhead = None::<Duration>;
         self.state.stopped = Some(Stop::Unfinished.to_string());
         self.state.left_behind = vec![];
         self.save()?;
         loop {
-            stop = stop.or(controller.is_stopped().then_some(Stop::Interrupted));
+            if controller.is_stopped() {
+                stop.get_or_insert(Stop::Interrupted);
+            }
             if pool.measure_room()
                 && stop.is_none()
                 && remaining > 0
                 && let Some(next) = self.search.next(&self.state.trials, &running)
             {
                 let load = self.space.plan(&next.schedule).map_or(Duration::ZERO, |plan| plan.load);
-                if started_at.elapsed() + load + overhead.unwrap_or_default() <= budget
-                    && self.confirm_unchanged(&next).map_err(|reason| stop = Some(reason)).is_ok()
-                {
-                    let planned_end = Instant::now() + load;
-                    pool.start((next.clone(), planned_end), self.command(&next));
-                    running.push(next);
-                    remaining -= 1;
+                let fits_budget =
+                    started_at.elapsed() + load + overhead.unwrap_or_default() <= budget;
+                if fits_budget {
+                    match self.confirm_unchanged(&next) {
+                        Ok(()) => {
+                            let planned_end = Instant::now() + load;
+                            pool.start((next.clone(), planned_end), self.command(&next));
+                            running.push(next);
+                            remaining -= 1;
+                        }
+                        Err(reason) => stop = Some(reason),
+                    }
                 }
             }
             self.show_progress(&bar, started_at.elapsed(), running.len());
             if pool.is_empty() {
                 break;
             }
+
             let Some(Ended { tag: (proposal, planned_end), outcome }) =
                 runtime.block_on(pool.wait())
             else {
                 continue;
             };
             let extra = planned_end.elapsed();
-            running.iter().position(|other| *other == proposal).map(|index| running.remove(index));
+            if let Some(index) = running.iter().position(|other| *other == proposal) {
+                running.remove(index);
+            }
             overhead = Some(overhead.map_or(extra, |shortest| shortest.min(extra)));
             self.state.seconds = earlier_seconds + started_at.elapsed().as_secs_f64();
-            let recorded = outcome
-                .map_err(Stop::NoResult)
-                .and_then(|outcome| self.record(proposal, outcome, &bar));
+            let recorded = match outcome {
+                Ok(outcome) => self.record(proposal, outcome, &bar),
+                Err(error) => Err(Stop::NoResult(error)),
+            };
             if matches!(recorded, Ok(Some(Doubt::Busy | Doubt::NotStarted))) {
                 pool.slow_down();
             }
-            stop = stop.or(controller.is_stopped().then_some(Stop::Interrupted)).or(recorded.err());
-            stop = stop.or_else(|| self.reason_to_stop(&self.state.trials[earlier_trials..]));
-            stop = stop.or(self.save().err().map(|error| Stop::Refused(error.to_string())));
+
+            if controller.is_stopped() {
+                stop.get_or_insert(Stop::Interrupted);
+            }
+            if let Err(reason) = recorded {
+                stop.get_or_insert(reason);
+            }
+            if stop.is_none() {
+                stop = self.reason_to_stop(&self.state.trials[earlier_trials..]);
+            }
+            if let Err(error) = self.save() {
+                stop.get_or_insert(Stop::Refused(error.to_string()));
+            }
         }
         bar.finish_and_clear();
         self.state.stopped = stop.map(|reason| reason.to_string());

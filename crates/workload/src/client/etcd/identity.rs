@@ -85,21 +85,35 @@ pub(super) fn elect<'a>(
 
 /// Returns the node of each member of a list, by ID. A URL or name that several members share identifies none of them.
 pub(super) fn nodes_of(book: &AddressBook, listed: &[Value]) -> BTreeMap<String, Option<NodeId>> {
-    let candidates = |member: &Value| -> Vec<NodeId> {
-        let hosts = |field: &str| -> Vec<String> {
-            let urls = member[field].as_array().into_iter().flatten();
-            let host =
-                |url: &Value| reqwest::Url::parse(url.as_str()?).ok()?.host_str().map(String::from);
-            urls.filter_map(host).collect()
-        };
-        let name = member["name"].as_str().map(String::from);
-        let all = hosts("peerURLs").into_iter().chain(name).chain(hosts("clientURLs"));
-        all.filter_map(|host| node_at(book, &host)).collect()
-    };
-    let all: Vec<Vec<NodeId>> = listed.iter().map(candidates).collect();
-    let is_unique = |node: &&NodeId| all.iter().filter(|nodes| nodes.contains(node)).count() == 1;
-    let owner = |(member, nodes): (&Value, &Vec<NodeId>)| {
-        Some((member["ID"].as_str()?.to_string(), nodes.iter().find(is_unique).cloned()))
-    };
-    listed.iter().zip(&all).filter_map(owner).collect()
+    let candidates: Vec<Vec<NodeId>> =
+        listed.iter().map(|member| matching_nodes(book, member)).collect();
+    let is_unique =
+        |node: &NodeId| candidates.iter().filter(|nodes| nodes.contains(node)).count() == 1;
+    let mut owners = BTreeMap::new();
+    for (member, nodes) in listed.iter().zip(&candidates) {
+        let Some(id) = member["ID"].as_str() else { continue };
+        let owner = nodes.iter().find(|node| is_unique(node));
+        owners.insert(id.to_string(), owner.cloned());
+    }
+    owners
+}
+
+/// Returns the nodes that match a member's peer URLs, its name, and its client URLs, in this order.
+fn matching_nodes(book: &AddressBook, member: &Value) -> Vec<NodeId> {
+    let mut hosts = hosts_of(&member["peerURLs"]);
+    if let Some(name) = member["name"].as_str() {
+        hosts.push(name.to_string());
+    }
+    hosts.extend(hosts_of(&member["clientURLs"]));
+    hosts.iter().filter_map(|host| node_at(book, host)).collect()
+}
+
+/// Returns the hosts of the valid URLs in a JSON array.
+fn hosts_of(urls: &Value) -> Vec<String> {
+    let Some(urls) = urls.as_array() else { return vec![] };
+    urls.iter()
+        .filter_map(Value::as_str)
+        .filter_map(|url| reqwest::Url::parse(url).ok())
+        .filter_map(|url| url.host_str().map(String::from))
+        .collect()
 }

@@ -93,35 +93,45 @@ impl Etcd {
         response["members"].as_array().cloned()
     }
 
+    /// Returns the IDs in this member's list of members, or `None` if it does not answer.
+    async fn list_member_ids(&self, index: usize) -> Option<Vec<String>> {
+        let listed = self.list_members(index).await?;
+        Some(listed.iter().filter_map(|member| member["ID"].as_str()).map(String::from).collect())
+    }
+
+    /// Returns the index of the first node that has answered with the leader's ID.
+    async fn leader_index(&self, responses: &[Result<Status, Error>]) -> Option<usize> {
+        let (id, _) = self.leader_of(responses).await?;
+        responses.iter().position(|response| response.as_ref().is_ok_and(|status| status.id == id))
+    }
+
     /// Returns the state of each member.
     pub(super) async fn check_members(&self) -> Vec<(NodeId, MemberStatus)> {
         let nodes = &self.members.nodes;
-        let all = 0..nodes.len();
-        let responses = join_all(all.map(|index| self.status(index, STATUS_TIMEOUT))).await;
-        let leader = self.leader_of(&responses).await.map(|(id, _)| id);
-        let is_leader = |status: &Status| Some(&status.id) == leader.as_ref();
-        let index = responses.iter().position(|response| response.as_ref().is_ok_and(is_leader));
-        let listed = match index {
-            Some(index) => self.list_members(index).await,
+        let responses =
+            join_all((0..nodes.len()).map(|index| self.status(index, STATUS_TIMEOUT))).await;
+        let leader_index = self.leader_index(&responses).await;
+        let listed = match leader_index {
+            Some(index) => self.list_member_ids(index).await,
             None => None,
         };
-        let id = |member: &Value| member["ID"].as_str().map(String::from);
-        let listed: Option<Vec<_>> = listed.map(|listed| listed.iter().filter_map(id).collect());
+
+        // A proxy has no ID of its own: it answers with that of another node.
         let mut proxies = vec![];
         let mut known_ids = self.known_ids.lock().clone();
         for (node, status) in nodes.iter().zip(&responses) {
-            // A proxy has no ID of its own.
             let Ok(Status { id, .. }) = status else { continue };
             let owner = self.node_of(id, &responses).await;
-            match owner.filter(|owner| owner != node) {
-                Some(_) => proxies.push(node),
-                None => drop(known_ids.insert(id.clone(), node.clone())),
+            if owner.is_some_and(|owner| owner != *node) {
+                proxies.push(node);
+            } else {
+                known_ids.insert(id.clone(), node.clone());
             }
         }
         *self.known_ids.lock() = known_ids.clone();
-        let goal = index.and_then(|index| responses[index].clone().ok());
-        let round =
-            Round { leader: goal.as_ref(), listed: listed.as_deref(), known_ids: &known_ids };
+
+        let leader = leader_index.and_then(|index| responses[index].as_ref().ok());
+        let round = Round { leader, listed: listed.as_deref(), known_ids: &known_ids };
         let statuses = nodes.iter().enumerate().map(|(index, node)| {
             let status = responses[index].clone();
             let round = &round;

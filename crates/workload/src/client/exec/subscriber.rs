@@ -162,54 +162,73 @@ impl Listener {
     /// Records an event, with the changes of state that it implies, and returns the new state. Fails if the
     /// subscription has to end.
     fn record(&mut self, event: Event, state: State, inbox: &mut Inbox) -> Result<State, Error> {
-        let end = |inbox: &mut Inbox, reason: Option<String>| {
-            let error = reason.map_or(MessagingError::LibraryReconnects.into(), Error::external);
-            if !inbox.may_reconnect {
-                return Err(error);
-            }
-            inbox.end(error);
-            inbox.await_library();
-            Ok(())
-        };
-        let begin = |inbox: &mut Inbox| {
-            inbox.begin();
-            inbox.await_library();
-        };
-        let is_life = matches!(event, Event::Subscribed { .. } | Event::Message { .. });
-        if is_life && state == State::Disconnected {
-            begin(inbox);
+        // The library may have connected again without reporting its attempt.
+        let is_connected = matches!(event, Event::Subscribed { .. } | Event::Message { .. });
+        if is_connected && state == State::Disconnected {
+            begin_attempt(inbox);
         }
-        match (event, state) {
-            (Event::Subscribed { node }, _) => {
-                node.iter().for_each(|node| inbox.connect_to(node));
+        match event {
+            Event::Subscribed { node } => {
+                if let Some(node) = &node {
+                    inbox.connect_to(node);
+                }
                 inbox.confirm();
+                Ok(State::Subscribed)
             }
-            (Event::Message { value, cursor }, _) => {
+            Event::Message { value, cursor } => {
                 inbox.receive(&self.program.texts, &value);
-                inbox.end_batch((!cursor.is_null()).then(|| cursor.to_string()).as_deref());
-                if !cursor.is_null() {
+                if cursor.is_null() {
+                    inbox.end_batch(None);
+                } else {
+                    inbox.end_batch(Some(cursor.to_string().as_str()));
                     self.cursor = cursor;
                 }
+                Ok(State::Subscribed)
             }
-            (Event::Gap { reason }, _) => {
+            Event::Gap { reason } => {
                 inbox.announce_gap(&reason);
-                return Ok(state);
+                Ok(state)
             }
-            (Event::Disconnected { .. }, State::Disconnected) => return Ok(state),
-            (Event::Disconnected { reason }, _) => {
-                return end(inbox, reason).map(|()| State::Disconnected);
-            }
-            (Event::Connecting, State::Requested) => return Ok(State::Connecting),
-            (Event::Connecting, _) => {
+            Event::Disconnected { reason } => {
                 if state != State::Disconnected {
-                    end(inbox, None)?;
+                    end_attempt(inbox, reason)?;
                 }
-                begin(inbox);
-                return Ok(State::Connecting);
+                Ok(State::Disconnected)
+            }
+            Event::Connecting => {
+                match state {
+                    // The request has already begun this attempt.
+                    State::Requested => {}
+                    State::Disconnected => begin_attempt(inbox),
+                    State::Connecting | State::Subscribed => {
+                        end_attempt(inbox, None)?;
+                        begin_attempt(inbox);
+                    }
+                }
+                Ok(State::Connecting)
             }
         }
-        Ok(State::Subscribed)
     }
+}
+
+/// Records that the client's library begins an attempt to connect.
+fn begin_attempt(inbox: &mut Inbox) {
+    inbox.begin();
+    inbox.await_library();
+}
+
+/// Records that the library's attempt or connection has ended. Fails if the subscriber may not connect again.
+fn end_attempt(inbox: &mut Inbox, reason: Option<String>) -> Result<(), Error> {
+    let error: Error = match reason {
+        Some(reason) => Error::external(reason),
+        None => MessagingError::LibraryReconnects.into(),
+    };
+    if !inbox.may_reconnect {
+        return Err(error);
+    }
+    inbox.end(error);
+    inbox.await_library();
+    Ok(())
 }
 
 impl Subscriber for Listener {

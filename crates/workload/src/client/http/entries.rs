@@ -63,32 +63,53 @@ impl Entries {
     /// The servers for a user's next request, all of one entry. `tried`: those that this request has not reached.
     /// The final reads may use all entries, so that the balancer avoids one that is fenced.
     pub fn choose(&self, user: u32, tried: &[usize]) -> Vec<usize> {
-        let first = |is_usable: &dyn Fn(&mut State) -> bool| {
-            let is_usable = |at: &usize| {
-                !tried.contains(at)
-                    && self.service.node_address(*at).is_some()
-                    && is_usable(&mut self.breakers[*at].lock().state)
-            };
-            if self.service.resolver.is_bypassed.load(Relaxed) {
-                let all: Vec<_> = (0..self.breakers.len()).filter(is_usable).collect();
-                return Some(all).filter(|all| !all.is_empty());
-            }
-            let entries = self.regions[user as usize % self.regions.len()].iter();
-            entries
-                .map(|all| all.iter().copied().filter(is_usable).collect::<Vec<_>>())
-                .find(|all| !all.is_empty())
-        };
-        let admits = |state: &mut State| match state {
-            State::HalfOpen(trial) => {
-                trial.take_if(|(_, since)| since.elapsed() > self.service.timeout * 2);
-                trial.get_or_insert((user, Instant::now())).0 == user
-            }
-            _ => *state == State::Closed,
-        };
-        first(&admits)
-            .or_else(|| first(&|state| *state != State::Open))
-            .or_else(|| first(&|_| true))
+        // If no breaker admits the user, a half-open one is better than an open one, and any server better than none.
+        self.usable_servers(user, tried, |state| self.admit(user, state))
+            .or_else(|| self.usable_servers(user, tried, |state| *state != State::Open))
+            .or_else(|| self.usable_servers(user, tried, |_| true))
             .unwrap_or_default()
+    }
+
+    /// The usable servers of the user's first entry that has any; for the final reads, those of all entries. A server
+    /// is usable if it is not in `tried`, has an address, and its breaker has a state for which `accepts` holds.
+    fn usable_servers(
+        &self,
+        user: u32,
+        tried: &[usize],
+        accepts: impl Fn(&mut State) -> bool,
+    ) -> Option<Vec<usize>> {
+        let is_usable = |server: &usize| {
+            !tried.contains(server)
+                && self.service.node_address(*server).is_some()
+                && accepts(&mut self.breakers[*server].lock().state)
+        };
+        if self.service.resolver.is_bypassed.load(Relaxed) {
+            let servers: Vec<usize> = (0..self.breakers.len()).filter(is_usable).collect();
+            return if servers.is_empty() { None } else { Some(servers) };
+        }
+        for entry in &self.regions[user as usize % self.regions.len()] {
+            let servers: Vec<usize> = entry.iter().copied().filter(is_usable).collect();
+            if !servers.is_empty() {
+                return Some(servers);
+            }
+        }
+        None
+    }
+
+    /// Returns whether a breaker lets this user pass. A half-open breaker gives its trial to the first user who asks,
+    /// and to the next one if that trial has no result after twice the timeout.
+    fn admit(&self, user: u32, state: &mut State) -> bool {
+        match state {
+            State::Closed => true,
+            State::Open => false,
+            State::HalfOpen(trial) => {
+                if trial.is_some_and(|(_, since)| since.elapsed() > self.service.timeout * 2) {
+                    *trial = None;
+                }
+                let (trial_user, _) = *trial.get_or_insert((user, Instant::now()));
+                trial_user == user
+            }
+        }
     }
 
     /// Learns the result of a user's request. `failure`: set if the server was not reached.

@@ -39,6 +39,14 @@ struct Trial<'a> {
     next: u32,
 }
 
+/// A list as it was read after the load.
+struct MeasuredList {
+    key: Key,
+    length: usize,
+    /// Whether it lacks an acknowledged value.
+    is_short: bool,
+}
+
 /// Repeats a request of a trial while the service is not ready.
 macro_rules! persist {
     ($trial:ident, $operation:expr, $request:expr) => {{
@@ -359,14 +367,14 @@ impl Trial<'_> {
     }
 
     /// The length of a list, and whether it lacks an acknowledged value.
-    async fn measure(&mut self) -> Option<(Key, usize, bool)> {
+    async fn measure(&mut self) -> Option<MeasuredList> {
         let listing = self.read_again().await?;
         let length = self.length(&listing);
         let own = |found| if let Found::Own(item) = found { Some(item) } else { None };
         let items: HashSet<Item> = listing.found.into_iter().filter_map(own).collect();
         let acknowledged = self.data.acknowledged.lock();
         let is_short = acknowledged.get(&self.key)?.iter().any(|item| !items.contains(item));
-        Some((self.key, length, is_short))
+        Some(MeasuredList { key: self.key, length, is_short })
     }
 
     /// Adds values to a list. Returns the list and the new values.
@@ -434,35 +442,62 @@ impl Http {
         if !data.operations.has_lists() || data.has_pages.load(Ordering::Relaxed) {
             return None;
         }
-        let measure = |key| async move { self.trial(data, key).measure().await };
-        let lists: Vec<_> =
-            stream::iter(0..self.keys).map(measure).buffered(CONCURRENCY).collect().await;
-        let short: Vec<_> = lists.into_iter().flatten().filter(|list| list.2).collect();
-        let &(key, length, _) = short.iter().max_by_key(|list| list.1).filter(|list| list.1 > 0)?;
+        let lists: Vec<_> = stream::iter(0..self.keys)
+            .map(|key| self.measure_list(data, key))
+            .buffered(CONCURRENCY)
+            .collect()
+            .await;
+        let short: Vec<_> = lists.into_iter().flatten().filter(|list| list.is_short).collect();
+        let &MeasuredList { key, length, .. } = short.iter().max_by_key(|list| list.length)?;
+        if length == 0 {
+            return None;
+        }
+
+        // Add values to the longest of these lists. Their numbers differ from those of the trial before the load.
         let mut trial = Trial { next: u32::MAX / 2, ..self.trial(data, key) };
         let deadline = Instant::now() + CACHE_TIME;
         let (listing, items) = trial.extend().await?;
         let new_length = trial.length(&listing);
         let has_new_value = listing.found.iter().any(|found| items.contains(found));
         if !has_new_value && let Some(delay) = trial.await_any(&items).await {
-            if data.is_always_late.load(Ordering::Relaxed)
-                || !self.service.has_had_fault.load(Ordering::Relaxed)
-            {
-                return Some(
-                    trial.read_error(MappingError::AppearsLate(trial.wait() + delay), None),
-                );
+            let is_late_without_fault = data.is_always_late.load(Ordering::Relaxed)
+                || !self.service.has_had_fault.load(Ordering::Relaxed);
+            if is_late_without_fault {
+                let error = MappingError::AppearsLate(trial.wait() + delay);
+                return Some(trial.read_error(error, None));
             }
             // The checks judge a delay that a fault has caused. The other lists may be as late.
-            for &(key, ..) in &short {
-                while Instant::now() < deadline && measure(key).await.is_some_and(|list| list.2) {
-                    sleep(POLL_PAUSE * 5).await;
-                }
+            for list in &short {
+                self.await_complete_list(data, list.key, deadline).await;
             }
             return None;
         }
-        let is_round = length % 5 == 0 || length.is_power_of_two();
-        let is_limit = short.iter().all(|list| list.1 == length) && (short.len() > 1 || is_round);
-        let is_cut = new_length <= length && (has_new_value || is_limit && new_length == length);
-        is_cut.then(|| trial.read_error(MappingError::CutList(length), None))
+
+        let keeps_newest = has_new_value && new_length <= length;
+        let keeps_oldest = new_length == length && looks_like_limit(length, &short);
+        if keeps_newest || keeps_oldest {
+            return Some(trial.read_error(MappingError::CutList(length), None));
+        }
+        None
     }
+
+    /// Reads the list of a key. `None`: it cannot be read, or has no acknowledged value.
+    async fn measure_list(&self, data: &Data, key: Key) -> Option<MeasuredList> {
+        self.trial(data, key).measure().await
+    }
+
+    /// Waits while a list lacks an acknowledged value, at most until the deadline.
+    async fn await_complete_list(&self, data: &Data, key: Key, deadline: Instant) {
+        while Instant::now() < deadline
+            && self.measure_list(data, key).await.is_some_and(|list| list.is_short)
+        {
+            sleep(POLL_PAUSE * 5).await;
+        }
+    }
+}
+
+/// Whether all lists that lack values have this length. For a single list, it must also be a round number.
+fn looks_like_limit(length: usize, short: &[MeasuredList]) -> bool {
+    let is_round = length.is_multiple_of(5) || length.is_power_of_two();
+    short.iter().all(|list| list.length == length) && (short.len() > 1 || is_round)
 }

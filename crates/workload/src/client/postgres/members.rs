@@ -159,25 +159,45 @@ impl Postgres {
     /// Returns the state of each server.
     pub(super) async fn check_members(&self) -> Vec<(NodeId, MemberStatus)> {
         let responses = join_all(self.servers.all().map(status)).await;
-        let primaries = || responses.iter().flatten().filter(|status| status.timeline.is_some());
-        let timelines = primaries().filter_map(|status| status.timeline.zip(status.server.clone()));
-        let leader = newest_primary(timelines.collect());
-        let leader = leader.as_ref().zip(primaries().find(|status| status.server == leader));
-        let goal = leader.map(|(_, status)| status.lsn);
+        let leader = find_leader(&responses);
         let statuses = self.servers.all().zip(&responses).map(|(server, response)| async move {
-            let lsn = match position(&server.node, response, leader) {
-                Ok(lsn) => lsn,
-                Err(member_status) => return (server.node.clone(), member_status),
-            };
-            let refresh = || -> BoxFuture<'_, Result<u64, MemberStatus>> {
-                Box::pin(async move { position(&server.node, &status(server).await, leader) })
-            };
-            let member_status =
-                await_catch_up(goal.unwrap_or(lsn), lsn, "bytes of the log", refresh).await;
-            (server.node.clone(), member_status)
+            (server.node.clone(), check_member(server, response, leader).await)
         });
         join_all(statuses).await
     }
+}
+
+/// Returns the node and the status of the primary with the newest timeline. `None`: there is no single one.
+fn find_leader(responses: &[Result<Status, Error>]) -> Option<(&NodeId, &Status)> {
+    let mut primaries = vec![];
+    let mut timelines = vec![];
+    for status in responses.iter().flatten() {
+        if let Some(timeline) = status.timeline
+            && let Some(node) = &status.server
+        {
+            primaries.push((node, status));
+            timelines.push((timeline, node.clone()));
+        }
+    }
+    let leader = newest_primary(timelines)?;
+    primaries.into_iter().find(|(node, _)| **node == leader)
+}
+
+/// Returns the state of a server, after it has had time to reach the leader's position.
+async fn check_member(
+    server: &Server,
+    response: &Result<Status, Error>,
+    leader: Option<(&NodeId, &Status)>,
+) -> MemberStatus {
+    let lsn = match position(&server.node, response, leader) {
+        Ok(lsn) => lsn,
+        Err(member_status) => return member_status,
+    };
+    let goal = leader.map_or(lsn, |(_, primary)| primary.lsn);
+    let refresh = || -> BoxFuture<'_, Result<u64, MemberStatus>> {
+        Box::pin(async move { position(&server.node, &status(server).await, leader) })
+    };
+    await_catch_up(goal, lsn, "bytes of the log", refresh).await
 }
 
 /// Returns a server's position in the log, or its state if it has another problem.
