@@ -1,6 +1,8 @@
 //! Words when a failure arose, and what happened then: faults, heals, steps and new leaders.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeSet, VecDeque};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -8,7 +10,7 @@ use firedrill_consistency::describe;
 use firedrill_judge::blame::{Blame, Kind, Period, Relation, overlap};
 use firedrill_judge::traffic::{KeptConnections, kept_connections};
 use firedrill_record::history::run::Run;
-use firedrill_record::history::traffic::Party;
+use firedrill_record::history::traffic::{Party, Route};
 use firedrill_record::history::{FaultSpan, LoadClock, NodeEventKind, Stage, Time};
 use firedrill_record::inventory::NodeId;
 use firedrill_record::shorten;
@@ -121,36 +123,63 @@ fn arisen(run: &Run, blame: &Blame) -> Line {
     Some((label, if parts.is_empty() { times } else { format!("{times}, {}", parts.join("; ")) }))
 }
 
+/// Something that happened during a run, other than a fault. Events are ordered by time.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Event {
+    time: Period,
+    text: String,
+}
+
 /// The steps of runbooks, the changes of leaders and the deaths of nodes in these times, in order.
 fn events(run: &Run, periods: &[Period]) -> Vec<String> {
-    let steps = run.runbooks.steps.iter().filter_map(|step| {
-        let time = [step.from?, step.to.unwrap_or(Time(u64::MAX))];
-        let took = step.to.map(|to| crate::layout::millis(to.since(time[0]).as_secs_f64() * 1e3));
-        let name = shorten::text(&step.name, 30);
-        Some((
-            time,
-            took.map_or(format!("step `{name}` began"), |took| {
-                format!("step `{name}` took {took}")
-            }),
-        ))
-    });
-    let members = run.groups.iter().flat_map(|group| &group.events).chain(&run.record.nodes);
-    let changes = members.filter_map(|event| match event.kind {
-        NodeEventKind::Leads => Some(([event.at; 2], format!("{} became the leader", event.node))),
-        NodeEventKind::Died(_) => Some(([event.at; 2], format!("{} died by itself", event.node))),
-        _ => None,
-    });
-    let mut all: Vec<_> = changes.chain(steps).collect();
+    let mut all = node_events(run);
+    all.extend(step_events(run));
     // A poll sees a new leader a little later than the clients do.
-    let is_inside =
-        |time, [from, to]: Period| overlap(time, [from, to + std::time::Duration::from_secs(1)]);
-    all.retain(|(time, _)| periods.iter().any(|period| is_inside(*time, *period)));
-    // Of many steps, the longest ones explain a time.
-    all.sort_by_key(|([from, to], _)| (from != to, std::cmp::Reverse(to.since(*from))));
-    all.dedup_by(|a, b| a.1 == b.1);
+    let poll_delay = Duration::from_secs(1);
+    all.retain(|event| {
+        periods.iter().any(|&[from, to]| overlap(event.time, [from, to + poll_delay]))
+    });
+
+    // Events without a duration come first. Of many steps, the longest ones explain a time.
+    all.sort_by_key(|event| {
+        let [from, to] = event.time;
+        (from != to, Reverse(to.since(from)))
+    });
+    all.dedup_by(|a, b| a.text == b.text);
     all.truncate(NAMED_MAX);
     all.sort();
-    all.into_iter().map(|(_, text)| text).collect()
+    all.into_iter().map(|event| event.text).collect()
+}
+
+/// The changes of leaders and the deaths of nodes.
+fn node_events(run: &Run) -> Vec<Event> {
+    let mut events = vec![];
+    for event in run.groups.iter().flat_map(|group| &group.events).chain(&run.record.nodes) {
+        let text = match event.kind {
+            NodeEventKind::Leads => format!("{} became the leader", event.node),
+            NodeEventKind::Died(_) => format!("{} died by itself", event.node),
+            _ => continue,
+        };
+        events.push(Event { time: [event.at, event.at], text });
+    }
+    events
+}
+
+/// The steps of runbooks that have begun.
+fn step_events(run: &Run) -> Vec<Event> {
+    let mut events = vec![];
+    for step in &run.runbooks.steps {
+        let Some(from) = step.from else { continue };
+        let name = shorten::text(&step.name, 30);
+        events.push(match step.to {
+            Some(to) => {
+                let took = crate::layout::millis(to.since(from).as_secs_f64() * 1e3);
+                Event { time: [from, to], text: format!("step `{name}` took {took}") }
+            }
+            None => Event { time: [from, Time(u64::MAX)], text: format!("step `{name}` began") },
+        });
+    }
+    events
 }
 
 /// The nodes from one with errors to a victim, and the port of that.
@@ -163,34 +192,59 @@ fn hidden_paths<'a>(run: &'a Run, blame: &Blame, victims: &BTreeSet<&NodeId>) ->
     }
     let Some(period) = blame.periods.first() else { return vec![] };
     let routes: Vec<_> = run.traffic.around(Time::ZERO, period[0]).flows().into_keys().collect();
-    let bad = run.record.operations.iter().filter(|o| {
-        let is_bad = blame.kind == Kind::Delays || !o.outcome.is_ok();
-        is_bad && o.stage == Stage::Load && overlap([o.invoked; 2], *period)
-    });
-    let mut starts: BTreeSet<_> = bad.filter_map(|o| o.node.as_ref()).collect();
+    let mut starts: BTreeSet<_> = run
+        .record
+        .operations
+        .iter()
+        .filter(|o| o.stage == Stage::Load && overlap([o.invoked; 2], *period))
+        .filter(|o| blame.kind == Kind::Delays || !o.outcome.is_ok())
+        .filter_map(|o| o.node.as_ref())
+        .collect();
+    // If no operation names its node, start at all nodes that the clients have called.
     if starts.is_empty() {
         let entries = routes.iter().filter(|route| route.caller == Party::Clients);
         starts.extend(entries.filter_map(|route| route.server.node()));
     }
-    // The members of a group are known to depend on each other.
-    let is_peer = |node: &NodeId| {
-        let mut own = run.groups.iter().filter(|group| group.nodes.contains(node));
-        run.groups.is_empty()
-            || own.any(|group| {
-                group.client.is_some() && group.nodes.iter().any(|n| victims.contains(n))
-            })
-    };
-    starts.retain(|node| !victims.contains(node) && !is_peer(node));
-    let mut open: VecDeque<_> = starts.iter().map(|node| vec![*node]).collect();
+    starts.retain(|&node| !victims.contains(node) && !is_peer_of_victim(run, node, victims));
+    shortest_paths(&routes, starts, victims)
+}
+
+/// Whether a node shares a group that has a client with a victim. The members of such a group are known to depend on
+/// each other. In a run without groups, all nodes are peers.
+fn is_peer_of_victim(run: &Run, node: &NodeId, victims: &BTreeSet<&NodeId>) -> bool {
+    if run.groups.is_empty() {
+        return true;
+    }
+    run.groups
+        .iter()
+        .filter(|group| group.client.is_some() && group.nodes.contains(node))
+        .any(|group| group.nodes.iter().any(|member| victims.contains(member)))
+}
+
+/// Finds one shortest path to each victim that the routes lead to from `starts`, by a breadth-first search.
+fn shortest_paths<'a>(
+    routes: &[&'a Route],
+    starts: BTreeSet<&'a NodeId>,
+    victims: &BTreeSet<&NodeId>,
+) -> Vec<Path<'a>> {
+    let mut queue: VecDeque<_> = starts.iter().map(|node| vec![*node]).collect();
+    let mut visited = starts;
     let mut found = vec![];
-    while let Some(path) = open.pop_front() {
-        let own = routes.iter().filter(|route| route.caller.node() == path.last().copied());
-        for (server, port) in own.filter_map(|route| Some((route.server.node()?, route.port))) {
-            let longer = [&path[..], &[server]].concat();
-            match (starts.insert(server), victims.contains(server)) {
-                (true, true) => found.push((longer, port)),
-                (true, false) => open.push_back(longer),
-                (false, _) => {}
+    while let Some(path) = queue.pop_front() {
+        for &route in routes {
+            if route.caller.node() != path.last().copied() {
+                continue;
+            }
+            let Some(server) = route.server.node() else { continue };
+            if !visited.insert(server) {
+                continue;
+            }
+            let mut longer = path.clone();
+            longer.push(server);
+            if victims.contains(server) {
+                found.push((longer, route.port));
+            } else {
+                queue.push_back(longer);
             }
         }
     }

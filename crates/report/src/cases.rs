@@ -204,22 +204,34 @@ fn example(case: &CaseReport) -> Part {
     lines.collect()
 }
 
-/// A short screen leaves out what the labelled lines have said: lost operations, and the times of other faults.
+/// The evidence and the facts of a case that failed or is inconclusive. A short screen leaves out the facts, and the
+/// lines that repeat the labelled ones.
 fn evidence(case: &CaseReport, is_short: bool) -> Part {
     if !matches!(case.status, Status::Fail | Status::Inconclusive) {
         return vec![];
     }
     let has_time = is_short && case.blame.as_ref().is_some_and(|blame| !blame.times_s.is_empty());
-    let is_told = |line: &str| match case.code {
+    let mut texts: Vec<&String> =
+        case.evidence.iter().filter(|text| **text != case.summary).collect();
+    if has_time {
+        texts.retain(|text| !repeats_labelled_line(case.code, text));
+    }
+    if !is_short {
+        texts.extend(&case.facts);
+    }
+
+    let mut part = vec![];
+    for text in texts {
+        let text = plain(text).replace('\t', "  ");
+        part.extend(text.lines().map(|line| layout::evidence("        ", line)));
+    }
+    part
+}
+
+/// Whether a line of evidence repeats the labelled lines of its case: lost operations, or the times of other faults.
+fn repeats_labelled_line(code: Code, line: &str) -> bool {
+    match code {
         Code::RecoveryTooSlow | Code::NotRecovered => line.starts_with("fault "),
-        code => is_loss(code) && (line.contains("  process ") || line.starts_with("... and ")),
-    };
-    let is_new = |line: &&String| **line != case.summary && !(has_time && is_told(line));
-    let facts: &[String] = if is_short { &[] } else { &case.facts };
-    let all = case.evidence.iter().filter(is_new).chain(facts);
-    let lines = all.flat_map(|line| {
-        let line = plain(line).replace('\t', "  ");
-        line.lines().map(|line| layout::evidence("        ", line)).collect::<Vec<_>>()
-    });
-    lines.collect()
+        _ => is_loss(code) && (line.contains("  process ") || line.starts_with("... and ")),
+    }
 }

@@ -112,21 +112,28 @@ pub fn best_case(load: &Load) -> Option<Record> {
     if runner.0.is_empty() && !record.dropped.iter().any(is_due_to_runner) {
         return None;
     }
+
+    let stood_still = |at: Time| runner.at(at).is_some_and(|delay| delay > LATE_START);
     let mut best = record.clone();
     for operation in best.operations.iter_mut().filter(|o| o.stage == Stage::Load) {
-        let ends = [operation.invoked, operation.invoked + timeout];
         if is_unanswered(load, &Point::Started(operation))
-            && ends.into_iter().any(|at| runner.at(at) > Some(LATE_START))
+            && (stood_still(operation.invoked) || stood_still(operation.invoked + timeout))
         {
             operation.outcome = Outcome::Ok(Reply::Done);
             operation.returned = Some(operation.invoked);
         }
-        let Some(delay) = runner.at(operation.intended) else { continue };
-        let delay = delay + operation.invoked.since(operation.intended);
-        operation.invoked = operation.intended;
-        operation.returned = operation.returned.map(|at| (at - delay).max(operation.intended));
+        if let Some(delay) = runner.at(operation.intended) {
+            remove_delay(operation, delay);
+        }
     }
-    best.operations
-        .extend(best.dropped.extract_if(.., |due| is_due_to_runner(due)).map(instant_success));
+    let dropped = best.dropped.extract_if(.., |due| is_due_to_runner(due));
+    best.operations.extend(dropped.map(instant_success));
     Some(best)
+}
+
+/// Moves an operation to its intended start, and shortens it by the delay that the runner may have added.
+fn remove_delay(operation: &mut Operation, delay: Duration) {
+    let shift = delay + operation.invoked.since(operation.intended);
+    operation.invoked = operation.intended;
+    operation.returned = operation.returned.map(|at| (at - shift).max(operation.intended));
 }

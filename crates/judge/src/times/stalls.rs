@@ -155,22 +155,27 @@ pub fn hidden_faults<'a>(
     if stalls.is_empty() {
         return vec![];
     }
-    let end = record.load.and_then(|load| load.ended).unwrap_or(Time(u64::MAX));
-    let mut entries = BTreeMap::<_, Vec<_>>::new();
+    let load_end = record.load.and_then(|load| load.ended).unwrap_or(Time(u64::MAX));
+    let mut entries = BTreeMap::<_, Vec<(&FaultSpan, Range<Time>)>>::new();
     for fault in &record.faults {
-        let to = fault.healed.as_ref().map_or(end, |heal| heal.effective);
-        let time = fault.injected.as_ref().map(|injected| (fault, injected.issued..to));
-        entries
-            .entry((fault.planned_line().ok_or(fault.id), &fault.fault))
-            .or_default()
-            .extend(time);
+        let Some(injected) = &fault.injected else { continue };
+        let end = fault.healed.as_ref().map_or(load_end, |heal| heal.effective);
+        // A fault without a line in the scenario is an entry of its own.
+        let line_or_id = fault.planned_line().ok_or(fault.id);
+        entries.entry((line_or_id, &fault.fault)).or_default().push((fault, injected.issued..end));
     }
-    let hidden = |time: &Range<Time>| stalls.within(time.start, time.end).total();
-    let entries = entries.into_values().filter(|all| {
-        all.iter().map(|(_, time)| hidden(time)).sum::<Duration>()
-            > all.iter().map(|(_, time)| allowed(length(time))).sum()
-    });
-    entries.flatten().filter(|(_, time)| hidden(time) > allowed(length(time))).collect()
+
+    let covered = |time: &Range<Time>| stalls.within(time.start, time.end).total();
+    let mut hidden = vec![];
+    for faults in entries.into_values() {
+        let total_covered: Duration = faults.iter().map(|(_, time)| covered(time)).sum();
+        let total_allowed: Duration = faults.iter().map(|(_, time)| allowed(length(time))).sum();
+        if total_covered <= total_allowed {
+            continue;
+        }
+        hidden.extend(faults.into_iter().filter(|(_, time)| covered(time) > allowed(length(time))));
+    }
+    hidden
 }
 
 /// Returns the quiet ones of these stalls, each with the margin in which operations may still feel it. `is_calm`:

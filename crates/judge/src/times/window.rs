@@ -100,18 +100,25 @@ impl<'a> Window<'a> {
         was_served_before: impl Fn(Time) -> bool,
         was_down_at: impl Fn(Time) -> bool,
     ) -> Option<&'a FaultSpan> {
-        let held = Window::all(self.record).filter(|other| !other.ends_by_itself());
-        held.map(|other| other.fault).find(|other| {
-            other.healed.as_ref().is_some_and(|heal| {
-                let overlaps = (self.injected.effective..self.end()).contains(&heal.issued);
-                // The steps of a rollback have the number of their deploy, and come after its heal.
-                let is_own = other.id == self.fault.id && heal.issued >= self.injected.issued;
-                let may_have_helped =
-                    |at| (is_own || overlaps && was_down_at(at)) && !was_served_before(at);
-                may_have_helped(heal.issued)
-                    && heals.effect(other, heal.issued).is_some_and(may_have_helped)
-            })
-        })
+        for other in Window::all(self.record) {
+            if other.ends_by_itself() {
+                continue;
+            }
+            let Some(heal) = &other.fault.healed else { continue };
+            // The steps of a rollback have the number of their deploy, and come after its heal.
+            let is_own = other.fault.id == self.fault.id && heal.issued >= self.injected.issued;
+            let overlaps = (self.injected.effective..self.end()).contains(&heal.issued);
+            let needed_help =
+                |at: Time| (is_own || (overlaps && was_down_at(at))) && !was_served_before(at);
+            // Service may have returned by itself between the start of the heal and its effect.
+            if needed_help(heal.issued)
+                && let Some(effect) = heals.effect(other.fault, heal.issued)
+                && needed_help(effect)
+            {
+                return Some(other.fault);
+            }
+        }
+        None
     }
 
     /// The last heal of the faults that were active at the heal of this one. `None`: there was none.

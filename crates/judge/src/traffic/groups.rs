@@ -12,18 +12,33 @@ use firedrill_record::history::traffic::{Party, Route};
 /// Whether the load reached a group before the first fault. `None`: its traffic was not measured.
 fn is_reached(run: &Run, group: &GroupRecord) -> Option<bool> {
     let period = steady(run);
+    let has_served_operation = run
+        .record
+        .operations
+        .iter()
+        .filter(|operation| operation.outcome.is_ok())
+        .filter_map(|operation| operation.node.as_ref())
+        .any(|node| group.nodes.contains(node));
+    if has_served_operation
+        || busy_routes(run, period).into_iter().any(|route| shows_use(route, group))
+    {
+        return Some(true);
+    }
+    let is_measured = group.nodes.iter().all(|node| period.measures(node));
+    if is_measured { Some(false) } else { None }
+}
+
+/// Whether the traffic on a route shows that a group is in use.
+fn shows_use(route: &Route, group: &GroupRecord) -> bool {
     let is_member = |party: &Party| party.node().is_some_and(|node| group.nodes.contains(node));
-    let is_call = |route: &Route| {
+    if is_member(&route.server) {
         // The group's own client asks for its leader and its members.
         let is_query = route.caller == Party::Clients && group.client.is_some();
+        !is_member(&route.caller) && !is_query
+    } else {
         // A worker fetches its jobs. The calls of a database are those for its own coordination.
-        let is_fetch = is_member(&route.caller) && group.client.is_none();
-        if is_member(&route.server) { !is_member(&route.caller) && !is_query } else { is_fetch }
-    };
-    let successes = run.record.operations.iter().filter(|operation| operation.outcome.is_ok());
-    let is_used = successes.filter_map(|o| o.node.as_ref()).any(|node| group.nodes.contains(node))
-        || busy_routes(run, period).into_iter().any(is_call);
-    (is_used || group.nodes.iter().all(|node| period.measures(node))).then_some(is_used)
+        is_member(&route.caller) && group.client.is_none()
+    }
 }
 
 /// For each group that is not a part of another one, whether the load has reached it. `None`: its traffic was not

@@ -200,22 +200,28 @@ fn has_traffic_of_load(run: &Run, steady: Period, idle: Period, operations: f64)
 /// Another system would not have noticed. The idle second can hide a load, because a client library may still be
 /// starting then.
 fn has_felt_fault(load: &Load) -> bool {
-    let window = Rule::default().window;
-    let timeout = load.record.header.workload.timeout.0;
-    let begins_with_fault = |is_sign: &dyn Fn(&Point) -> bool| {
-        let count = |from, to| {
-            let sent = load.between(from, to).iter().filter(|point| !point.is_dropped());
-            sent.filter(|point| is_sign(point)).count()
-        };
-        Window::all(load.record).any(|Window { injected, .. }| {
-            count(load.started_at, injected.issued - timeout) == 0
-                && count(injected.effective, injected.effective + window) > 1
-        })
-    };
+    if begins_with_fault(load, |point| !point.is_ok()) {
+        return true;
+    }
     // A hang means something only if most operations are fast.
+    let window = Rule::default().window;
     let is_slow = |point: &Point| point.duration() > window;
     let before = load.between(load.started_at, load.first_fault);
     let was_fast = 2 * before.iter().filter(|point| is_slow(point)).count() < before.len();
-    begins_with_fault(&|point| !point.is_ok())
-        || was_fast && begins_with_fault(&|point| is_slow(point) && !load.has_met_stall(point))
+    was_fast && begins_with_fault(load, |point| is_slow(point) && !load.has_met_stall(point))
+}
+
+/// Whether no operation had a symptom before some fault, and several had it right after that fault.
+fn begins_with_fault(load: &Load, has_symptom: impl Fn(&Point) -> bool) -> bool {
+    let window = Rule::default().window;
+    let timeout = load.record.header.workload.timeout.0;
+    let count = |from: Time, to: Time| {
+        let points = load.between(from, to);
+        points.iter().filter(|point| !point.is_dropped() && has_symptom(point)).count()
+    };
+    Window::all(load.record).any(|Window { injected, .. }| {
+        // An operation that started less than one timeout before the fault may have met it.
+        count(load.started_at, injected.issued - timeout) == 0
+            && count(injected.effective, injected.effective + window) > 1
+    })
 }

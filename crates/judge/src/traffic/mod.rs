@@ -296,22 +296,20 @@ pub(crate) fn judge(run: &Run, analysis: &Analysis, has_checks: bool) -> Option<
     let all = run.traffic.all();
     let faults = NetworkFault::all(run);
     let unreached = if has_checks { groups::doubt(run, analysis) } else { None };
-    if unreached.is_none() {
-        run.record.header.inventory.ids().find(|node| all.measures(node))?;
+    if unreached.is_none() && !run.record.header.inventory.ids().any(|node| all.measures(node)) {
+        return None;
     }
-    let missed =
-        (reach(run, analysis) == Reach::Missed).then(|| (Code::LoadMissedNodes, text::missed(run)));
-    let unfelt = faults.clone().find_map(|fault| {
-        let is_planned = has_checks && fault.span().is_planned() && !fault.scope.is_from_search;
-        Some((fault.doubt(is_planned)?, Some(fault.span())))
-    });
-    let (doubt, fault) = missed.or(unreached).map(|doubt| (doubt, None)).or(unfelt).unzip();
-    let (code, summary) = doubt.unzip();
-    let mut finding = Finding::new(
-        code.unwrap_or(Code::Ok),
-        summary.unwrap_or_else(|| text::total(all, faults.clone())),
-    )
-    .during(fault.flatten());
+
+    let mut finding = if reach(run, analysis) == Reach::Missed {
+        Finding::new(Code::LoadMissedNodes, text::missed(run))
+    } else if let Some((code, summary)) = unreached {
+        Finding::new(code, summary)
+    } else if let Some(finding) = unfelt_fault(run, has_checks) {
+        finding
+    } else {
+        Finding::new(Code::Ok, text::total(all, faults.clone()))
+    };
+
     for fault in faults.filter(|fault| fault.unmeasured().is_empty()) {
         let number = fault.span().number();
         let matched = fault.matched();
@@ -325,4 +323,15 @@ pub(crate) fn judge(run: &Run, analysis: &Analysis, has_checks: bool) -> Option<
         finding.evidence.push(text::matched(&fault));
     }
     Some(finding)
+}
+
+/// The finding for the first network fault that the system may not have felt.
+fn unfelt_fault(run: &Run, has_checks: bool) -> Option<Finding> {
+    for fault in NetworkFault::all(run) {
+        let is_planned = has_checks && fault.span().is_planned() && !fault.scope.is_from_search;
+        if let Some((code, summary)) = fault.doubt(is_planned) {
+            return Some(Finding::new(code, summary).during(Some(fault.span())));
+        }
+    }
+    None
 }

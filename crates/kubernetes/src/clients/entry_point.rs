@@ -110,23 +110,33 @@ impl EntryRequest {
 
     /// The name of the Service's port that clients use.
     fn choose_port(&self, service: &Service) -> Result<String, EntryPointError> {
-        let is_tcp = |port: &&ServicePort| port.protocol.as_deref().is_none_or(|p| p == "TCP");
-        let all = || service.spec.ports.iter().filter(is_tcp);
-        let is_requested = |port: &&ServicePort| {
-            self.port
-                .as_ref()
-                .is_none_or(|text| *text == port.name || *text == port.port.to_string())
-        };
+        let tcp_ports: Vec<&ServicePort> = service
+            .spec
+            .ports
+            .iter()
+            .filter(|port| port.protocol.as_deref().is_none_or(|protocol| protocol == "TCP"))
+            .collect();
+        if tcp_ports.is_empty() {
+            return Err(EntryPointError::NoPorts);
+        }
+
+        let mut candidates = tcp_ports.clone();
+        if let Some(requested) = &self.port {
+            candidates
+                .retain(|port| *requested == port.name || *requested == port.port.to_string());
+        }
+        if let [port] = candidates.as_slice() {
+            return Ok(port.name.clone());
+        }
+
         let describe = |port: &ServicePort| match port.name.as_str() {
             "" => port.port.to_string(),
             name => format!("{} ({name})", port.port),
         };
-        let known = all().map(describe).collect();
-        match (&all().filter(is_requested).collect::<Vec<_>>()[..], &self.port) {
-            ([port], _) => Ok(port.name.clone()),
-            _ if all().next().is_none() => Err(EntryPointError::NoPorts),
-            (_, Some(port)) => Err(EntryPointError::UnknownPort { port: port.clone(), known }),
-            (_, None) => Err(EntryPointError::SeveralPorts(known)),
+        let known = tcp_ports.into_iter().map(describe).collect();
+        match &self.port {
+            Some(port) => Err(EntryPointError::UnknownPort { port: port.clone(), known }),
+            None => Err(EntryPointError::SeveralPorts(known)),
         }
     }
 

@@ -26,37 +26,29 @@ pub async fn components(
     which: &Which,
     objects: &[(Option<String>, Option<Kind>, String)],
 ) -> Result<Vec<Component>, Refused> {
-    let own = cluster::connect(which).await?;
+    let home = cluster::connect(which).await?;
     let mut found: Vec<Component> = vec![];
     for (namespace, kind, name) in objects {
-        let cluster =
-            namespace.as_ref().map_or(own.clone(), |name| own.at(&NamespaceId::new(name)));
-        // Without the permission, the scenario names no Service.
-        let services = cluster.dynamic_api("v1", "Service", "services");
-        let services = services.list(&ListParams::default()).await.map(|all| all.items);
-        let services = services.unwrap_or_default().into_iter();
-        let mut services: Vec<_> =
-            services.filter_map(|mut s| Some((s.metadata.name?, s.data["spec"].take()))).collect();
-        for (name, service) in &mut services {
-            infer_selector(&cluster, name, service).await;
-        }
+        let cluster = match namespace {
+            Some(namespace) => home.at(&NamespaceId::new(namespace)),
+            None => home.clone(),
+        };
+        let services = list_services(&cluster).await;
         let (selection, spec) = match kind {
             Some(kind) => {
-                let controller = cluster.controllers(*kind).get(name).await;
-                let mut controller =
-                    controller.map_err(failed(Lookup::Controller(*kind, name.clone())))?;
-                ((kind.field(), name.clone()), controller.data["spec"].take())
+                let spec = controller_spec(&cluster, *kind, name).await?;
+                ((kind.field(), name.clone()), spec)
             }
             None => pods_of_service(&cluster, name).await?,
         };
         let is_taken = found.iter().any(|other| other.name == *name);
         let name = if is_taken { format!("{name}-{}", cluster.namespace) } else { name.clone() };
+        let is_elsewhere = cluster.namespace_id() != home.namespace_id();
         let component = component(&name, &spec, &services);
         found.push(Component {
             operators: operators_of(&cluster, &component).await,
             selection: Some(selection),
-            namespace: (cluster.namespace_id() != own.namespace_id())
-                .then(|| cluster.namespace.clone()),
+            namespace: is_elsewhere.then(|| cluster.namespace.clone()),
             leader_label: services
                 .iter()
                 .find_map(|(_, service)| leader_label(service, &spec["template"])),
@@ -64,6 +56,30 @@ pub async fn components(
         });
     }
     Ok(found)
+}
+
+/// The name and the specification of each Service. Without the permission to list them, the scenario names no Service.
+async fn list_services(cluster: &Cluster) -> Vec<(String, Value)> {
+    let api = cluster.dynamic_api("v1", "Service", "services");
+    let Ok(listed) = api.list(&ListParams::default()).await else { return vec![] };
+    let mut services = vec![];
+    for mut service in listed.items {
+        let Some(name) = service.metadata.name else { continue };
+        let mut spec = service.data["spec"].take();
+        infer_selector(cluster, &name, &mut spec).await;
+        services.push((name, spec));
+    }
+    services
+}
+
+/// Reads the specification of a controller.
+async fn controller_spec(cluster: &Cluster, kind: Kind, name: &str) -> Result<Value, SetupError> {
+    let mut controller = cluster
+        .controllers(kind)
+        .get(name)
+        .await
+        .map_err(failed(Lookup::Controller(kind, name.into())))?;
+    Ok(controller.data["spec"].take())
 }
 
 /// The workloads of the operators of a component's pods, as far as they can be found.

@@ -101,10 +101,10 @@ impl RunningTarget {
         let ports = &self.context.options.ports;
         let timeout = self.context.options.ready_timeout;
         let deadline = Instant::now() + timeout;
-        let with_port = self.context.members.values().filter(|m| ports.ready.contains_key(&m.id));
-        let mut closed: Vec<_> = with_port.into_iter().collect();
+        let mut closed: Vec<&Member> =
+            self.context.members.values().filter(|m| ports.ready.contains_key(&m.id)).collect();
+        // The names of the containers that have the port open in some pod.
         let mut serving = BTreeSet::new();
-        let container = |member: &Member| member.current.borrow().container.name.clone();
         loop {
             let attempts = closed.drain(..).map(|member| async move {
                 let current = member.current.borrow().clone();
@@ -112,14 +112,16 @@ impl RunningTarget {
             });
             for (member, accepts) in join_all(attempts.collect::<Vec<_>>()).await {
                 if accepts {
-                    serving.insert(container(member));
+                    serving.insert(container_name(member));
                 } else {
                     closed.push(member);
                 }
             }
-            let is_awaited = |m: &&Member| {
-                let is_in_group = !ports.groups_of(&m.id).is_empty();
-                is_in_group || serving.is_empty() || serving.contains(&container(m))
+
+            // Until some pod has opened the port, any container may be the one that has it.
+            let is_awaited = |member: &&Member| {
+                let is_in_group = !ports.groups_of(&member.id).is_empty();
+                is_in_group || serving.is_empty() || serving.contains(&container_name(member))
             };
             let Some(awaited) = closed.iter().copied().find(is_awaited) else { break };
             let pod = awaited.current.borrow().pod.clone();
@@ -141,6 +143,7 @@ impl RunningTarget {
         self.context.member(id)
     }
 
+    /// Brings a node into a condition. If the node is to run in that condition, waits until it is ready.
     pub(crate) async fn apply(
         &self,
         id: &NodeId,
@@ -161,6 +164,7 @@ impl RunningTarget {
         member.request_links(&condition.links);
         self.backends.avoid_lost_machine(member, condition.machine.power);
         let was_machine_lost = self.track_lost_machine(member, condition.machine.power);
+
         // A failure does not stop the other steps, so that a heal reverts as much as possible.
         let cluster_result = self.cluster_faults.apply_cluster_faults(member, condition).await;
         let mut state = member.state.lock().await;
@@ -168,68 +172,89 @@ impl RunningTarget {
         state.agents.requested = crate::process_faults(condition);
         state.is_out_of_memory = condition.is_out_of_memory;
         member.refresh(&mut state);
-        // Only the injection retries an eviction, not the heal of another fault.
         let was_refused = state.eviction_refusal.is_some() && !state.expect_refusal;
         state.expect_refusal = condition.expect_refusal;
-        let before = state.life;
-        let silenced = member.set_silent(&self.context, &mut state, condition.is_silent).await;
+        let was_running = state.life == Life::Running;
+        let silence_result =
+            member.set_silent(&self.context, &mut state, condition.is_silent).await;
         let was_fenced = state.is_fenced;
-        let fenced = self.fences.apply(&self.context, member, &mut state, condition).await;
-        let cluster_result = cluster_result.and(fenced);
+        let fence_result = self.fences.apply(&self.context, member, &mut state, condition).await;
+        let cluster_result = cluster_result.and(fence_result);
+
         let mut life_result = if cluster_result.is_err() && condition.life >= Life::Evicted {
             Ok(()) // its next pod could start on a Kubernetes node that the fault excludes
         } else {
             self.apply_life(member, &mut state, condition).await
         };
+        // Only the injection retries an eviction, not the heal of another fault.
         if state.eviction_refusal.is_some() && !condition.expect_refusal && !was_refused {
             drop(state);
-            life_result = member.retry_eviction(&self.context).await.map(|refusal| {
-                if let Some(reason) = refusal
-                    && condition.is_drain()
-                {
-                    member.record_fact(ClusterFact::DrainBlocked(reason));
-                }
-            });
+            life_result = self.retry_eviction(member, condition).await;
             state = member.state.lock().await;
         }
-        let uid = state.current.uid.clone();
-        let mut agents_result = self.network.apply_network_faults(member, &mut state).await;
-        agents_result =
-            agents_result.and(member.inject_process_faults(&self.context, &mut state).await);
-        if agents_result.is_err() {
-            member.refresh(&mut state);
-            if state.current.uid != uid || state.current.terminating {
-                // The faults ended with the pod. Its replacement gets them from the watch.
-                agents_result = Ok(());
-            }
-        }
+        let life_result = silence_result.and(life_result);
+
+        let agents_result = self.apply_agent_faults(member, &mut state).await;
         let can_start = !state.agents.network.links.has_faults() && !condition.is_stalled();
         drop(state);
         let added_pods_result = self.added.update_added_pods(&member.zone()).await;
-        let life_result = silenced.and(life_result);
         member.join_errors([cluster_result, life_result, agents_result, added_pods_result])?;
+
+        // Wait only for a node that must have a running pod.
         let may_be_absent = expects_termination || member.is_replaced.load(Ordering::Acquire);
-        if condition.life == Life::Running
-            && !may_be_absent
-            && condition.machine.is_healthy()
-            && (was_fenced || !member.is_scaled_away(&self.context).await)
-        {
-            let mut state = member.state.lock().await;
-            member.refresh(&mut state);
-            if before == Life::Running
-                && state.agents.has_command
-                && !state.current.container.running
-            {
-                return Ok(()); // the command stopped it
-            }
-            member.await_ready(&self.context, &mut state, can_start, Instant::now()).await?;
-            member.expects_termination.store(false, Ordering::Release);
-            // The old agent is gone with its lease, also if the pod has survived.
-            if was_machine_lost && self.network.needs_network_agents() {
-                member.network_agent(&self.context, &mut state).await?;
-            }
+        if condition.life != Life::Running || may_be_absent || !condition.machine.is_healthy() {
+            return Ok(());
+        }
+        if !was_fenced && member.is_scaled_away(&self.context).await {
+            return Ok(());
+        }
+        let mut state = member.state.lock().await;
+        member.refresh(&mut state);
+        if was_running && state.agents.has_command && !state.current.container.running {
+            return Ok(()); // the command stopped it
+        }
+        member.await_ready(&self.context, &mut state, can_start, Instant::now()).await?;
+        member.expects_termination.store(false, Ordering::Release);
+        // The old agent is gone with its lease, also if the pod has survived.
+        if was_machine_lost && self.network.needs_network_agents() {
+            member.network_agent(&self.context, &mut state).await?;
         }
         Ok(())
+    }
+
+    /// Retries a refused eviction, and records a drain that stays blocked. The node's state must not be locked.
+    async fn retry_eviction(
+        &self,
+        member: &Member,
+        condition: &Condition,
+    ) -> Result<(), TargetError> {
+        let refusal = member.retry_eviction(&self.context).await?;
+        if let Some(reason) = refusal
+            && condition.is_drain()
+        {
+            member.record_fact(ClusterFact::DrainBlocked(reason));
+        }
+        Ok(())
+    }
+
+    /// Applies the requested network faults and process faults. Errors do not count if the pod has ended meanwhile.
+    async fn apply_agent_faults(
+        &self,
+        member: &Member,
+        state: &mut NodeState,
+    ) -> Result<(), TargetError> {
+        let uid = state.current.uid.clone();
+        let network_result = self.network.apply_network_faults(member, state).await;
+        let process_result = member.inject_process_faults(&self.context, state).await;
+        let result = network_result.and(process_result);
+        if result.is_err() {
+            member.refresh(state);
+            if state.current.uid != uid || state.current.terminating {
+                // The faults ended with the pod. Its replacement gets them from the watch.
+                return Ok(());
+            }
+        }
+        result
     }
 
     /// Notes whether a command takes the node's Kubernetes node away. Returns whether one had done so before.
@@ -272,6 +297,11 @@ impl RunningTarget {
             if is_switched_off && !condition.is_fenced { Life::Running } else { condition.life };
         member.set_life(&self.context, state, life).await
     }
+}
+
+/// The name of the node's container in its current pod.
+fn container_name(member: &Member) -> String {
+    member.current.borrow().container.name.clone()
 }
 
 #[cfg(test)]

@@ -327,72 +327,24 @@ impl ClusterFaults {
     ) -> Vec<Measurement> {
         let mut requests = self.machine_faults.requests_of(&member.id);
         requests.retain(|(_, request)| *request != MachineRequest::default()); // not reverted yet
-        let api = self.context.cluster.machines();
-        let run = &self.context.options.run;
         let faulted_machines: Vec<String> = requests.iter().map(|(name, _)| name.clone()).collect();
         let mut findings = vec![];
         for (name, request) in requests {
-            findings.push(match api.get(&name).await {
-                Err(e) => refuted(format!("Kubernetes node {name}: {}", describe_error(&e))),
-                Ok(node) => {
-                    // A fault that also ends the pod has an effect on every Kubernetes node.
-                    let preexisting = || match state.life {
-                        Life::Running => {
-                            ownership::preexisting_setting(&node, run, &request.settings)
-                        }
-                        _ => None,
-                    };
-                    match ownership::difference(&node, &request.settings).or_else(preexisting) {
-                        Some(difference) => refuted(format!("Kubernetes node {name} {difference}")),
-                        None => confirmed(format!(
-                            "Kubernetes node {name} is {}",
-                            request.settings.describe()
-                        )),
-                    }
-                }
-            });
+            findings.push(self.prove_machine_settings(&name, &request, state.life).await);
             if request.command.is_some() {
-                findings.push(match self.machine_faults.await_loss(&api, &name).await {
-                    Ok(after) => confirmed(format!(
-                        "Kubernetes node {name} is not ready, seen after {after:.1?}"
-                    )),
-                    Err(e) => refuted(e.to_string()),
-                });
+                findings.push(self.prove_machine_loss(&name).await);
             }
         }
         for name in &state.released {
             if self.machine_faults.is_requested(name) {
                 continue; // another node requests it
             }
-            findings.push(match api.get(name).await {
-                Ok(node) if ownership::is_marked(&node) => {
-                    refuted(format!("Kubernetes node {name} still holds what firedrill changed"))
-                }
-                Ok(_) => confirmed(format!("Kubernetes node {name} is as it was")),
-                Err(e) if crate::api::cluster::is_missing(&e) => {
-                    confirmed(format!("Kubernetes node {name} is gone"))
-                }
-                Err(e) => refuted(format!("Kubernetes node {name}: {}", describe_error(&e))),
-            });
+            findings.push(self.prove_machine_release(name).await);
         }
         let is_replaced =
             state.current.container.running && state.current.uid != state.affected_pod.uid;
         if state.machine.closed != Closed::Open && state.life >= Life::Evicted && is_replaced {
-            let pod = &state.current.pod;
-            let machine = &state.current.machine;
-            let is_any_zone_allowed = state.machine.closed == Closed::Machine;
-            findings.push(match self.context.machine_zones.get(machine) {
-                _ if faulted_machines.contains(machine) => {
-                    refuted(format!("pod {pod} runs on {machine} all the same"))
-                }
-                None if !is_any_zone_allowed => refuted(format!(
-                    "pod {pod} runs on {machine}, of which nobody knows whether it is of zone \
-                     {}: label the Kubernetes nodes ({})",
-                    member.zone(),
-                    self.context.options.pods.zone_label
-                )),
-                _ => confirmed(format!("pod {pod} took its place elsewhere, on {machine}")),
-            });
+            findings.push(self.prove_placement(member, state, &faulted_machines));
         }
         if state.machine.evicts() {
             findings.push(prove_taint_eviction(member, state).await);
@@ -404,6 +356,82 @@ impl ClusterFaults {
             findings.extend(self.prove_controller(member, &state.controller).await);
         }
         findings
+    }
+
+    /// Checks that a Kubernetes node has the requested settings, and that they change something.
+    async fn prove_machine_settings(
+        &self,
+        name: &str,
+        request: &MachineRequest,
+        life: Life,
+    ) -> Measurement {
+        let settings = &request.settings;
+        let node = match self.context.cluster.machines().get(name).await {
+            Ok(node) => node,
+            Err(e) => return refuted(format!("Kubernetes node {name}: {}", describe_error(&e))),
+        };
+        if let Some(difference) = ownership::difference(&node, settings) {
+            return refuted(format!("Kubernetes node {name} {difference}"));
+        }
+        // A fault that also ends the pod has an effect on every Kubernetes node.
+        let run = &self.context.options.run;
+        if life == Life::Running
+            && let Some(preexisting) = ownership::preexisting_setting(&node, run, settings)
+        {
+            return refuted(format!("Kubernetes node {name} {preexisting}"));
+        }
+        confirmed(format!("Kubernetes node {name} is {}", settings.describe()))
+    }
+
+    /// Waits until the cluster reports that a Kubernetes node is not ready.
+    async fn prove_machine_loss(&self, name: &str) -> Measurement {
+        let api = self.context.cluster.machines();
+        match self.machine_faults.await_loss(&api, name).await {
+            Ok(after) => {
+                confirmed(format!("Kubernetes node {name} is not ready, seen after {after:.1?}"))
+            }
+            Err(e) => refuted(e.to_string()),
+        }
+    }
+
+    /// Checks that a released Kubernetes node has no change of firedrill left.
+    async fn prove_machine_release(&self, name: &str) -> Measurement {
+        let api = self.context.cluster.machines();
+        match api.get(name).await {
+            Ok(node) if ownership::is_marked(&node) => {
+                refuted(format!("Kubernetes node {name} still holds what firedrill changed"))
+            }
+            Ok(_) => confirmed(format!("Kubernetes node {name} is as it was")),
+            Err(e) if cluster::is_missing(&e) => {
+                confirmed(format!("Kubernetes node {name} is gone"))
+            }
+            Err(e) => refuted(format!("Kubernetes node {name}: {}", describe_error(&e))),
+        }
+    }
+
+    /// Checks that a node's new pod runs outside the Kubernetes nodes that the fault has closed.
+    fn prove_placement(
+        &self,
+        member: &Member,
+        state: &NodeState,
+        faulted_machines: &[String],
+    ) -> Measurement {
+        let pod = &state.current.pod;
+        let machine = &state.current.machine;
+        let zone = self.context.machine_zones.get(machine);
+        if faulted_machines.contains(machine) {
+            return refuted(format!("pod {pod} runs on {machine} all the same"));
+        }
+        let is_any_zone_allowed = state.machine.closed == Closed::Machine;
+        if zone.is_none() && !is_any_zone_allowed {
+            return refuted(format!(
+                "pod {pod} runs on {machine}, of which nobody knows whether it is of zone \
+                 {}: label the Kubernetes nodes ({})",
+                member.zone(),
+                self.context.options.pods.zone_label
+            ));
+        }
+        confirmed(format!("pod {pod} took its place elsewhere, on {machine}"))
     }
 
     async fn prove_controller(

@@ -41,44 +41,53 @@ impl PodCounts {
         state: &PodState,
     ) -> Option<(Workload, usize)> {
         let groups = pods.groups_of(pod);
+        let owner = owner_name(pod);
         let mut all = self.pods.lock();
-        let before = all.remove(&state.uid);
-        let mut owners = pod.metadata.owner_references.iter().flatten();
-        let owner =
-            owners.find(|owner| owner.controller == Some(true)).map(|owner| owner.name.clone());
-        let siblings = || {
-            let same = all
+
+        // The siblings are counted only once, when the pod begins to end.
+        let mut remaining = all.remove(&state.uid).and_then(|before| before.remaining);
+        if remaining.is_none() && state.terminating {
+            let live_siblings = all
                 .values()
-                .filter(|other| other.namespace == state.namespace && other.owner == owner);
-            same.filter(|other| other.remaining.is_none()).count()
-        };
-        let remaining =
-            before.and_then(|before| before.remaining).or_else(|| state.terminating.then(siblings));
-        let is_ending = pod.metadata.deletion_timestamp.is_some();
-        if (!has_ended(pod) || is_ending) && (pods.is_member(pod) || !groups.is_empty()) {
-            let is_scheduled = !state.machine.is_empty();
-            let is_ready = state.ready;
-            let workload = workload(pod);
-            let pending_reason = pending_reason(pod);
-            all.insert(
-                state.uid.clone(),
-                CountedPod {
-                    namespace: state.namespace.clone(),
-                    groups,
-                    workload,
-                    owner,
-                    is_scheduled,
-                    is_ready,
-                    remaining,
-                    pending_reason,
-                },
-            );
+                .filter(|other| other.namespace == state.namespace && other.owner == owner)
+                .filter(|other| other.remaining.is_none())
+                .count();
+            remaining = Some(live_siblings);
         }
-        if is_ending { workload(pod).zip(remaining) } else { None }
+
+        let is_ending = pod.metadata.deletion_timestamp.is_some();
+        let is_selected = pods.is_member(pod) || !groups.is_empty();
+        if is_selected && (!has_ended(pod) || is_ending) {
+            let counted = CountedPod {
+                namespace: state.namespace.clone(),
+                groups,
+                workload: workload(pod),
+                owner,
+                is_scheduled: !state.machine.is_empty(),
+                is_ready: state.ready,
+                remaining,
+                pending_reason: pending_reason(pod),
+            };
+            all.insert(state.uid.clone(), counted);
+        }
+        if !is_ending {
+            return None;
+        }
+        Some((workload(pod)?, remaining?))
     }
 
     /// Forgets the pods with these uids.
     pub fn remove(&self, is_gone: impl Fn(&str) -> bool) {
         self.pods.lock().retain(|uid, _| !is_gone(uid));
     }
+}
+
+/// The name of the object that controls a pod, such as its ReplicaSet.
+fn owner_name(pod: &Pod) -> Option<String> {
+    pod.metadata
+        .owner_references
+        .iter()
+        .flatten()
+        .find(|owner| owner.controller == Some(true))
+        .map(|owner| owner.name.clone())
 }

@@ -241,26 +241,35 @@ const PENDING_FAILURES: &[&str] = &[
 /// Why a pending pod cannot start, if the cluster reports it: the pod cannot be scheduled, or a container cannot be
 /// created.
 pub(crate) fn pending_reason(pod: &Pod) -> Option<String> {
-    let status = pod.status.as_ref().filter(|s| s.phase.as_deref() == Some("Pending"))?;
+    let status = pod.status.as_ref()?;
+    if status.phase.as_deref() != Some("Pending") {
+        return None;
+    }
     let describe = |reason: &str, message: Option<&String>| match message {
         Some(message) => format!("{reason}: {}", message.trim()),
         None => reason.to_string(),
     };
+
     let scheduled = status.conditions.iter().flatten().find(|c| c.type_ == "PodScheduled");
-    let unscheduled = scheduled.filter(|scheduled| scheduled.status == "False");
-    if let Some(reason) = unscheduled.and_then(|unscheduled| unscheduled.reason.as_ref()) {
-        return Some(describe(
-            reason,
-            unscheduled.and_then(|unscheduled| unscheduled.message.as_ref()),
-        ));
+    if let Some(scheduled) = scheduled
+        && scheduled.status == "False"
+        && let Some(reason) = &scheduled.reason
+    {
+        return Some(describe(reason, scheduled.message.as_ref()));
     }
-    let containers = [&status.init_container_statuses, &status.container_statuses];
-    containers.into_iter().flatten().flatten().find_map(|container| {
-        let waiting = container.state.as_ref()?.waiting.as_ref()?;
-        let reason =
-            waiting.reason.as_ref().filter(|reason| PENDING_FAILURES.contains(&reason.as_str()))?;
-        Some(describe(reason, waiting.message.as_ref()))
-    })
+
+    let init_containers = status.init_container_statuses.iter().flatten();
+    let containers = status.container_statuses.iter().flatten();
+    for container in init_containers.chain(containers) {
+        if let Some(state) = &container.state
+            && let Some(waiting) = &state.waiting
+            && let Some(reason) = &waiting.reason
+            && PENDING_FAILURES.contains(&reason.as_str())
+        {
+            return Some(describe(reason, waiting.message.as_ref()));
+        }
+    }
+    None
 }
 
 /// Reads the state of a pod. `container` is the name from the scenario of the container that runs the node's process.

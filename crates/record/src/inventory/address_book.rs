@@ -313,19 +313,20 @@ impl AddressBook {
     pub fn owner(&self, port: &str, address: &str) -> Option<NodeId> {
         let entries = self.0.read();
         let port = self.1.as_ref().map_or(port, |view| view.stored_name(port));
-        let mut nodes = entries.nodes.iter();
-        let is_here =
-            |addresses: &Endpoints| addresses.get(port).is_some_and(|known| known == address);
-        let for_clients = nodes.find(|(_, addresses)| is_here(addresses)).map(|(node, _)| node);
-        let inner = || entries.inner.get(port)?.get(address);
-        let located = || {
-            entries.locations.iter().find(|(node, at)| self.shows(node) && at.has(port, address))
-        };
-        for_clients
-            .or_else(inner)
-            .or_else(|| Some(located()?.0))
-            .filter(|node| self.shows(node))
-            .cloned()
+        let for_clients = entries
+            .nodes
+            .iter()
+            .find(|(_, addresses)| addresses.get(port).is_some_and(|known| known == address))
+            .map(|(node, _)| node);
+        if let Some(node) = for_clients.or_else(|| entries.inner.get(port)?.get(address)) {
+            return if self.shows(node) { Some(node.clone()) } else { None };
+        }
+        // A server may announce any address of its container or pod.
+        let (node, _) = entries
+            .locations
+            .iter()
+            .find(|(node, location)| self.shows(node) && location.has(port, address))?;
+        Some(node.clone())
     }
 
     /// Returns all addresses and their edition, which changes when an address changes.

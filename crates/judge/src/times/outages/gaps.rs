@@ -112,6 +112,8 @@ pub fn find(load: &Load, window: Duration, shortest: Duration) -> Vec<Gap> {
     found
 }
 
+/// Returns the gap between two consecutive answers. `usual` is the usual latency. `None`: the gap is not longer than
+/// `normal`, lies in a quiet stall, or is only a run of random failures.
 fn gap(
     load: &Load,
     last: Success,
@@ -129,21 +131,27 @@ fn gap(
     {
         return None;
     }
-    // The resolution at the start: service may have ended before the last answer returned, or only when the next
-    // operation failed.
-    let inside = load.between(last.returned, to);
-    let first = inside.iter().find(|p| !p.is_dropped()).map_or(to, Point::at);
-    let at_start = last.waited().max(first.since(last.returned));
-    // An operation that was invoked earlier than that and was still waiting at `to` was not served, whatever its
-    // outcome.
+
+    // An operation that had waited longer than this at `to` was not served, whatever its outcome.
     let max_wait = usual.saturating_mul(2);
-    // After a pause, the first answer may be that of a new operation. Then the older ones show the pause; a single one
-    // may only be slow.
-    let is_overdue = |p: &&Point| p.is_ok() && to.since(p.at()) > max_wait;
-    let is_pause = waited || inside.iter().filter(is_overdue).nth(1).is_some();
-    let last_failure = last_sign_of_outage(load, from, to, is_pause.then_some(max_wait));
-    let resolution = at_start + to.since(last_failure.unwrap_or(from)) + answer.returned.since(to);
+    let inside = load.between(last.returned, to);
+    let is_pause = waited || has_several_overdue(inside, to, max_wait);
+    let pause_limit = if is_pause { Some(max_wait) } else { None };
+    let last_failure = last_sign_of_outage(load, from, to, pause_limit);
+
+    // Service may have ended before the last answer returned, or only when the next operation failed.
+    let first_invoked = inside.iter().find(|p| !p.is_dropped()).map_or(to, Point::at);
+    let start_error = last.waited().max(first_invoked.since(last.returned));
+    // It may have started again at any time between the last failure and the answer.
+    let end_error = to.since(last_failure.unwrap_or(from)) + answer.returned.since(to);
+    let resolution = start_error + end_error;
     Some(Gap { from, to, answered: answer.returned, resolution, last_failure })
+}
+
+/// Whether several successful operations were invoked more than `max_wait` before `to`. After a pause, the first answer
+/// may be that of a new operation. Then the older ones show the pause; a single one may only be slow.
+fn has_several_overdue(points: &[Point], to: Time, max_wait: Duration) -> bool {
+    points.iter().filter(|p| p.is_ok() && to.since(p.at()) > max_wait).nth(1).is_some()
 }
 
 /// Whether the operation with this answer was invoked before service started again, at `late`. This is not the case

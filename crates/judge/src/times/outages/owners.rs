@@ -22,17 +22,20 @@ pub fn assign(outages: &Outages, heals: &Heals, since: Since) -> Vec<OwnedOutage
         next.map_or(load.ended_at, |next| next.issued)
     };
 
-    // Each outage gets its owner. Each owner then loses its excused errors, and gains its longest slowness.
-    let owned = outages.all.iter().filter_map(|outage| own(outage, &owners, rule.window, since));
-    let mut all: Vec<_> = owned.into_iter().collect();
-    let mut alone = vec![];
+    let mut all: Vec<_> =
+        outages.all.iter().filter_map(|outage| own(outage, &owners, rule.window, since)).collect();
+
+    // Each owner loses its excused errors, and gains its longest slowness. Neither waits nor excused errors are joined
+    // with other outages, so they are set aside.
+    let mut set_aside = vec![];
     for &owner in &owners {
-        let time = [owner.issued, next_change(owner.issued)];
-        strays::review(&mut all, |one| one.owner == owner, outages, time);
-        let slowness = outages.longest_slowness(time[0], time[1]);
-        alone.extend(slowness.map(|outage| OwnedOutage { outage, owner, role: Role::Wait }));
+        let until = next_change(owner.issued);
+        strays::review(&mut all, |one| one.owner == owner, outages, [owner.issued, until]);
+        if let Some(outage) = outages.longest_slowness(owner.issued, until) {
+            set_aside.push(OwnedOutage { outage, owner, role: Role::Wait });
+        }
     }
-    alone.extend(all.extract_if(.., |one| matches!(one.role, Role::Wait | Role::Excused)));
+    set_aside.extend(all.extract_if(.., |one| matches!(one.role, Role::Wait | Role::Excused)));
 
     // The pieces of a partial outage show its error rate only together. That rate moves its end, maybe to more pieces.
     join_close(&mut all, rule);
@@ -41,9 +44,9 @@ pub fn assign(outages: &Outages, heals: &Heals, since: Since) -> Vec<OwnedOutage
     }
     join_close(&mut all, rule);
 
-    // What ends within another outage is a part of that.
-    let taken = times(all.iter());
-    all.extend(alone.into_iter().filter(|one| !taken.contains(one.outage.last_sign)));
+    // An outage that was set aside and ends within another outage is a part of that one.
+    let covered = times(all.iter());
+    all.extend(set_aside.into_iter().filter(|one| !covered.contains(one.outage.last_sign)));
     all.sort_by_key(|one| one.outage.start.at);
     all
 }

@@ -53,21 +53,34 @@ impl OutageWatch {
     /// Until when the load has to continue, to show whether an outage after the last heal comes again. `None`: there
     /// was none, or the check has failed.
     pub fn deadline(&self, faults: &[&FaultSpan]) -> Option<Time> {
-        let judged = faults.iter().filter(|fault| self.check.judges(fault));
-        let last_heal = judged.filter_map(|fault| Some(fault.healed.as_ref()?.issued)).max()?;
+        let window = self.check.window.0;
+        let limit = self.check.within.0;
+        let last_heal = faults
+            .iter()
+            .filter(|fault| self.check.judges(fault))
+            .filter_map(|fault| Some(fault.healed.as_ref()?.issued))
+            .max()?;
+        let last_injection =
+            faults.iter().filter_map(|fault| Some(fault.injected.as_ref()?.effective)).max()?;
         let mut latest_first = self.outages.iter().rev();
         let last = latest_first.next()?;
-        // A heal also breaks the operations that are in flight. The outage of a short fault is that of its injection.
-        let injections = faults.iter().filter_map(|fault| Some(fault.injected.as_ref()?.effective));
-        let is_of_injection = last.start < injections.max()? + self.check.window.0;
-        if last.start + NOTICEABLE < last_heal || is_of_injection || self.has_failed(faults) {
+        let previous = latest_first.next();
+
+        // A heal also breaks the operations that are in flight.
+        let began_before_heal = last.start + NOTICEABLE < last_heal;
+        // The outage of a short fault is that of its injection.
+        let is_of_injection = last.start < last_injection + window;
+        if began_before_heal || is_of_injection || self.has_failed(faults) {
             return None;
         }
-        let pause = last.start.since(latest_first.next().map_or(last_heal, |before| before.end));
-        let limit = self.check.within.0;
-        let deadline = last.end + length(&last).max(pause).mul_f64(1.5).min(limit);
+
+        // Wait for longer than the last outage, and than the pause before it.
+        let pause = last.start.since(previous.map_or(last_heal, |outage| outage.end));
+        let wait = length(&last).max(pause).mul_f64(1.5).min(limit);
+        let deadline = last.end + wait;
         // Errors at the very end would leave the check without a verdict.
-        Some((self.last_errors + 2 * self.check.window.0).clamp(deadline, deadline + limit))
+        let after_errors = self.last_errors + 2 * window;
+        Some(after_errors.clamp(deadline, deadline + limit))
     }
 
     /// Whether the outages of some injection or heal clearly exceed the limit.

@@ -265,13 +265,15 @@ fn replaced_member<'a>(
     let owner = workload(pod);
     // With several selections, the watch also reports pods of other workloads, whose names may be those of nodes.
     let has_name = |member: &&Member| {
-        member.last_pod.lock().0 == current.pod
-            && (!pods.is_union() || member.origin.workload == owner)
+        let is_same_name = member.last_pod.lock().0 == current.pod;
+        is_same_name && (!pods.is_union() || member.origin.workload == owner)
     };
     if let Some(member) = members.clone().find(has_name) {
         return Some(member);
     }
-    if !may_be_renamed(pod) || pods.is_union() && !pods.is_member(pod) {
+
+    let is_unselected = pods.is_union() && !pods.is_member(pod);
+    if !may_be_renamed(pod) || is_unselected {
         return None;
     }
     if current.machine.is_empty() {
@@ -285,9 +287,12 @@ fn replaced_member<'a>(
     };
     let zone = target.context.zone_of(pod, &current.machine);
     let groups = pods.groups_of(pod);
+    // Prefer a node of the same groups, then one of the same zone, then one that ran on the same Kubernetes node.
     members.filter(is_vacant).min_by_key(|member| {
-        let has_moved = member.last_pod.lock().1 != current.machine;
-        (ports.groups_of(&member.id) != groups, Some(member.zone()) != zone, has_moved)
+        let has_other_machine = member.last_pod.lock().1 != current.machine;
+        let has_other_groups = ports.groups_of(&member.id) != groups;
+        let has_other_zone = Some(member.zone()) != zone;
+        (has_other_groups, has_other_zone, has_other_machine)
     })
 }
 

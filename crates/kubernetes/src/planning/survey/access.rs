@@ -60,38 +60,77 @@ impl Survey {
         faults: &[FaultNeeds],
         keeps_name: &dyn Fn(&str) -> bool,
     ) -> Vec<Permission> {
-        let own = NamespaceId::new(&self.which.namespace);
+        let home = NamespaceId::new(&self.which.namespace);
+        let mut namespaces = vec![&home];
+        namespaces.extend(self.pods.namespaces().into_iter().filter(|other| **other != home));
+
         let mut all = vec![];
-        let mut add = |namespace: &NamespaceId, mut more: Vec<Permission>| {
-            for permission in more.iter_mut().filter(|one| !one.cluster_wide && *namespace != own) {
-                permission.namespace = Some(namespace.name.clone());
-            }
-            all = merged(std::mem::take(&mut all), more);
-        };
-        let namespaces = [&own]
-            .into_iter()
-            .chain(self.pods.namespaces().into_iter().filter(|namespace| **namespace != own));
-        let namespaces: Vec<_> = namespaces.into_iter().collect();
         for namespace in &namespaces {
             let faults = self.faults_at(namespace, faults);
-            add(namespace, self.namespace_permissions(namespace, &faults, keeps_name));
+            let permissions = self.namespace_permissions(namespace, &faults, keeps_name);
+            all.extend(self.scope_to(namespace, permissions));
         }
-        if let Some(entry) =
-            self.needs.entry_point.as_ref().filter(|entry| !namespaces.contains(&&entry.namespace))
+        // The permissions of the namespaces above include those for an entry point there.
+        if let Some(entry) = &self.needs.entry_point
+            && !namespaces.contains(&&entry.namespace)
         {
-            add(&entry.namespace, entry.permissions());
+            all.extend(self.scope_to(&entry.namespace, entry.permissions()));
             if self.forwarded && !entry.is_ingress {
-                add(&entry.namespace, permissions::port_forward(self.release, &[]));
+                let port_forward = permissions::port_forward(self.release, &[]);
+                all.extend(self.scope_to(&entry.namespace, port_forward));
             }
         }
+        all.extend(self.fence_permissions(faults));
+        all.extend(self.lease_permissions());
+        let mut all = merged(vec![], all);
+
+        // Without a use in the scenario, the zones are only shown.
+        let closes_zone = faults.iter().any(|fault| crate::closes_zone(&fault.condition));
+        let are_zones_optional = !self.needs.uses_zones && !closes_zone;
+        for permission in &mut all {
+            if permission.action() == "list nodes" && !permission.optional {
+                permission.optional = are_zones_optional;
+                permission.advised = are_zones_optional;
+            }
+        }
+        // Such an account could not create a cluster role either.
+        all.retain(|one| !(self.are_zones_hidden && one.cluster_wide && one.optional));
+        all
+    }
+
+    /// Names a namespace in the permissions that are not cluster-wide, unless it is the drill's own namespace.
+    fn scope_to(
+        &self,
+        namespace: &NamespaceId,
+        mut permissions: Vec<Permission>,
+    ) -> Vec<Permission> {
+        if *namespace == NamespaceId::new(&self.which.namespace) {
+            return permissions;
+        }
+        for permission in permissions.iter_mut().filter(|one| !one.cluster_wide) {
+            permission.namespace = Some(namespace.name.clone());
+        }
+        permissions
+    }
+
+    /// The permissions to scale the controllers of the nodes that these faults fence.
+    fn fence_permissions(&self, faults: &[FaultNeeds]) -> Vec<Permission> {
+        let mut all = vec![];
         for fence in faults.iter().filter(|fault| fault.condition.is_fenced) {
             for id in fence.nodes.iter().flatten().filter_map(|node| self.controller_of(node)) {
                 let purpose = format!("for {}", fence.description);
                 let patch = Permission::new("patch", "apps", id.kind.plural(), &purpose);
-                let names = vec![id.name.clone()];
-                add(&id.namespace, vec![Permission { subresource: "scale", names, ..patch }]);
+                let scale =
+                    Permission { subresource: "scale", names: vec![id.name.clone()], ..patch };
+                all.extend(self.scope_to(&id.namespace, vec![scale]));
             }
         }
+        all
+    }
+
+    /// The permissions to read the leases that name the leaders of groups.
+    fn lease_permissions(&self) -> Vec<Permission> {
+        let mut all = vec![];
         for (group, lease) in &self.needs.leases {
             let Some(found) = self.found.iter().find(|found| found.origin.groups.contains(group))
             else {
@@ -100,18 +139,9 @@ impl Survey {
             let (namespace, name) = found.origin.namespace.resolve(lease);
             let purpose = format!("to find the leader of {group}");
             let get = Permission::new("get", "coordination.k8s.io", "leases", &purpose);
-            add(&namespace, vec![Permission { names: vec![name.into()], ..get }]);
+            let get = Permission { names: vec![name.into()], ..get };
+            all.extend(self.scope_to(&namespace, vec![get]));
         }
-        let is_closed = faults.iter().any(|fault| crate::closes_zone(&fault.condition));
-        for permission in all.iter_mut().filter(|one| one.action() == "list nodes" && !one.optional)
-        {
-            // Without a use in the scenario, the zones are only shown.
-            let is_optional = !self.needs.uses_zones && !is_closed;
-            permission.optional = is_optional;
-            permission.advised = is_optional;
-        }
-        // Such an account could not create a cluster role either.
-        all.retain(|one| !(self.are_zones_hidden && one.cluster_wide && one.optional));
         all
     }
 

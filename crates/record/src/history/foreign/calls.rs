@@ -16,7 +16,9 @@ use crate::history::{Call, Operation, Outcome, Process, Reply, Time};
 
 /// Reads a history.
 pub fn read(text: impl BufRead) -> Result<Foreign, LineError> {
-    let (mut operations, mut open): (Vec<Operation>, HashMap<Process, usize>) = Default::default();
+    let mut operations: Vec<Operation> = vec![];
+    // For each process, the index of its operation that has not returned yet.
+    let mut open: HashMap<Process, usize> = HashMap::new();
     let mut names = Names::default();
     for (at, line) in text.lines().enumerate() {
         let at_line = |problem: Malformed| problem.at(at + 1);
@@ -30,37 +32,52 @@ pub fn read(text: impl BufRead) -> Result<Foreign, LineError> {
         if line.is_empty() || line.starts_with('#') {
             continue;
         }
-        let parts = line.strip_prefix('[').and_then(|rest| rest.split_once(']'));
-        let parts =
-            parts.and_then(|(client, rest)| Some((client.trim().parse().ok()?, rest.trim())));
-        let expected = || at_line(Malformed::ExpectedCallOrReturn);
-        let (process, rest): (Process, &str) = parts.ok_or_else(expected)?;
+        let Some((process, event)) = split_process(line) else {
+            return Err(at_line(Malformed::ExpectedCallOrReturn));
+        };
         let now = Time(at as u64 * 1_000_000);
-        if let Some(call) = rest.strip_prefix("call ") {
-            let call = match argument(call) {
-                Some(argument) => Call::Enqueue { key: 0, element: names.word(argument) },
-                None => Call::Dequeue { key: 0 },
-            };
+        if let Some(call) = event.strip_prefix("call ") {
+            let call = parse_call(call, &mut names);
             if open.insert(process, operations.len()).is_some() {
                 return Err(at_line(Malformed::OverlappingCall { process }));
             }
-            let open = Outcome::Unknown("it never returned".into());
-            operations.push(pending_operation(operations.len(), process, now, call, open));
-        } else if let Some(found) = rest.strip_prefix("return") {
-            let pending = open.remove(&process).and_then(|pending| operations.get_mut(pending));
-            let not_called = || at_line(Malformed::ReturnWithoutCall { process });
-            let operation = pending.ok_or_else(not_called)?;
+            let outcome = Outcome::Unknown("it never returned".into());
+            operations.push(pending_operation(operations.len(), process, now, call, outcome));
+        } else if let Some(result) = event.strip_prefix("return") {
+            let pending = open.remove(&process).and_then(|index| operations.get_mut(index));
+            let Some(operation) = pending else {
+                return Err(at_line(Malformed::ReturnWithoutCall { process }));
+            };
             operation.returned = Some(now);
-            operation.outcome = Outcome::Ok(match (&operation.call, found.trim()) {
-                (Call::Dequeue { .. }, "" | "e" | "empty") => Reply::Value(None),
-                (Call::Dequeue { .. }, found) => Reply::Value(Some(names.word(found))),
-                _ => Reply::Done,
-            });
+            operation.outcome = Outcome::Ok(parse_reply(&operation.call, result, &mut names));
         } else {
-            return Err(expected());
+            return Err(at_line(Malformed::ExpectedCallOrReturn));
         }
     }
     Ok(Foreign { operations, values: names.names, ..Foreign::default() })
+}
+
+/// Splits a line such as `[2] call deq` into its process and the rest.
+fn split_process(line: &str) -> Option<(Process, &str)> {
+    let (process, rest) = line.strip_prefix('[')?.split_once(']')?;
+    Some((process.trim().parse().ok()?, rest.trim()))
+}
+
+/// Parses the text after `call`.
+fn parse_call(text: &str, names: &mut Names) -> Call {
+    match argument(text) {
+        Some(argument) => Call::Enqueue { key: 0, element: names.word(argument) },
+        None => Call::Dequeue { key: 0 },
+    }
+}
+
+/// Parses the text after `return`. Only a dequeue has a result.
+fn parse_reply(call: &Call, text: &str, names: &mut Names) -> Reply {
+    match (call, text.trim()) {
+        (Call::Dequeue { .. }, "" | "e" | "empty") => Reply::Value(None),
+        (Call::Dequeue { .. }, element) => Reply::Value(Some(names.word(element))),
+        _ => Reply::Done,
+    }
 }
 
 /// Returns the argument of a call, in brackets or after the name.

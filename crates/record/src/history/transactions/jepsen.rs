@@ -36,6 +36,24 @@ struct Event {
     from: usize,
 }
 
+/// The fields of an event as they were written, before they are validated.
+#[derive(Default)]
+struct Fields {
+    kind: Option<Type>,
+    /// The number of its process, if that is a client.
+    process: Option<u32>,
+    /// Whether it belongs to a process that is not a client, such as `:nemesis`.
+    is_not_client: bool,
+    /// Whether its `:f` is `:txn`.
+    is_txn: bool,
+    index: Option<i64>,
+    time: Option<i64>,
+    /// Whether its `:value` is a list of micro-operations.
+    has_micro_operations: bool,
+    /// Whether its `:value` is a map.
+    has_map_value: bool,
+}
+
 /// Reads a history. Ignores events of processes that are not clients (`:nemesis`), and events other than `:txn` whose
 /// value is a map.
 pub fn read(text: &[u8]) -> Result<Transactions, LineError> {
@@ -144,15 +162,51 @@ fn event(
 ) -> Result<Event, LineError> {
     let line = cursor.line();
     let from = history.steps.len();
-    let mut kind = None;
-    let mut process = None;
-    let mut is_not_client = false;
-    let mut f = None;
-    let mut index = None;
-    let mut time = None;
-    // Keep the results of reads until the type of the event is known.
-    let mut value = false;
-    let mut map = false;
+    let mut fields = read_fields(cursor, history, clients)?;
+    // Some clients also record their individual statements.
+    if fields.has_map_value && !fields.is_txn {
+        fields.process = None;
+        fields.is_not_client = true;
+    }
+    let Some(kind) = fields.kind else {
+        return Err(Malformed::EventWithoutType.at(line));
+    };
+
+    // Either each event has a `:process`, or none has one and all belong to one process.
+    let has_process = fields.process.is_some() || fields.is_not_client;
+    let expects_process = *has_processes.get_or_insert(has_process);
+    if expects_process && !has_process {
+        return Err(Malformed::EventWithoutProcess.at(line));
+    }
+    if !expects_process && has_process {
+        return Err(Malformed::UnexpectedProcess.at(line));
+    }
+    let process = if has_process { fields.process } else { Some(0) };
+
+    let may_omit_value = matches!(kind, Type::End(Outcome::Info | Outcome::Fail));
+    if process.is_some() && !fields.has_micro_operations && !may_omit_value {
+        return Err(Malformed::EventWithoutMicroOperations.at(line));
+    }
+    // Only the reads of a successful transaction have results.
+    if kind != Type::End(Outcome::Ok) {
+        for step in history.steps.get_mut(from..).unwrap_or_default() {
+            if matches!(step.kind, Kind::Nil | Kind::Value | Kind::List) {
+                step.kind = Kind::Asked;
+            }
+        }
+    }
+    Ok(Event { line, kind, process, index: fields.index, time: fields.time, from })
+}
+
+/// Reads the fields of an event, up to its closing brace. Appends its micro-operations to the steps of the history,
+/// with the results of their reads, because the type of the event may follow its value.
+fn read_fields(
+    cursor: &mut Cursor<'_>,
+    history: &mut Transactions,
+    clients: &mut Clients,
+) -> Result<Fields, LineError> {
+    let first_step = history.steps.len();
+    let mut fields = Fields::default();
     loop {
         let field = match cursor.token()? {
             Token::Keyword(field) => field,
@@ -160,13 +214,13 @@ fn event(
                 cursor.colon();
                 field
             }
-            Token::Close(b'}') => break,
+            Token::Close(b'}') => return Ok(fields),
             Token::End => return cursor.error(Malformed::EndInEvent),
             _ => return cursor.error(Malformed::ExpectedFieldName),
         };
         match (field, cursor.token()?) {
             ("type", Token::Keyword(word) | Token::Text(word)) => {
-                kind = Some(match word {
+                fields.kind = Some(match word {
                     "invoke" => Type::Invoke,
                     "ok" => Type::End(Outcome::Ok),
                     "fail" => Type::End(Outcome::Fail),
@@ -175,74 +229,48 @@ fn event(
                 });
             }
             ("process", Token::Int(n)) => match clients.numbered(n) {
-                Ok(n) => process = Some(n),
+                Ok(n) => fields.process = Some(n),
                 Err(problem) => return cursor.error(problem),
             },
             ("process", Token::Keyword(name) | Token::Text(name) | Token::Other(name)) => {
-                process = clients.named(name);
-                is_not_client = process.is_none();
+                fields.process = clients.named(name);
+                fields.is_not_client = fields.process.is_none();
             }
             ("process", token) => {
-                is_not_client = true;
+                fields.is_not_client = true;
                 cursor.skip_value(token)?;
             }
-            ("index", Token::Int(n)) => index = Some(n),
-            ("time", Token::Int(n)) => time = Some(n),
-            ("f", Token::Keyword(word) | Token::Text(word)) => f = Some(word),
-            // The values of other processes have no fixed format.
-            ("value", Token::Open) if !is_not_client && process.is_some() => {
-                value = true;
+            ("index", Token::Int(n)) => fields.index = Some(n),
+            ("time", Token::Int(n)) => fields.time = Some(n),
+            ("f", Token::Keyword(word) | Token::Text(word)) => fields.is_txn = word == "txn",
+            ("value", Token::Open) if !fields.is_not_client && fields.process.is_some() => {
+                fields.has_micro_operations = true;
                 micro::operations(cursor, history, true)?;
             }
+            // The values of other processes have no fixed format, and the process may still follow. So try to read
+            // micro-operations, and skip the value if that fails.
             ("value", Token::Open) => {
-                value = true;
                 let mut ahead = cursor.clone();
-                if let Err(error) = micro::operations(&mut ahead, history, true) {
-                    history.steps.truncate(from);
-                    if process.is_some() {
-                        return Err(error);
+                match micro::operations(&mut ahead, history, true) {
+                    Ok(()) => {
+                        *cursor = ahead;
+                        fields.has_micro_operations = true;
                     }
-                    cursor.skip_value(Token::Open)?;
-                    value = false;
-                } else {
-                    *cursor = ahead;
+                    Err(error) => {
+                        history.steps.truncate(first_step);
+                        if fields.process.is_some() {
+                            return Err(error);
+                        }
+                        cursor.skip_value(Token::Open)?;
+                        fields.has_micro_operations = false;
+                    }
                 }
             }
-            (field, token) => {
-                map |= field == "value" && token == Token::Map;
-                cursor.skip_value(token)?;
+            ("value", Token::Map) => {
+                fields.has_map_value = true;
+                cursor.skip_value(Token::Map)?;
             }
+            (_, token) => cursor.skip_value(token)?,
         }
     }
-    // Some clients also record their individual statements.
-    if map && f != Some("txn") {
-        process = None;
-        is_not_client = true;
-    }
-    let Some(kind) = kind else {
-        return Err(Malformed::EventWithoutType.at(line));
-    };
-    // If no event has a `:process`, all belong to one process.
-    if *has_processes.get_or_insert(process.is_some() || is_not_client) {
-        if process.is_none() && !is_not_client {
-            return Err(Malformed::EventWithoutProcess.at(line));
-        }
-    } else if process.is_none() && !is_not_client {
-        process = Some(0);
-    } else {
-        return Err(Malformed::UnexpectedProcess.at(line));
-    }
-    if process.is_some()
-        && !value
-        && kind != Type::End(Outcome::Info)
-        && kind != Type::End(Outcome::Fail)
-    {
-        return Err(Malformed::EventWithoutMicroOperations.at(line));
-    }
-    if kind != Type::End(Outcome::Ok) {
-        let steps = history.steps.get_mut(from..).unwrap_or_default();
-        let reads = |kind| matches!(kind, Kind::Nil | Kind::Value | Kind::List);
-        steps.iter_mut().filter(|s| reads(s.kind)).for_each(|s| s.kind = Kind::Asked);
-    }
-    Ok(Event { line, kind, process, index, time, from })
 }
