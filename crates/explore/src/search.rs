@@ -62,6 +62,33 @@ impl Weakness {
     }
 }
 
+/// Whether the trial at a position of the order has yet to run, for the first time or after spoiled attempts.
+fn is_open(position: usize, trials: &[Trial], running: &[Proposal]) -> bool {
+    let attempts = trials.iter().filter(|trial| trial.proposal.position == Some(position));
+    attempts.clone().all(is_spoiled)
+        && attempts.count() < ATTEMPTS
+        && running.iter().all(|other| other.position != Some(position))
+}
+
+/// Whether firedrill's own trouble left a trial without a result.
+fn is_spoiled(trial: &Trial) -> bool {
+    match trial.doubt() {
+        Some(Doubt::Busy | Doubt::NotStarted) => true,
+        Some(Doubt::Unmeasured) => trial.proposal.stage == Stage::Single,
+        _ => false,
+    }
+}
+
+/// The cells whose fault has caused a failure on its own, or is suspected of one.
+fn failed_cells(trials: &[Trial]) -> BTreeSet<usize> {
+    trials
+        .iter()
+        .filter(|trial| trial.proposal.stage == Stage::Single)
+        .filter(|trial| !trial.failures().is_empty() || trial.doubt() == Some(Doubt::Suspect))
+        .map(|trial| trial.proposal.schedule.steps[0].cell)
+        .collect()
+}
+
 /// One shard of a search.
 pub struct Search<'a> {
     space: &'a Space<'a>,
@@ -109,35 +136,31 @@ impl<'a> Search<'a> {
         }
     }
 
+    /// The most urgent trial of this shard that has yet to run, and can show something new.
     fn next_in_order(&self, trials: &[Trial], running: &[Proposal]) -> Option<Proposal> {
-        let is_spoiled = |trial: &Trial| match trial.doubt() {
-            Some(Doubt::Unmeasured) => trial.proposal.stage == Stage::Single,
-            doubt => matches!(doubt, Some(Doubt::Busy | Doubt::NotStarted)),
-        };
-        let is_open = |position: &usize| {
-            let attempts = trials.iter().filter(|trial| trial.proposal.position == Some(*position));
-            attempts.clone().all(is_spoiled)
-                && attempts.count() < ATTEMPTS
-                && running.iter().all(|other| other.position != Some(*position))
-        };
-        // A pair would only show the failure of its part again. Mixes may show another, but not on running systems.
-        let failed = trials.iter().filter(|trial| {
-            trial.proposal.stage == Stage::Single
-                && (!trial.failures().is_empty() || trial.doubt() == Some(Doubt::Suspect))
-        });
-        let failed: BTreeSet<usize> =
-            failed.map(|trial| trial.proposal.schedule.steps[0].cell).collect();
-        let is_new = |next: &Proposal| {
-            next.stage == Stage::Mix && self.space.support.is_fresh
-                || next.schedule.steps.iter().all(|step| !failed.contains(&step.cell))
-        };
-        let positions = (self.shard.index as usize - 1..).step_by(self.shard.count as usize);
         // The limit ends the search if all remaining mixes have a failed part.
-        let mut open: Vec<_> =
-            positions.filter(is_open).take(4 * self.space.matrix.cells.len() + 200).collect();
+        let limit = 4 * self.space.matrix.cells.len() + 200;
+        let first_position = self.shard.index as usize - 1;
+        let mut open: Vec<usize> = (first_position..)
+            .step_by(self.shard.count as usize)
+            .filter(|position| is_open(*position, trials, running))
+            .take(limit)
+            .collect();
         let calls = trials.iter().flat_map(|trial| &trial.calls).collect();
         open.sort_by_cached_key(|position| self.order.priority(*position, &calls));
-        open.into_iter().map(|position| self.order.get(position)).find(is_new)
+
+        let failed = failed_cells(trials);
+        for position in open {
+            let next = self.order.get(position);
+            // A pair would only show the failure of its part again. Mixes may show another, but not on running systems.
+            let has_failed_part =
+                next.schedule.steps.iter().any(|step| failed.contains(&step.cell));
+            let may_show_another = next.stage == Stage::Mix && self.space.support.is_fresh;
+            if !has_failed_part || may_show_another {
+                return Some(next);
+            }
+        }
+        None
     }
 
     /// Shrinks each failure that no earlier one explains. A failure that did not recur explains only its own faults.

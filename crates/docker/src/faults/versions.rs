@@ -282,6 +282,8 @@ impl RunningTarget {
         findings
     }
 
+    /// Says why a node that should be ready is down or unhealthy, with the end of its log. `None`: it has not failed,
+    /// or the engine does not answer.
     pub(crate) async fn failure(&self, member: &Member) -> Option<String> {
         let context = &self.context;
         let mut state = member.state.lock().await;
@@ -295,42 +297,56 @@ impl RunningTarget {
         let is_removed = !state.observed.running
             && !state.replacement.is_on_trial
             && member.expects_exit.load(Ordering::Acquire);
-        if state.life != Life::Running
-            || state.ready && !is_unhealthy
-            || state.replacement.is_incomplete
-            || is_removed
-        {
+        let should_run =
+            state.life == Life::Running && !state.replacement.is_incomplete && !is_removed;
+        let is_well = state.ready && !is_unhealthy;
+        if !should_run || is_well {
             return None;
         }
-        let exit_code = (!state.observed.running).then_some(state.observed.exit_code);
+
         let options = LogsOptionsBuilder::default().stdout(true).stderr(true).tail(LOG_LINES);
-        let log = context.api.logs(&member.container(), Some(options.build()));
-        let log: Vec<_> = log.try_collect().await.unwrap_or_default();
+        let stream = context.api.logs(&member.container(), Some(options.build()));
+        let output: Vec<_> = stream.try_collect().await.unwrap_or_default();
         let container = inspect(context, &member.container()).await.ok()?;
-        // The engine says why it could not start the process, and what the health check has printed.
-        let checks =
-            if is_unhealthy { container["State"]["Health"]["Log"].as_array() } else { None };
-        let remarks = [
-            Some(&container["State"]["Error"]),
-            checks.and_then(|all| Some(&all.last()?["Output"])),
-        ];
-        let remarks = remarks
-            .into_iter()
-            .flatten()
-            .filter_map(Value::as_str)
-            .flat_map(str::lines)
-            .take(LOG_LINES_OF_CHECK);
-        let lines = log.iter().map(ToString::to_string).chain(remarks.map(String::from));
-        let variables = container["Config"]["Env"].as_array().into_iter().flatten();
-        let variables = variables.filter_map(|entry| entry.as_str()?.split_once('='));
-        let log = without_secrets(
-            lines.map(|line| format!("\n  {}", line.trim_end())).collect(),
-            variables,
-        );
-        Some(if is_unhealthy {
-            NodeError::Unhealthy { log }.to_string()
-        } else {
-            NodeError::Down { exit_code, log }.to_string()
-        })
+        let log = output
+            .iter()
+            .map(ToString::to_string)
+            .chain(engine_remarks(&container, is_unhealthy))
+            .map(|line| format!("\n  {}", line.trim_end()))
+            .collect();
+        let log = without_secrets(log, environment_variables(&container));
+        if is_unhealthy {
+            return Some(NodeError::Unhealthy { log }.to_string());
+        }
+        let exit_code = if state.observed.running { None } else { Some(state.observed.exit_code) };
+        Some(NodeError::Down { exit_code, log }.to_string())
     }
+}
+
+/// The first lines of why the engine could not start the process of an inspected container, and of the output of the
+/// last health check if the container is unhealthy.
+fn engine_remarks(container: &Value, is_unhealthy: bool) -> Vec<String> {
+    let mut remarks = vec![&container["State"]["Error"]];
+    if is_unhealthy
+        && let Some(checks) = container["State"]["Health"]["Log"].as_array()
+        && let Some(last_check) = checks.last()
+    {
+        remarks.push(&last_check["Output"]);
+    }
+    remarks
+        .into_iter()
+        .filter_map(Value::as_str)
+        .flat_map(str::lines)
+        .take(LOG_LINES_OF_CHECK)
+        .map(String::from)
+        .collect()
+}
+
+/// The names and the values of the environment variables of an inspected container.
+fn environment_variables(container: &Value) -> impl Iterator<Item = (&str, &str)> {
+    container["Config"]["Env"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(|entry| entry.as_str()?.split_once('='))
 }

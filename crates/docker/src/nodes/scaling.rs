@@ -95,6 +95,20 @@ struct Counted<'a> {
     is_ready: bool,
 }
 
+impl Counted<'_> {
+    /// The container as an entry of the address book.
+    fn backend(&self) -> Backend {
+        let node = if self.is_node { Some(self.member.id.clone()) } else { None };
+        let endpoints = self
+            .member
+            .ports
+            .iter()
+            .filter_map(|(name, port)| Some((name.clone(), self.state.endpoint(*port)?)))
+            .collect();
+        Backend::new(self.state.name.clone(), node, endpoints)
+    }
+}
+
 fn has_labels(state: &ContainerState, selector: &[String]) -> bool {
     selector.iter().all(|label| match label.split_once('=') {
         Some((key, value)) => state.labels.get(key).is_some_and(|found| found == value),
@@ -207,26 +221,21 @@ impl RunningTarget {
         matches!(accepted(Some(&agent), state, port).await, PortState::Open(_))
     }
 
-    fn route(&self, Scaling { workload: (group, port), .. }: &Scaling, all: &[Counted]) {
-        let has_port = |member: &Member| member.ports.contains_key(port);
-        let is_served = |one: &&Counted| {
-            group.as_ref().is_none_or(|group| one.groups.contains(group))
-                && (has_port(one.member)
-                    || !self.members.values().any(has_port) && !one.member.ports.is_empty())
-        };
-        let backend = |Counted { state, member, is_node, .. }: &Counted| {
-            let endpoints = member
-                .ports
-                .iter()
-                .filter_map(|(name, port)| Some((name.clone(), state.endpoint(*port)?)));
-            Backend::new(
-                state.name.clone(),
-                is_node.then(|| member.id.clone()),
-                endpoints.collect(),
-            )
-        };
-        self.book
-            .route(all.iter().filter(|one| one.is_routed).filter(is_served).map(backend).collect());
+    /// Sends the clients to the usable containers that have the workload's group and port.
+    fn route(&self, scaling: &Scaling, all: &[Counted]) {
+        let (group, port) = &scaling.workload;
+        let is_known_port = self.members.values().any(|member| member.ports.contains_key(port));
+        let mut backends = vec![];
+        for container in all {
+            let is_in_group = group.as_ref().is_none_or(|group| container.groups.contains(group));
+            // If no node has a port of that name, any port counts.
+            let ports = &container.member.ports;
+            let has_port = if is_known_port { ports.contains_key(port) } else { !ports.is_empty() };
+            if container.is_routed && is_in_group && has_port {
+                backends.push(container.backend());
+            }
+        }
+        self.book.route(backends);
     }
 
     /// Whether a container that has just ended is being removed, as by `docker compose up --scale`.

@@ -248,22 +248,26 @@ async fn refuse_foreign(
     let filters = HashMap::from([("volume", vec![name.as_str()])]);
     let options = ListContainersOptionsBuilder::default().all(true).filters(&filters).build();
     let users = engine::containers(api, Some(options)).await.map_err(Error::from)?;
+
     let is_own = |labels: &HashMap<String, String>| labels.get(PROJECT) == Some(project);
+    let is_own_volume = is_own(&volume.labels) || engine::is_anonymous(name);
+    let has_only_own_users = users.iter().all(|user| user.labels.as_ref().is_some_and(is_own));
+    // The option `device` leads to other storage, such as a folder of the host.
     let is_plain = !volume.options.contains_key("device")
         || volume.options.get("type").is_some_and(|kind| kind == "tmpfs");
-    if !(is_own(&volume.labels) || engine::is_anonymous(name))
-        || !is_plain
-        || !users.iter().all(|user| user.labels.as_ref().is_some_and(is_own))
-    {
+    if !is_own_volume || !has_only_own_users || !is_plain {
         return Err(NodeError::ForeignVolume { path: path.clone() });
     }
-    let running = users
-        .iter()
-        .find(|user| user.status.as_ref().is_some_and(|status| status.starts_with("Up")));
-    let container = running
-        .map(|user| user.names.iter().flatten().map(|name| name.trim_start_matches('/')).collect());
-    container
-        .map_or(Ok(()), |container| Err(NodeError::VolumeInUse { path: path.clone(), container }))
+
+    for user in &users {
+        let is_running = user.status.as_ref().is_some_and(|status| status.starts_with("Up"));
+        if is_running {
+            let container =
+                user.names.iter().flatten().map(|name| name.trim_start_matches('/')).collect();
+            return Err(NodeError::VolumeInUse { path: path.clone(), container });
+        }
+    }
+    Ok(())
 }
 
 impl RunningTarget {

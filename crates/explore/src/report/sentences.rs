@@ -48,6 +48,11 @@ impl Entry {
         };
         Entry { status, word, detail, url: Some(url(&trial.folder)) }
     }
+
+    /// An entry without a trial.
+    fn skipped(word: &'static str) -> Entry {
+        Entry { status: Status::Skipped, word, detail: String::new(), url: None }
+    }
 }
 
 /// The page of a run. The prefix keeps a folder's name from being read as a scheme.
@@ -55,38 +60,47 @@ pub(super) fn url(folder: &str) -> String {
     format!("./{}/report.html", folder.replace('%', "%25").replace('#', "%23").replace('?', "%3F"))
 }
 
-/// The rows that have a fault to try. A fault has failed if it ever did on its own, with any duration.
+/// The rows that have a fault to try, each with its name and an entry for each column.
 pub(super) fn matrix(search: &Exploration) -> Vec<(&String, Vec<Entry>)> {
     let matrix = &search.matrix;
     let searched = search.searched();
-    let entry = |row, column| {
-        let without =
-            |word| Entry { status: Status::Skipped, word, detail: String::new(), url: None };
-        let Some(cell) =
-            matrix.cells.iter().position(|cell| (cell.row, cell.column) == (row, column))
-        else {
-            return without("-");
-        };
-        let is_own =
-            |trial: &&Trial| trial.proposal.schedule.steps.iter().map(|step| step.cell).eq([cell]);
-        let failed = search.trials.iter().filter(is_own).find(|trial| !trial.failures().is_empty());
-        match failed.or_else(|| searched.iter().copied().find(is_own)) {
-            Some(trial) if trial.doubt().is_some() => {
-                Entry { detail: String::new(), ..Entry::of(trial) }
-            }
-            Some(trial) => Entry::of(trial),
-            None => without("not tried"),
+    let mut rows = vec![];
+    for (row, name) in matrix.rows.iter().enumerate() {
+        if !matrix.cells.iter().any(|cell| cell.row == row) {
+            continue;
         }
+        let mut entries = vec![];
+        for column in 0..matrix.columns.len() {
+            let cell =
+                matrix.cells.iter().position(|cell| cell.row == row && cell.column == column);
+            entries.push(match cell {
+                Some(cell) => cell_entry(cell, &search.trials, &searched),
+                None => Entry::skipped("-"),
+            });
+        }
+        rows.push((name, entries));
+    }
+    rows
+}
+
+/// The outcome of the fault in a cell. It has failed if it ever did on its own, with any duration. Otherwise its trial
+/// among the `searched` ones decides.
+fn cell_entry(cell: usize, trials: &[Trial], searched: &[&Trial]) -> Entry {
+    let has_only_this_fault =
+        |trial: &Trial| matches!(&trial.proposal.schedule.steps[..], [step] if step.cell == cell);
+    if let Some(failed) =
+        trials.iter().find(|trial| has_only_this_fault(trial) && !trial.failures().is_empty())
+    {
+        return Entry::of(failed);
+    }
+    let Some(trial) = searched.iter().find(|trial| has_only_this_fault(trial)) else {
+        return Entry::skipped("not tried");
     };
-    let rows = matrix
-        .rows
-        .iter()
-        .enumerate()
-        .filter(|(row, _)| matrix.cells.iter().any(|cell| cell.row == *row));
-    rows.map(|(row, name)| {
-        (name, (0..matrix.columns.len()).map(|column| entry(row, column)).collect())
-    })
-    .collect()
+    let mut entry = Entry::of(trial);
+    if trial.doubt().is_some() {
+        entry.detail.clear();
+    }
+    entry
 }
 
 /// One line for each reason why faults are left out.

@@ -101,7 +101,7 @@ fn longest_outages(
     Some(all.outages.into_iter().filter(is_part).collect())
 }
 
-/// The start and the end of each failed or slow operation that a check judges.
+/// The start and the end of each failed or slow operation that a check judges. `None`: it judges no operation.
 fn bad_operations(
     run: &Run,
     analysis: &Analysis,
@@ -117,13 +117,29 @@ fn bad_operations(
         Some(Spec::Latency(spec)) => spec.when,
         _ => When::All,
     };
-    let all = || load.points.iter().filter(|point| phases.is_in_phase(point.at(), when));
-    let took = |point: &Point| point.returned().since(point.due());
-    let mut times: Vec<_> = all().map(took).collect();
+    let judged = load.points.iter().filter(|point| phases.is_in_phase(point.at(), when));
+    let slow = percentile_99(judged.clone().map(latency).collect())? / SLOW_FACTOR;
+    let timeout = load.record.header.workload.timeout.0;
+
+    let mut periods = vec![];
+    for point in judged {
+        let is_bad = if is_latency { latency(point) >= slow } else { !point.is_ok() };
+        if is_bad {
+            let start = point.at();
+            periods.push([start, point.returned().clamp(start, start + timeout)]);
+        }
+    }
+    Some(periods)
+}
+
+/// The time from when an operation was due to its return.
+fn latency(point: &Point) -> Duration {
+    point.returned().since(point.due())
+}
+
+/// `None`: there are no times.
+fn percentile_99(mut times: Vec<Duration>) -> Option<Duration> {
     let rank = times.len().checked_sub(1)? * 99 / 100;
-    let slow = *times.select_nth_unstable(rank).1 / SLOW_FACTOR;
-    let bad = all().filter(|point| if is_latency { took(point) >= slow } else { !point.is_ok() });
-    let end =
-        |point: &Point| point.returned().min(point.at() + load.record.header.workload.timeout.0);
-    Some(bad.map(|point| [point.at(), end(point).max(point.at())]).collect())
+    let (_, time, _) = times.select_nth_unstable(rank);
+    Some(*time)
 }

@@ -192,20 +192,33 @@ fn listed<'a>(record: &'a Record, finding: &Finding) -> Vec<&'a Operation> {
 /// from the last good answer about an object to the wrong one.
 fn violation(record: &Record, finding: &Finding) -> Option<Period> {
     let all = listed(record, finding);
-    if let Some(write) = all.iter().find(|o| finding.code == Code::Duplicate && !o.call.is_read()) {
-        let is_own = |o: &&&Operation| legend::key(&o.call) == legend::key(&write.call);
-        let read = all.iter().filter(is_own).filter(|o| o.id != write.id);
-        return Some([write.invoked, read.filter_map(|o| o.returned).max()?]);
+    if finding.code == Code::Duplicate
+        && let Some(write) = all.iter().find(|o| !o.call.is_read())
+    {
+        let seen_at = all
+            .iter()
+            .filter(|o| o.id != write.id && has_same_key(o, write))
+            .filter_map(|o| o.returned)
+            .max()?;
+        return Some([write.invoked, seen_at]);
     }
-    let wrong = all.iter().filter(|o| o.stage == Stage::Load).max_by_key(|o| o.invoked)?;
-    let end = match all.iter().find(|o| o.stage != Stage::Load) {
-        Some(final_read) => return Some([wrong.invoked, final_read.returned?]),
-        None => wrong.returned.unwrap_or(wrong.invoked),
-    };
-    let is_good = |o: &&Operation| {
-        o.outcome.is_ok()
-            && latest_effect(o) < wrong.invoked
-            && legend::key(&o.call) == legend::key(&wrong.call)
-    };
-    Some([record.operations.iter().rfind(is_good).unwrap_or(wrong).invoked, end])
+
+    let last_of_load = all.iter().filter(|o| o.stage == Stage::Load).max_by_key(|o| o.invoked)?;
+    if let Some(final_read) = all.iter().find(|o| o.stage != Stage::Load) {
+        return Some([last_of_load.invoked, final_read.returned?]);
+    }
+
+    // Without a final read, the last operation has the wrong answer.
+    let wrong = last_of_load;
+    let last_good = record
+        .operations
+        .iter()
+        .rfind(|o| o.outcome.is_ok() && latest_effect(o) < wrong.invoked && has_same_key(o, wrong));
+    let start = last_good.map_or(wrong.invoked, |good| good.invoked);
+    Some([start, wrong.returned.unwrap_or(wrong.invoked)])
+}
+
+/// Whether two operations are about the same object.
+fn has_same_key(one: &Operation, other: &Operation) -> bool {
+    legend::key(&one.call) == legend::key(&other.call)
 }

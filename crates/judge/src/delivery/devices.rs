@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 
 use foldhash::HashMap;
 
-use super::connections::Connections;
+use super::connections::{Connection, Connections};
 use firedrill_record::history::deliveries::{
-    NEWCOMER_GRACE, Subscriber, SubscriberEvent, Subscriptions,
+    Delivery, NEWCOMER_GRACE, Subscriber, SubscriberEvent, Subscriptions,
 };
 use firedrill_record::history::{Message, Time};
 
@@ -25,44 +25,74 @@ pub fn users(all: &Subscriptions) -> Vec<Subscriber> {
     by_user(all).map(merge).collect()
 }
 
+/// Combines the devices of a user, at least one, into one subscriber.
 fn merge(devices: &[Subscriber]) -> Subscriber {
     let mut user = Subscriber::default();
     user.key = devices[0].key;
     user.role = devices[0].role;
     user.deliveries = devices.iter().flat_map(|one| one.deliveries.iter().copied()).collect();
     user.deliveries.sort_by_key(|delivery| delivery.at);
+
     let connections: Vec<_> = devices.iter().flat_map(|one| Connections::of(one).all).collect();
+    let ends: Vec<Time> = connections.iter().filter_map(|one| Some(one.end?.0)).collect();
     let mut events: Vec<_> = devices.iter().flat_map(|one| one.events.iter().cloned()).collect();
     // The other devices may have lost their connections too, and not know it yet. So after a disconnection, the user
     // is connected again only with a sign of life.
-    let mut proofs = vec![];
-    for (end, _) in connections.iter().filter_map(|connection| connection.end) {
-        let open = || connections.iter().filter(|other| other.from <= end);
-        let later = &user.deliveries[user.deliveries.partition_point(|one| one.at <= end)..];
-        let proof =
-            open().find(|other| other.end.is_none()).map(|other| (end, other)).or_else(|| {
-                let at = later.first()?.at;
-                Some((at, open().find(|other| other.end.is_some_and(|(until, _)| until > at))?))
-            });
-        proofs.extend(proof.map(|(at, other)| {
-            (at, SubscriberEvent::Subscribed { node: other.node.map(String::from) })
-        }));
-    }
-    events.extend(proofs);
-    events.sort_by_key(|(at, _)| *at);
-    // A failed attempt of one device does not end the connection of another one.
-    let ends: Vec<_> = connections.iter().filter_map(|one| Some(one.end?.0)).collect();
-    let mut is_connected = false;
-    events.retain(|(at, event)| match event {
-        SubscriberEvent::Subscribed { .. } => !std::mem::replace(&mut is_connected, true),
-        SubscriberEvent::Disconnected { .. } | SubscriberEvent::Left => {
-            is_connected &= !ends.contains(at);
-            !is_connected
+    for &end in &ends {
+        if let Some((at, other)) = sign_of_life(end, &connections, &user.deliveries) {
+            events.push((at, SubscriberEvent::Subscribed { node: other.node.map(String::from) }));
         }
-        _ => true,
-    });
-    user.events = events;
+    }
+    events.sort_by_key(|(at, _)| *at);
+    user.events = without_redundant_events(events, &ends);
     user
+}
+
+/// When one of the connections that began by `end` is known to work after that time, and which one. `deliveries` are
+/// those of all devices, in order.
+fn sign_of_life<'a>(
+    end: Time,
+    connections: &[Connection<'a>],
+    deliveries: &[Delivery],
+) -> Option<(Time, Connection<'a>)> {
+    let begun = || connections.iter().filter(|other| other.from <= end);
+    if let Some(lasting) = begun().find(|other| other.end.is_none()) {
+        return Some((end, *lasting));
+    }
+    let next_delivery = deliveries.get(deliveries.partition_point(|one| one.at <= end))?;
+    let at = next_delivery.at;
+    let open = begun().find(|other| other.end.is_some_and(|(until, _)| until > at))?;
+    Some((at, *open))
+}
+
+/// Drops the subscriptions and the failed attempts that happen while the user is connected. `ends` are the times at
+/// which a device lost a connection.
+fn without_redundant_events(
+    events: Vec<(Time, SubscriberEvent)>,
+    ends: &[Time],
+) -> Vec<(Time, SubscriberEvent)> {
+    let mut kept = vec![];
+    let mut is_connected = false;
+    for (at, event) in events {
+        match event {
+            SubscriberEvent::Subscribed { .. } => {
+                if is_connected {
+                    continue;
+                }
+                is_connected = true;
+            }
+            SubscriberEvent::Disconnected { .. } | SubscriberEvent::Left => {
+                // A failed attempt of one device does not end the connection of another one.
+                if is_connected && !ends.contains(&at) {
+                    continue;
+                }
+                is_connected = false;
+            }
+            _ => {}
+        }
+        kept.push((at, event));
+    }
+    kept
 }
 
 /// Whether the server sends a new message to all connected devices: some user had one on all of them before this time.

@@ -55,30 +55,44 @@ impl Inspection<'_> {
 
 /// Reports the channels whose late joiners after the last heal got no subscription that lasted or delivered.
 pub fn locked_out(facts: &Facts, spec: &DeliveryCheck) -> Vec<Problem> {
-    let healed =
+    let last_heal =
         facts.record.faults.iter().filter_map(|f| Some(f.healed.as_ref()?.effective)).max();
-    let mut channels = BTreeMap::<_, Vec<_>>::new();
-    for (number, subscriber) in facts.subscribers().filter(|(_, one)| one.role == Role::LateJoiner)
-    {
-        let started_at = subscriber.events.first().map(|(at, _)| *at);
-        if let Some(at) = started_at.filter(|at| healed.is_some_and(|healed| *at >= healed)) {
+    let Some(last_heal) = last_heal else { return vec![] };
+    if facts.subscriptions.drained.is_none() {
+        return vec![];
+    }
+
+    let mut joiners_by_channel = BTreeMap::<_, Vec<(Time, Inspection)>>::new();
+    for (number, subscriber) in facts.subscribers() {
+        if subscriber.role == Role::LateJoiner
+            && let Some(&(started_at, _)) = subscriber.events.first()
+            && started_at >= last_heal
+        {
             let connections = Connections::of(subscriber);
             let inspection = Inspection { facts, spec, number, subscriber, connections };
-            channels.entry(subscriber.key).or_default().push((at, inspection));
+            joiners_by_channel.entry(subscriber.key).or_default().push((started_at, inspection));
         }
     }
-    let is_served = |(_, one): &(Time, Inspection)| {
-        one.connections.all.last().is_some_and(|last| last.end.is_none())
-            || !one.check_deliveries(&mut |_| {}).order.is_empty()
-    };
-    let all = channels
-        .values()
-        .filter(|all| facts.subscriptions.drained.is_some() && !all.iter().any(is_served));
-    let problem = |all: &Vec<(Time, Inspection)>| {
-        let (at, first) = all.first()?;
-        (first.offered(*at)? >= spec.within.0).then(|| first.problem(Kind::LockedOut, None, *at))
-    };
-    all.filter_map(problem).collect()
+
+    let mut problems = vec![];
+    for joiners in joiners_by_channel.values() {
+        if joiners.iter().any(|(_, joiner)| is_served(joiner)) {
+            continue;
+        }
+        // The channel must have had messages for as long as a node may take to deliver the first one.
+        if let Some((started_at, first)) = joiners.first()
+            && first.offered(*started_at).is_some_and(|time| time >= spec.within.0)
+        {
+            problems.push(first.problem(Kind::LockedOut, None, *started_at));
+        }
+    }
+    problems
+}
+
+/// Whether a late joiner was still subscribed at the end, or received a message.
+fn is_served(joiner: &Inspection) -> bool {
+    joiner.connections.all.last().is_some_and(|last| last.end.is_none())
+        || !joiner.check_deliveries(&mut |_| {}).order.is_empty()
 }
 
 /// Fails a measurement of `reconnect` if a newcomer or a late joiner stayed without messages.

@@ -25,6 +25,7 @@ use crate::times::heals::Heals;
 use crate::times::intervals::Intervals;
 use crate::{Budget, Check, Code, Finding, Measurement, Names, Scope, ScopedCheck, Spec, spec};
 use firedrill_record::history::Record;
+use firedrill_record::history::run::Run;
 use firedrill_record::inventory::Inventory;
 
 impl Spec {
@@ -91,6 +92,12 @@ impl Spec {
     }
 }
 
+/// Measures a check of writes. If the run reads them by their IDs, the answers to those lookups explain the result.
+fn measure_with_lookups(spec: &Spec, run: &Run, record: &Record, budget: Budget) -> Measurement {
+    let measured = spec.measure(record, Names::none(), budget);
+    if run.reads_by_id() { lookups::explain(record, measured) } else { measured }
+}
+
 /// A check of a record without its run.
 struct OfRecord(Spec, Budget);
 
@@ -126,8 +133,9 @@ impl Requirement for ScopedCheck {
         // and pass with them.
         let is_part = matches!(self.scope, Scope::Operation(_));
         let is_faulted = self.average().is_some_and(|average| average.when == spec::When::Faulted);
+        // A deploy without a rollback counts as a fault until the end of the load.
         let extended =
-            (is_part && is_faulted).then(|| deploys::without_end(run, &run.record)).flatten();
+            if is_part && is_faulted { deploys::without_end(run, &run.record) } else { None };
         let of_extended = extended.as_ref().map(Analysis::new);
         let with_phases = if is_part { of_extended.as_ref().unwrap_or(whole) } else { analysis };
         match self.spec.clone() {
@@ -143,13 +151,10 @@ impl Requirement for ScopedCheck {
             }
             Spec::Redundancy(spec) => redundancy::Redundancy(spec).measure(record, &Heals::of(run)),
             Spec::Alert(spec) => alert::Alert(spec).measure(record, self.until_heal),
-            spec @ (Spec::LostWrites(_) | Spec::Set) => {
-                let measure = |one: &Record| match spec.measure(one, Names::none(), budget) {
-                    measured if run.reads_by_id() => lookups::explain(one, measured),
-                    measured => measured,
-                };
-                let Spec::LostWrites(limit) = &spec else { return measure(record) };
-                short_wait::qualify(run, limit.max, entries::measure_losses(run, record, measure))
+            Spec::Set => measure_with_lookups(&self.spec, run, record, budget),
+            Spec::LostWrites(spec) => {
+                let measure = |one: &Record| measure_with_lookups(&self.spec, run, one, budget);
+                short_wait::qualify(run, spec.max, entries::measure_losses(run, record, measure))
             }
             spec => spec.measure(record, Names::none(), budget),
         }

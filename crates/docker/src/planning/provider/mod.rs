@@ -183,16 +183,19 @@ fn follow_moved_ports(
     if spec.compose.is_none() || !moved_ports::has_addresses(prepared) {
         return Ok(());
     }
-    let changes = || {
-        let compose = compose(&spec, Path::new(&prepared.file))?;
-        compose.map_or_else(
-            || Ok(AddressChanges::default()),
-            |compose| block_on(|| compose.address_changes())?,
-        )
+    let mut known = known.lock();
+    let changes = match known.take() {
+        Some(changes) => changes,
+        None => find_address_changes(&spec, Path::new(&prepared.file))
+            .map_err(|e| Refused::from(e).diagnose(&prepared.scenario))?,
     };
-    let changes = known.lock().take().map_or_else(changes, Ok);
-    let changes = changes.map_err(|e| Refused::from(e).diagnose(&prepared.scenario))?;
-    moved_ports::follow(prepared, known.lock().insert(changes))
+    moved_ports::follow(prepared, known.insert(changes))
+}
+
+/// Asks Compose which addresses differ in the drill's copy of the project. `file` is the path of the scenario.
+fn find_address_changes(spec: &scenario::Docker, file: &Path) -> Result<AddressChanges, Error> {
+    let Some(compose) = compose(spec, file)? else { return Ok(AddressChanges::default()) };
+    block_on(|| compose.address_changes())?
 }
 
 /// Queries the engine for the containers that the scenario names.

@@ -12,7 +12,7 @@ use super::writes::{self, Missing, Write, Writes};
 use super::{DataLoss, Injected, injected, text};
 use super::{failback, restores};
 use crate::claims::claim::Claim;
-use crate::{Code, Measurement};
+use crate::{Code, Measurement, Verdict};
 use firedrill_record::history::protection::Observation;
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{Key, Outcome, Stage, Time};
@@ -26,6 +26,7 @@ const IDLE_MAX: Duration = Duration::from_secs(5);
 /// noise.
 const HANG_MARGIN: Duration = Duration::from_secs(1);
 
+/// Judges each fault, and returns the worst result, with the lost writes of all faults as a figure.
 pub(super) fn check(run: &Run, spec: &DataLoss) -> Measurement {
     let faults = injected(&run.record);
     let of_system = writes::follow(run, &faults, None);
@@ -33,43 +34,59 @@ pub(super) fn check(run: &Run, spec: &DataLoss) -> Measurement {
         let measured = Measurement::new(Code::LostWrite, text::lost_without_fault(write));
         return measured.with_operations(&run.record, [write.operation]);
     }
-    let judge = |fault: &Injected| {
+
+    let mut results = vec![];
+    for &fault in &faults {
         if fault.is_copy() {
-            judge(run, &writes::follow(run, &faults, Some(*fault)), *fault, spec)
+            let of_copy = writes::follow(run, &faults, Some(fault));
+            results.push(judge(run, &of_copy, fault, spec));
         } else {
-            let measured = judge(run, &of_system, *fault, spec);
-            match &failback::lost_writes(run, &faults, &of_system, *fault)[..] {
-                [] => measured,
-                lost @ [first, ..] => {
-                    let mut failed = Measurement::new(
-                        Code::LostInFailback,
-                        text::lost_in_failback(*fault, lost.len(), first),
-                    );
-                    failed.figures = measured.figures;
-                    failed.during(Some(fault.span)).with_operations(&run.record, [first.operation])
-                }
-            }
+            results.push(judge_with_failback(run, &faults, &of_system, fault, spec));
         }
-    };
-    let results: Vec<Measurement> = faults.iter().map(judge).collect();
-    let figure = |measured: &Measurement, name| measured.figures.get(name).copied();
-    let rank = |measured: &&Measurement| {
-        // A later switchover may get a part of the same loss, which names the cause less well.
-        let is_of_failback = measured.evaluation == Code::LostInFailback;
-        (
-            measured.evaluation.rank(),
-            is_of_failback,
-            figure(measured, "data_loss_ms").map(|ms| ms as u64),
-        )
-    };
-    let Some(mut worst) = results.iter().max_by_key(rank).cloned() else {
+    }
+    let Some(mut worst) = results.iter().max_by_key(|result| severity(result)).cloned() else {
         return Measurement::new(Code::FaultNotInjected, text::NO_FAULT);
     };
-    let others = results.iter().filter(|other| other.fault != worst.fault);
-    let others: Vec<String> = others.take(20).map(|other| other.summary.clone()).collect();
-    let lost = results.iter().filter_map(|measured| figure(measured, "lost_writes"));
-    worst.figures.extend(lost.reduce(|a, b| a + b).map(|lost| ("lost_writes".into(), lost)));
+
+    let total_lost = results
+        .iter()
+        .filter_map(|result| result.figures.get("lost_writes").copied())
+        .reduce(|a, b| a + b);
+    if let Some(total_lost) = total_lost {
+        worst.figures.insert("lost_writes".into(), total_lost);
+    }
+    let others: Vec<String> = results
+        .iter()
+        .filter(|other| other.fault != worst.fault)
+        .take(20)
+        .map(|other| other.summary.clone())
+        .collect();
     worst.with_evidence(text::unequal_nodes(&writes::items_by_node(run))).with_evidence(others)
+}
+
+/// Judges a fault of the system itself. A write that its failback has lost fails it, whatever the limit is.
+fn judge_with_failback(
+    run: &Run,
+    faults: &[Injected],
+    writes: &Writes,
+    fault: Injected,
+    spec: &DataLoss,
+) -> Measurement {
+    let measured = judge(run, writes, fault, spec);
+    let lost = failback::lost_writes(run, faults, writes, fault);
+    let Some(first) = lost.first() else { return measured };
+    let summary = text::lost_in_failback(fault, lost.len(), first);
+    let mut failed = Measurement::new(Code::LostInFailback, summary);
+    failed.figures = measured.figures;
+    failed.during(Some(fault.span)).with_operations(&run.record, [first.operation])
+}
+
+/// The key by which the results of faults are compared. The worst result has the greatest key.
+fn severity(result: &Measurement) -> (Verdict, bool, Option<u64>) {
+    // A later switchover may get a part of the same loss, which names the cause less well.
+    let is_of_failback = result.evaluation == Code::LostInFailback;
+    let loss_ms = result.figures.get("data_loss_ms").map(|ms| *ms as u64);
+    (result.evaluation.rank(), is_of_failback, loss_ms)
 }
 
 /// Which fault a missing write counts for, if several may have lost it.

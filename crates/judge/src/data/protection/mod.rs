@@ -20,6 +20,8 @@ pub(crate) mod tests;
 mod text;
 mod writes;
 
+use std::collections::HashMap;
+
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -204,32 +206,50 @@ pub(crate) struct LostWrite {
 pub(crate) fn lost_writes(run: &Run, fault: Option<u32>) -> (Vec<LostWrite>, Vec<Time>) {
     let writes::Writes { surviving, mut missing, mut newest, replaced, .. } =
         writes::follow(run, &injected(&run.record), None);
-    let all = surviving.iter().chain(missing.iter().map(|one| &one.write));
-    let acknowledged: std::collections::HashMap<_, _> =
-        all.map(|write| (write.key, write.acknowledged_at)).collect();
-    let counts = |one: &writes::Missing| match (fault, one.faults) {
-        (Some(id), all) => all.is_some_and(|all| all.iter().any(|one| one.span.id == id)),
-        (None, all) => all.is_none_or(|[first, _]| !first.is_disaster()),
-    };
-    if fault.is_some() || missing.iter().any(counts) {
-        missing.retain(counts);
+    let acknowledged: HashMap<_, _> = surviving
+        .iter()
+        .chain(missing.iter().map(|one| &one.write))
+        .map(|write| (write.key, write.acknowledged_at))
+        .collect();
+    if let Some(id) = fault {
+        missing.retain(|one| may_be_lost_by(one, id));
+    } else if !missing.iter().all(is_lost_in_disaster) {
+        missing.retain(|one| !is_lost_in_disaster(one));
     }
+    // Keep only the reads that show a newer write than all earlier reads, so that both of their times ascend.
     newest.sort_unstable();
-    newest.dedup_by(|next, last| next.1 <= last.1);
-    let lost = missing.iter().map(|writes::Missing { write, vanished: [from, to], .. }| {
-        // A write that no read has shown may wait in a queue, until a newer one has passed it.
+    newest.dedup_by(|(_, written_at), (_, newest_so_far)| *written_at <= *newest_so_far);
+
+    let mut lost = vec![];
+    for writes::Missing { write, vanished, .. } in missing {
+        let [from, mut to] = vanished;
         let acknowledged_at = write.acknowledged_at;
-        let passed = newest.get(newest.partition_point(|(_, written)| *written <= acknowledged_at));
-        let to = match passed {
-            Some(&(passed_at, _)) if *from == acknowledged_at => passed_at.max(*to),
-            _ => *to,
-        };
+        // A write that no read has shown may wait in a queue, until a newer one has passed it.
+        let was_never_seen = from == acknowledged_at;
+        let first_newer = newest.partition_point(|(_, written_at)| *written_at <= acknowledged_at);
+        if was_never_seen && let Some(&(passed_at, _)) = newest.get(first_newer) {
+            to = to.max(passed_at);
+        }
         // The write was gone when another write got its id.
-        let reused = replaced.get(&write.key).and_then(|other| acknowledged.get(other));
-        let to = reused.filter(|at| *at > from).map_or(to, |at| to.min(*at));
-        LostWrite { acknowledged_at, vanished: [*from, to] }
-    });
-    (lost.collect(), surviving.iter().map(|write| write.acknowledged_at).collect())
+        if let Some(other) = replaced.get(&write.key)
+            && let Some(&reused_at) = acknowledged.get(other)
+            && reused_at > from
+        {
+            to = to.min(reused_at);
+        }
+        lost.push(LostWrite { acknowledged_at, vanished: [from, to] });
+    }
+    (lost, surviving.iter().map(|write| write.acknowledged_at).collect())
+}
+
+/// Whether the fault with this ID is the first or the last one that may have lost a write.
+fn may_be_lost_by(missing: &writes::Missing, id: u32) -> bool {
+    missing.faults.is_some_and(|[first, last]| first.span.id == id || last.span.id == id)
+}
+
+/// Whether the first fault that may have lost a write is a disaster.
+fn is_lost_in_disaster(missing: &writes::Missing) -> bool {
+    missing.faults.is_some_and(|[first, _]| first.is_disaster())
 }
 
 /// The injected faults, in the order of their injections.

@@ -25,34 +25,35 @@ pub(crate) fn needed_time(
     evaluate: impl Fn(&Record) -> Evaluation,
 ) -> Option<Duration> {
     let LoadSpan { began, ended } = run.record.load?;
-    let added = added(run, began, ended?)?;
+    let ended = ended?;
+    let added = added(run, began, ended)?;
     let has_plan = run.record.faults.iter().any(|f| f.is_planned());
-    let length = ended?.since(began);
+    // Faults on demand lengthen this phase wherever they are.
+    let counts_demanded = when == When::Faulted && has_plan;
+    let is_added =
+        |at: Time| (counts_demanded && has_only_demanded_faults(run, at)) || added.contains(at);
+
+    // Sample the load, to measure the phase of the check and the added part of it.
     let phases = whole.extended().phases();
-    let is_added = |at: Time| {
-        // Faults on demand lengthen this phase wherever they are.
-        let active = run
-            .record
-            .faults
-            .iter()
-            .filter(|f| overlap::span(f).is_some_and(|span| span.contains(&at)));
-        let is_demanded = when == When::Faulted
-            && has_plan
-            && active.map(|f| f.is_planned()).max() == Some(false);
-        is_demanded || added.contains(at)
-    };
-    let instants = (0..STEPS).map(|step| began + length / STEPS * step);
-    let instants: Vec<_> = instants.filter(|at| phases.is_in_phase(*at, when)).collect();
-    let [time, total] = [instants.iter().filter(|at| is_added(**at)).count(), instants.len()]
-        .map(|count| length / STEPS * count as u32);
+    let interval = ended.since(began) / STEPS;
+    let instants: Vec<Time> = (0..STEPS)
+        .map(|step| began + interval * step)
+        .filter(|at| phases.is_in_phase(*at, when))
+        .collect();
+    let phase_time = interval * instants.len() as u32;
+    let added_time = interval * instants.iter().filter(|at| is_added(**at)).count() as u32;
     // Outages that are planned one after the other may have become one.
     let merged: Duration = overlap::unplanned(run).map(|(.., time)| time).sum();
-    let is_needed = match share {
-        _ if (time + merged).is_zero() => false,
+    if (added_time + merged).is_zero() {
+        return None;
+    }
+
+    let fails_as_planned = match share {
         Some((figure, least)) => {
-            let bad = (1.0 - measured.figures.get(figure)? / 100.0) * total.as_secs_f64();
-            bad + bad.min(merged.as_secs_f64())
-                > (1.0 - least.fraction()) * (total - time).as_secs_f64()
+            let bad_share = 1.0 - measured.figures.get(figure)? / 100.0;
+            let bad_s = bad_share * phase_time.as_secs_f64();
+            let allowed_s = (1.0 - least.fraction()) * (phase_time - added_time).as_secs_f64();
+            bad_s + bad_s.min(merged.as_secs_f64()) > allowed_s
         }
         None => {
             let mut planned = record.clone();
@@ -60,7 +61,15 @@ pub(crate) fn needed_time(
             !evaluate(&planned).is_met()
         }
     };
-    is_needed.then_some(time + merged)
+    if fails_as_planned { Some(added_time + merged) } else { None }
+}
+
+/// Whether a fault on demand is active at this time, and no planned one.
+fn has_only_demanded_faults(run: &Run, at: Time) -> bool {
+    let active = || {
+        run.record.faults.iter().filter(|f| overlap::span(f).is_some_and(|span| span.contains(&at)))
+    };
+    active().any(|f| !f.is_planned()) && !active().any(|f| f.is_planned())
 }
 
 /// The intervals by which planned injections and heals, and the end, came later than the plan has them. `None`: no

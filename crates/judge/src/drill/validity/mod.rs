@@ -180,7 +180,6 @@ impl PhaseCounts<'_> {
 /// Whether enough operations succeeded before the first fault and after each fault, and enough were invoked during
 /// each.
 pub fn work(analysis: &Analysis) -> Finding {
-    let record = analysis.record;
     let Some(load) = &analysis.load else {
         return Finding::new(Code::NoOperations, text::NO_OPERATION);
     };
@@ -189,49 +188,58 @@ pub fn work(analysis: &Analysis) -> Finding {
     if ok == 0 && overload.is_none() {
         return Finding::new(Code::NoSuccess, text::no_success(load.points.len()));
     }
-    let mut phases = vec![];
+
+    let phases = count_phases(analysis.record, load);
+    let finding = if let Some(overload) = overload {
+        Finding::new(Code::RunnerBusy, text::overload(&overload))
+    } else if let Some(work) = phases.iter().find(|work| !work.is_enough()) {
+        let finding = Finding::new(Code::NotEnoughWork, text::not_enough(work));
+        match work.phase {
+            Phase::BeforeFaults => finding,
+            Phase::During(fault) | Phase::After(fault) => finding.during(Some(fault)),
+        }
+    } else {
+        let without_witness = Window::first_without_witness(load);
+        let unsent = unsent_peak(load, analysis);
+        if let Some(fault) = without_witness {
+            Finding::new(Code::NoWitness, describe::no_witness(fault)).during(Some(fault))
+        } else if let Some(reason) = unsent {
+            Finding::new(Code::NotEnoughWork, reason)
+        } else {
+            Finding::pass(text::succeeded(ok, load.points.len()))
+        }
+    };
+    finding
+        .with_evidence(phases.iter().map(text::work))
+        .with_figure("operations", load.points.len() as f64)
+}
+
+/// Counts the operations before the first fault, and during and after each fault.
+fn count_phases<'a>(record: &'a Record, load: &Load) -> Vec<PhaseCounts<'a>> {
     let delays = ClientDelays::from_record(record);
-    let mut count = |phase, from: Time, to: Time| {
+    let count = |phase: Phase<'a>, from: Time, to: Time| {
         let points = load.between(from, to);
         let ok = points.iter().filter(|p| p.is_ok()).count();
         let offered = (to.since(from).as_secs_f64() * load.rate_between(from, to)) as usize;
         // The system may never have seen the operations that the client program lost.
         let invoked = points.iter().filter(|point| !delays.is_lost(**point)).count();
-        phases.push(PhaseCounts { phase, invoked, ok, offered });
+        PhaseCounts { phase, invoked, ok, offered }
     };
-    count(Phase::BeforeFaults, load.started_at, load.first_fault);
+    let mut phases = vec![count(Phase::BeforeFaults, load.started_at, load.first_fault)];
     for fault in &record.faults {
         let Some(from) = issued(fault) else { continue };
         let healed = fault.healed.as_ref().map(|h| h.effective);
         let to = healed.unwrap_or(load.ended_at).min(load.ended_at);
-        count(Phase::During(fault), from, to);
-        if let Some(healed) = healed {
-            let next = load.next_fault(healed);
-            if next.since(healed) >= Duration::from_secs(1) || next >= load.ended_at {
-                count(Phase::After(fault), healed, next);
-            }
+        phases.push(count(Phase::During(fault), from, to));
+
+        let Some(healed) = healed else { continue };
+        // A short pause between two faults is not a phase.
+        let next = load.next_fault(healed);
+        if next.since(healed) >= Duration::from_secs(1) || next >= load.ended_at {
+            phases.push(count(Phase::After(fault), healed, next));
         }
     }
-    let finding = match (overload, phases.iter().find(|work| !work.is_enough())) {
-        (Some(overload), _) => Finding::new(Code::RunnerBusy, text::overload(&overload)),
-        (None, Some(work)) => {
-            let finding = Finding::new(Code::NotEnoughWork, text::not_enough(work));
-            match work.phase {
-                Phase::BeforeFaults => finding,
-                Phase::During(fault) | Phase::After(fault) => finding.during(Some(fault)),
-            }
-        }
-        (None, None) => match (Window::first_without_witness(load), unsent_peak(load, analysis)) {
-            (Some(fault), _) => {
-                Finding::new(Code::NoWitness, describe::no_witness(fault)).during(Some(fault))
-            }
-            (None, Some(reason)) => Finding::new(Code::NotEnoughWork, reason),
-            (None, None) => Finding::pass(text::succeeded(ok, load.points.len())),
-        },
-    };
-    finding
-        .with_evidence(phases.iter().map(text::work))
-        .with_figure("operations", load.points.len() as f64)
+    phases
 }
 
 /// Says why the system never got the peak of a changing rate. Operations during faults do not count, because a fault

@@ -60,51 +60,83 @@ fn end_of_wait(told: &DependencyCall) -> Time {
     told.ended + told.retry_after.unwrap_or_default().saturating_sub(TOLERANCE)
 }
 
+/// Judges the retries of the calls whose answers asked the caller to wait.
 pub(super) fn judge(facts: &Facts) -> Measurement {
-    let told = facts.calls.iter().copied().filter(|call| call.retry_after.is_some());
-    let told: Vec<_> = told.filter(|call| call.at >= facts.load.started_at).collect();
+    let deferred: Vec<&DependencyCall> = facts
+        .calls
+        .iter()
+        .copied()
+        .filter(|call| call.retry_after.is_some() && call.at >= facts.load.started_at)
+        .collect();
     let uses_values = !facts.can_have_several_calls();
     let retries = retries(facts, uses_values);
-    let early: Vec<_> = retries.iter().filter(|(told, next)| next.at < end_of_wait(told)).collect();
-    if let Some(first) = early.first() {
-        let fault = describe::overlapping(facts.load.record, first.0.at, first.0.ended);
-        let summary = text::too_early(early.len(), told.len(), first);
+    let early: Vec<_> = retries.iter().filter(|(call, next)| next.at < end_of_wait(call)).collect();
+    if let Some(&retry) = early.first() {
+        let (call, _) = retry;
+        let fault = describe::overlapping(facts.load.record, call.at, call.ended);
+        let summary = text::too_early(early.len(), deferred.len(), retry);
         return Measurement::new(Code::RetriedTooEarly, summary)
             .during(fault)
             .with_figure("early_retries", early.len() as f64);
     }
-    let Some(first) = told.iter().find(|call| end_of_wait(call) <= facts.ended) else {
-        return Measurement::new(
-            Code::NoCalls,
-            text::nobody_told(&facts.check.to, !told.is_empty()),
-        );
+
+    // A pass needs a wait that was observed to its end.
+    let Some(first) = deferred.iter().find(|call| end_of_wait(call) <= facts.ended) else {
+        let summary = text::nobody_told(&facts.check.to, !deferred.is_empty());
+        return Measurement::new(Code::NoCalls, summary);
     };
     let mut doubt = facts.doubt(first.at, facts.ended);
-    if retries.is_empty() && told.iter().any(|call| !uses_values || call.values.is_empty()) {
-        let (from, to) = (first.ended, end_of_wait(first));
+
+    // If retries may have gone unrecognized, only the number of calls can show them.
+    let lacks_values = !uses_values || deferred.iter().any(|call| call.values.is_empty());
+    if retries.is_empty() && lacks_values {
         let baseline = Baseline::of(facts);
-        let calls = facts.between(from, to).len();
-        let expected = baseline.as_ref().map(|baseline| baseline.expected(from, to));
-        if let Some(expected) = expected.filter(|expected| calls as f64 > expected.high + 1.0) {
-            return Measurement::new(
-                Code::RetriedTooEarly,
-                text::too_many_in_wait(first, calls, expected.middle),
-            );
+        if let Some(baseline) = &baseline
+            && let Some(summary) = too_many_calls(facts, baseline, first)
+        {
+            return Measurement::new(Code::RetriedTooEarly, summary);
         }
         let has_paused =
-            told.iter().all(|call| facts.between(call.ended, end_of_wait(call)).is_empty());
-        // Operations just before the start count as expected, although their calls may have come before it.
-        let is_as_expected = |baseline: &Baseline, to| {
-            let earlier = baseline.expected(from, from).middle;
-            let missing = baseline.expected(from, to).middle - facts.between(from, to).len() as f64;
-            baseline.is_exact()
-                && (0.0..=earlier + 1.0).contains(&missing)
-                && told.len() as f64 > earlier + 1.0
-        };
+            deferred.iter().all(|call| facts.between(call.ended, end_of_wait(call)).is_empty());
         let has_no_retry = baseline
-            .is_some_and(|all| is_as_expected(&all, to) && is_as_expected(&all, facts.ended));
-        doubt = doubt
-            .or((!has_paused && !has_no_retry).then(|| (Code::TooUncertain, text::ALIKE.into())));
+            .is_some_and(|baseline| rules_out_retries(facts, &baseline, first, deferred.len()));
+        if doubt.is_none() && !has_paused && !has_no_retry {
+            doubt = Some((Code::TooUncertain, text::ALIKE.into()));
+        }
     }
-    conclude(0, Code::RetriedTooEarly, text::waited(told.len(), retries.len()), doubt)
+    conclude(0, Code::RetriedTooEarly, text::waited(deferred.len(), retries.len()), doubt)
+}
+
+/// Says that the wait after `call` had more calls than the operations cause, if it had.
+fn too_many_calls(facts: &Facts, baseline: &Baseline, call: &DependencyCall) -> Option<String> {
+    let from = call.ended;
+    let to = end_of_wait(call);
+    let calls = facts.between(from, to).len();
+    let expected = baseline.expected(from, to);
+    if calls as f64 > expected.high + 1.0 {
+        return Some(text::too_many_in_wait(call, calls, expected.middle));
+    }
+    None
+}
+
+/// Whether the operations account for all calls after `first`, both until the end of its wait and until the end of the
+/// observation. `deferred` is the number of calls whose answers asked to wait.
+fn rules_out_retries(
+    facts: &Facts,
+    baseline: &Baseline,
+    first: &DependencyCall,
+    deferred: usize,
+) -> bool {
+    let from = first.ended;
+    // Operations just before the start count as expected, although their calls may have come before it.
+    let tolerance = baseline.expected(from, from).middle + 1.0;
+    let is_as_expected_until = |to: Time| {
+        let missing = baseline.expected(from, to).middle - facts.between(from, to).len() as f64;
+        (0.0..=tolerance).contains(&missing)
+    };
+    // The tolerance could hide the retries of a few calls.
+    baseline.is_exact()
+        && deferred as f64 > tolerance
+        && is_as_expected_until(end_of_wait(first))
+        && is_as_expected_until(facts.ended)
 }

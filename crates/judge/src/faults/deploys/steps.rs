@@ -26,27 +26,46 @@ pub fn in_steps(run: &Run, record: &Record, since: Since) -> Option<Record> {
 /// Adds a fault for each further replacement of a deploy, and moves the deploy's heal to the start of the rollback.
 fn add_replacements(faults: &mut Vec<FaultSpan>, deploy: &Deploy) {
     let Some(injected) = &deploy.fault.injected else { return };
-    let first = deploy.replacements(true).next();
-    let healed = if deploy.is_kept() { None } else { deploy.fault.healed.clone() };
-    let healed = healed
-        .map(|heal| Change { effective: first.map_or(heal.effective, |step| step.to), ..heal });
-    let span = |steps: &[&DeployStep], at: Time, healed: Option<Change>| {
-        let injected = Some(Change { issued: at, effective: at, ..injected.clone() });
-        let what = text::replacement(&deploy.fault.what, steps);
-        FaultSpan { what, injected, healed, ..deploy.fault.clone() }
+    let healed = heal_of_rollout(deploy);
+    for fault in faults.iter_mut().filter(|fault| fault.id == deploy.fault.id) {
+        fault.healed.clone_from(&healed);
+    }
+
+    // Replacements that start together are one fault.
+    let start_together = |a: &&DeployStep, b: &&DeployStep| a.from == b.from;
+    let fault_of = |steps: &[&DeployStep], healed: Option<Change>| {
+        let at = steps[0].from;
+        FaultSpan {
+            what: text::replacement(&deploy.fault.what, steps),
+            injected: Some(Change { issued: at, effective: at, ..injected.clone() }),
+            healed,
+            ..deploy.fault.clone()
+        }
     };
-    let [rollout, rollback] =
-        [false, true].map(|back| deploy.replacements(back).collect::<Vec<_>>());
-    let together = |a: &&DeployStep, b: &&DeployStep| a.from == b.from;
-    // The deploy itself stands for its first step, which may be a migration.
-    faults
-        .iter_mut()
-        .filter(|own| own.id == deploy.fault.id)
-        .for_each(|own| own.healed.clone_from(&healed));
-    let later = rollout.chunk_by(together).filter(|steps| deploy.steps[0].from != steps[0].from);
-    faults.extend(later.map(|steps| span(steps, steps[0].from, healed.clone())));
-    faults
-        .extend(rollback.chunk_by(together).skip(1).map(|steps| span(steps, steps[0].from, None)));
+    let rollout: Vec<_> = deploy.replacements(false).collect();
+    for steps in rollout.chunk_by(start_together) {
+        // The deploy itself stands for its first step, which may be a migration.
+        if steps[0].from != deploy.steps[0].from {
+            faults.push(fault_of(steps, healed.clone()));
+        }
+    }
+    // The heal stands for the first replacements of the rollback.
+    let rollback: Vec<_> = deploy.replacements(true).collect();
+    for steps in rollback.chunk_by(start_together).skip(1) {
+        faults.push(fault_of(steps, None));
+    }
+}
+
+/// The heal of a deploy, shortened to the first replacement of its rollback. `None`: the new version stays.
+fn heal_of_rollout(deploy: &Deploy) -> Option<Change> {
+    if deploy.is_kept() {
+        return None;
+    }
+    let mut heal = deploy.fault.healed.clone()?;
+    if let Some(first) = deploy.replacements(true).next() {
+        heal.effective = first.to;
+    }
+    Some(heal)
 }
 
 /// Moves the slow injection of each fault `command` to the start of the first outage meanwhile, or else to its end.

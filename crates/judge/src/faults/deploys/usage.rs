@@ -72,38 +72,32 @@ fn term<'a>(run: &Run, step: &'a DeployStep) -> Option<Term<'a>> {
     Some((node, from..until(run, step)))
 }
 
+/// The requirements that apply to a deploy, each with what the record shows of it.
 fn uses<'a>(deploy: &Deploy<'a>) -> Vec<(Requirement<'a>, Use)> {
     let run = deploy.run;
-    let rollout = deploy.replacements(false);
-    let old: Vec<_> =
-        rollout.clone().filter_map(|step| Some((step.node()?, Time::ZERO..step.from))).collect();
-    let new: Vec<_> = rollout.filter_map(|step| term(run, step)).collect();
+    let old: Vec<_> = deploy
+        .replacements(false)
+        .filter_map(|step| Some((step.node()?, Time::ZERO..step.from)))
+        .collect();
+    let new: Vec<_> = deploy.replacements(false).filter_map(|step| term(run, step)).collect();
     let back: Vec<_> = deploy.replacements(true).filter_map(|step| term(run, step)).collect();
-    let within = |terms: &[Term], time: &Range<Time>| {
-        let parts = terms
-            .iter()
-            .map(|(node, own)| (*node, own.start.max(time.start)..own.end.min(time.end)));
-        parts
-            .filter(|(_, part)| !part.is_empty())
-            .map(|part| use_of(run, &part))
-            .max()
-            .unwrap_or(Use::None)
-    };
     let always = Time::ZERO..Time(u64::MAX);
-    let was_used = within(&old, &always);
-    let is_used = within(&new, &always);
+    let use_of_old = most_use(run, &old, &always);
+    let use_of_new = most_use(run, &new, &always);
+
+    let mut all = vec![];
     // A standby may have had no traffic before, and the peers of a canary run the old version, too.
-    let needs_old = old.len() > 1 || is_used == Use::None;
-    let mut all: Vec<_> = needs_old.then_some((Requirement::Old, was_used)).into_iter().collect();
-    all.push((Requirement::New, is_used));
-    let pauses =
-        deploy.steps.iter().filter(|step| !step.is_rollback && step.fact == DeployFact::Pause);
-    if let Some((first, last)) = pauses.clone().next().zip(pauses.clone().next_back()) {
-        for (is_new, terms) in [(true, &new), (false, &old)] {
-            all.push((Requirement::Mixed { is_new }, within(terms, &(first.from..last.to))));
-        }
+    if old.len() > 1 || use_of_new == Use::None {
+        all.push((Requirement::Old, use_of_old));
     }
-    all.extend((!back.is_empty()).then(|| (Requirement::RolledBack, within(&back, &always))));
+    all.push((Requirement::New, use_of_new));
+    if let Some(paused) = paused_time(deploy) {
+        all.push((Requirement::Mixed { is_new: true }, most_use(run, &new, &paused)));
+        all.push((Requirement::Mixed { is_new: false }, most_use(run, &old, &paused)));
+    }
+    if !back.is_empty() {
+        all.push((Requirement::RolledBack, most_use(run, &back, &always)));
+    }
     all.extend(last_uses(deploy));
     for (is_rollback, terms) in [(false, &new), (true, &back)] {
         if has_subscription(run, &old) && !terms.is_empty() && !has_subscription(run, terms) {
@@ -111,6 +105,27 @@ fn uses<'a>(deploy: &Deploy<'a>) -> Vec<(Requirement<'a>, Use)> {
         }
     }
     all
+}
+
+/// The most use that any of these nodes had in the part of its term that lies within `time`.
+fn most_use(run: &Run, terms: &[Term], time: &Range<Time>) -> Use {
+    let mut most = Use::None;
+    for (node, term) in terms {
+        let part = term.start.max(time.start)..term.end.min(time.end);
+        if !part.is_empty() {
+            most = most.max(use_of(run, &(*node, part)));
+        }
+    }
+    most
+}
+
+/// From the start of the first pause of a rollout to the end of its last one. `None`: it has no pause.
+fn paused_time(deploy: &Deploy) -> Option<Range<Time>> {
+    let mut pauses =
+        deploy.steps.iter().filter(|step| !step.is_rollback && step.fact == DeployFact::Pause);
+    let first = pauses.next()?;
+    let last = pauses.next_back().unwrap_or(first);
+    Some(first.from..last.to)
 }
 
 /// Whether one of these nodes has accepted a subscriber in its time. That may be just before it counts as ready.
@@ -136,17 +151,37 @@ fn last_uses<'a>(deploy: &Deploy<'a>) -> Vec<(Requirement<'a>, Use)> {
     {
         return vec![];
     }
-    let ended_at = run.record.load.and_then(|load| load.ended).unwrap_or(Time::ZERO);
-    let last_use = |step: &&'a DeployStep| {
-        let (node, time) = term(run, step)?;
-        let others = deploy.other_faults().filter(|other| other.end() > time.start);
-        let end = others.map(|other| other.injected.issued).fold(time.end.min(ended_at), Time::min);
-        let is_cut_short = end < time.end.min(ended_at) && end.since(time.start) < LAST_PART;
-        let used =
-            (!is_cut_short).then(|| use_of(run, &(node, time.start.max(end - LAST_PART)..end)))?;
-        Some((Requirement::Node { node, is_rollback: step.is_rollback }, used))
-    };
-    deploy.steps.iter().filter_map(last_use).collect()
+    let mut all = vec![];
+    for &step in &deploy.steps {
+        if let Some((node, time)) = term(run, step)
+            && let Some(part) = last_part(deploy, &time)
+        {
+            let requirement = Requirement::Node { node, is_rollback: step.is_rollback };
+            all.push((requirement, use_of(run, &(node, part))));
+        }
+    }
+    all
+}
+
+/// The last part of a term before the end of the load, and before any other fault. `None`: such a fault leaves less
+/// than [`LAST_PART`] of the term.
+fn last_part(deploy: &Deploy, term: &Range<Time>) -> Option<Range<Time>> {
+    let load_end = deploy.run.record.load.and_then(|load| load.ended).unwrap_or(Time::ZERO);
+    let mut end = term.end.min(load_end);
+    let first_other_fault = deploy
+        .other_faults()
+        .filter(|other| other.end() > term.start)
+        .map(|other| other.injected.issued)
+        .min();
+    if let Some(injected_at) = first_other_fault
+        && injected_at < end
+    {
+        if injected_at.since(term.start) < LAST_PART {
+            return None;
+        }
+        end = injected_at;
+    }
+    Some(term.start.max(end - LAST_PART)..end)
 }
 
 /// Says which version got no traffic. A deploy that has ended early has other cases for that.

@@ -169,27 +169,38 @@ impl Course<'_> {
         let grown_at = self.grown()?.at;
         let Demand { from, until, is_of_rate } = self.demand;
         let curve = if is_of_rate { curve } else { None };
-        let corners = curve.into_iter().flat_map(RateCurve::corners).filter(|(at, _)| *at >= from);
-        let peak = corners.map(|(_, rate)| rate).fold(0.0, f64::max);
+        let peak = curve
+            .into_iter()
+            .flat_map(RateCurve::corners)
+            .filter(|(at, _)| *at >= from)
+            .map(|(_, rate)| rate)
+            .fold(0.0, f64::max);
+        // Without a curve, the whole demand counts as the peak.
         let is_peak = |at: Time| {
             until.is_none_or(|until| at <= until)
                 && curve.is_none_or(|curve| curve.at(at) >= PEAK_SHARE * peak)
         };
-        let is_short = |sample: &SizeSample| {
+        let is_too_small = |sample: &SizeSample| {
             sample.at > grown_at && is_peak(sample.at) && sample.size.ready < self.check.at_least
         };
-        let mut periods = self
-            .samples
-            .chunk_by(|a, b| is_short(a) && is_short(b) && b.at.since(b.previous_at) <= GAP_MAX);
-        periods.find_map(|period| {
-            let (first, last) = (period.first()?, period.last()?);
+
+        // A period is a series of too small sizes without a gap. Any other sample is a period of no length.
+        let periods = self.samples.chunk_by(|a, b| {
+            is_too_small(a) && is_too_small(b) && b.at.since(b.previous_at) <= GAP_MAX
+        });
+        for period in periods {
+            let [first, .., last] = period else { continue };
             let next = self.samples.get(self.samples.partition_point(|s| s.at <= last.at));
-            let has_shrunk = is_peak(first.previous_at)
-                && last.size.decided() < self.check.at_least
-                && next.is_none_or(|next| !is_peak(next.at));
+            let began_within_peak = is_peak(first.previous_at);
+            let lasted_to_end_of_peak = next.is_none_or(|next| !is_peak(next.at));
+            let is_intended = last.size.decided() < self.check.at_least;
+            let has_shrunk = began_within_peak && lasted_to_end_of_peak && is_intended;
             let limit = if has_shrunk { GAP_MAX } else { self.check.within.0 };
-            (last.at.since(first.at) > limit).then_some((first.at, last.at))
-        })
+            if last.at.since(first.at) > limit {
+                return Some((first.at, last.at));
+            }
+        }
+        None
     }
 
     /// The sample since which the group has had at most its earlier size.

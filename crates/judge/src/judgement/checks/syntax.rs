@@ -136,55 +136,86 @@ impl JsonSchema for RunCheck {
     }
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
         let mut schema = Spec::json_schema(generator);
-        let variants = schema.get_mut("oneOf").and_then(Json::as_array_mut);
-        for variant in variants.into_iter().flatten() {
-            for (name, field, description) in
-                SCOPED.into_iter().chain(REGIONAL.map(|name| (name, "region", REGION)))
-            {
-                let property = json!({"type": "string", "description": description});
-                let reference = variant["properties"][name]["$ref"].as_str();
-                let definition = reference.and_then(|path| path.rsplit('/').next());
-                if let Some(fields) =
-                    definition.and_then(|d| generator.definitions_mut().get_mut(d))
-                {
-                    fields["properties"][field] = property;
-                } else if variant["const"] == name {
-                    let fields = json!({"type": "object", "additionalProperties": false,
-                        "properties": {field: property}});
-                    *variant = json!({"description": variant["description"], "type": "object",
-                        "additionalProperties": false, "required": [name],
-                        "properties": {name: fields}});
-                }
+        for variant in variants(&mut schema).into_iter().flatten() {
+            for (name, field, description) in SCOPED {
+                add_scope_field(generator, variant, name, field, description);
+            }
+            for name in REGIONAL {
+                add_scope_field(generator, variant, name, "region", REGION);
             }
         }
+
         let timeouts =
             json!({"enum": ["count", "ignore"], "default": "count", "description": TIMEOUTS});
         let mut wait = generator.subschema_for::<Span>().to_value();
         wait["description"] = WAIT.into();
-        for (check, field, property) in [
-            (generator.subschema_for::<spec::Latency>(), "timeouts", timeouts),
-            (generator.subschema_for::<spec::LostWrites>(), "wait", wait),
-            (
-                generator.subschema_for::<spec::Alert>(),
-                "until",
-                json!({"enum": ["heal"], "description": UNTIL}),
-            ),
-        ] {
-            let name = check.get("$ref").and_then(|path| path.as_str()?.rsplit('/').next());
-            if let Some(fields) = name.and_then(|name| generator.definitions_mut().get_mut(name)) {
-                fields["properties"][field] = property;
-            }
-        }
-        for mut others in [
-            MessageCheck::json_schema(generator),
-            Listed::json_schema(generator),
-            ProtectionCheck::json_schema(generator),
-        ] {
-            let [all, others] =
-                [&mut schema, &mut others].map(|s| s.get_mut("oneOf")?.as_array_mut());
-            all.zip(others).into_iter().for_each(|(all, others)| all.append(others));
-        }
+        let until = json!({"enum": ["heal"], "description": UNTIL});
+        add_field::<spec::Latency>(generator, "timeouts", timeouts);
+        add_field::<spec::LostWrites>(generator, "wait", wait);
+        add_field::<spec::Alert>(generator, "until", until);
+
+        append_variants(&mut schema, MessageCheck::json_schema(generator));
+        append_variants(&mut schema, Listed::json_schema(generator));
+        append_variants(&mut schema, ProtectionCheck::json_schema(generator));
         schema
+    }
+}
+
+/// The variants in the schema of an enum.
+fn variants(schema: &mut Schema) -> Option<&mut Vec<Json>> {
+    schema.get_mut("oneOf")?.as_array_mut()
+}
+
+/// Adds the variants of the enum `other` to those of `schema`.
+fn append_variants(schema: &mut Schema, mut other: Schema) {
+    if let Some(all) = variants(schema)
+        && let Some(others) = variants(&mut other)
+    {
+        all.append(others);
+    }
+}
+
+/// The definition that the value of a `$ref` points to.
+fn definition<'a>(generator: &'a mut SchemaGenerator, reference: &Json) -> Option<&'a mut Json> {
+    let name = reference.as_str()?.rsplit('/').next()?;
+    generator.definitions_mut().get_mut(name)
+}
+
+/// Adds a field to the definition of the parameters `T`.
+fn add_field<T: JsonSchema>(generator: &mut SchemaGenerator, field: &str, property: Json) {
+    let schema = generator.subschema_for::<T>();
+    if let Some(reference) = schema.get("$ref")
+        && let Some(parameters) = definition(generator, reference)
+    {
+        parameters["properties"][field] = property;
+    }
+}
+
+/// Adds a string field to the parameters of `variant`, if that is the check `name`.
+fn add_scope_field(
+    generator: &mut SchemaGenerator,
+    variant: &mut Json,
+    name: &str,
+    field: &str,
+    description: &str,
+) {
+    let property = json!({"type": "string", "description": description});
+    if let Some(parameters) = definition(generator, &variant["properties"][name]["$ref"]) {
+        parameters["properties"][field] = property;
+    } else if variant["const"] == name {
+        // A check without parameters is a plain string, which must become an object to have a field.
+        let parameters = json!({
+            "type": "object",
+            "additionalProperties": false,
+            "properties": {field: property}
+        });
+        *variant = json!({
+            "description": variant["description"],
+            "type": "object",
+            "additionalProperties": false,
+            "required": [name],
+            "properties": {name: parameters}
+        });
     }
 }
 

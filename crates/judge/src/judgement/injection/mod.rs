@@ -3,46 +3,62 @@
 
 mod text;
 
+use crate::claims::claim::Doubt;
 use crate::drill::actions;
+use crate::judgement::early_end;
 use crate::{Case, CaseKind, Code, Finding, RunCheck};
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{Change, FaultSpan};
 
 /// Returns the cases of a fault: its injection, and any heal. Without checks, a fault may end at any time.
 pub fn cases(run: &Run, fault: &FaultSpan, checks: &[RunCheck], has_checks: bool) -> Vec<Case> {
-    let case = |kind, change: Option<&Change>, interference| {
-        let summary = text::summary(fault, kind, change);
-        let unproven = missing_proof(fault, change).map(|code| (code, summary.clone()));
-        let doubt = actions::skipped(run, fault).or(unproven).or(interference);
-        let (code, summary) = doubt.unwrap_or((Code::Ok, summary));
-        let mut finding = Finding::new(code, summary).during(Some(fault));
-        if let Some(change) = change {
-            let evidence = change.evidence.iter().map(|e| format!("{}: {}", e.node, e.measured));
-            finding = finding
-                .with_evidence(evidence)
-                .with_figure(format!("{}_in_ms", text::verb(kind)), duration_ms(change));
-        }
-        let name = format!("fault {} {}: {}", fault.number(), fault.fault, text::verb(kind));
-        let seconds = change.map_or(0.0, |c| c.measured.since(c.issued).as_secs_f64());
-        Case { name, kind, line: fault.planned_line(), finding, seconds }
-    };
     let separated = actions::separated(run, fault);
-    let mut injected = case(CaseKind::Injection, fault.injected.as_ref(), separated);
+    let mut injection = case(run, fault, CaseKind::Injection, fault.injected.as_ref(), separated);
     let response = actions::response(run, fault);
     for (name, time) in [
         ("time_to_detect_ms", response.time_to_detect),
         ("time_to_mitigate_ms", response.time_to_mitigate),
     ] {
-        injected.finding.figures.extend(time.map(|time| (name.into(), time.as_secs_f64() * 1e3)));
+        if let Some(time) = time {
+            injection.finding.figures.insert(name.into(), time.as_secs_f64() * 1e3);
+        }
     }
-    let ended_early = if has_checks {
-        crate::judgement::early_end::ended_early(run, fault, checks)
+
+    let ended_early = if has_checks { early_end::ended_early(run, fault, checks) } else { None };
+    let mut cases = vec![injection];
+    if fault.kind().has_heal() {
+        cases.push(case(run, fault, CaseKind::Heal, fault.healed.as_ref(), ended_early));
+    }
+    cases
+}
+
+/// The case of an injection or a heal. `interference` says how an action has changed it, and counts only if the fault
+/// was not skipped and the change is proven.
+fn case(
+    run: &Run,
+    fault: &FaultSpan,
+    kind: CaseKind,
+    change: Option<&Change>,
+    interference: Option<Doubt>,
+) -> Case {
+    let summary = text::summary(fault, kind, change);
+    let (code, summary) = if let Some(skipped) = actions::skipped(run, fault) {
+        skipped
+    } else if let Some(code) = missing_proof(fault, change) {
+        (code, summary)
     } else {
-        None
+        interference.unwrap_or((Code::Ok, summary))
     };
-    let healed =
-        fault.kind().has_heal().then(|| case(CaseKind::Heal, fault.healed.as_ref(), ended_early));
-    [injected].into_iter().chain(healed).collect()
+    let mut finding = Finding::new(code, summary).during(Some(fault));
+    if let Some(change) = change {
+        let evidence = change.evidence.iter().map(|e| format!("{}: {}", e.node, e.measured));
+        finding = finding
+            .with_evidence(evidence)
+            .with_figure(format!("{}_in_ms", text::verb(kind)), duration_ms(change));
+    }
+    let name = format!("fault {} {}: {}", fault.number(), fault.fault, text::verb(kind));
+    let seconds = change.map_or(0.0, |c| c.measured.since(c.issued).as_secs_f64());
+    Case { name, kind, line: fault.planned_line(), finding, seconds }
 }
 
 fn missing_proof(fault: &FaultSpan, change: Option<&Change>) -> Option<Code> {

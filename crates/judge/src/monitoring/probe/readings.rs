@@ -37,31 +37,47 @@ pub struct Readings<'a> {
     pub ended_at: Time,
 }
 
+/// The stalls of the runner that are too long for the next sample of a probe to cover them.
+fn uncovered_stalls(spec: &spec::Probe, record: &Record, timing: Timing) -> Intervals {
+    let name = Detail::Stall.of(&spec.name);
+    let covered = timing.refresh.max(timing.min_lag);
+    let mut stalls = vec![];
+    for sample in record.samples.iter().filter(|sample| sample.probe == name) {
+        if let Some(length) = sample.duration()
+            && length > covered
+        {
+            stalls.push(sample.at..sample.at + length);
+        }
+    }
+    stalls.into_iter().collect()
+}
+
 impl<'a> Readings<'a> {
+    /// Collects the samples of a probe, without the empty ones from before it was ready.
     pub fn from_record(spec: &'a spec::Probe, record: &'a Record) -> Readings<'a> {
         let mut samples: Vec<_> = record.samples.iter().filter(|s| s.probe == spec.name).collect();
         let first = samples.first().map_or(Time::ZERO, |sample| sample.at);
         let last = samples.last().map_or(Time::ZERO, |sample| sample.returned);
-        let started_at = record.load.map_or(first, |load| load.began);
+        let mut started_at = record.load.map_or(first, |load| load.began);
         let ended_at = record.load.and_then(|load| load.ended).unwrap_or(last).max(last);
-        let timing = Timing::of(record, &spec.name);
-        let name = Detail::Stall.of(&spec.name);
-        let stalls = record.samples.iter().filter(|sample| sample.probe == name);
-        let stalls = stalls.filter_map(|sample| {
-            let length =
-                sample.duration().filter(|time| *time > timing.refresh.max(timing.min_lag))?;
-            Some(sample.at..sample.at + length)
-        });
-        // A new query has no result until its metrics exist, which says nothing about the system.
+
+        // A new query has no result until its metrics exist, which says nothing about the system. After the first
+        // injection, a fault may be the reason.
         let is_empty = |sample: &Sample| matches!(sample.value, SampleValue::Unknown(_));
-        let first_result = samples.iter().find(|sample| !is_empty(sample)).map(|sample| sample.at);
-        let first_result =
-            first_result.filter(|at| first_injection(record).is_none_or(|first| *at < first));
-        let ready_at =
-            first_result.max(record.steady.map(|steady| steady.from)).unwrap_or_default();
-        let started_at = started_at.max(first_result.filter(|at| *at > first).unwrap_or_default());
+        let mut ready_at = record.steady.map_or(Time::ZERO, |steady| steady.from);
+        if let Some(first_result) = samples.iter().find(|sample| !is_empty(sample))
+            && first_injection(record).is_none_or(|injected_at| first_result.at < injected_at)
+        {
+            ready_at = ready_at.max(first_result.at);
+            if first_result.at > first {
+                started_at = started_at.max(first_result.at);
+            }
+        }
         samples.retain(|sample| sample.at >= ready_at || !is_empty(sample));
-        Readings { spec, samples, timing, stalls: stalls.collect(), started_at, ended_at }
+
+        let timing = Timing::of(record, &spec.name);
+        let stalls = uncovered_stalls(spec, record, timing);
+        Readings { spec, samples, timing, stalls, started_at, ended_at }
     }
 
     /// Returns the readings in order of time.

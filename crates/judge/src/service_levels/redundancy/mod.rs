@@ -11,6 +11,7 @@
 
 mod text;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::claims::claim::{self, Evaluation};
@@ -284,40 +285,56 @@ impl<'a> Evaluator<'a> {
         })
     }
 
+    /// Combines the results of all faults. The deciding one gives the summary, and the others are evidence.
     fn summarize(&self, results: &[FaultResult]) -> Measurement {
         let slowest = results.iter().filter_map(FaultResult::elapsed).max();
         let (evaluation, deciding) = claim::combine(results, |result| result.evaluation);
-        let unknown = |member: &NodeId| {
-            let outcome = self.statuses.outcome(member, Time(0), Time(u64::MAX));
-            matches!(outcome, MemberOutcome::Unknown(_))
-        };
-        let lacks_states =
-            evaluation.rank() == Verdict::Inconclusive && self.statuses.members().any(unknown);
-        let client = lacks_states.then_some(self.record.header.workload.client.as_str());
+        let lacks_states = evaluation.rank() == Verdict::Inconclusive && self.has_unknown_member();
+        let client =
+            if lacks_states { Some(self.record.header.workload.client.as_str()) } else { None };
         let summary = text::summary(deciding, slowest, self.within, client);
         let mut measured =
             Measurement::new(evaluation, summary).during(deciding.map(|result| result.fault));
         measured.object = deciding.and_then(FaultResult::object).map(NodeId::to_string);
-        let mut figure = |name: String, (elapsed, margin): (Duration, Duration)| {
-            measured.figures.insert(format!("{name}_ms"), elapsed.as_secs_f64() * 1e3);
-            measured.figures.insert(format!("{name}_resolution_ms"), margin.as_secs_f64() * 1e3);
-        };
-        slowest.into_iter().for_each(|elapsed| figure("redundancy".into(), elapsed));
-        for (result, elapsed) in
-            results.iter().filter_map(|result| Some((result, result.elapsed()?)))
-        {
-            figure(format!("fault{}_redundancy", result.fault.number()), elapsed);
+
+        if let Some(elapsed) = slowest {
+            add_figures(&mut measured, "redundancy", elapsed);
         }
-        let mut missing: Vec<&NodeId> = results.iter().flat_map(FaultResult::lost).collect();
-        missing.sort();
-        missing.dedup();
-        let events = missing
+        for result in results {
+            if let Some(elapsed) = result.elapsed() {
+                let name = format!("fault{}_redundancy", result.fault.number());
+                add_figures(&mut measured, &name, elapsed);
+            }
+        }
+
+        let other_faults = results
+            .iter()
+            .filter(|result| deciding.is_none_or(|deciding| deciding.fault.id != result.fault.id))
+            .map(|result| text::line(result, self.within));
+        let lost: BTreeSet<&NodeId> = results.iter().flat_map(FaultResult::lost).collect();
+        let events_of_lost = lost
             .into_iter()
             .flat_map(|member| text::member_events(self.record, &self.statuses, member));
-        let others =
-            results.iter().filter(|result| deciding.is_none_or(|b| b.fault.id != result.fault.id));
-        measured.with_evidence(others.map(|result| text::line(result, self.within)).chain(events))
+        measured.with_evidence(other_faults.chain(events_of_lost))
     }
+
+    /// Whether the outcome of some member is unknown even with the polls of the whole drill.
+    fn has_unknown_member(&self) -> bool {
+        self.statuses.members().any(|member| {
+            let outcome = self.statuses.outcome(member, Time(0), Time(u64::MAX));
+            matches!(outcome, MemberOutcome::Unknown(_))
+        })
+    }
+}
+
+/// Adds a time and its resolution as figures, in milliseconds.
+fn add_figures(
+    measured: &mut Measurement,
+    name: &str,
+    (elapsed, resolution): (Duration, Duration),
+) {
+    measured.figures.insert(format!("{name}_ms"), elapsed.as_secs_f64() * 1e3);
+    measured.figures.insert(format!("{name}_resolution_ms"), resolution.as_secs_f64() * 1e3);
 }
 
 /// Whether the event concerns the process, not the member's role in the system.

@@ -185,34 +185,43 @@ pub(super) fn causes(run: &Run, loss: &Loss) -> Vec<String> {
     let mut lines = vec![];
     if let Some(backup) = facts::latest_backup(run, loss.fault.span) {
         let older = loss.missing.partition_point(|write| write.acknowledged_at < backup.from);
-        lines.extend((older > 0).then(|| {
-            format!(
+        if older > 0 {
+            lines.push(format!(
                 "{older} of the missing writes are older than that backup: it is incomplete, \
-             or was not restored"
-            )
-        }));
+                 or was not restored"
+            ));
+        }
     }
-    let kept_at = loss.newest_kept.map(|write| write.operation.invoked);
-    let is_end = |fault: &Injected| {
-        let at = fault.span.injected.as_ref().map_or(fault.from, |change| change.effective);
-        let has_later = loss.missing.iter().any(|write| write.operation.invoked > at);
-        !fault.is_copy()
-            && has_later
-            && fault.from < loss.fault.from
-            && kept_at.is_some_and(|kept| kept < at)
-    };
-    let archived_at = facts::destruction(run, loss.fault.span.id).and_then(|(_, at)| at);
-    let backup_end = facts::latest_backup(run, loss.fault.span).map(|backup| backup.to);
-    let oldest = loss.missing.first().map(|write| write.acknowledged_at + Duration::from_secs(1));
-    if let Some(fault) = injected(&run.record).into_iter().find(is_end).map(name) {
+    let cutoff = injected(&run.record).into_iter().find(|fault| is_cutoff(*fault, loss));
+    if let Some(fault) = cutoff.map(name) {
         lines.push(format!(
             "no write after {fault} was restored: do backups and archiving still work after it?"
         ));
-    } else if oldest.is_some() && archived_at > oldest.max(backup_end) {
+    } else if may_have_archive_gap(run, loss) {
         lines.push(ARCHIVE_GAP.into());
     }
     lines.extend(backup_of(run, loss.fault));
     lines
+}
+
+/// Whether `fault` came before the fault of a loss, and the kept writes end before it while later ones are missing.
+fn is_cutoff(fault: Injected, loss: &Loss) -> bool {
+    if fault.is_copy() || fault.from >= loss.fault.from {
+        return false;
+    }
+    let at = fault.span.injected.as_ref().map_or(fault.from, |change| change.effective);
+    loss.newest_kept.is_some_and(|write| write.operation.invoked < at)
+        && loss.missing.iter().any(|write| write.operation.invoked > at)
+}
+
+/// Whether the backup folder changed after the latest backup, and more than a second after the oldest missing write.
+fn may_have_archive_gap(run: &Run, loss: &Loss) -> bool {
+    let Some(oldest) = loss.missing.first() else { return false };
+    let Some((_, Some(archived_at))) = facts::destruction(run, loss.fault.span.id) else {
+        return false;
+    };
+    archived_at > oldest.acknowledged_at + Duration::from_secs(1)
+        && facts::latest_backup(run, loss.fault.span).is_none_or(|backup| archived_at > backup.to)
 }
 
 fn first_line(error: &str) -> &str {
