@@ -86,46 +86,17 @@ impl Permit {
         rules: Rules<'_>,
     ) -> Result<Permit, Refusal> {
         let scenario = &prepared.scenario;
-        let pid = std::process::id();
         let scopes = prepared.platform.scopes();
         let locked = locked_nodes(prepared, rules.takes_any_fault);
-        let claim = |scope: &Scope| {
-            // The entry on this machine has the nodes of all scopes.
-            let scopes = scopes.iter().filter(|other| *scope == Scope::Machine || *other == scope);
-            let name =
-                |node: &NodeId| scopes.clone().find_map(|at| prepared.platform.lock_name(at, node));
-            let own = if *scope == Scope::Machine {
-                prepared.platform.machine_locks()
-            } else {
-                BTreeSet::new()
-            };
-            let members: BTreeSet<_> =
-                prepared.plan.inventory.ids().filter_map(name).chain(own.clone()).collect();
-            Some(Claim {
-                store: Store::open(&runner.providers, scope.clone())?,
-                handover: Handover::new(&runner.providers, &scenario.name, members.clone()),
-                locks: Locks {
-                    nodes: locked.iter().filter_map(name).chain(own.clone()).collect(),
-                    members,
-                },
-                own,
-                has_entry: true,
-            })
-        };
-        let claims = [&Scope::Machine].into_iter().chain(&scopes).filter_map(claim).collect();
-        let entry = DrillEntry {
-            id: format!("{:016x}", rand::random::<u64>()),
-            scenario: scenario.name.clone(),
-            user: operator::user(),
-            host: operator::host(),
-            pid,
-            revision: 1,
-            origin: Origin::here(),
-            started: journal::start_time(pid).unwrap_or(0),
-            ..DrillEntry::default()
-        };
+        let claims = [&Scope::Machine]
+            .into_iter()
+            .chain(&scopes)
+            .filter_map(|scope| Claim::new(runner, prepared, scope, &scopes, &locked))
+            .collect();
+        let entry = new_entry(&scenario.name);
         let validity = VALIDITY + scenario.lease.0;
         let mut applicant = Applicant { claims, entry, validity, until: None };
+
         let admit = async {
             applicant.wait_for_nodes(prepared, rules).await?;
             preflight::ask(prepared, &runner.binary).await.map_err(Refusal::Preflight)?;
@@ -136,6 +107,7 @@ impl Permit {
             applicant.withdraw().await;
             return Err(refusal);
         }
+
         let with_entry =
             applicant.with_entry().map(|c| (c.store.clone(), c.locks.clone())).collect();
         Ok(Permit {
@@ -302,6 +274,33 @@ impl Applicant {
 }
 
 impl Claim {
+    /// The claim in the store of `scope`. `target_scopes`: all scopes of the target. `locked`: the nodes that the
+    /// faults can change. `None`: this firedrill was built without that store.
+    fn new(
+        runner: &Runner,
+        prepared: &Prepared,
+        scope: &Scope,
+        target_scopes: &[Scope],
+        locked: &BTreeSet<NodeId>,
+    ) -> Option<Claim> {
+        let Prepared { platform, plan, scenario, .. } = prepared;
+        let is_machine = *scope == Scope::Machine;
+        // The entry on this machine has the nodes of all scopes.
+        let lock_name = |node: &NodeId| {
+            target_scopes
+                .iter()
+                .filter(|other| is_machine || *other == scope)
+                .find_map(|other| platform.lock_name(other, node))
+        };
+        let own = if is_machine { platform.machine_locks() } else { BTreeSet::new() };
+        let members: BTreeSet<_> =
+            plan.inventory.ids().filter_map(lock_name).chain(own.clone()).collect();
+        let store = Store::open(&runner.providers, scope.clone())?;
+        let handover = Handover::new(&runner.providers, &scenario.name, members.clone());
+        let nodes = locked.iter().filter_map(lock_name).chain(own.clone()).collect();
+        Some(Claim { store, locks: Locks { nodes, members }, own, has_entry: true, handover })
+    }
+
     fn is_at_target(&self) -> bool {
         self.store.scope != Scope::Machine
     }
@@ -341,6 +340,22 @@ async fn watch_switch(store: &Store, stop: &Stop) {
             }
             _ => {}
         }
+    }
+}
+
+/// The first revision of the entry of a drill in this process, with a random ID.
+fn new_entry(scenario: &str) -> DrillEntry {
+    let pid = std::process::id();
+    DrillEntry {
+        id: format!("{:016x}", rand::random::<u64>()),
+        scenario: scenario.into(),
+        user: operator::user(),
+        host: operator::host(),
+        pid,
+        revision: 1,
+        origin: Origin::here(),
+        started: journal::start_time(pid).unwrap_or(0),
+        ..DrillEntry::default()
     }
 }
 

@@ -101,6 +101,13 @@ fn is_token(text: &str) -> bool {
     !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
 }
 
+/// Whether an answer can have this header. The headers that frame its body cannot be chosen.
+fn is_valid_header(name: &str, value: &str) -> bool {
+    let is_framing =
+        ["content-length", "transfer-encoding"].contains(&name.to_ascii_lowercase().as_str());
+    is_token(name) && !is_framing && !value.contains(char::is_control)
+}
+
 impl DependencyFault {
     fn action(&self) -> Result<CallAction, Invalid> {
         let response = |status, grpc_status| {
@@ -128,31 +135,35 @@ impl DependencyFault {
         }
     }
 
+    /// The first error in the values of its fields.
     fn error(&self) -> Option<Invalid> {
-        let is_invalid = |(name, value): &(&String, &String)| {
-            let is_framing = ["content-length", "transfer-encoding"]
-                .contains(&name.to_ascii_lowercase().as_str());
-            !is_token(name) || is_framing || value.contains(char::is_control)
-        };
+        let has_zero_latency = self.latency.is_some_and(|latency| latency.0.is_zero());
+        if has_zero_latency || self.share == Some(Ratio::NONE) {
+            return Some(Invalid::NoEffect);
+        }
+        if let Some(status) = self.status
+            && !(200..600).contains(&status)
+        {
+            return Some(Invalid::InvalidStatus(status));
+        }
         let has_answer = self.status.is_some() || self.grpc_status.is_some();
-        [
-            (self.latency.is_some_and(|latency| latency.0.is_zero())
-                || self.share == Some(Ratio::NONE))
-            .then_some(Invalid::NoEffect),
-            self.status.filter(|status| !(200..600).contains(status)).map(Invalid::InvalidStatus),
-            (!self.headers.is_empty() && !has_answer)
-                .then_some(Invalid::Needs("headers", "status")),
-            (self.body.is_some() && self.status.is_none())
-                .then_some(Invalid::Needs("body", "status")),
-            self.headers
-                .iter()
-                .find(is_invalid)
-                .map(|(name, _)| Invalid::InvalidHeader(name.clone())),
-            self.method.clone().filter(|method| !is_token(method)).map(Invalid::InvalidMethod),
-            Invalid::of_path(self.path.as_ref()),
-        ]
-        .into_iter()
-        .find_map(|error| error)
+        if !self.headers.is_empty() && !has_answer {
+            return Some(Invalid::Needs("headers", "status"));
+        }
+        if self.body.is_some() && self.status.is_none() {
+            return Some(Invalid::Needs("body", "status"));
+        }
+        for (name, value) in &self.headers {
+            if !is_valid_header(name, value) {
+                return Some(Invalid::InvalidHeader(name.clone()));
+            }
+        }
+        if let Some(method) = &self.method
+            && !is_token(method)
+        {
+            return Some(Invalid::InvalidMethod(method.clone()));
+        }
+        Invalid::of_path(self.path.as_ref())
     }
 
     pub(super) fn describe(&self, callers: Option<String>) -> String {

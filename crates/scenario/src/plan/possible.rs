@@ -55,34 +55,41 @@ pub fn possible_faults_in(
     collect(scenario, inventory, &effects, share)
 }
 
+/// The faults, the checks `calls` and the links of a scenario, in this order. Leaves out those of which `share` keeps
+/// no condition.
 fn collect(
     scenario: &Scenario,
     inventory: &Inventory,
     effects: &dyn Fn(&Spec) -> Vec<Effect>,
     share: &ShareOfSite,
 ) -> Vec<PossibleFault> {
-    let possible = |fault, place: Place, conditions: Vec<(NodeId, Condition)>, nodes| {
+    let mut all = vec![];
+    let mut add = |fault, place: Place, conditions: Vec<(NodeId, Condition)>, nodes| {
         let shares = conditions.into_iter().filter_map(|(node, condition)| share(node, condition));
-        let condition = shares.reduce(Condition::join)?;
-        Some(PossibleFault { fault, line: place.file_line().unwrap_or(1), condition, nodes })
+        if let Some(condition) = shares.reduce(Condition::join) {
+            let line = place.file_line().unwrap_or(1);
+            all.push(PossibleFault { fault, line, condition, nodes });
+        }
     };
-    let improvised = scenario.improvised_examples();
-    let improvised = improvised.iter().map(|(_, example)| (Place::default(), example));
-    let faults = scenario.all_faults().chain(improvised).filter_map(|(place, spec)| {
+
+    let examples = scenario.improvised_examples();
+    let improvised = examples.iter().map(|(_, example)| (Place::default(), example));
+    for (entry_place, spec) in scenario.all_faults().chain(improvised) {
         let conditions = effects(spec).into_iter().flat_map(|effect| effect.conditions).collect();
-        let place = if spec.place.file_line().is_some() { spec.place } else { place };
-        possible(spec.name(), place, conditions, spec.candidates(inventory, &scenario.members))
-    });
-    let watches = scenario.call_checks().filter_map(|(place, check)| {
-        let conditions = super::watches::of(scenario, inventory, (place, check)).ok()?;
-        possible("calls", place, conditions.into_iter().collect(), None)
-    });
-    let links = scenario.links.iter().filter_map(|link| {
+        let place = if spec.place.file_line().is_some() { spec.place } else { entry_place };
+        add(spec.name(), place, conditions, spec.candidates(inventory, &scenario.members));
+    }
+    for (place, check) in scenario.call_checks() {
+        if let Ok(conditions) = super::watches::of(scenario, inventory, (place, check)) {
+            add("calls", place, conditions.into_iter().collect(), None);
+        }
+    }
+    for link in &scenario.links {
         let conditions = crate::ZoneLink::conditions([&link.value], inventory);
         let nodes = conditions.keys().cloned().collect();
-        possible("links", link.place, conditions.into_iter().collect(), Some(nodes))
-    });
-    faults.chain(watches).chain(links).collect()
+        add("links", link.place, conditions.into_iter().collect(), Some(nodes));
+    }
+    all
 }
 
 /// Whether a fault, as JSON, selects by zone or names one in a command.

@@ -204,46 +204,86 @@ impl Rules<'_> {
     /// Checks that a client serves each check of a group, and that the workload has each kind of operation.
     pub(super) fn scopes(&mut self) {
         let scenario = self.scenario;
-        let with_client = scenario.groups.iter().filter(|(_, group)| group.client.is_some());
-        let known: Vec<String> = with_client.map(|(name, _)| name.clone()).collect();
-        let is_http = scenario.client().is_some_and(|client| !client.knows_members());
-        let has_operations = scenario
-            .client()
-            .and_then(|client| client.http())
-            .is_some_and(|http| !http.operations.is_empty());
+        let with_client: Vec<String> = scenario
+            .groups
+            .iter()
+            .filter(|(_, group)| group.client.is_some())
+            .map(|(name, _)| name.clone())
+            .collect();
         for (check, scope) in scenario.scopes() {
             let Some(spec) = check.spec() else { continue };
-            let no_client =
-                |group| GroupError::NoClient { check: spec.name(), group, known: known.clone() };
-            let error = match &scope.value {
-                Scope::Group(group) if known.contains(group) => continue,
-                Scope::Group(_) if is_http && matches!(spec, Spec::Redundancy(_)) => continue,
-                Scope::All if *spec == Spec::Convergence && scenario.has_several_entries() => {
-                    continue;
+            let place = scope.place.or(check.place);
+            match scope.value {
+                Scope::All => self.whole_run_scope(spec, check.place, place, &with_client),
+                Scope::Group(group) if !with_client.contains(group) => {
+                    self.clientless_group_scope(spec, group, place, &with_client);
                 }
-                Scope::All if *spec == Spec::Convergence && has_operations => {
-                    self.refuse(check.place, OperationError::NoReplicaReads.into());
-                    continue;
-                }
-                Scope::Group(group) if is_http || scenario.workload.is_none() => {
-                    no_client(Some(group.clone()))
-                }
-                // Without groups, such a check has always been accepted, and is inconclusive.
-                Scope::All if is_http && !known.is_empty() => match spec {
-                    Spec::Redundancy(_) | Spec::Convergence => no_client(None),
-                    _ => continue,
-                },
-                Scope::Operation(name) => {
-                    match scenario.workload.as_ref().map(|w| w.operations()) {
-                        Some(known) if !known.contains(name) => {
-                            GroupError::UnknownOperation { name: name.clone(), known }
-                        }
-                        _ => continue,
-                    }
-                }
-                _ => continue,
-            };
-            self.refuse_group(scope.place.or(check.place), error);
+                Scope::Operation(name) => self.operation_scope(name, place),
+                _ => {}
+            }
+        }
+    }
+
+    /// Whether the scenario has a client that cannot poll members, such as `http`.
+    fn has_client_without_members(&self) -> bool {
+        self.scenario.client().is_some_and(|client| !client.knows_members())
+    }
+
+    /// Checks that the workload's client can serve a check of the whole run. `with_client`: the groups with a client.
+    fn whole_run_scope(
+        &mut self,
+        spec: &Spec,
+        check_place: Place,
+        scope_place: Place,
+        with_client: &[String],
+    ) {
+        let scenario = self.scenario;
+        if *spec == Spec::Convergence {
+            if scenario.has_several_entries() {
+                return;
+            }
+            let http = scenario.client().and_then(|client| client.http());
+            if http.is_some_and(|http| !http.operations.is_empty()) {
+                self.refuse(check_place, OperationError::NoReplicaReads.into());
+                return;
+            }
+        }
+        let needs_members = matches!(spec, Spec::Redundancy(_) | Spec::Convergence);
+        // Without a group to suggest, such a check is accepted, and is inconclusive.
+        if needs_members && self.has_client_without_members() && !with_client.is_empty() {
+            let known = with_client.to_vec();
+            let error = GroupError::NoClient { check: spec.name(), group: None, known };
+            self.refuse_group(scope_place, error);
+        }
+    }
+
+    /// Checks that the workload's client can serve a check of a group that has no client of its own.
+    fn clientless_group_scope(
+        &mut self,
+        spec: &Spec,
+        group: &str,
+        place: Place,
+        with_client: &[String],
+    ) {
+        let is_served = if self.has_client_without_members() {
+            matches!(spec, Spec::Redundancy(_))
+        } else {
+            self.scenario.workload.is_some()
+        };
+        if !is_served {
+            let group = Some(group.to_string());
+            let known = with_client.to_vec();
+            self.refuse_group(place, GroupError::NoClient { check: spec.name(), group, known });
+        }
+    }
+
+    /// Checks that the workload, if there is one, has operations of this name.
+    fn operation_scope(&mut self, name: &str, place: Place) {
+        let Some(workload) = &self.scenario.workload else { return };
+        let known = workload.operations();
+        let name = name.to_string();
+        if !known.contains(&name) {
+            self.refuse_group(place, GroupError::UnknownOperation { name, known });
         }
     }
 }

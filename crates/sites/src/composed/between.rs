@@ -19,11 +19,11 @@ use super::paths::{Paths, resolve};
 use super::site::RunningSite;
 use super::traffic::{self, Servers};
 use firedrill_agent::control::Agent;
-use firedrill_core::condition::measurement::{confirmed, refuted};
+use firedrill_core::condition::measurement::{Measurement, confirmed, refuted};
 use firedrill_core::condition::{Condition, Delivery, Gateway, GatewayLinks, Link};
 use firedrill_core::runtime;
 use firedrill_record::history::traffic::{Reading, Volume};
-use firedrill_record::inventory::{AddressBook, NodeId};
+use firedrill_record::inventory::{AddressBook, Location, NodeId};
 use firedrill_scenario::Host;
 use firedrill_target::{Proof, SiteEvent, SiteObserver};
 
@@ -83,6 +83,48 @@ impl State {
         }
         neighbours.iter().filter_map(paths_of).max_by_key(|paths| paths.gateways.len())
     }
+
+    /// The faults that the next proof of a node measures: the requested ones, and healthy links to each other
+    /// destination that was healed. Forgets these heals.
+    fn take_due_links(&mut self, layout: &Layout, node: &NodeId) -> RemoteLinks {
+        let mut due = RemoteLinks::new();
+        for to in self.healed.remove(node).unwrap_or_default() {
+            due.insert(to, Default::default());
+        }
+        due.extend(self.requested.get(node).into_iter().flatten());
+        // A silent container answers no test.
+        due.retain(|to, _| {
+            !layout.destinations[*to].nodes.iter().any(|server| self.silent.contains_key(server))
+        });
+        due
+    }
+
+    /// Attributes the traffic with each gateway to the nodes behind it.
+    fn attribute_traffic(
+        &mut self,
+        layout: &Layout,
+        locations: &BTreeMap<NodeId, Location>,
+        reading: &mut Reading,
+    ) {
+        let State { paths: all_paths, servers, histories, .. } = self;
+        servers.join(reading, locations, |caller, to, volume: Volume| {
+            let (site, _) = layout.find(caller)?;
+            let history = histories.get(&site);
+            let of_caller = (caller.clone(), 0)..=(caller.clone(), usize::MAX);
+            for ((_, destination), paths) in all_paths.range_mut(of_caller) {
+                let earlier = history.into_iter().flat_map(|history| history.of(*destination));
+                if !paths.gateways.iter().chain(earlier).any(|gateway| gateway.contains(to)) {
+                    continue;
+                }
+                // The system's own traffic also proves a path.
+                if volume.received > 0 && paths.answering().next().is_none() {
+                    paths.tested.insert(to, Some(Duration::ZERO));
+                }
+                return Some(layout.destinations[*destination].nodes.as_slice());
+            }
+            None
+        });
+    }
 }
 
 /// The question whether an address leads past a fault.
@@ -134,6 +176,11 @@ impl Between {
         if is_new {
             self.report(SiteEvent::Note(text));
         }
+    }
+
+    /// The position of a node's site, or 0 for an unknown node.
+    fn site_of(&self, node: &NodeId) -> usize {
+        self.layout.find(node).map_or(0, |(site, _)| site)
     }
 
     async fn agent(&self, node: &NodeId) -> Option<Arc<Agent>> {
@@ -410,45 +457,69 @@ impl Between {
 
     /// Measures the faults of a node's paths, and those that have ended since its last proof.
     pub async fn prove(&self, node: &NodeId) -> Proof {
-        let mut due = RemoteLinks::new();
-        let site = self.layout.find(node).map_or(0, |(site, _)| site);
-        let is_cut_from_clients = {
+        let site = self.site_of(node);
+        let (due, is_cut_from_clients) = {
             let mut state = self.state.lock();
-            for to in state.healed.remove(node).unwrap_or_default() {
-                due.insert(to, Default::default());
-            }
-            due.extend(state.requested.get(node).into_iter().flatten());
-            // A silent container answers no test.
-            due.retain(|to, _| {
-                let mut servers = self.layout.destinations[*to].nodes.iter();
-                !servers.any(|server| state.silent.contains_key(server))
-            });
-            state.cut_from_clients.contains(node)
+            let due = state.take_due_links(&self.layout, node);
+            (due, state.cut_from_clients.contains(node))
         };
         let agent = if due.is_empty() { None } else { self.agent(node).await };
-        let measurements = due.iter().map(async |(to, links)| {
-            let destination = &self.layout.destinations[*to];
-            if links.iter().any(Link::has_faults) && !self.has_path(site, destination.site) {
-                return vec![refuted(self.no_path(site, destination.site).to_string())];
-            }
-            let paths = self.state.lock().paths.get(&(node.clone(), *to)).cloned();
-            let (Some(agent), Some(paths)) = (&agent, paths) else { return vec![] };
-            let label = format!("{node} -> {}", self.layout.sites[destination.site].name);
-            paths.prove(agent, &label, *links).await
-        });
-        let mut measurements = join_all(measurements).await.concat();
+
+        let mut tests = vec![];
+        for (to, links) in &due {
+            tests.push(self.prove_destination(node, agent.as_deref(), *to, *links));
+        }
+        let mut measurements = join_all(tests).await.concat();
         if is_cut_from_clients && self.sites[site].is_forwarded {
             measurements.push(confirmed(format!("clients -> {node}: firedrill forwards nothing")));
         }
+
         // A heal waits for the running traces, so that its proof has their lapses.
-        if !is_cut_from_clients && !due.values().flatten().any(Link::has_faults) {
+        let is_heal = !is_cut_from_clients && !due.values().flatten().any(Link::has_faults);
+        if is_heal {
             drop(self.traces.write().await);
         }
         Proof::of(measurements, self.state.lock().lapses.remove(node).unwrap_or_default())
     }
 
+    /// Measures whether a node's paths to one destination have these faults. Without a path between the two sites, a
+    /// fault is refuted. Otherwise a node without an agent or known paths measures nothing.
+    async fn prove_destination(
+        &self,
+        node: &NodeId,
+        agent: Option<&Agent>,
+        to: usize,
+        links: [Link; 2],
+    ) -> Vec<Measurement> {
+        let site = self.site_of(node);
+        let other_site = self.layout.destinations[to].site;
+        if links.iter().any(Link::has_faults) && !self.has_path(site, other_site) {
+            return vec![refuted(self.no_path(site, other_site).to_string())];
+        }
+        let paths = self.state.lock().paths.get(&(node.clone(), to)).cloned();
+        let (Some(agent), Some(paths)) = (agent, paths) else { return vec![] };
+        let label = format!("{node} -> {}", self.layout.sites[other_site].name);
+        paths.prove(agent, &label, links).await
+    }
+
     /// The traffic of all sites since the previous call. Starts to trace calls that bypass a fault.
     pub async fn traffic(self: &Arc<Self>) -> Reading {
+        let mut whole = self.read_sites().await;
+        let locations = self.book.lock().locations();
+        let mut state = self.state.lock();
+        state.attribute_traffic(&self.layout, &locations, &mut whole);
+
+        for (node, trace) in self.possible_bypasses(&state, &whole) {
+            let count = state.traced.iter().filter(|other| other.kind == trace.kind).count();
+            if count < TRACES_MAX && state.traced.insert(trace.clone()) {
+                self.spawn_trace(node, trace);
+            }
+        }
+        whole
+    }
+
+    /// Reads the traffic of all sites, and adds it up. The nodes of a site without a reading are unmeasured.
+    async fn read_sites(&self) -> Reading {
         let read = async |site: &RunningSite| {
             site.unless_gone(site.target.network()?.traffic()).await.ok()?
         };
@@ -462,43 +533,13 @@ impl Between {
                 None => whole.unmeasured.extend(site.nodes.iter().cloned()),
             }
         }
-
-        // Attribute the traffic with a gateway to the nodes behind it.
-        let locations = self.book.lock().locations();
-        let mut state = self.state.lock();
-        let State { paths, servers, histories, .. } = &mut *state;
-        servers.join(&mut whole, &locations, |caller, to, volume: Volume| {
-            let mut own = paths.range_mut((caller.clone(), 0)..=(caller.clone(), usize::MAX));
-            let history = histories.get(&self.layout.find(caller)?.0);
-            let ((_, at), paths) = own.find(|((_, at), paths)| {
-                let others = history.into_iter().flat_map(|history| history.of(*at));
-                paths.gateways.iter().chain(others).any(|one| one.contains(to))
-            })?;
-            // The system's own traffic also proves a path.
-            if volume.received > 0 && paths.answering().next().is_none() {
-                paths.tested.insert(to, Some(Duration::ZERO));
-            }
-            Some(&self.layout.destinations[*at].nodes)
-        });
-
-        for (node, trace) in self.possible_bypasses(&state, &whole) {
-            let count = state.traced.iter().filter(|other| other.kind == trace.kind).count();
-            if count < TRACES_MAX && state.traced.insert(trace.clone()) {
-                self.spawn_trace(node, trace);
-            }
-        }
         whole
     }
 
     /// The addresses in use that may lead past a fault, each with the node that has the fault.
     fn possible_bypasses(&self, state: &State, reading: &Reading) -> Vec<(NodeId, Trace)> {
         let mut all = vec![];
-        let mut add = |node: &NodeId, kind, to, behind: BTreeSet<NodeId>| {
-            if !behind.is_empty() {
-                let site = self.layout.find(node).map_or(0, |(site, _)| site);
-                all.push((node.clone(), Trace { kind, site, to, behind }));
-            }
-        };
+        // An outside address that answers a node may lead to any destination to which the node has a fault.
         for (route, volume) in &reading.flows {
             let Some((node, to)) = traffic::outside_call(route) else { continue };
             if volume.messages == 0 || volume.received == 0 || to.port() == DNS_PORT {
@@ -510,12 +551,24 @@ impl Between {
                 let behind = if is_cut(links) { &mut behind_cuts } else { &mut behind_others };
                 behind.extend(self.layout.destinations[*at].nodes.clone());
             }
-            add(node, Kind::Cut, to.to_string(), behind_cuts);
-            add(node, Kind::Other, to.to_string(), behind_others);
+            for (kind, behind) in [(Kind::Cut, behind_cuts), (Kind::Other, behind_others)] {
+                if !behind.is_empty() {
+                    let site = self.site_of(node);
+                    all.push((node.clone(), Trace { kind, site, to: to.to_string(), behind }));
+                }
+            }
         }
+
+        // Each URL of the workload may still lead to a node that is cut off from the clients.
         for node in &state.cut_from_clients {
             for url in &self.urls {
-                add(node, Kind::CutOfClients, url.clone(), state.cut_from_clients.clone());
+                let trace = Trace {
+                    kind: Kind::CutOfClients,
+                    site: self.site_of(node),
+                    to: url.clone(),
+                    behind: state.cut_from_clients.clone(),
+                };
+                all.push((node.clone(), trace));
             }
         }
         all

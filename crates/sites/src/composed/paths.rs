@@ -44,27 +44,13 @@ impl Paths {
         let is_widest =
             |one: &&Gateway| !all.iter().any(|other| other != *one && other.includes(one));
         self.gateways = all.iter().filter(is_widest).copied().collect();
-        let candidates = all.iter().flat_map(|gateway| {
-            let single = (gateway.first == gateway.last).then_some(gateway.first);
-            let addresses = servers.iter().map(move |server| {
-                SocketAddr::new(
-                    single.unwrap_or(server.ip()),
-                    gateway.port.unwrap_or(server.port()),
-                )
-            });
-            let addresses =
-                addresses.chain(single.map(|ip| SocketAddr::new(ip, gateway.port.unwrap_or(443))));
-            addresses
-                .filter(|to| gateway.contains(*to))
-                .collect::<BTreeSet<_>>()
-                .into_iter()
-                .take(PATHS_MAX)
-        });
-        let new: BTreeSet<_> = candidates.filter(|to| !self.tested.contains_key(to)).collect();
-        let tests = new.into_iter().map(async |to| {
-            let answer = connect(agent, to, FIRST_ANSWER).await.ok();
-            (to, answer.filter(|(how, _)| *how != Connect::Silent).map(|(_, took)| took))
-        });
+
+        let new: BTreeSet<_> = all
+            .iter()
+            .flat_map(|gateway| addresses_to_test(gateway, servers))
+            .filter(|to| !self.tested.contains_key(to))
+            .collect();
+        let tests = new.into_iter().map(async |to| (to, round_trip(agent, to).await));
         self.tested.extend(join_all(tests).await);
     }
 
@@ -95,6 +81,30 @@ impl Paths {
             }
         });
         join_all(paths).await
+    }
+}
+
+/// The first [`PATHS_MAX`] addresses of a gateway at which a server may answer.
+fn addresses_to_test(gateway: &Gateway, servers: &[SocketAddr]) -> Vec<SocketAddr> {
+    let is_single = gateway.first == gateway.last;
+    let mut all = BTreeSet::new();
+    // The servers supply what the gateway leaves open: the address within a range, and the port.
+    for server in servers {
+        let ip = if is_single { gateway.first } else { server.ip() };
+        all.insert(SocketAddr::new(ip, gateway.port.unwrap_or(server.port())));
+    }
+    // A single address can be tested even if no server is known. Without a port, try that of HTTPS.
+    if is_single {
+        all.insert(SocketAddr::new(gateway.first, gateway.port.unwrap_or(443)));
+    }
+    all.into_iter().filter(|to| gateway.contains(*to)).take(PATHS_MAX).collect()
+}
+
+/// How long an address takes to accept or refuse a connection. `None`: it is silent, or the agent cannot test it.
+async fn round_trip(agent: &Agent, to: SocketAddr) -> Option<Duration> {
+    match connect(agent, to, FIRST_ANSWER).await {
+        Ok((Connect::Accepted | Connect::Refused, took)) => Some(took),
+        Ok((Connect::Silent, _)) | Err(_) => None,
     }
 }
 

@@ -49,51 +49,69 @@ fn in_site(site: &str, Refused { why, help }: Refused) -> Refused {
     Refused { why: format!("site {site}: {why}"), help }
 }
 
+/// Inspects one site, and opens the stores of its scopes.
+fn inspect_site(provider: &dyn Provider, request: &Request) -> Result<Part, Refused> {
+    let inspection = provider.inspect(request)?;
+    let stores = inspection
+        .platform
+        .scopes()
+        .into_iter()
+        .filter_map(|scope| Some((scope.clone(), provider.state_store(&scope)?)))
+        .collect();
+    Ok(Part { inspection, stores })
+}
+
+/// Adds the aliases of a site's nodes. Both the alias and the node get the name of the site.
+fn add_aliases(all: &mut BTreeMap<String, NodeId>, site: &str, inventory: &Inventory) {
+    for name in inventory.names() {
+        if let Some(node) = inventory.get(name)
+            && name != node.id.as_str()
+        {
+            all.insert(NodeId::new(name).qualified(site).to_string(), node.id.qualified(site));
+        }
+    }
+}
+
+/// Adds each group of a site twice: to the group of that name across all sites, and under its qualified name.
+fn add_groups(all: &mut Groups, site: &str, groups: &Groups) {
+    for (name, members) in groups {
+        let qualified_name = NodeId::new(name).qualified(site).to_string();
+        for name in [name.clone(), qualified_name] {
+            all.entry(name).or_default().extend(members.iter().map(|node| node.qualified(site)));
+        }
+    }
+}
+
 impl Provider for SitesProvider {
     fn kind(&self) -> TargetKind {
         TargetKind::Sites
     }
 
     fn inspect(&self, request: &Request) -> Result<Inspection, Refused> {
-        let found = self.ask(request, |provider, request| {
-            let inspection = provider.inspect(request)?;
-            let stores = inspection.platform.scopes().into_iter();
-            let stores =
-                stores.filter_map(|scope| Some((scope.clone(), provider.state_store(&scope)?)));
-            Ok(Part { stores: stores.collect(), inspection })
-        })?;
-        let nodes = found.iter().map(|part| part.inspection.inventory.ids().cloned().collect());
-        let layout = Arc::new(Layout::new(&request.scenario.target, nodes));
+        let parts = self.ask(request, inspect_site)?;
+        let ids = parts.iter().map(|part| part.inspection.inventory.ids().cloned().collect());
+        let layout = Arc::new(Layout::new(&request.scenario.target, ids));
+
         let mut nodes = vec![];
         let mut aliases = BTreeMap::new();
         let mut groups = Groups::new();
         let mut notes = vec![];
-        for (site, Part { inspection: own, .. }) in layout.sites.iter().zip(&found) {
-            let qualify = |node: &NodeId| node.qualified(&site.name);
-            nodes.extend(site.nodes.iter().map(|id| Node {
-                id: id.clone(),
-                zone: site.zone.clone(),
-                endpoints: [].into(),
-            }));
-            let names =
-                own.inventory.names().filter_map(|name| Some((name, own.inventory.get(name)?)));
-            aliases.extend(
-                names
-                    .filter(|(name, node)| *name != node.id.as_str())
-                    .map(|(name, node)| (qualify(&name.into()).to_string(), qualify(&node.id))),
-            );
-            for (name, members) in &own.groups {
-                for name in [name.clone(), qualify(&NodeId::new(name)).to_string()] {
-                    groups.entry(name).or_default().extend(members.iter().map(qualify));
-                }
+        for (site, Part { inspection, .. }) in layout.sites.iter().zip(&parts) {
+            for id in &site.nodes {
+                nodes.push(Node { id: id.clone(), zone: site.zone.clone(), endpoints: [].into() });
             }
-            notes.extend(own.notes.iter().map(|note| format!("site {}: {note}", site.name)));
+            add_aliases(&mut aliases, &site.name, &inspection.inventory);
+            add_groups(&mut groups, &site.name, &inspection.groups);
+            notes.extend(inspection.notes.iter().map(|note| format!("site {}: {note}", site.name)));
         }
-        groups.values_mut().for_each(|members| members.sort());
+        for members in groups.values_mut() {
+            members.sort();
+        }
+
         let inventory = Inventory::new(nodes)
             .with_aliases(aliases)
             .with_sites(request.scenario.target.layout());
-        let platform = Arc::new(SitesPlatform { layout, parts: found });
+        let platform = Arc::new(SitesPlatform { layout, parts });
         Ok(Inspection { inventory, groups, platform, notes, keeps_data: true })
     }
 
@@ -240,39 +258,46 @@ impl SitesPlatform {
         }
     }
 
+    /// Whether the workload may connect to this node of a site by the node's own address.
+    fn is_called_by_workload(&self, site: usize, node: &NodeId, scenario: &Scenario) -> bool {
+        let Some(load) = &scenario.workload else { return false };
+        let uses_nodes = load.http().is_none_or(|http| http.node_access().is_some());
+        let group = load.group.as_deref().and_then(|name| scenario.members.get(name));
+        uses_nodes
+            && self.serves_workload(site, scenario)
+            && group.is_none_or(|members| members.contains(node))
+    }
+
     /// Fails if the clients cannot feel a fault that is meant for them.
     fn check_clients(
         &self,
         scenario: &Scenario,
         all: &BTreeMap<NodeId, Condition>,
     ) -> Result<(), Refused> {
-        let load = scenario.workload.as_ref();
-        let uses_nodes =
-            load.is_some_and(|load| load.http().is_none_or(|http| http.node_access().is_some()));
-        let group = load.and_then(|load| scenario.members.get(load.group.as_deref()?));
         let links = |node: &NodeId| all.get(node).map(|condition| &condition.links);
         for (at, site) in self.layout.sites.iter().enumerate() {
-            let mut affected = site
+            let affected: Vec<&NodeId> = site
                 .nodes
                 .iter()
-                .filter(|node| links(node).is_some_and(|own| own.involves(&Peer::Clients)));
-            let error = if site.is_external {
-                affected
-                    .find(|node| {
-                        uses_nodes
-                            && self.serves_workload(at, scenario)
-                            && group.is_none_or(|all| all.contains(node))
-                    })
-                    .map(|node| Unsupported::ClientsOfExternal(node.clone()))
-            } else if affected.next().is_some()
-                && self.platform(at).is_forwarded()
-                && !site.nodes.iter().all(|node| links(node).is_some_and(cuts_clients))
-            {
-                Some(Unsupported::ForwardedClients(site.name.clone()))
-            } else {
-                None
-            };
-            if let Some(error) = error {
+                .filter(|node| links(node).is_some_and(|own| own.involves(&Peer::Clients)))
+                .collect();
+            if affected.is_empty() {
+                continue;
+            }
+            if site.is_external {
+                // An external node has no agent that could apply the fault.
+                for node in affected {
+                    if self.is_called_by_workload(at, node, scenario) {
+                        let error = Unsupported::ClientsOfExternal(node.clone());
+                        return Err(Refused::because(error.to_string()));
+                    }
+                }
+                continue;
+            }
+            // Forwarded clients can only be cut off, and only from the whole site.
+            let is_site_cut = site.nodes.iter().all(|node| links(node).is_some_and(cuts_clients));
+            if self.platform(at).is_forwarded() && !is_site_cut {
+                let error = Unsupported::ForwardedClients(site.name.clone());
                 return Err(Refused::because(error.to_string()));
             }
         }

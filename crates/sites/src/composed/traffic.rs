@@ -80,7 +80,8 @@ impl Servers {
         reading.flows = flows.into_iter().collect();
     }
 
-    /// Chooses by the port, and among several servers by the amount of their traffic.
+    /// Chooses the server behind `to` among `nodes` by the port, and among several servers by the amount of their
+    /// traffic. `arrived`: the traffic from outside its site at each server. `None`: there are no nodes.
     fn choose(
         &mut self,
         nodes: &[NodeId],
@@ -89,39 +90,59 @@ impl Servers {
         locations: &BTreeMap<NodeId, Location>,
         arrived: &BTreeMap<(NodeId, u16), Volume>,
     ) -> Option<(NodeId, u16)> {
-        let suffix = format!(":{}", to.port());
-        let mut published = vec![];
-        let mut declared = vec![];
-        for (node, location) in locations.iter().filter(|(node, _)| nodes.contains(node)) {
-            let ports = location.published.iter().filter(|(_, address)| address.ends_with(&suffix));
-            published.extend(ports.map(|(port, _)| (node.clone(), *port)));
-            declared.extend(
-                location
-                    .ports
-                    .values()
-                    .filter(|port| **port == to.port())
-                    .map(|port| (node.clone(), *port)),
-            );
-        }
-        let served: Vec<_> =
-            self.served.iter().filter(|(node, _)| nodes.contains(node)).cloned().collect();
-        let same_port = served.iter().filter(|(_, port)| *port == to.port()).cloned().collect();
-        let any = nodes.iter().map(|node| (node.clone(), to.port())).collect();
-        let candidates = [published, same_port, declared, served, any]
-            .into_iter()
-            .find(|all| !all.is_empty())?;
+        let candidates = self.candidates(nodes, to.port(), locations);
+        // Traffic without an answer may have reached no server, so its amount says nothing.
+        let nearest =
+            if volume.received > 0 { nearest_by_bytes(&candidates, volume, arrived) } else { None };
         let latest = self.latest.get(&to).filter(|known| candidates.contains(known));
-        let distance = |server: &&(NodeId, u16)| {
-            arrived.get(*server).map(|own| own.bytes().abs_diff(volume.bytes()))
-        };
-        let nearest = candidates
-            .iter()
-            .filter(|one| volume.received > 0 && distance(one).is_some())
-            .min_by_key(distance);
         let server = nearest.or(latest).or(candidates.first())?.clone();
         self.latest.insert(to, server.clone());
         Some(server)
     }
+
+    /// The servers among `nodes` to which a port of a gateway may lead, by the best evidence that there is.
+    fn candidates(
+        &self,
+        nodes: &[NodeId],
+        gateway_port: u16,
+        locations: &BTreeMap<NodeId, Location>,
+    ) -> Vec<(NodeId, u16)> {
+        let suffix = format!(":{gateway_port}");
+        let mut published = vec![];
+        let mut declared = vec![];
+        for (node, location) in locations.iter().filter(|(node, _)| nodes.contains(node)) {
+            for (port, address) in &location.published {
+                if address.ends_with(&suffix) {
+                    published.push((node.clone(), *port));
+                }
+            }
+            for port in location.ports.values().filter(|port| **port == gateway_port) {
+                declared.push((node.clone(), *port));
+            }
+        }
+        let served: Vec<_> =
+            self.served.iter().filter(|(node, _)| nodes.contains(node)).cloned().collect();
+        let served_at_port =
+            served.iter().filter(|(_, port)| *port == gateway_port).cloned().collect();
+        let any = nodes.iter().map(|node| (node.clone(), gateway_port)).collect();
+        [published, served_at_port, declared, served, any]
+            .into_iter()
+            .find(|all| !all.is_empty())
+            .unwrap_or_default()
+    }
+}
+
+/// The first of the servers at which the number of bytes that arrived is closest to that of `volume`.
+fn nearest_by_bytes<'a>(
+    servers: &'a [(NodeId, u16)],
+    volume: Volume,
+    arrived: &BTreeMap<(NodeId, u16), Volume>,
+) -> Option<&'a (NodeId, u16)> {
+    servers
+        .iter()
+        .filter_map(|server| Some((server, arrived.get(server)?.bytes())))
+        .min_by_key(|(_, bytes)| bytes.abs_diff(volume.bytes()))
+        .map(|(server, _)| server)
 }
 
 #[cfg(test)]

@@ -288,36 +288,30 @@ impl User {
         *self.chosen.lock().get_or_insert_with(next)
     }
 
+    /// Sends a call through the client of the system, or else through its [`Accounts`]. `None`: no node can take it.
     async fn send(&mut self, call: AccessCall) -> Option<Outcome> {
-        let shared = self.shared.clone();
         let user = self.shared.credential(call.credential());
-        let change = match (call, &mut self.inner, &shared.accounts) {
-            (_, Some(client), _) => {
-                let is_anonymous = call.credential() == AccessCall::ANONYMOUS;
-                let user = if is_anonymous { None } else { Some(&user) };
-                return Some(client.access(call, user).await);
-            }
-            (AccessCall::Grant(_), _, accounts) => accounts.as_ref()?.grant(&user),
-            (AccessCall::Revoke(_), _, accounts) => accounts.as_ref()?.revoke(&user),
-            _ => {
-                let index = self.choose();
-                let is_ok = |outcome: &Option<Outcome>| outcome.iter().all(Outcome::is_ok);
-                *self.chosen.lock() = None;
-                return self
-                    .health
-                    .observe(
-                        index,
-                        shared.try_at(shared.nodes.get(index)?, call.credential()),
-                        is_ok,
-                    )
-                    .await;
-            }
+        if let Some(client) = &mut self.inner {
+            let is_anonymous = call.credential() == AccessCall::ANONYMOUS;
+            let user = if is_anonymous { None } else { Some(&user) };
+            return Some(client.access(call, user).await);
+        }
+        let change = match call {
+            AccessCall::Grant(_) => self.shared.accounts.as_ref()?.grant(&user),
+            AccessCall::Revoke(_) => self.shared.accounts.as_ref()?.revoke(&user),
+            _ => return self.try_at_chosen_node(call.credential()).await,
         };
-        Some(
-            timeout(shared.timeout, change)
-                .await
-                .unwrap_or_else(|_| Outcome::Unknown(Error::Timeout.into())),
-        )
+        let outcome = timeout(self.shared.timeout, change).await;
+        Some(outcome.unwrap_or_else(|_| Outcome::Unknown(Error::Timeout.into())))
+    }
+
+    /// Tries a credential at the chosen node, and notes that node's health. The next use chooses anew.
+    async fn try_at_chosen_node(&mut self, key: Key) -> Option<Outcome> {
+        let index = self.choose();
+        *self.chosen.lock() = None;
+        let request = self.shared.try_at(self.shared.nodes.get(index)?, key);
+        let is_ok = |outcome: &Option<Outcome>| outcome.iter().all(Outcome::is_ok);
+        self.health.observe(index, request, is_ok).await
     }
 }
 

@@ -1,6 +1,6 @@
 //! Fills requests with values, and creates the objects that they refer to first.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 use serde_json::{Value, json};
 
@@ -78,6 +78,48 @@ struct Filling<'a> {
     ids: String,
     /// A table fills its key and its defaults itself, although they are required.
     is_table: bool,
+}
+
+impl Filling<'_> {
+    /// Whether a field of the object at `parent` needs a value. `required`: the required fields of that object.
+    fn needs(
+        &self,
+        parent: &[&str],
+        required: &BTreeSet<&str>,
+        name: &str,
+        field: &Schema,
+    ) -> bool {
+        if required.contains(name) {
+            return true;
+        }
+        // Servers often need a title or a name that their description does not require.
+        let is_name = name == "title" || (name == "name" && required.is_empty());
+        if is_name && self.payload.starts_with(parent) && values::is_free_text(name, field) {
+            return true;
+        }
+        // JSON:API has the type of an object next to its attributes.
+        if parent == ["data"] && name == "type" && self.payload == ["data", "attributes"] {
+            return true;
+        }
+        // If the field were left out, the object would get the privilege.
+        values::is_privilege(name) && *field.get("default") == true
+    }
+
+    /// Whether the server fills a field itself.
+    fn is_generated(&self, field: &Schema) -> bool {
+        if *field.get("readOnly") == true {
+            return true;
+        }
+        let is_serial_key = is_own_key(field) && field.is_number();
+        let has_default = !field.get("default").is_null();
+        self.is_table && (is_serial_key || has_default)
+    }
+
+    /// Whether a field may be the id of the new object.
+    fn is_id(&self, name: &str, field: &Schema) -> bool {
+        let has_id_name = has_word(&words(name).concat(), &self.ids);
+        (is_own_key(field) || has_id_name) && field.can_be_id()
+    }
 }
 
 /// Builds the requests of one resource.
@@ -158,12 +200,35 @@ impl<'a> Builder<'a> {
 
     /// A request without a body. `filter`: the first parameter of its query.
     pub fn request(&self, endpoint: &Endpoint<'a>, filter: Option<&Filter>) -> Request {
-        let mut path = String::new();
         let mut doubts = vec![];
-        let mut done = 0;
+        let path = self.fill_path(endpoint, &mut doubts);
+        let query = fill_query(endpoint, filter, &mut doubts);
+        let target = format!("{}{path}{query}", self.prefix);
+        let target = if doubts.is_empty() {
+            Sample::text(target)
+        } else {
+            Sample::Guess(target.into(), doubts.join("; "))
+        };
+
+        let mut request = Request::default();
+        request.set(endpoint.method, target);
+        for header in endpoint.parameters().filter(|one| one.is_required && one.place == "header") {
+            if let Some(value) = header_value(&header) {
+                request.add("headers", header.name, value);
+            }
+        }
+        request
+    }
+
+    /// The path with a placeholder for each bound parameter. Each other one gets an example, and adds a doubt.
+    fn fill_path(&self, endpoint: &Endpoint<'a>, doubts: &mut Vec<String>) -> String {
+        let mut path = String::new();
+        let mut previous_end = 0;
         for (name, item) in variables(endpoint.path) {
-            path += endpoint.path.get(done..item.len() - name.len() - 2).unwrap_or_default();
-            done = item.len();
+            // `item` is the path up to and including `{name}`.
+            let start = item.len() - name.len() - "{}".len();
+            path += endpoint.path.get(previous_end..start).unwrap_or_default();
+            previous_end = item.len();
             if let Some(placeholder) = self.bound.get(&shape(item)) {
                 path += placeholder;
                 continue;
@@ -173,37 +238,7 @@ impl<'a> Builder<'a> {
             let example = parameter.and_then(|one| values::example(&one.schema));
             path += &example.as_ref().map_or("1".into(), url_text);
         }
-        let mut target = format!("{}{path}{}", self.prefix, &endpoint.path[done..]);
-        let pair = |name: &str, value: &str| format!("{}={value}", url_text(&name.into()));
-        let mut pairs: Vec<_> =
-            filter.map(|filter| pair(filter.name, &filter.value)).into_iter().collect();
-        let mut headers = vec![];
-        for one in endpoint.parameters().filter(|one| one.is_required) {
-            if one.place == "header" {
-                headers.extend(header_value(&one).map(|value| (one.name, value)));
-            } else if one.place == "query" && filter.is_none_or(|filter| filter.name != one.name) {
-                match values::scalar(one.name, &one.schema, "{uuid}") {
-                    Sample::Plain(value) => pairs.push(pair(one.name, &url_text(&value))),
-                    Sample::Guess(value, _) => {
-                        pairs.push(pair(one.name, &url_text(&value)));
-                        doubts.push(format!("the value of `{}` is made up", one.name));
-                    }
-                    _ => doubts.push(format!("add the required parameter `{}`", one.name)),
-                }
-            }
-        }
-        if !pairs.is_empty() {
-            target += &format!("?{}", pairs.join("&"));
-        }
-        let mut request = Request::default();
-        let target = if doubts.is_empty() {
-            Sample::text(target)
-        } else {
-            Sample::Guess(target.into(), doubts.join("; "))
-        };
-        request.set(endpoint.method, target);
-        headers.into_iter().for_each(|(name, value)| request.add("headers", name, value));
-        request
+        path + &endpoint.path[previous_end..]
     }
 
     /// Gives the parameter at the end of this path a fixed text.
@@ -285,39 +320,33 @@ impl<'a> Builder<'a> {
         let is_new_object = filling.payload.starts_with(path);
         let mut fields = vec![];
         for (name, field) in schema.properties() {
-            let path = [path, &[name]].concat();
-            let description = field.text("description");
-            let is_key = description.contains("<pk/>") && !description.contains("<fk ");
-            let has_default = !field.get("default").is_null();
-            let is_generated = *field.get("readOnly") == true
-                || filling.is_table && (is_key && field.is_number() || has_default);
-            // Servers often need a title or a name that their description does not require.
-            let is_name = (name == "title" || name == "name" && required.is_empty())
-                && values::is_free_text(name, &field);
-            let is_needed = required.contains(name)
-                || is_new_object && is_name
-                || path == ["data", "type"] && filling.payload == ["data", "attributes"]
-                || values::is_privilege(name) && *field.get("default") == true;
-            let is_id = is_key || has_word(&words(name).concat(), &filling.ids);
-            let value = if filling.text == path {
+            let field_path = [path, &[name]].concat();
+            let is_wrapper =
+                filling.text.starts_with(&field_path) || filling.payload.starts_with(&field_path);
+            let is_needed =
+                filling.needs(path, &required, name, &field) && !filling.is_generated(&field);
+            let value = if filling.text == field_path {
                 Sample::text("{value}")
-            } else if filling.text.starts_with(&path) || filling.payload.starts_with(&path) {
-                self.object(&field, &path, filling)
-            } else if !is_needed || is_generated || self.fields_left == 0 {
+            } else if is_wrapper {
+                self.object(&field, &field_path, filling)
+            } else if !is_needed || self.fields_left == 0 {
                 continue;
-            } else if is_new_object && is_id && field.can_be_id() {
-                if !filling.text.is_empty() {
+            } else if is_new_object && filling.is_id(name, &field) {
+                let is_parent = filling.text.is_empty();
+                if !is_parent {
                     self.sent_id = Some(values::id_placeholder(&field));
                 }
                 values::new_id(&field)
             } else {
-                self.value(&field, &path, filling)
+                self.value(&field, &field_path, filling)
             };
             fields.push((name.to_string(), value));
         }
         // In a scenario, this would read a file or a variable.
-        if matches!(&fields[..], [(name, _)] if name == "env" || name == "file") {
-            return Sample::Guess(json!({}), format!("it needs the field `{}`", fields[0].0));
+        if let [(name, _)] = &fields[..]
+            && (name == "env" || name == "file")
+        {
+            return Sample::Guess(json!({}), format!("it needs the field `{name}`"));
         }
         Sample::Object(fields)
     }
@@ -393,6 +422,12 @@ impl<'a> Builder<'a> {
     }
 }
 
+/// Whether PostgREST describes a column as a primary key that is not also a foreign key.
+fn is_own_key(column: &Schema) -> bool {
+    let description = column.text("description");
+    description.contains("<pk/>") && !description.contains("<fk ")
+}
+
 /// An attribute of `<fk table='users' column='id'/>`, which PostgREST puts in the description of a foreign key.
 fn foreign_key<'a>(schema: &Schema<'a>, attribute: &str) -> Option<&'a str> {
     let (_, rest) = schema.text("description").split_once(&format!(" {attribute}='"))?;
@@ -402,6 +437,31 @@ fn foreign_key<'a>(schema: &Schema<'a>, attribute: &str) -> Option<&'a str> {
 /// Where the last parameter of a path ends.
 fn last_variable_end(path: &str) -> usize {
     path.rfind('}').map_or(0, |at| at + 1)
+}
+
+/// The query with the filter and the required parameters, including its `?`. Empty if there are none. Each value that
+/// is made up or missing adds a doubt.
+fn fill_query(endpoint: &Endpoint, filter: Option<&Filter>, doubts: &mut Vec<String>) -> String {
+    let pair = |name: &str, value: &str| format!("{}={value}", url_text(&name.into()));
+    let mut pairs = vec![];
+    if let Some(filter) = filter {
+        pairs.push(pair(filter.name, &filter.value));
+    }
+    for parameter in endpoint.parameters().filter(|one| one.is_required && one.place == "query") {
+        let name = parameter.name;
+        if filter.is_some_and(|filter| filter.name == name) {
+            continue;
+        }
+        match values::scalar(name, &parameter.schema, "{uuid}") {
+            Sample::Plain(value) => pairs.push(pair(name, &url_text(&value))),
+            Sample::Guess(value, _) => {
+                pairs.push(pair(name, &url_text(&value)));
+                doubts.push(format!("the value of `{name}` is made up"));
+            }
+            _ => doubts.push(format!("add the required parameter `{name}`")),
+        }
+    }
+    if pairs.is_empty() { String::new() } else { format!("?{}", pairs.join("&")) }
 }
 
 /// A value for a path or a query.

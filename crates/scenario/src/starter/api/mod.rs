@@ -85,6 +85,35 @@ fn is_loopback(url: &Url) -> bool {
             .is_ok_and(|address: IpAddr| address.is_loopback() || address.is_unspecified())
 }
 
+/// The text before each path of the description: the path of its server.
+fn path_prefix<'a>(server: Option<&'a Url>, endpoints: &Endpoints) -> &'a str {
+    let prefix = server.map_or("", |url| url.path().trim_end_matches('/'));
+    // Some descriptions repeat the path of the server in their paths.
+    let start = format!("{prefix}/");
+    let repeats = endpoints.all.iter().filter(|one| one.path.starts_with(&start)).count();
+    if 2 * repeats > endpoints.all.len() { "" } else { prefix }
+}
+
+/// All resources, the harmless ones first, and among these the cheap and often mentioned ones.
+fn ranked_resources<'a>(
+    endpoints: &Endpoints<'a>,
+    creators: &'a Creators<'a>,
+    prefix: &'a str,
+) -> Vec<Resource<'a>> {
+    let mut all: Vec<_> = endpoints
+        .all
+        .iter()
+        .filter_map(|one| Resource::of(*one, endpoints, creators, prefix))
+        .collect();
+    distrust_administrative_api(&mut all);
+    let mentions = Mentions::new(endpoints);
+    all.sort_by_cached_key(|one| {
+        let cost = one.cost as i64 - mentions.score(&one.create);
+        (one.harm.is_some(), cost, one.create.path.len())
+    });
+    all
+}
+
 /// Where two thirds of many resources may do harm, the others are probably settings too, unless they are content.
 fn distrust_administrative_api(all: &mut [Resource]) {
     let harmful = all.iter().filter(|one| one.harm.is_some()).count();
@@ -116,73 +145,64 @@ fn choose(all: &[Resource], path: Option<&str>, prefix: &str) -> Result<usize, A
         .ok_or_else(|| ApiError::UnknownResource(path.into(), labels()))
 }
 
+/// The warning about the writes of a resource. `None`: they only add content.
+fn warning(resource: &Resource) -> Option<String> {
+    if let Some(harm) = resource.harm {
+        return Some(format!(
+            "warning: each write {harm}, also in `firedrill try`; use a disposable system"
+        ));
+    }
+    if is_content(&resource.create.subject()) {
+        return None;
+    }
+    Some("CHECK: make sure that thousands of these objects do no harm".into())
+}
+
 impl ApiWorkload {
     /// Chooses the resource with this path, or else the harmless one that users most likely create.
     pub fn new(document: &Document, path: Option<&str>) -> Result<ApiWorkload, ApiError> {
         let server = server_of(document);
-        let prefix = server.as_ref().map_or("", |url| url.path().trim_end_matches('/'));
         let endpoints = Endpoints::new(document);
-        // Some descriptions repeat the path of the server in their paths.
-        let start = format!("{prefix}/");
-        let repeats = endpoints.all.iter().filter(|one| one.path.starts_with(&start)).count();
-        let prefix = if 2 * repeats > endpoints.all.len() { "" } else { prefix };
+        let prefix = path_prefix(server.as_ref(), &endpoints);
         let creators = Creators::new(&endpoints);
-        let mut all: Vec<_> = endpoints
-            .all
-            .iter()
-            .filter_map(|one| Resource::of(*one, &endpoints, &creators, prefix))
-            .collect();
-        distrust_administrative_api(&mut all);
-        let mentions = Mentions::new(&endpoints);
-        all.sort_by_cached_key(|one| {
-            (
-                one.harm.is_some(),
-                one.cost as i64 - mentions.score(&one.create),
-                one.create.path.len(),
-            )
-        });
-        let mut resource = all.remove(choose(&all, path, prefix)?);
+        let mut resources = ranked_resources(&endpoints, &creators, prefix);
+        let mut resource = resources.remove(choose(&resources, path, prefix)?);
+
         let Login { fields: mut client, advice: mut head } =
             Login::of(&mut resource, &endpoints, prefix);
-        let Resource { create, read, prepare, insert, fetch, is_list, harm, .. } = resource;
-        if let Some(harm) = harm {
-            head.insert(
-                0,
-                format!(
-                    "warning: each write {harm}, also in `firedrill try`; use a disposable system"
-                ),
-            );
-        } else if !is_content(&create.subject()) {
-            head.insert(0, "CHECK: make sure that thousands of these objects do no harm".into());
+        if let Some(warning) = warning(&resource) {
+            head.insert(0, warning);
         }
+
+        let Resource { create, read, prepare, insert, fetch, is_list, .. } = resource;
         let read_name = if is_list { "elements" } else { "lookup" };
         let operations = Sample::object([("insert", insert.into()), (read_name, fetch.into())]);
         if !prepare.is_empty() {
             client.set("prepare", Sample::List(prepare.into_iter().map(Sample::from).collect()));
         }
         client.set("operations", operations);
-        let whole = Sample::from(client.clone());
-        let unnamed =
-            whole.variables().filter(|name| !head.iter().any(|line| line.contains(*name)));
-        head.extend(
-            unnamed
-                .into_iter()
-                .collect::<BTreeSet<_>>()
-                .into_iter()
-                .map(|name| format!("set {name}"))
-                .collect::<Vec<_>>(),
-        );
+
+        // Ask for each environment variable that the advice of the login does not name.
+        let options = Sample::from(client.clone());
+        let unnamed: BTreeSet<_> = options
+            .variables()
+            .filter(|name| !head.iter().any(|line| line.contains(*name)))
+            .collect();
+        head.extend(unnamed.into_iter().map(|name| format!("set {name}")));
+
         let method = create.method.to_uppercase();
         let mut advice = vec![format!(
             "the drill writes with {method} {}, and reads with GET {}",
             create.path, read.path
         )];
         advice.extend(head.iter().cloned());
-        advice.extend(whole.guesses().next().map(|_| "look at the lines with `# CHECK`".into()));
-        if !all.is_empty() {
+        if options.guesses().next().is_some() {
+            advice.push("look at the lines with `# CHECK`".into());
+        }
+        if !resources.is_empty() {
             advice.push("--resource chooses another:".into());
-            advice.extend(all.iter().map(|one| format!("  {}", one.label())));
-            let others = shorten::list(all.iter().map(Resource::label), LISTED_MAX);
+            advice.extend(resources.iter().map(|one| format!("  {}", one.label())));
+            let others = shorten::list(resources.iter().map(Resource::label), LISTED_MAX);
             head.push(format!("--resource chooses another: {others}"));
         }
         Ok(ApiWorkload { client, head, server, advice })

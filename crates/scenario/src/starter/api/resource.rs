@@ -38,6 +38,30 @@ enum Read<'a> {
     List,
 }
 
+/// The request that reads back what `create` writes. `is_put`: `create` is a PUT with the id in its path.
+fn find_read<'a>(
+    create: &Endpoint<'a>,
+    endpoints: &Endpoints<'a>,
+    is_put: bool,
+) -> Option<(Endpoint<'a>, Read<'a>)> {
+    if let Some((read, link)) = endpoints.read_of(create) {
+        // A lookup needs a parameter for the id. The parameters that it shares with the write name the parents.
+        let has_id = is_put
+            || read.id_parameter().is_some()
+            || variables(read.path).any(|(_, part)| !shape(create.path).starts_with(&shape(part)));
+        if !has_id {
+            return None;
+        }
+        return Some((read, Read::Item(link)));
+    }
+    if create.method == "put" {
+        return None;
+    }
+    let read = endpoints.at("get", &create.collection())?;
+    let kind = if create.is_of_postgrest() { Read::Row } else { Read::List };
+    Some((read, kind))
+}
+
 /// The fields of the objects in a read's answer, after the JSONPath of these objects.
 fn objects<'a>(read: &Endpoint<'a>, kind: &Read) -> Option<(String, Schema<'a>)> {
     let answer = read.answer();
@@ -162,25 +186,15 @@ impl<'a> Resource<'a> {
         let is_put = create.method == "put" && create.ends_with_parameter();
         // A PUT usually changes what a POST has created.
         let has_post = endpoints.at("post", shape(create.path).trim_end_matches("/{}")).is_some();
-        if !create.can_create() && (!is_put || has_post) {
+        let is_creating = create.can_create() || (is_put && !has_post);
+        if !is_creating {
             return None;
         }
-        let (read, kind) = match endpoints.read_of(&create) {
-            Some((read, link)) => (read, Read::Item(link)),
-            None if create.method == "put" => return None,
-            None => (
-                endpoints.at("get", &create.collection())?,
-                if create.is_of_postgrest() { Read::Row } else { Read::List },
-            ),
-        };
-        // A lookup needs a parameter for the id.
-        let has_id = read.id_parameter().is_some()
-            || variables(read.path).any(|(_, part)| !shape(create.path).starts_with(&shape(part)));
-        if matches!(kind, Read::Item(_)) && !has_id && !is_put {
-            return None;
-        }
+        let (read, kind) = find_read(&create, endpoints, is_put)?;
         let text = text_field(&create, &objects(&read, &kind)?)?;
+
         let mut builder = Builder::new(creators, prefix);
+        // With a PUT, the client chooses the id.
         if is_put && let Some((name, item)) = variables(create.path).last() {
             let parameter = create.parameters().find(|one| one.name == name);
             builder.bind(item, parameter.map_or("{uuid}", |one| id_placeholder(&one.schema)));
@@ -191,14 +205,11 @@ impl<'a> Resource<'a> {
             _ => "",
         };
         let mut insert = builder.create(&create, Some(&Roles { text: &text.path, id }));
+
         let filter = match kind {
             Read::Item(link) => {
                 builder.capture_path(&create, &mut insert, read.path, (link, Some(&read)));
-                read.id_parameter().map(|parameter| {
-                    let selector = id_selector(&create, parameter.name, Some(&parameter.schema));
-                    let value = builder.capture(&mut insert, &create.noun(), selector);
-                    Filter { name: parameter.name, value }
-                })
+                id_filter(&create, &read, &mut builder, &mut insert)
             }
             Read::Row => Some(row_filter(&create, &mut builder, &mut insert, text.path[0])?),
             Read::List => None,
@@ -208,6 +219,7 @@ impl<'a> Resource<'a> {
         if is_list && let Some(next) = next_page(&read) {
             fetch.set("next", next);
         }
+
         let prepare = builder.prepare;
         let requests = prepare.iter().chain([&insert, &fetch]).cloned().map(Sample::from);
         // The user can correct a few guesses, so they must not outweigh the kind of object.
@@ -239,6 +251,19 @@ impl<'a> Resource<'a> {
     }
 }
 
+/// Selects an object by the id that `insert` captures. `None`: the read has no id in its query.
+fn id_filter<'a>(
+    create: &Endpoint<'a>,
+    read: &Endpoint<'a>,
+    builder: &mut Builder<'a>,
+    insert: &mut Request,
+) -> Option<Filter<'a>> {
+    let parameter = read.id_parameter()?;
+    let selector = id_selector(create, parameter.name, Some(&parameter.schema));
+    let value = builder.capture(insert, &create.noun(), selector);
+    Some(Filter { name: parameter.name, value })
+}
+
 /// Selects a row by its key, so that a key that is given twice shows. Without one, by its text.
 fn row_filter<'a>(
     create: &Endpoint<'a>,
@@ -263,15 +288,9 @@ fn row_filter<'a>(
         .then(|| Filter { name: column, value: format!("eq.{value}") })
 }
 
-/// How a list leads to its next page.
+/// How a list leads to its next page: by a URL or a token in its answer, or else by an offset or a page number.
 fn next_page(read: &Endpoint) -> Option<Sample> {
-    let parameter = |names: &str, has_type: fn(&Schema) -> bool| {
-        let mut all = read.parameters().filter(|one| one.place == "query" && has_type(&one.schema));
-        all.find(|one| has_word(&words(one.name).concat(), names)).map(|one| Sample::text(one.name))
-    };
-    let is_token =
-        |schema: &Schema| schema.can_be_id() && !schema.text("format").starts_with("date");
-    let cursor = parameter("cursor after pagetoken nexttoken startcursor", is_token);
+    let cursor = query_parameter(read, "cursor after pagetoken nexttoken startcursor", is_token);
     for (path, field) in read.answer().fields() {
         let name = path.join(" ");
         if !has_word(&name, "next") || !is_token(&field) {
@@ -288,9 +307,27 @@ fn next_page(read: &Endpoint) -> Option<Sample> {
             return Some(Sample::object([("token", selector), ("query", query)]));
         }
     }
-    let is_count = |schema: &Schema| schema.is_number() || schema.kind().is_empty();
-    if let Some(name) = parameter("offset skip", is_count) {
+    if let Some(name) = query_parameter(read, "offset skip", is_count) {
         return Some(Sample::object([("offset", name)]));
     }
-    parameter("page pagenumber", is_count).map(|name| Sample::object([("page", name)]))
+    let name = query_parameter(read, "page pagenumber", is_count)?;
+    Some(Sample::object([("page", name)]))
+}
+
+/// The name of the first parameter of the query that has one of these names and a suitable type.
+fn query_parameter(read: &Endpoint, names: &str, has_type: fn(&Schema) -> bool) -> Option<Sample> {
+    read.parameters()
+        .filter(|one| one.place == "query" && has_type(&one.schema))
+        .find(|one| has_word(&words(one.name).concat(), names))
+        .map(|one| Sample::text(one.name))
+}
+
+/// Whether a type suits the token or the URL of a page.
+fn is_token(schema: &Schema) -> bool {
+    schema.can_be_id() && !schema.text("format").starts_with("date")
+}
+
+/// Whether a type suits an offset or the number of a page.
+fn is_count(schema: &Schema) -> bool {
+    schema.is_number() || schema.kind().is_empty()
 }

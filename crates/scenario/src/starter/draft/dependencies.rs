@@ -23,43 +23,48 @@ fn addresses(text: &str) -> impl Iterator<Item = (&str, u16)> {
     })
 }
 
+/// The hosts and ports of the URLs in the environment and the command of a component.
+fn called_addresses(component: &Component) -> Vec<(&str, u16)> {
+    let texts = component.env.values().flatten().chain([&component.command]);
+    texts.flat_map(|text| addresses(text)).collect()
+}
+
+/// The port of a component at which calls to an address arrive. `None`: they go elsewhere, or the port is unknown.
+fn target_port(component: &Component, host: &str, port: u16) -> Option<u16> {
+    let is_in_cluster = !host.contains('.') || host.contains(".svc");
+    let service = format!("{}:{port}", host.split('.').next().unwrap_or(host));
+    if is_in_cluster
+        && let Some((_, target)) = component.services.iter().find(|(name, _)| *name == service)
+    {
+        return *target;
+    }
+    (component.name == host).then_some(port)
+}
+
+/// The name of the first group that serves an address, and the port at which it listens.
+fn find_server<'a>(groups: &'a [DraftGroup], host: &str, port: u16) -> Option<(&'a str, u16)> {
+    groups.iter().find_map(|group| {
+        let target = group.components.iter().find_map(|one| target_port(one, host, port))?;
+        Some((group.name.as_str(), target))
+    })
+}
+
 /// The section `dependencies` as a comment, or nothing.
 pub(super) fn suggest(groups: &[DraftGroup]) -> String {
     let mut all = BTreeMap::new();
-    for (caller, component) in
-        groups.iter().flat_map(|group| group.components.iter().map(move |one| (group, one)))
-    {
-        for (host, port) in component
-            .env
-            .values()
-            .flatten()
-            .chain([&component.command])
-            .flat_map(|text| addresses(text))
-        {
-            let is_inside = !host.contains('.') || host.contains(".svc");
-            let service = format!("{}:{port}", host.split('.').next().unwrap_or(host));
-            let port_of = |one: &Component| match one
-                .services
-                .iter()
-                .find(|(name, _)| is_inside && *name == service)
-            {
-                Some((_, target)) => *target,
-                None => (one.name == host).then_some(port),
-            };
-            let server = groups.iter().find_map(|group| {
-                Some((group, group.components.iter().find_map(|one| port_of(one))?))
-            });
-            all.extend(match server {
-                Some((group, _)) if group.name == caller.name => None,
-                Some((group, port)) => Some((
-                    group.name.clone(),
-                    format!("{{group: {}, port: {port}}}", quote(&group.name)),
-                )),
-                None => Some((
-                    host.replace('.', "-"),
-                    format!("{{host: {}, port: {port}}}", quote(host)),
-                )),
-            });
+    for caller in groups {
+        for (host, port) in caller.components.iter().copied().flat_map(called_addresses) {
+            match find_server(groups, host, port) {
+                Some((group, _)) if group == caller.name => {}
+                Some((group, port)) => {
+                    let fields = format!("{{group: {}, port: {port}}}", quote(group));
+                    all.insert(group.to_string(), fields);
+                }
+                None => {
+                    let fields = format!("{{host: {}, port: {port}}}", quote(host));
+                    all.insert(host.replace('.', "-"), fields);
+                }
+            }
         }
     }
     let Some(first) = all.keys().next().map(|name| quote(name)) else { return String::new() };

@@ -349,6 +349,7 @@ impl Draft {
             .replace("PATH", &request);
     }
 
+    /// Writes the target `docker` for these Compose files. `jobs`: the services that are not among the nodes in `all`.
     fn compose_target(
         &mut self,
         files: &[String],
@@ -360,31 +361,40 @@ impl Draft {
         self.text += "  docker:\n    # The drill uses a copy of this project, and removes it.\n";
         self.text += &format!("    compose: {files}\n");
         if !jobs.is_empty() {
-            let [nodes, jobs] = [all, jobs].map(|all| list(all.iter().map(|one| &one.name)));
+            let nodes = list(all.iter().map(|node| &node.name));
+            let jobs = list(jobs.iter().map(|job| &job.name));
             self.text += &format!(
                 "    {CHECK}: add those that keep running. These services seem to end by \
                  themselves, so they get no fault: {jobs}\n    services: {nodes}\n"
             );
         }
-        let declared = groups.iter().filter(|group| group.components.len() > 1);
-        for (i, group) in declared.enumerate() {
-            if i == 0 {
-                self.text += "    groups:                     # each service is also a group\n";
-            }
+        let declared: Vec<_> = groups.iter().filter(|group| group.components.len() > 1).collect();
+        if !declared.is_empty() {
+            self.text += "    groups:                     # each service is also a group\n";
+        }
+        for group in declared {
             let services = list(group.components.iter().map(|component| &component.name));
             self.text += &format!("      {}: {services}\n", quote(&group.name));
         }
+        self.compose_zones(all);
+    }
+
+    /// Writes the label that names the zones. If only some services have it, writes the zone of each of their nodes.
+    fn compose_zones(&mut self, all: &[Component]) {
         let Some(label) = recognize::zone_label(all) else { return };
         if all.iter().all(|component| component.labels.contains_key(label)) {
-            return self.text += &format!("    zone_label: {}\n", quote(label));
+            self.text += &format!("    zone_label: {}\n", quote(label));
+            return;
         }
-        let zones =
-            all.iter().filter_map(|c| Some((c, c.labels.get(label)?))).flat_map(|(c, zone)| {
-                let node =
-                    |n| if c.replicas == 1 { c.name.clone() } else { format!("{}-{n}", c.name) };
-                (1..=c.replicas).map(move |n| format!("{}: {}", quote(&node(n)), quote(zone)))
-            });
-        self.text += &format!("    zones: {{{}}}\n", zones.collect::<Vec<_>>().join(", "));
+        let mut zones = vec![];
+        for Component { name, replicas, labels, .. } in all {
+            let Some(zone) = labels.get(label) else { continue };
+            for number in 1..=*replicas {
+                let node = if *replicas == 1 { name.clone() } else { format!("{name}-{number}") };
+                zones.push(format!("{}: {}", quote(&node), quote(zone)));
+            }
+        }
+        self.text += &format!("    zones: {{{}}}\n", zones.join(", "));
     }
 
     /// Writes a comment with a group for each operator that is not a component.

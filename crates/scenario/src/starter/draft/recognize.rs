@@ -386,29 +386,37 @@ pub(super) fn used_databases<'a>(
     groups: &'a [DraftGroup],
     entry: &DraftGroup,
 ) -> Vec<&'a DraftGroup<'a>> {
-    let databases = || groups.iter().filter(|group| group.is_database());
     let mut used = entry.databases(groups);
     if used.is_empty() {
-        used.extend(databases());
+        used.extend(groups.iter().filter(|group| group.is_database()));
     }
-    used.retain(|group| {
-        let is_like =
-            |other: &&DraftGroup| other.name != group.name && other.client() == group.client();
-        let has_role = group.components.iter().all(|one| {
-            has_word(
-                &one.name.replace(char::is_numeric, ""),
-                "replica slave standby secondary follower",
-            )
-        });
-        let is_standby = databases()
-            .filter(is_like)
-            .any(|other| has_role || group.calls(other) && !other.calls(group));
-        let coordinates = group.client() == Some("etcd")
-            && databases().any(|other| other.calls(group) || other.client() == Some("postgres"))
-            && !entry.is_related(group, Component::has_address_of);
-        !is_standby && !coordinates
-    });
+    used.retain(|group| !is_standby(group, groups) && !is_coordinator(group, groups, entry));
     used
+}
+
+/// Whether a database follows another of its kind: its names say so, or it calls one that does not call it.
+fn is_standby(database: &DraftGroup, groups: &[DraftGroup]) -> bool {
+    let has_standby_names = database.components.iter().all(|one| {
+        let name = one.name.replace(char::is_numeric, "");
+        has_word(&name, "replica slave standby secondary follower")
+    });
+    groups
+        .iter()
+        .filter(|other| other.is_database() && other.name != database.name)
+        .filter(|other| other.client() == database.client())
+        .any(|other| has_standby_names || (database.calls(other) && !other.calls(database)))
+}
+
+/// Whether a database is an etcd that only coordinates another database, as it does for Patroni.
+fn is_coordinator(database: &DraftGroup, groups: &[DraftGroup], entry: &DraftGroup) -> bool {
+    if database.client() != Some("etcd") {
+        return false;
+    }
+    let serves_database = groups
+        .iter()
+        .filter(|other| other.is_database())
+        .any(|other| other.calls(database) || other.client() == Some("postgres"));
+    serves_database && !entry.is_related(database, Component::has_address_of)
 }
 
 /// The host for which Traefik routes requests, by the first rule in the labels.

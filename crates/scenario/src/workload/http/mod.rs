@@ -374,7 +374,7 @@ impl HttpRequest {
         self.target().1.strip_prefix('{')?.strip_suffix('}').filter(|name| !name.contains('{'))
     }
 
-    /// `may_be_url`: whether its path may be a captured URL.
+    /// `may_be_url`: whether its path may be a captured URL. `common`: the headers of all requests.
     fn validate(
         &self,
         place: Place,
@@ -382,17 +382,7 @@ impl HttpRequest {
         common: &BTreeMap<String, At<Secret>>,
         errors: &mut Errors,
     ) {
-        if let Some(url) = &self.url {
-            let parts = literal_text(url).and_then(split_url);
-            let error = match parts.unwrap_or_default() {
-                _ if self.group.is_some() => Some(RuleError::SeveralOf(vec!["url", "group"])),
-                (_, host, _) if host.contains("{address") => {
-                    Some(OperationError::NodesInUrl.into())
-                }
-                (.., path) => path.contains(['?', '#']).then_some(RuleError::QueryWithRequests),
-            };
-            errors.extend(error.map(|error| (url.place, error)));
-        }
+        self.validate_url(errors);
         match self.paths().collect::<Vec<_>>()[..] {
             [_] if may_be_url && self.captured_url().is_some() => {}
             [(_, path)] => errors.extend(path_error(path).map(|error| (path.place, error))),
@@ -400,6 +390,26 @@ impl HttpRequest {
             [] => errors.push((place, RuleError::MissingMethod)),
             [_, (_, path), ..] => errors.push((path.place, RuleError::TwoMethods)),
         }
+        self.validate_body(errors);
+        self.validate_contains(common, errors);
+        headers(&self.headers, errors);
+    }
+
+    /// Checks the request's own `url`.
+    fn validate_url(&self, errors: &mut Errors) {
+        let Some(url) = &self.url else { return };
+        let (_, host, path) = literal_text(url).and_then(split_url).unwrap_or_default();
+        if self.group.is_some() {
+            errors.push((url.place, RuleError::SeveralOf(vec!["url", "group"])));
+        } else if host.contains("{address") {
+            errors.push((url.place, OperationError::NodesInUrl.into()));
+        } else if path.contains(['?', '#']) {
+            errors.push((url.place, RuleError::QueryWithRequests));
+        }
+    }
+
+    /// Checks that it has at most one body, and that `body` has no control characters except tabs.
+    fn validate_body(&self, errors: &mut Errors) {
         let bodies = [
             self.json.as_ref().map(|body| body.place),
             self.form.as_ref().map(|body| body.place),
@@ -414,20 +424,22 @@ impl HttpRequest {
         {
             errors.push((body.place, RuleError::ControlCharacterInBody));
         }
-        if let Some(text) = &self.contains {
-            let accepts_other_encoding = |(name, value): (&String, &At<Secret>)| {
-                name.eq_ignore_ascii_case("accept-encoding")
-                    && !matches!(literal_text(value), Some("gzip" | "identity"))
-            };
-            if text.is_empty() {
-                errors.push((text.place, RuleError::EmptyContains));
-            } else if self.head.is_some() {
-                errors.push((text.place, RuleError::ContainsWithHead));
-            } else if common.iter().chain(&self.headers).any(accepts_other_encoding) {
-                errors.push((text.place, RuleError::ContainsWithCompression));
-            }
+    }
+
+    /// Checks that the answer has a body that can be searched for the text in `contains`.
+    fn validate_contains(&self, common: &BTreeMap<String, At<Secret>>, errors: &mut Errors) {
+        let Some(text) = &self.contains else { return };
+        let accepts_other_encoding = |(name, value): (&String, &At<Secret>)| {
+            name.eq_ignore_ascii_case("accept-encoding")
+                && !matches!(literal_text(value), Some("gzip" | "identity"))
+        };
+        if text.is_empty() {
+            errors.push((text.place, RuleError::EmptyContains));
+        } else if self.head.is_some() {
+            errors.push((text.place, RuleError::ContainsWithHead));
+        } else if common.iter().chain(&self.headers).any(accepts_other_encoding) {
+            errors.push((text.place, RuleError::ContainsWithCompression));
         }
-        headers(&self.headers, errors);
     }
 }
 

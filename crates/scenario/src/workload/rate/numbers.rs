@@ -136,6 +136,16 @@ pub fn only_reading<'a>(mut cells: impl Iterator<Item = &'a str>) -> Option<Deci
     })
 }
 
+/// Whether a cell has a different value with each sign, as `1.200` has.
+fn is_ambiguous(cell: &str) -> bool {
+    matches!(DECIMALS.map(|decimal| decimal.rate(cell, 1.0)), [Some(a), Some(b)] if a != b)
+}
+
+/// The number of a cell without its unit. Empty if it has none.
+fn digits_of(cell: &str) -> &str {
+    split(cell).map_or("", |(digits, _)| digits)
+}
+
 /// Chooses the sign for a column. `shown`: by a number in another column. `usual`: for the file's delimiter and dates.
 /// `Err`: the position of a cell with two readings.
 pub fn choose(
@@ -143,34 +153,36 @@ pub fn choose(
     shown: impl FnOnce() -> Option<Decimal>,
     usual: Option<Decimal>,
 ) -> Result<Decimal, usize> {
-    let readings = |cell: &str| DECIMALS.map(|decimal| decimal.rate(cell, 1.0));
-    let is_ambiguous = |cell: &&str| matches!(readings(cell), [Some(a), Some(b)] if a != b);
-    let own = only_reading(cells.iter().copied());
-    let Some(position) = cells.iter().position(is_ambiguous) else {
-        return Ok(own.unwrap_or(Decimal::Point));
+    let in_column = only_reading(cells.iter().copied());
+    let Some(position) = cells.iter().copied().position(is_ambiguous) else {
+        return Ok(in_column.unwrap_or(Decimal::Point));
     };
-    if let Some(decimal) = own.or_else(shown) {
+    if let Some(decimal) = in_column.or_else(shown) {
         return Ok(decimal);
     }
-    let digits = |cell: &'_ str| split(cell).map_or(String::new(), |(digits, _)| digits.into());
-    let [fraction, groups] = if digits(cells[position]).contains('.') {
-        [Decimal::Point, Decimal::Comma]
+
+    // The signs with which the ambiguous cell has a fraction (1.2), or groups of digits (1200).
+    let (as_fraction, as_groups) = if digits_of(cells[position]).contains('.') {
+        (Decimal::Point, Decimal::Comma)
     } else {
-        [Decimal::Comma, Decimal::Point]
+        (Decimal::Comma, Decimal::Point)
     };
-    let whole = cells
-        .iter()
-        .filter_map(|cell| digits(cell).parse::<u64>().ok())
-        .filter(|number| *number > 0);
-    let whole: Vec<_> = whole.into_iter().collect();
-    // A program that writes `800` writes `1.2`, and not `1.200`.
-    let has_zeros = cells.iter().any(|cell| is_ambiguous(cell) && digits(cell).ends_with('0'));
-    let by_neighbours = match whole.iter().max() {
-        None => None,
-        Some(1000..) => return Ok(fraction),
-        Some(_) if has_zeros => return Ok(groups),
-        Some(100..) => Some(groups),
-        Some(_) => Some(fraction),
+    let largest_integer = cells.iter().filter_map(|cell| digits_of(cell).parse::<u64>().ok()).max();
+    let has_zeros = cells.iter().any(|cell| is_ambiguous(cell) && digits_of(cell).ends_with('0'));
+    let by_neighbours = match largest_integer {
+        None | Some(0) => None,
+        // A program that writes `1200` does not group digits.
+        Some(1000..) => return Ok(as_fraction),
+        // A program that writes `800` writes `1.2`, and not `1.200`.
+        Some(_) if has_zeros => return Ok(as_groups),
+        Some(100..) => Some(as_groups),
+        Some(_) => Some(as_fraction),
     };
-    usual.filter(|usual| by_neighbours.is_none_or(|other| other == *usual)).ok_or(position)
+
+    // The size of the neighbours is only a hint: it can rule out the usual sign, but cannot replace it.
+    let Some(usual) = usual else { return Err(position) };
+    if by_neighbours.is_some_and(|hint| hint != usual) {
+        return Err(position);
+    }
+    Ok(usual)
 }

@@ -5,7 +5,7 @@
 use std::sync::LazyLock;
 
 use jiff::civil::{Date, Weekday};
-use regex::Regex;
+use regex::{Captures, Regex};
 
 use super::pattern;
 use schemars::JsonSchema;
@@ -32,8 +32,10 @@ const MONTHS: [&str; 12] = [
 const SERIAL_DAYS: std::ops::Range<f64> = 35_000.0..60_000.0;
 
 static CLOCK: LazyLock<Regex> = LazyLock::new(|| {
-    let zone = r"(?:gmt|utc|z)?\s*(?:([-+])(\d\d?):?(\d\d)?)?";
-    pattern(&format!(r"t?(\d+):(\d\d)(?::(\d\d(?:[.,]\d+)?))?\s*(?:([ap])\.?\s?m\b\.?)?\s*{zone}"))
+    let time = r"(?<hour>\d+):(?<minute>\d\d)(?::(?<second>\d\d(?:[.,]\d+)?))?";
+    let half = r"(?:(?<half>[ap])\.?\s?m\b\.?)?";
+    let offset = r"(?:(?<sign>[-+])(?<offset_hours>\d\d?):?(?<offset_minutes>\d\d)?)?";
+    pattern(&format!(r"t?{time}\s*{half}\s*(?:gmt|utc|z)?\s*{offset}"))
 });
 
 /// Other notations, each with the usual one.
@@ -139,31 +141,33 @@ pub struct Written {
     offset: Option<f64>,
 }
 
-/// The dates that a text without a time of day can be.
+/// The number of the last month that a text names. The name of a day, such as `mardi`, comes before that of the month.
+fn named_month(text: &str) -> Option<i16> {
+    let index = text.rsplit(|c: char| !c.is_alphabetic()).find_map(|word| {
+        MONTHS.iter().position(|names| names.split(' ').any(|name| word.starts_with(name)))
+    })?;
+    Some(index as i16 + 1)
+}
+
+/// The date, if it exists. A year below 100 counts from 2000.
+fn date(year: i16, month: i16, day: i16) -> Option<Date> {
+    let year = if year < 100 { year + 2000 } else { year };
+    Date::new(year, month.try_into().ok()?, day.try_into().ok()?).ok()
+}
+
+/// The dates that a text without a time of day can be: if the day comes first, and if the month does. They are equal if
+/// the notation shows the order. A date without a year is in 2000, a leap year. `None`: neither date exists.
 fn dates(text: &str) -> Option<[Option<Date>; 2]> {
-    let words = text.split(|c: char| !c.is_alphabetic()).filter(|word| !word.is_empty());
-    let month = |word: &str| {
-        MONTHS.iter().position(|all| all.split(' ').any(|name| word.starts_with(name)))
-    };
-    // The name of a day, such as `mardi`, comes before that of the month.
-    let named = words.rev().find_map(month).map(|index| index as i16 + 1);
     let parts: Vec<_> =
         text.split(|c: char| !c.is_ascii_digit()).filter(|part| !part.is_empty()).collect();
     let numbers: Vec<i16> = parts.iter().map(|part| part.parse().ok()).collect::<Option<_>>()?;
-    let date = |year: i16, month: i16, day: i16| {
-        Date::new(
-            if year < 100 { year + 2000 } else { year },
-            month.try_into().ok()?,
-            day.try_into().ok()?,
-        )
-        .ok()
-    };
     let is_year_first = parts.first()?.len() == 4;
-    let all = match (named, &numbers[..]) {
+    let all = match (named_month(text), &numbers[..]) {
         (Some(month), &[year, day]) if is_year_first => [date(year, month, day); 2],
         (Some(month), &[day, year]) => [date(year, month, day); 2],
         (Some(month), &[day]) if !text.contains('/') => [date(2000, month, day); 2],
         (None, &[year, month, day]) if is_year_first => [date(year, month, day); 2],
+        // A year has at least two digits.
         (None, [_, _, _]) if parts[2].len() == 1 => return None,
         (None, &[day, month, year]) if text.contains('.') => [date(year, month, day); 2],
         (None, &[first, second, year]) => [date(year, second, first), date(year, first, second)],
@@ -176,39 +180,71 @@ fn dates(text: &str) -> Option<[Option<Date>; 2]> {
     all.iter().any(Option::is_some).then_some(all)
 }
 
+/// A cell in lower case, and in the usual notation if it has one of the [`NOTATIONS`].
+fn normalize(cell: &str) -> String {
+    let text = cell.to_lowercase();
+    match NOTATIONS.iter().find(|(notation, _)| notation.is_match(&text)) {
+        Some((notation, usual)) => notation.replace(&text, *usual).into_owned(),
+        None => text,
+    }
+}
+
+/// The number in a group of a match of [`CLOCK`].
+fn clock_number(parts: &Captures, group: &str) -> Option<f64> {
+    parts.name(group)?.as_str().replace(',', ".").parse().ok()
+}
+
+/// The hour in a match of [`CLOCK`], on a clock of 24 hours.
+fn clock_hour(parts: &Captures) -> Option<f64> {
+    let hour = clock_number(parts, "hour")?;
+    match parts.name("half").map(|half| half.as_str()) {
+        Some("p") => Some(hour % 12.0 + 12.0),
+        Some(_) => Some(hour % 12.0),
+        None => Some(hour),
+    }
+}
+
+/// The offset such as `+02:00` in a match of [`CLOCK`], in seconds.
+fn clock_offset(parts: &Captures) -> Option<f64> {
+    let hours = clock_number(parts, "offset_hours")?;
+    let minutes = clock_number(parts, "offset_minutes").unwrap_or(0.0);
+    let seconds = hours * HOUR + minutes * 60.0;
+    let is_behind = parts.name("sign").is_some_and(|sign| sign.as_str() == "-");
+    Some(if is_behind { -seconds } else { seconds })
+}
+
 impl Written {
+    /// Parses a date, a time of day, or both. Without a date, the hours may exceed 24.
     pub fn parse(cell: &str) -> Option<Written> {
         if !cell.contains(|c: char| c.is_ascii_digit()) || cell.len() < 4 {
             return None;
         }
-        let mut text = cell.to_lowercase();
-        if let Some((pattern, usual)) =
-            NOTATIONS.iter().find(|(pattern, _)| pattern.is_match(&text))
-        {
-            text = pattern.replace(&text, *usual).into();
-        }
+        let text = normalize(cell);
         let Some(parts) = CLOCK.captures(&text) else {
             return Some(Written { dates: Some(dates(&text)?), clock: None, offset: None });
         };
-        let number = |group| {
-            parts.get(group).and_then(|part| part.as_str().replace(',', ".").parse::<f64>().ok())
-        };
-        let hour = match parts.get(4).map(|half| half.as_str()) {
-            Some(half) => number(1)? % 12.0 + if half == "p" { 12.0 } else { 0.0 },
-            None => number(1)?,
-        };
-        let minute = number(2).filter(|minute| *minute < 60.0)?;
-        let second = number(3).unwrap_or(0.0);
-        let sign = if parts.get(5).is_some_and(|sign| sign.as_str() == "-") { -1.0 } else { 1.0 };
-        let offset = number(6).map(|hours| sign * (hours * HOUR + number(7).unwrap_or(0.0) * 60.0));
+
+        // The date is in the text around the time of day.
         let range = parts.get(0)?.range();
-        let is_utc = text[range.start..].contains("utc") || parts[0].ends_with('z');
         let rest = format!("{} {}", &text[..range.start], &text[range.end..]);
-        let dates =
-            if rest.contains(|c: char| c.is_ascii_digit()) { Some(dates(&rest)?) } else { None };
-        let is_valid = second <= 60.0 && (dates.is_none() || hour <= 24.0);
+        let has_date = rest.contains(|c: char| c.is_ascii_digit());
+        let dates = if has_date { Some(dates(&rest)?) } else { None };
+
+        let hour = clock_hour(&parts)?;
+        let minute = clock_number(&parts, "minute")?;
+        let second = clock_number(&parts, "second").unwrap_or(0.0);
+        let is_valid = minute < 60.0 && second <= 60.0 && (!has_date || hour <= 24.0);
+        if !is_valid {
+            return None;
+        }
         let clock = Some(hour * HOUR + minute * 60.0 + second);
-        is_valid.then_some(Written { dates, clock, offset: offset.or(is_utc.then_some(0.0)) })
+
+        let is_utc = text[range.start..].contains("utc") || parts[0].ends_with('z');
+        let offset = match clock_offset(&parts) {
+            None if is_utc => Some(0.0),
+            offset => offset,
+        };
+        Some(Written { dates, clock, offset })
     }
 
     /// Whether clocks may have been changed shortly before it.
