@@ -175,6 +175,7 @@ fn outage_of_clients(
         return OutageText::new(format!("at least {}", time(worst.figure.value)), note);
     };
 
+    // The subscribers or a restore may have taken longer than the clients.
     let mut other_note = None;
     for case in cases {
         let Some(other) = key_figures::other_recovery(case) else { continue };
@@ -195,26 +196,37 @@ fn outage_of_clients(
         return OutageText::measured(figure, note, record);
     }
 
-    // The terminal shows only the first clause of the note, so that has the outages and the share.
-    let parts = worst.outages.map(|count| format!("in {count} outages"));
-    let share = worst.served_percent.map(|percent| failed_share(record, percent, worst.wait));
-    let clause = |first: Option<&str>| {
-        let all = first.into_iter().chain(parts.as_deref()).chain(share.as_deref());
-        all.into_iter().collect::<Vec<_>>().join(", ")
-    };
-    let text = match worst.until_heal_ms {
-        _ if figure.at_least => OutageText::over(figure.value, clause(Some(NOT_BACK))),
-        Some(down) if rule.from == Since::Injection => {
-            let after = (figure.value - down).max(0.0);
-            let note = format!("{}; back {} later", clause(Some(UNTIL_HEAL)), time(after));
-            OutageText::over(worst.lower_bound_ms().unwrap_or(down), note)
-        }
-        _ => {
-            let note = clause(occasion(worst, recoveries));
-            OutageText::measured(figure, if note.is_empty() { USUAL_OUTAGE } else { &note }, record)
-        }
+    let text = if figure.at_least {
+        OutageText::over(figure.value, first_clause(Some(NOT_BACK), worst, record))
+    } else if let Some(down) = worst.until_heal_ms
+        && rule.from == Since::Injection
+    {
+        let clause = first_clause(Some(UNTIL_HEAL), worst, record);
+        let after_heal = (figure.value - down).max(0.0);
+        let note = format!("{clause}; back {} later", time(after_heal));
+        OutageText::over(worst.lower_bound_ms().unwrap_or(down), note)
+    } else {
+        let clause = first_clause(occasion(worst, recoveries), worst, record);
+        let note = if clause.is_empty() { USUAL_OUTAGE } else { &clause };
+        OutageText::measured(figure, note, record)
     };
     OutageText { served_percent: worst.served_percent, ..text }
+}
+
+/// The first clause of an outage's note. The terminal shows only this clause, so the number of outages and the share
+/// of failed operations follow its `opening`.
+fn first_clause(opening: Option<&str>, recovery: &RecoveryTime, record: &Record) -> String {
+    let mut parts = vec![];
+    if let Some(opening) = opening {
+        parts.push(opening.to_string());
+    }
+    if let Some(outages) = recovery.outages {
+        parts.push(format!("in {outages} outages"));
+    }
+    if let Some(percent) = recovery.served_percent {
+        parts.push(failed_share(record, percent, recovery.wait));
+    }
+    parts.join(", ")
 }
 
 /// Says which time of its fault this is. `None`: the one that began with the injection.

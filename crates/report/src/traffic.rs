@@ -39,44 +39,69 @@ pub fn text(run: &Run) -> Option<String> {
 /// count.
 fn dependencies(run: &Run) -> String {
     let is_local = run.record.header.layout().is_local();
-    let group = |node: &NodeId| {
-        run.groups
-            .iter()
-            .filter(|group| group.nodes.contains(node))
-            .min_by_key(|group| group.nodes.len())
-    };
-    let entry = |Route { caller, server, port, .. }: &Route| {
-        if [Route::UNIX_SOCKET, DNS_PORT].contains(port) {
-            return None;
-        }
-        let caller = caller.node()?;
-        let (field, name) = match server {
-            Party::Node(node) => {
-                ("group", &group(node).filter(|group| !group.nodes.contains(caller))?.name)
-            }
-            Party::Outside(host) if !host.contains(' ') => ("host", host),
-            _ => return None,
-        };
-        let port =
-            if is_local && field == "group" { String::new() } else { format!(", port: {port}") };
-        Some((
-            name.replace(|c: char| !c.is_ascii_alphanumeric(), "-"),
-            format!("{{{field}: {name:?}{port}}}"),
-        ))
-    };
-    let all: BTreeSet<_> = run.traffic.all().flows().into_keys().filter_map(entry).collect();
-    let mut counts = BTreeMap::<&String, u32>::new();
-    let line = |(name, fields): &'_ (String, String), count: u32| {
-        let number = if count > 1 { format!("-{count}") } else { String::new() };
-        format!("  {name}{number}: {}\n", one_line(&scrub(fields)))
-    };
-    let lines: String = all
-        .iter()
-        .map(|one| line(one, *counts.entry(&one.0).and_modify(|count| *count += 1).or_insert(1)))
+    let all: BTreeSet<Dependency> = run
+        .traffic
+        .all()
+        .flows()
+        .into_keys()
+        .filter_map(|route| dependency(run, route, is_local))
         .collect();
-    let head = "\n# For the fault `dependency`. Replace the address of a host with the name that \
-        nodes call.\ndependencies:\n";
-    if lines.is_empty() { lines } else { format!("{head}{lines}") }
+    if all.is_empty() {
+        return String::new();
+    }
+
+    let mut section = String::from(
+        "\n# For the fault `dependency`. Replace the address of a host with the name that \
+        nodes call.\ndependencies:\n",
+    );
+    // A name that repeats gets a number.
+    let mut counts = BTreeMap::<&String, u32>::new();
+    for Dependency { name, fields } in &all {
+        let count = counts.entry(name).or_default();
+        *count += 1;
+        let suffix = if *count > 1 { format!("-{count}") } else { String::new() };
+        section += &format!("  {name}{suffix}: {}\n", one_line(&scrub(fields)));
+    }
+    section
+}
+
+/// An entry of the section `dependencies`.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Dependency {
+    name: String,
+    /// Its definition, as a YAML mapping.
+    fields: String,
+}
+
+/// The entry for the server of a route. `None`: the route is no call of a node to another group or to a host.
+fn dependency(run: &Run, route: &Route, is_local: bool) -> Option<Dependency> {
+    let port = route.port;
+    if [Route::UNIX_SOCKET, DNS_PORT].contains(&port) {
+        return None;
+    }
+    let caller = route.caller.node()?;
+    let (name, fields) = match &route.server {
+        Party::Node(server) => {
+            let group = run
+                .groups
+                .iter()
+                .filter(|group| group.nodes.contains(server))
+                .min_by_key(|group| group.nodes.len())?;
+            if group.nodes.contains(caller) {
+                return None;
+            }
+            let name = &group.name;
+            let port_field = if is_local { String::new() } else { format!(", port: {port}") };
+            (name, format!("{{group: {name:?}{port_field}}}"))
+        }
+        // A name with a space is a description, such as `Party::OTHER_PROCESSES`.
+        Party::Outside(host) if !host.contains(' ') => {
+            (host, format!("{{host: {host:?}, port: {port}}}"))
+        }
+        _ => return None,
+    };
+    let name = name.replace(|c: char| !c.is_ascii_alphanumeric(), "-");
+    Some(Dependency { name, fields })
 }
 
 /// A row for each route, the busiest first.

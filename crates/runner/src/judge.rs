@@ -11,7 +11,6 @@ use crate::{assemble, baseline, config, consent};
 use firedrill_consistency::explanation::html::html;
 use firedrill_core::secret::{files, scrub};
 use firedrill_judge::{self as check, Analysis, Budget, CaseKind, Code, RunCheck, Spec};
-use firedrill_record::history::file::HistoryError;
 use firedrill_record::history::run::{RUN_FILE, Run, Stage, find_history};
 use firedrill_record::history::test_programs::CASE_SEPARATOR;
 use firedrill_record::history::{End, encoding};
@@ -35,48 +34,64 @@ pub(crate) fn after_drill(
     Drilled { end, exchanges, judgement }: &Drilled,
 ) -> (RunReport, Option<Run>) {
     let history = find_history(&paths.folder);
-    let without_record = |reason: &str| {
-        RunReport::aborted(&prepared.scenario.name, &prepared.file, reason)
-            .with_seed(prepared.plan.seed)
-            .with_config(prepared.config())
-    };
-    let mut early_cases = vec![];
-    let run = history.as_deref().map(|history| {
-        let (run, early) = judgement.read(history)?;
-        early_cases = early.map(|early| early.cases).unwrap_or_default();
-        Ok::<_, HistoryError>(run)
-    });
-    let mut report = match &run {
-        Some(Ok(run)) => {
-            let checks = assemble::checks(&prepared.scenario);
-            let accepted = &prepared.scenario.accept;
-            let folder = Some(display_path(&paths.folder));
-            let report = RunReport::judged(run, &checks, accepted, folder, |analysis| {
-                let budget = Budget::default();
-                check::judge_analyzed(run, analysis, &checks, budget, &|_| None, &early_cases)
-            });
-            // If the disk was full, the record does not say how the drill ended.
-            match (&run.record.end, &end.aborted) {
-                (None, Some(reason)) => {
-                    let case = CaseReport::new("drill ended", Status::Inconclusive, reason);
-                    report.with_case(case.with_code(Code::Aborted))
-                }
-                _ => report,
-            }
+    let recorded = match &history {
+        Some(history) => {
+            judgement.read(history).map_err(|e| format!("cannot read the drill's record: {e}"))
         }
-        Some(Err(e)) => without_record(&format!("cannot read the drill's record: {e}")),
-        None => without_record("the drill wrote no record"),
+        None => Err("the drill wrote no record".to_string()),
     };
-    let shown = run.iter().flatten().flat_map(|run| shown_operations(&report, &run.record));
-    let saved = exchanges.save(&paths.folder, &shown.collect());
-    if let Err(e) = saved.and(write_pages(&mut report, &paths.folder)) {
+    let (mut report, run) = match recorded {
+        Ok((run, early)) => {
+            let early_cases = early.map(|early| early.cases).unwrap_or_default();
+            let report = judge_drill(prepared, &paths.folder, &run, end, &early_cases);
+            (report, Some(run))
+        }
+        Err(reason) => {
+            let report = RunReport::aborted(&prepared.scenario.name, &prepared.file, &reason)
+                .with_seed(prepared.plan.seed)
+                .with_config(prepared.config());
+            (report, None)
+        }
+    };
+
+    let shown = run.as_ref().map(|run| shown_operations(&report, &run.record)).unwrap_or_default();
+    let saved = exchanges.save(&paths.folder, &shown);
+    let written = write_pages(&mut report, &paths.folder);
+    if let Err(e) = saved.and(written) {
         tracing::warn!("{e}");
     }
-    let recorded = run.iter().flatten().map(|run| run.notes.clone()).next();
-    report.notes = recorded.unwrap_or_else(|| crate::traffic::notes(prepared));
+
+    report.notes = match &run {
+        Some(run) => run.notes.clone(),
+        None => crate::traffic::notes(prepared),
+    };
     report.left_behind = end.left_behind.clone();
     report.attachment = history.map(|history| display_path(&history));
-    (report, run.and_then(Result::ok))
+    (report, run)
+}
+
+/// Applies the scenario's checks to the record of a drill. `early_cases`: the results from before the drill's end.
+fn judge_drill(
+    prepared: &Prepared,
+    folder: &Path,
+    run: &Run,
+    end: &End,
+    early_cases: &[check::Case],
+) -> RunReport {
+    let checks = assemble::checks(&prepared.scenario);
+    let accepted = &prepared.scenario.accept;
+    let folder = Some(display_path(folder));
+    let report = RunReport::judged(run, &checks, accepted, folder, |analysis| {
+        check::judge_analyzed(run, analysis, &checks, Budget::default(), &|_| None, early_cases)
+    });
+    // If the disk was full, the record does not say how the drill ended.
+    if run.record.end.is_none()
+        && let Some(reason) = &end.aborted
+    {
+        let case = CaseReport::new("drill ended", Status::Inconclusive, reason);
+        return report.with_case(case.with_code(Code::Aborted));
+    }
+    report
 }
 
 /// Writes an HTML page to `folder` for each check with diagrams, and adds the page's path to the check's evidence.

@@ -1,8 +1,9 @@
 //! Removes what `leftovers` has described, after the runner has died.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
+use std::time::Duration;
 
 use crate::drill::execution::Execution;
 use crate::error::{Cause, CopyError};
@@ -13,7 +14,7 @@ use firedrill_agent::command::{self, CommandEnv};
 use firedrill_record::history::protection::AccessCall;
 use firedrill_record::history::run::{Run, find_history};
 use firedrill_record::history::{Key, Outcome};
-use firedrill_record::inventory::AddressBook;
+use firedrill_record::inventory::{AddressBook, Endpoints, NodeId};
 use firedrill_scenario::Scenario;
 use firedrill_scenario::fault::Spec;
 use firedrill_target::provider::RunPaths;
@@ -51,44 +52,83 @@ fn granted(run: &Path) -> Result<Vec<Key>, Cause> {
     Ok(all.into_iter().collect())
 }
 
+/// Runs the step of `teardown` at this index, if it still has the command `argv`.
+async fn run_teardown_step(
+    scenario: &Scenario,
+    index: usize,
+    argv: &[String],
+    limit: Duration,
+) -> Result<(), Cause> {
+    let command = scenario
+        .teardown
+        .get(index)
+        .and_then(|step| step.command())
+        .filter(|command| command.run[..] == argv[..])
+        .ok_or("the scenario no longer has this step")?;
+    Execution::new(&command, command.texts(), CommandEnv::default(), Some(scenario))
+        .run(limit)
+        .await?;
+    Ok(())
+}
+
 impl Runner {
     /// Removes what this file in a run's folder describes.
     pub async fn remove_leftovers(&self, file: &Path) -> Result<(), Cause> {
         let job: Job = serde_json::from_slice(&fs::read(file)?)?;
         let folder = file.with_file_name("");
         let scenario = job.scenario(&folder)?;
-        let other = |target| OtherTarget::new(self.clone(), &scenario, &job.file, target);
-        let source = other(scenario.target.value.clone());
-        let addresses = match &job.leftover {
-            Leftover::Credentials(addresses) => addresses,
+        match &job.leftover {
+            Leftover::Credentials(addresses) => {
+                self.remove_credentials(&job, &scenario, &folder, addresses).await
+            }
             Leftover::Teardown { index, argv, limit } => {
-                let command = scenario.teardown.get(*index).and_then(|step| step.command());
-                let command = command.filter(|command| command.run[..] == argv[..]);
-                let command = command.ok_or("the scenario no longer has this step")?;
-                Execution::new(&command, command.texts(), CommandEnv::default(), Some(&scenario))
-                    .run(*limit)
-                    .await?;
-                return Ok(());
+                run_teardown_step(&scenario, *index, argv, *limit).await
             }
             Leftover::Copy(position, argv) => {
-                if let Some((_, fault)) = scenario.all_faults().nth(*position)
-                    && let Spec::RestoreCopy(copy) = &fault.value
-                    && let Some(copy) = copy.into.target().map(other)
-                    && let Some(shared) = source
-                        .resources(&job.run)
-                        .await?
-                        .intersection(&copy.resources("").await?)
-                        .next()
-                {
-                    return Err(CopyError::Shares(shared.clone()).into());
-                }
-                return Ok(command::run(argv.clone(), LIMIT, CommandEnv::default()).await?);
+                self.require_separate_copy(&job, &scenario, *position).await?;
+                Ok(command::run(argv.clone(), LIMIT, CommandEnv::default()).await?)
             }
-        };
+        }
+    }
+
+    /// Fails if the fault at this position restores a copy that shares a resource with its source.
+    async fn require_separate_copy(
+        &self,
+        job: &Job,
+        scenario: &Scenario,
+        position: usize,
+    ) -> Result<(), Cause> {
+        let Some((_, fault)) = scenario.all_faults().nth(position) else { return Ok(()) };
+        let Spec::RestoreCopy(restore) = &fault.value else { return Ok(()) };
+        let Some(target) = restore.into.target() else { return Ok(()) };
+        let source = self.source_target(job, scenario);
+        let copy = OtherTarget::new(self.clone(), scenario, &job.file, target);
+
+        let of_source = source.resources(&job.run).await?;
+        let of_copy = copy.resources("").await?;
+        if let Some(shared) = of_source.intersection(&of_copy).next() {
+            return Err(CopyError::Shares(shared.clone()).into());
+        }
+        Ok(())
+    }
+
+    /// The target on which the drill ran.
+    fn source_target(&self, job: &Job, scenario: &Scenario) -> OtherTarget {
+        OtherTarget::new(self.clone(), scenario, &job.file, scenario.target.value.clone())
+    }
+
+    /// Removes the credentials that the run in `folder` has granted on the nodes that had these addresses.
+    async fn remove_credentials(
+        &self,
+        job: &Job,
+        scenario: &Scenario,
+        folder: &Path,
+        addresses: &BTreeMap<NodeId, Endpoints>,
+    ) -> Result<(), Cause> {
         let mut book = AddressBook::default();
-        addresses.iter().for_each(|(node, endpoints)| _ = book.write(node, endpoints.clone()));
-        let is_running = !scenario.target.is_created();
-        // Faults may have changed the addresses, and forwarded ports have ended with the runner.
+        for (node, endpoints) in addresses {
+            book.write(node, endpoints.clone());
+        }
         let run = format!("{}-heal", job.run);
         let folder_of_logs = folder.join("heal");
         let paths = RunPaths {
@@ -97,7 +137,14 @@ impl Runner {
             data: folder_of_logs,
             binary: self.binary.clone(),
         };
-        let target = if is_running { Some(source.create(&paths).await?) } else { None };
+        // Faults may have changed the addresses, and forwarded ports have ended with the runner.
+        let target = if scenario.target.is_created() {
+            None
+        } else {
+            Some(self.source_target(job, scenario).create(&paths).await?)
+        };
+
+        // The target is stopped even if the removal fails.
         let removal = async {
             if let Some(target) = &target {
                 let group = scenario.workload.as_ref().and_then(|workload| workload.group.as_ref());
@@ -105,8 +152,8 @@ impl Runner {
                 let nodes: Vec<_> = addresses.keys().cloned().collect();
                 book = other_target::start(target.as_ref()).await?.view(Some(&nodes), &port);
             }
-            let driver = assemble::scenario_driver(&scenario, None, &job.run)(&book)?;
-            Ok(driver.remove_credentials(Some(granted(&folder)?)).await?)
+            let driver = assemble::scenario_driver(scenario, None, &job.run)(&book)?;
+            Ok(driver.remove_credentials(Some(granted(folder)?)).await?)
         };
         let removed = removal.await;
         if let Some(target) = target {

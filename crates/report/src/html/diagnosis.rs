@@ -72,46 +72,74 @@ pub(super) fn errors(Run { record, .. }: &Run, diagnosis: &Diagnosis) -> Vec<Val
 
 /// The new patterns by node, and the sample with the changes of faults. `limit`: the maximum length of lists.
 pub(super) fn logs(Run { record, .. }: &Run, diagnosis: &Diagnosis, limit: usize) -> Option<Value> {
-    let logs = Some(&diagnosis.logs).filter(|logs| !logs.sample.is_empty())?;
-    let mut nodes: Vec<(&String, Vec<&NewPattern>)> = vec![];
-    for new in &logs.patterns {
-        match nodes.iter_mut().find(|(node, _)| **node == new.first.node) {
-            Some((_, own)) => own.push(new),
-            None => nodes.push((&new.first.node, vec![new])),
-        }
+    let logs = &diagnosis.logs;
+    if logs.sample.is_empty() {
+        return None;
     }
-    let pattern = |new: &&NewPattern| {
-        json!({
-            "first": entry(record, &new.first), "title": new.title, "count": count(new.count),
-            "has_value": new.has_value, "is_from_start": new.is_from_start,
-        })
-    };
-    let nodes = nodes.iter().take(limit).map(|(node, all)| {
-        let shown: Vec<_> = all.iter().take(PATTERNS_MAX.min(limit / 4 + 1)).map(pattern).collect();
-        json!({"name": node, "hidden": all.len() - shown.len(), "patterns": shown})
-    });
-    let changes = record.faults.iter().flat_map(|fault| {
-        [(&fault.injected, "injection"), (&fault.healed, "heal")].map(|(change, name)| {
-            let text = format!("the {name} of {} begins", describe::fault(fault));
-            let at = change.as_ref()?.issued;
-            Some((at, json!({"at": time(record, at), "text": text, "kind": "change"})))
-        })
-    });
+
+    let mut entries = fault_changes(record, limit);
     // A page that is too large keeps every n-th entry.
     let step = super::LIST_LIMITS[0] / limit;
-    let sample =
-        logs.sample.iter().step_by(step).map(|excerpt| (excerpt.at, entry(record, excerpt)));
-    let mut entries: Vec<_> = changes.flatten().take(limit).chain(sample).collect();
+    for excerpt in logs.sample.iter().step_by(step) {
+        entries.push((excerpt.at, entry(record, excerpt)));
+    }
     entries.sort_by_key(|(at, _)| *at);
+
     let omitted = logs.omitted.iter().map(|(node, n)| format!("{} of {node}", count(*n as u64)));
     Some(json!({
-        "nodes": nodes.into_iter().collect::<Vec<_>>(),
+        "nodes": patterns_by_node(record, &logs.patterns, limit),
         "has_faults": record.faults.iter().any(|fault| fault.injected.is_some()),
         "entries": entries.into_iter().map(|(_, entry)| entry).collect::<Vec<_>>(),
         "omitted": shorten::list(omitted, 10),
         "step": step,
         "has_coarse_times": logs.has_coarse_times,
     }))
+}
+
+/// At most `limit` nodes, in the order of their first patterns, each with the patterns that the page has room for.
+fn patterns_by_node(record: &Record, patterns: &[NewPattern], limit: usize) -> Vec<Value> {
+    let mut nodes: Vec<(&String, Vec<&NewPattern>)> = vec![];
+    for new in patterns {
+        match nodes.iter_mut().find(|(node, _)| **node == new.first.node) {
+            Some((_, of_node)) => of_node.push(new),
+            None => nodes.push((&new.first.node, vec![new])),
+        }
+    }
+
+    let shown_max = PATTERNS_MAX.min(limit / 4 + 1);
+    let mut sections = vec![];
+    for (node, all) in nodes.into_iter().take(limit) {
+        let shown: Vec<_> = all.iter().take(shown_max).map(|new| pattern(record, new)).collect();
+        sections.push(json!({"name": node, "hidden": all.len() - shown.len(), "patterns": shown}));
+    }
+    sections
+}
+
+fn pattern(record: &Record, new: &NewPattern) -> Value {
+    json!({
+        "first": entry(record, &new.first),
+        "title": new.title,
+        "count": count(new.count),
+        "has_value": new.has_value,
+        "is_from_start": new.is_from_start,
+    })
+}
+
+/// An entry for each injection and each heal, with its time, up to `limit` entries.
+fn fault_changes(record: &Record, limit: usize) -> Vec<(Time, Value)> {
+    let mut entries = vec![];
+    for fault in &record.faults {
+        for (change, name) in [(&fault.injected, "injection"), (&fault.healed, "heal")] {
+            if entries.len() == limit {
+                return entries;
+            }
+            let Some(change) = change else { continue };
+            let at = change.issued;
+            let text = format!("the {name} of {} begins", describe::fault(fault));
+            entries.push((at, json!({"at": time(record, at), "text": text, "kind": "change"})));
+        }
+    }
+    entries
 }
 
 /// A mark at the first time of each new pattern. The most telling ones are drawn last, on top.

@@ -9,7 +9,7 @@ use super::chart::{Chart, Series, Style};
 use super::lane::{Bar, Lane};
 use super::row::Row;
 use firedrill_record::history::run::Run;
-use firedrill_record::history::{Delay, DelaySource, Sample, SampleValue, Time};
+use firedrill_record::history::{DelaySource, Sample, SampleValue, Time};
 use firedrill_record::quantity::Level;
 
 /// The beginnings of the names of an alert's samples.
@@ -35,6 +35,7 @@ pub struct Threshold {
     pub label: String,
 }
 
+/// The charts, and then the lanes, of at most `limit` probes and of firedrill's own delays.
 pub(super) fn rows(axis: &Axis, page: Page, run: &Run, limit: usize) -> Vec<Row> {
     let mut by_name: BTreeMap<&str, Vec<&Sample>> = BTreeMap::new();
     for sample in run.record.probe_samples() {
@@ -53,26 +54,42 @@ pub(super) fn rows(axis: &Axis, page: Page, run: &Run, limit: usize) -> Vec<Row>
         }
     }
     for (by, text) in [(DelaySource::Runner, "runner busy"), (DelaySource::Client, "client slow")] {
-        // Generators report each delay.
-        let is_shown =
-            |delay: &Delay| by == DelaySource::Runner || delay.length >= CLIENT_DELAY_MIN;
-        let delays = run.record.delays(by).filter(is_shown);
-        let times = delays.map(|delay| (delay.from.as_secs_f64(), delay.to.as_secs_f64()));
-        let mut times: Vec<_> = times.into_iter().collect();
-        times.dedup_by(|next, last| {
-            let touches = next.0 <= last.1;
-            last.1 = if touches { last.1.max(next.1) } else { last.1 };
-            touches
-        });
-        let bars: Vec<Bar> =
-            times.into_iter().map(|time| Bar::new(axis, time, "degraded", text)).collect();
-        lanes.extend((!bars.is_empty()).then(|| Row::Lane(Lane::new(text, bars))));
+        let bars: Vec<Bar> = delay_times(run, by)
+            .into_iter()
+            .map(|time| Bar::new(axis, time, "degraded", text))
+            .collect();
+        if !bars.is_empty() {
+            lanes.push(Row::Lane(Lane::new(text, bars)));
+        }
     }
+
+    let mut rows = charts;
     if !lanes.is_empty() {
-        charts.push(Row::Heading { text: "Conditions and alerts".into() });
+        rows.push(Row::Heading { text: "Conditions and alerts".into() });
+        rows.extend(lanes);
     }
-    let remark = (hidden > 0).then(|| Row::Heading { text: format!("and {hidden} more probes") });
-    charts.into_iter().chain(lanes).chain(remark).collect()
+    if hidden > 0 {
+        rows.push(Row::Heading { text: format!("and {hidden} more probes") });
+    }
+    rows
+}
+
+/// The start and the end of each delay of a source, in seconds. Delays that touch are merged.
+fn delay_times(run: &Run, by: DelaySource) -> Vec<(f64, f64)> {
+    let mut times: Vec<(f64, f64)> = vec![];
+    for delay in run.record.delays(by) {
+        // Generators report each delay, however short.
+        if by != DelaySource::Runner && delay.length < CLIENT_DELAY_MIN {
+            continue;
+        }
+        let from = delay.from.as_secs_f64();
+        let to = delay.to.as_secs_f64();
+        match times.last_mut() {
+            Some((_, last_end)) if from <= *last_end => *last_end = last_end.max(to),
+            _ => times.push((from, to)),
+        }
+    }
+    times
 }
 
 /// Each sample with the end of the time for which it counts.

@@ -18,34 +18,35 @@ pub(super) fn tiles(report: &RunReport) -> Vec<Headline> {
         return if report.load_began_s.is_some() { tiles } else { vec![] };
     };
     let is_of_case = |limit: &Limit| limit.case.as_ref() == Some(&case.name);
-    let position = tiles.iter().position(|tile| tile.limits.iter().any(is_of_case));
-    let first = position.map(|at| tiles.remove(at)).unwrap_or_else(|| Headline {
-        label: case.name.clone(),
-        value: match case.code {
-            Code::Other => "failed".into(),
-            Code::LatencyTooHigh => {
-                let figure = case.summary.split([',', ';']).next().unwrap_or_default();
-                figure.trim_start_matches("latency ").into()
-            }
-            Code::ProbeFailed => {
-                shorten::text(case.summary.split(" at ").next().unwrap_or_default(), 40)
-            }
-            code => code.name().replace('-', " "),
-        },
-        note: if case.is_of_suite() {
-            own_faults(case, report).trim().into()
-        } else {
-            String::new()
-        },
-        served_percent: None,
-        limits: vec![Limit {
-            status: Status::Fail,
-            text: case.line.map(|line| format!("line {line} of the scenario")).unwrap_or_default(),
-            case: None,
-        }],
-    });
+    let first = match tiles.iter().position(|tile| tile.limits.iter().any(is_of_case)) {
+        Some(at) => tiles.remove(at),
+        None => failure_tile(case, report),
+    };
     tiles.insert(0, first);
     tiles
+}
+
+/// The tile of a failed check that has no headline.
+fn failure_tile(case: &CaseReport, report: &RunReport) -> Headline {
+    let value: String = match case.code {
+        Code::Other => "failed".into(),
+        Code::LatencyTooHigh => {
+            let figure = case.summary.split([',', ';']).next().unwrap_or_default();
+            figure.trim_start_matches("latency ").into()
+        }
+        Code::ProbeFailed => {
+            shorten::text(case.summary.split(" at ").next().unwrap_or_default(), 40)
+        }
+        code => code.name().replace('-', " "),
+    };
+    let note =
+        if case.is_of_suite() { own_faults(case, report).trim().into() } else { String::new() };
+    let limit = Limit {
+        status: Status::Fail,
+        text: case.line.map(|line| format!("line {line} of the scenario")).unwrap_or_default(),
+        case: None,
+    };
+    Headline { label: case.name.clone(), value, note, served_percent: None, limits: vec![limit] }
 }
 
 /// Counts the cases of the programs of `tests`, or else the programs. `None`: the scenario has none.

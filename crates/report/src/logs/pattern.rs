@@ -132,26 +132,25 @@ pub(super) fn json_title(line: &[u8]) -> Option<String> {
 
 /// The severity of a line, by its words.
 pub(super) fn severity(line: &[u8]) -> Severity {
+    // `words` would split "can't" at its apostrophe.
+    if line.windows(5).any(|part| part.eq_ignore_ascii_case(b"can't")) {
+        return Severity::Error;
+    }
+    let mut severity = Severity::Info;
     let mut name = &b""[..];
-    let of_word = |word| {
+    for word in words(line) {
         let lower = String::from_utf8_lossy(word).to_lowercase();
         let starts = |all: &[&str]| all.iter().any(|start| lower.starts_with(start));
-        let is_server_error = class(name, word) == Some(b'5');
-        name = next_name(name, word);
-        match () {
-            () if starts(&ERROR_WORDS)
-                || lower.ends_with("error")
-                || lower.ends_with("exception") =>
-            {
-                Severity::Error
-            }
-            () if starts(&WARNING_WORDS) || is_server_error => Severity::Warning,
-            () => Severity::Info,
+        if starts(&ERROR_WORDS) || lower.ends_with("error") || lower.ends_with("exception") {
+            return Severity::Error;
         }
-    };
-    let has_inability = line.windows(5).any(|part| part.eq_ignore_ascii_case(b"can't"));
-    let least = if has_inability { Severity::Error } else { Severity::Info };
-    words(line).map(of_word).fold(least, Severity::max)
+        let is_server_error = class(name, word) == Some(b'5');
+        if starts(&WARNING_WORDS) || is_server_error {
+            severity = Severity::Warning;
+        }
+        name = next_name(name, word);
+    }
+    severity
 }
 
 /// How much a line says about a change that can lose data or end an outage, however harmless it sounds: 2 for a new
@@ -200,27 +199,28 @@ pub(super) fn java_title(line: &str) -> Option<String> {
         rest = start;
         has_logger = true;
     }
-    loop {
+    // Skip the fields before the message. Each is a word, or a text in brackets.
+    while !rest.is_empty() {
         let is_bracket = rest.starts_with('[');
         let end =
             if is_bracket { rest.find(']')? + 1 } else { rest.find(' ').unwrap_or(rest.len()) };
         let word = rest[..end].trim_matches(['[', ']', ' ']);
-        let has_text = word.chars().filter(|c| c.is_alphabetic()).count() > 2;
+        let is_separator = ["-", ":"].contains(&word);
         if level.is_none() && JAVA_LEVELS.contains(&word) {
             level = Some(word);
         } else if !has_logger && is_logger(word) {
             has_logger = true;
-        } else if end == 0 {
-            return None;
-        } else if !is_bracket
-            && !["-", ":"].contains(&word)
-            && (has_text || has_logger && level.is_some())
-        {
-            if !has_logger {
+        } else if !is_bracket && !is_separator {
+            if has_logger && let Some(level) = level {
+                return Some(format!("{level} {rest}"));
+            }
+            // Only words such as times and IDs may come before the level or the logger.
+            let has_text = word.chars().filter(|c| c.is_alphabetic()).count() > 2;
+            if has_text {
                 return None;
             }
-            return level.map(|level| format!("{level} {rest}"));
         }
         rest = rest[end..].trim_start();
     }
+    None
 }

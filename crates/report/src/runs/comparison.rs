@@ -80,30 +80,43 @@ pub struct Comparison {
 /// Compares one figure. `None`: no run has it.
 pub fn compare_figure(metric: Metric, a: &[&KeyFigures], b: &[&KeyFigures]) -> Option<Comparison> {
     let label = b.last().or(a.last())?.label(metric);
-    let figures = |runs: &[&KeyFigures]| -> Vec<Figure> {
-        runs.iter().rev().filter_map(|run| run.get(metric)).take(RUNS_MAX).collect()
-    };
-    let (a, b) = (figures(a), figures(b));
-    let resolutions: Vec<f64> = a.iter().chain(&b).map(|figure| figure.resolution).collect();
+    let figures_a = latest_figures(metric, a);
+    let figures_b = latest_figures(metric, b);
+    let resolutions: Vec<f64> =
+        figures_a.iter().chain(&figures_b).map(|figure| figure.resolution).collect();
     let resolution = median(&resolutions)?.value;
-    let [a, b] = [a, b].map(|all| all.iter().map(Figure::ranked).collect::<Vec<f64>>());
-    let interval = shift_interval(&a, &b).map(|shift| [shift.low, shift.high]);
-    let (a, b) = (Sample::of(metric, &a), Sample::of(metric, &b));
-    // With five runs on each side, one outlier hides any difference from the test.
-    let cost = |sample: Sample| metric.cost(sample.median);
-    let is_far_worse = |(a, b): (Sample, Sample)| {
-        let has_new_loss = metric == Metric::Loss && a.worst == 0.0 && b.worst > 0.0;
-        let stays_down = a.worst.is_finite() && b.worst.is_infinite();
-        has_new_loss || stays_down || cost(b) > FAR_WORSE * cost(a) + 2.0 * resolution
-    };
-    let result = match interval.map(|ends| ends.map(|end| metric.direction() * end)) {
+
+    let values_a: Vec<f64> = figures_a.iter().map(Figure::ranked).collect();
+    let values_b: Vec<f64> = figures_b.iter().map(Figure::ranked).collect();
+    let interval = shift_interval(&values_a, &values_b).map(|shift| [shift.low, shift.high]);
+    let a = Sample::of(metric, &values_a);
+    let b = Sample::of(metric, &values_b);
+
+    // With this sign, a positive shift is a change for the worse.
+    let sign = metric.direction();
+    let result = match interval {
         None => Difference::TooFewRuns,
-        Some(ends) if ends.iter().all(|end| *end > resolution) => Difference::Worse,
-        Some(ends) if ends.iter().all(|end| *end < -resolution) => Difference::Better,
-        Some(_) if a.zip(b).is_some_and(is_far_worse) => Difference::TooFewRuns,
+        Some(ends) if ends.iter().all(|end| sign * end > resolution) => Difference::Worse,
+        Some(ends) if ends.iter().all(|end| sign * end < -resolution) => Difference::Better,
+        // With five runs on each side, one outlier hides any difference from the test.
+        Some(_) if is_far_worse(metric, a, b, resolution) => Difference::TooFewRuns,
         Some(_) => Difference::NoDifferenceSeen,
     };
     Some(Comparison { label, metric, figure: metric.name(), result, a, b, interval })
+}
+
+/// The figure of each of the latest runs that have it.
+fn latest_figures(metric: Metric, runs: &[&KeyFigures]) -> Vec<Figure> {
+    runs.iter().rev().filter_map(|run| run.get(metric)).take(RUNS_MAX).collect()
+}
+
+/// Whether only `b` loses data, only `b` stays down, or its median is [`FAR_WORSE`] than that of `a`.
+fn is_far_worse(metric: Metric, a: Option<Sample>, b: Option<Sample>, resolution: f64) -> bool {
+    let (Some(a), Some(b)) = (a, b) else { return false };
+    let has_new_loss = metric == Metric::Loss && a.worst == 0.0 && b.worst > 0.0;
+    let stays_down = a.worst.is_finite() && b.worst.is_infinite();
+    let cost_max = FAR_WORSE * metric.cost(a.median) + 2.0 * resolution;
+    has_new_loss || stays_down || metric.cost(b.median) > cost_max
 }
 
 /// Compares all figures that any run has.

@@ -126,13 +126,13 @@ fn current<'a>(runs: &[&'a RunSummary]) -> Option<&'a RunSummary> {
     started().rfind(|run| !run.unfinished).or(started().next_back()).or(runs.last().copied())
 }
 
+/// The current state of a scenario. `None`: it has no runs.
 fn overview(runs: &[&RunSummary], options: &Options) -> Option<Overview> {
     let last = current(runs)?;
     let age = options.now.duration_since(last.started_at());
-    let with = |verdict| runs.iter().rfind(|run| run.verdict == verdict && !run.unplanned);
-    let failure = |run: &&RunSummary| {
-        Some(Failure { began: run.began.clone(), reason: one_line(run.reason.as_ref()?) })
-    };
+    let is_old = Duration::try_from(age).is_ok_and(|age| age > options.stale);
+    let last_with =
+        |status| runs.iter().copied().rfind(|run| run.verdict == status && !run.unplanned);
     let series = trends::series(runs);
     Some(Overview {
         scenario: last.scenario.clone(),
@@ -141,15 +141,19 @@ fn overview(runs: &[&RunSummary], options: &Options) -> Option<Overview> {
         runs: runs.iter().filter(|run| !run.refused).count(),
         last_verdict: verdict(last),
         last_run: if last.refused { String::new() } else { last.began.clone() },
-        last_pass: with(Status::Pass).map(|run| run.began.clone()),
-        last_failure: with(Status::Fail).and_then(failure),
-        without_verdict: Some(&last).filter(|run| verdict(run) == "inconclusive").and_then(failure),
-        stale: last.refused
-            || last.unplanned
-            || Duration::try_from(age).is_ok_and(|age| age > options.stale),
+        last_pass: last_with(Status::Pass).map(|run| run.began.clone()),
+        last_failure: last_with(Status::Fail).and_then(failure),
+        without_verdict: if verdict(last) == "inconclusive" { failure(last) } else { None },
+        stale: last.refused || last.unplanned || is_old,
         trends: series.first().map(|latest| latest.trends.clone()).unwrap_or_default(),
         series,
     })
+}
+
+/// When a run began, and why it did not pass. `None`: it has no reason.
+fn failure(run: &RunSummary) -> Option<Failure> {
+    let reason = run.reason.as_ref()?;
+    Some(Failure { began: run.began.clone(), reason: one_line(reason) })
 }
 
 /// Start, verdict, the figures, and the name. A refused run has its reason in place of a name.

@@ -35,13 +35,21 @@ pub(super) fn entries(scenario: &Scenario) -> Option<entries::Options> {
         return None;
     }
     let checks = || scenario.checks.iter().filter_map(|check| check.as_record());
-    let losses = checks().filter(|check| matches!(check.spec, Spec::LostWrites(_)));
-    let wait = losses.map(|check| check.wait.unwrap_or(LATE_WRITES)).max();
+    let wait_for_losses = checks()
+        .filter(|check| matches!(check.spec, Spec::LostWrites(_)))
+        .map(|check| check.wait.unwrap_or(LATE_WRITES))
+        .max();
     let is_each_server = is_http
         && checks().any(|check| check.spec == Spec::Convergence && check.scope == Scope::All);
-    let has_others = is_each_server || scenario.has_check("data-loss");
-    let wait = wait.or(has_others.then_some(LATE_WRITES))?;
-    Some(entries::Options { wait, is_each_server, is_only_for_losses: !has_others })
+    let has_other_checks = is_each_server || scenario.has_check("data-loss");
+    if wait_for_losses.is_none() && !has_other_checks {
+        return None;
+    }
+    Some(entries::Options {
+        wait: wait_for_losses.unwrap_or(LATE_WRITES),
+        is_each_server,
+        is_only_for_losses: !has_other_checks,
+    })
 }
 
 /// The host names that clients resolve for each connection.

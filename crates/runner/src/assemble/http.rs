@@ -199,20 +199,30 @@ impl Converter<'_> {
         })
     }
 
+    /// The requests for the calls of a model. `None`: the client lacks the write or the read.
     fn operations(&self, model: Model) -> Result<Option<Operations>, Error> {
         let client = self.client;
         let names = scenario::operation_names(model);
-        let convert = |index: usize| {
-            let found = names.get(index).and_then(|name| client.operations.get_key_value(*name));
-            found.map(|(name, request)| self.operation(name, request)).transpose()
+        let convert = |index: usize| -> Result<Option<Operation>, Error> {
+            let Some(&name) = names.get(index) else { return Ok(None) };
+            let Some(request) = client.operations.get(name) else { return Ok(None) };
+            self.operation(name, request).map(Some)
         };
-        let (Some(write), Some(read)) = (convert(0)?, convert(1)?.or(convert(3)?)) else {
+
+        let write = convert(0)?;
+        let read = convert(1)?;
+        // A set may be read element by element instead.
+        let lookup = convert(3)?;
+        let (Some(write), Some(read)) = (write, read.or(lookup)) else {
             return Ok(None);
         };
-        let captures = client.operations.get(names[0]).map(|write| self.step(write)).transpose()?;
-        let captures = captures.map(|step| step.captures).unwrap_or_default();
-        let third = convert(2)?;
-        let (cas, undo) = if model == Model::Register { (third, None) } else { (None, third) };
+        let captures = match client.operations.get(names[0]) {
+            Some(write_request) => self.step(write_request)?.captures,
+            None => vec![],
+        };
+        let cas_or_undo = convert(2)?;
+        let (cas, undo) =
+            if model == Model::Register { (cas_or_undo, None) } else { (None, cas_or_undo) };
         Ok(Some(Operations {
             model,
             write,

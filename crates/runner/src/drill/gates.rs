@@ -1,6 +1,8 @@
 //! Lets a fault wait: for the condition of its step, and for room in the blast radius, which a slow heal or a person
 //! may have taken. Meanwhile the later faults wait, too, and active faults are healed on time.
 
+use std::time::Duration;
+
 use super::admission::Admission;
 use super::context::Context;
 use super::readiness::Readiness;
@@ -10,7 +12,7 @@ use firedrill_core::event::EventKind;
 use firedrill_judge::spec::{Spec, When};
 use firedrill_record::history::Time;
 use firedrill_record::history::action::ActionKind;
-use firedrill_scenario::plan::{GateCondition, PlannedFault};
+use firedrill_scenario::plan::{Gate, GateCondition, PlannedFault};
 
 /// A *gate* is the condition for which the step of a game day waits.
 pub(super) struct Gates<'a> {
@@ -24,50 +26,55 @@ impl Gates<'_> {
     pub fn pass(&self, timeline: &mut Timeline, fault: &PlannedFault) -> Result<bool, Abort> {
         let id = fault.id;
         let now = self.context.now();
-        let earlier = timeline.blocked(id).map(|blocked| blocked.waited);
-        let mut waited = earlier.unwrap_or_default();
-        let is_before =
-            |other: &&PlannedFault| timeline.is_planned(other.id) && other.end() <= fault.at;
-        let before = timeline.active().find(is_before).map(|other| other.id);
-        let runbook = timeline.unfinished_runbook(fault, now);
-        let why = match (&fault.gate, before) {
-            _ if runbook.is_some() => runbook
-                .map(|id| format!("the runbook of fault {} and the recovery come first", id + 1)),
-            (Some(_), Some(before)) => Some(format!("fault {} is not healed yet", before + 1)),
-            (Some(gate), None) => {
-                let why = self.unmet(&gate.condition, timeline, now);
-                if why.is_none() || waited >= gate.timeout {
-                    let is_met = why.is_none();
-                    let text = why.clone().unwrap_or_default();
-                    self.context.record_action(
-                        None,
-                        ActionKind::WaitEnded { fault: id, is_met, why: text },
-                    );
-                    if let Some(objection) = why {
-                        return Err(Abort::WaitedTooLong { id, waited, objection });
-                    }
-                    timeline.open_gate(id);
-                }
-                waited += TICK;
-                why
-            }
-            (None, _) => None,
-        };
-        let may_start = timeline.turn(fault).is_some_and(|at| at <= now);
-        let excess = || {
-            self.admission
-                .excess(timeline, fault, now)
-                .map(|_| "the blast radius has no room for it".into())
-        };
-        let Some(why) = why.or_else(|| may_start.then(excess)?) else {
+        let earlier_wait = timeline.blocked(id).map(|blocked| blocked.waited);
+        let mut waited = earlier_wait.unwrap_or_default();
+
+        let mut objection = unfinished_predecessor(timeline, fault, now);
+        if objection.is_none()
+            && let Some(gate) = &fault.gate
+        {
+            objection = self.try_open(timeline, id, gate, waited, now)?;
+            waited += TICK;
+        }
+        let has_turn = timeline.turn(fault).is_some_and(|at| at <= now);
+        if objection.is_none() && has_turn && self.admission.excess(timeline, fault, now).is_some()
+        {
+            objection = Some("the blast radius has no room for it".into());
+        }
+
+        let Some(why) = objection else {
             timeline.unblock(id);
             return Ok(true);
         };
-        if earlier.is_none() && !timeline.is_requested(id) {
+        if earlier_wait.is_none() && !timeline.is_requested(id) {
             self.context.emit(EventKind::Postponed { id, why: why.clone() });
         }
         timeline.block(Blocked { id, why, waited }, now);
         Ok(false)
+    }
+
+    /// Opens the gate of fault `id` if its condition holds, or else returns why it stays closed. `Err`: the fault has
+    /// waited for the gate's timeout.
+    fn try_open(
+        &self,
+        timeline: &mut Timeline,
+        id: u32,
+        gate: &Gate,
+        waited: Duration,
+        now: Time,
+    ) -> Result<Option<String>, Abort> {
+        let Some(objection) = self.unmet(&gate.condition, timeline, now) else {
+            let ended = ActionKind::WaitEnded { fault: id, is_met: true, why: String::new() };
+            self.context.record_action(None, ended);
+            timeline.open_gate(id);
+            return Ok(None);
+        };
+        if waited >= gate.timeout {
+            let ended = ActionKind::WaitEnded { fault: id, is_met: false, why: objection.clone() };
+            self.context.record_action(None, ended);
+            return Err(Abort::WaitedTooLong { id, waited, objection });
+        }
+        Ok(Some(objection))
     }
 
     /// Why the condition does not hold now. Only measurements after the last change count.
@@ -106,4 +113,19 @@ impl Gates<'_> {
             _ => None,
         })
     }
+}
+
+/// Describes the earlier fault for which this one waits: for its runbook, or, if this one has a gate, for its heal.
+fn unfinished_predecessor(timeline: &Timeline, fault: &PlannedFault, now: Time) -> Option<String> {
+    if let Some(id) = timeline.unfinished_runbook(fault, now) {
+        return Some(format!("the runbook of fault {} and the recovery come first", id + 1));
+    }
+    let is_earlier =
+        |other: &&PlannedFault| timeline.is_planned(other.id) && other.end() <= fault.at;
+    if fault.gate.is_some()
+        && let Some(earlier) = timeline.active().find(is_earlier)
+    {
+        return Some(format!("fault {} is not healed yet", earlier.id + 1));
+    }
+    None
 }

@@ -244,6 +244,21 @@ impl Monitor {
 }
 
 impl Figures {
+    /// Keeps what a successful call has written, or has taken from a queue. `value`: the value that it returned.
+    fn keep_success(&mut self, call: &Call, node: Option<NodeId>, at: Time, value: Option<i64>) {
+        self.acknowledged.add(call, at);
+        if let Some(values) = &mut self.values {
+            values.extend(value_of(call));
+        }
+        self.acknowledged.remove(call, value);
+        if let Some(writes) = &mut self.writes
+            && writes.len() < KEPT_WRITES
+            && !call.is_read()
+        {
+            writes.push((node, call.clone()));
+        }
+    }
+
     fn over_last(&self, now: Time, window: Duration) -> Counts {
         let (from, to) = (bucket_of(now - window), bucket_of(now));
         let mut counts = Counts::default();
@@ -366,13 +381,13 @@ impl Sink for Monitor {
         };
         let is_ok = outcome.is_ok();
         let latency = is_ok.then(|| at.since(intended));
-        let copy = self.checker.as_ref().map(|sender| (sender, outcome.clone()));
+        let for_checker = self.checker.as_ref().map(|sender| (sender, outcome.clone()));
         let value = match outcome {
             Outcome::Ok(Reply::Value(value)) => value,
             _ => None,
         };
         self.bus.emit_at(at, EventKind::Returned { id, outcome });
-        if let Some((sender, outcome)) = copy {
+        if let Some((sender, outcome)) = for_checker {
             sender.returned(id, at, outcome);
         }
         let mut figures = self.figures();
@@ -388,25 +403,20 @@ impl Sink for Monitor {
             is_ok,
             is_new_user,
         });
+        // A kind gets an entry even if it has only failed.
         let last_success = figures.kinds.entry(kind).or_default();
         if is_ok {
             *last_success = Some(intended).max(*last_success);
-            figures.acknowledged.add(&call, at);
-            figures.values.iter_mut().for_each(|values| values.extend(value_of(&call)));
-            figures.acknowledged.remove(&call, value);
-            if let Some(all) =
-                figures.writes.as_mut().filter(|all| all.len() < KEPT_WRITES && !call.is_read())
-            {
-                all.push((node, call.clone()));
-            }
+            figures.keep_success(&call, node, at, value);
         }
         figures.count(at, counts, latency);
         drop(figures);
         if is_ok && !call.is_read() {
             self.last_write.send_replace(intended);
         }
-        if let Some(region) = (process as usize).checked_rem(self.regions.len()) {
-            self.regions[region].1.lock().count(at, counts, latency);
+        if !self.regions.is_empty() {
+            let (_, of_region) = &self.regions[process as usize % self.regions.len()];
+            of_region.lock().count(at, counts, latency);
         }
     }
 

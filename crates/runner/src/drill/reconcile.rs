@@ -98,6 +98,47 @@ struct Applied {
     ended_early: Vec<String>,
 }
 
+impl Applied {
+    /// Returns the custom faults for the next proof. Only the active ones remain for later proofs.
+    fn take_pending_proofs(&mut self) -> PendingProofs {
+        let mut active = vec![];
+        for custom in self.commands.keys() {
+            if !self.injecting.contains(custom) {
+                let is_new = !self.failed && !self.proven.contains(custom);
+                active.push(ActiveCommand { custom: custom.clone(), is_new });
+            }
+        }
+        let other_faults = Condition {
+            commands: BTreeSet::new(),
+            version: Default::default(),
+            ..self.condition.clone()
+        };
+        PendingProofs {
+            active,
+            healed: std::mem::take(&mut self.healed),
+            ended_early: std::mem::take(&mut self.ended_early),
+            has_other_faults: !other_faults.is_healthy(),
+        }
+    }
+}
+
+/// The custom faults of a node that a proof has to cover.
+struct PendingProofs {
+    active: Vec<ActiveCommand>,
+    healed: Vec<UserCommand>,
+    /// See [`Applied::ended_early`].
+    ended_early: Vec<String>,
+    /// Whether the node also has faults that are not custom.
+    has_other_faults: bool,
+}
+
+/// A custom fault whose `inject` has ended.
+struct ActiveCommand {
+    custom: UserCommand,
+    /// Whether it may still take time to show: it was never proven, and the last change did not fail.
+    is_new: bool,
+}
+
 impl Reconciler {
     /// Creates a reconciler for healthy nodes.
     pub fn new(
@@ -383,33 +424,37 @@ impl Reconciler {
         applied: &mut Applied,
         desired: &Condition,
     ) -> Result<(), ApplyError> {
-        let desired = &mut desired.clone();
-        self.distances
-            .lock()
-            .get(node)
-            .into_iter()
-            .for_each(|own| desired.links.add_distances(&own.links));
-        let restores = self.target.restores(node, desired).await;
-        let new: Vec<_> =
-            restores.iter().filter(|new| !applied.restores.contains_key(new)).collect();
-        let mut ids = self
-            .record(new.iter().map(|new| Undo::from((*new).clone())).collect())
-            .await?
-            .into_iter();
-        applied.restores.extend(new.into_iter().map(|new| (new.clone(), ids.next())));
-        if let Err(error) = self.target.apply(node, desired).await {
-            let is_gone = matches!(error, TargetError::SiteGone(_));
-            self.excuse(node).await.ok_or(error)?;
-            if is_gone {
+        let mut desired = desired.clone();
+        if let Some(distances) = self.distances.lock().get(node) {
+            desired.links.add_distances(&distances.links);
+        }
+
+        let restores = self.target.restores(node, &desired).await;
+        let new: Vec<Restore> =
+            restores.iter().filter(|new| !applied.restores.contains_key(new)).cloned().collect();
+        let entries: Vec<Undo> = new.iter().cloned().map(Undo::from).collect();
+        // Without a journal, there are no IDs.
+        let mut ids = self.record(entries).await?.into_iter();
+        for restore in new {
+            applied.restores.insert(restore, ids.next());
+        }
+
+        if let Err(error) = self.target.apply(node, &desired).await {
+            if self.excuse(node).await.is_none() {
+                return Err(error.into());
+            }
+            if matches!(error, TargetError::SiteGone(_)) {
                 return Ok(()); // nothing was restored
             }
         }
-        let (open, removed) = std::mem::take(&mut applied.restores)
-            .into_iter()
-            .partition(|(restore, _)| restores.contains(restore));
+
+        // The target has restored everything that the new condition does not need.
+        let (open, restored): (BTreeMap<_, _>, BTreeMap<_, _>) =
+            std::mem::take(&mut applied.restores)
+                .into_iter()
+                .partition(|(restore, _)| restores.contains(restore));
         applied.restores = open;
-        let removed: BTreeMap<Restore, Option<u32>> = removed;
-        for id in removed.into_values().flatten() {
+        for id in restored.into_values().flatten() {
             self.done(id)?;
         }
         Ok(())
@@ -460,65 +505,82 @@ impl Reconciler {
         }
     }
 
+    /// Measures a node through the target, and runs the `prove` commands of its healed and active custom faults.
     async fn prove_one(&self, node: &NodeId) -> Proof {
         let mut proof = self.prove_target(node).await;
         let Some(state) = self.nodes.get(node) else { return proof };
-        let (condition, active, healed, ended_early) = {
-            let mut state = state.lock().await;
-            let active = state.commands.keys().filter(|custom| !state.injecting.contains(custom));
-            let active: Vec<_> = active
-                .map(|custom| (custom.clone(), !state.failed && !state.proven.contains(custom)))
-                .collect();
-            let healed = std::mem::take(&mut state.healed);
-            (state.condition.clone(), active, healed, std::mem::take(&mut state.ended_early))
-        };
+        let PendingProofs { active, healed, ended_early, has_other_faults } =
+            state.lock().await.take_pending_proofs();
+
         // A service that the command had stopped may need time to accept connections again.
         let until = Instant::now() + RESTART_LIMIT;
         while !healed.is_empty() && proof.unproven.is_some() && Instant::now() < until {
             sleep(PROOF_INTERVAL).await;
             proof = self.prove_target(node).await;
         }
-        let Proof { mut measured, unproven: mut why, mut lapses } = proof;
-        measured.extend(ended_early);
+        proof.measured.extend(ended_early);
         for custom in healed {
-            let line = command::quote(&custom.prove);
-            match self.await_proof(&custom, false, until).await {
-                Ok(()) if self.awaits_failback(&custom) => {
-                    measured
-                        .insert(0, format!("`{line}` still reports the fault before the failback"));
-                    state.lock().await.postponed.push(custom);
-                    why = None;
-                }
-                // A lapse, because a repeated measurement does not run the command again.
-                Ok(()) => lapses.push(format!("`{line}` reports that the fault is still active")),
-                Err(_) => measured.insert(0, format!("`{line}` reports that the fault has ended")),
-            }
+            self.prove_custom_heal(state, custom, until, &mut proof).await;
         }
-        let (commands, version) = Default::default();
-        let nothing_else = Condition { commands, version, ..condition }.is_healthy();
-        if !active.is_empty() && nothing_else {
-            // The custom fault may be the reason why the node does not respond. Only its `prove` command decides.
-            let reason = why.take();
-            measured
-                .extend(reason.filter(|reason| !measured.iter().any(|text| reason.contains(text))));
+
+        // The custom fault may be the reason why the node does not respond. Only its `prove` command decides.
+        if !active.is_empty()
+            && !has_other_faults
+            && let Some(reason) = proof.unproven.take()
+            && !proof.measured.iter().any(|text| reason.contains(text))
+        {
+            proof.measured.push(reason);
         }
-        for (custom, is_new) in active {
-            if custom.is_event() {
-                // If it had failed, the change would have no proof.
-                measured.insert(0, format!("`{}` has ended", command::quote(&custom.inject)));
-                continue;
-            }
-            match self.await_proof(&custom, true, if is_new { until } else { Instant::now() }).await
-            {
-                Ok(()) => {
-                    let line = command::quote(&custom.prove);
-                    measured.insert(0, format!("`{line}` reports that the fault is active"));
-                    state.lock().await.proven.insert(custom);
-                }
-                Err(e) => why = why.or(Some(e.to_string())),
-            }
+        for ActiveCommand { custom, is_new } in active {
+            let deadline = if is_new { until } else { Instant::now() };
+            self.prove_custom_fault(state, custom, deadline, &mut proof).await;
         }
-        Proof { measured, unproven: why, lapses }
+        proof
+    }
+
+    /// Adds to `proof` whether a healed custom fault has ended by `until`.
+    async fn prove_custom_heal(
+        &self,
+        state: &tokio::sync::Mutex<Applied>,
+        custom: UserCommand,
+        until: Instant,
+        proof: &mut Proof,
+    ) {
+        let line = command::quote(&custom.prove);
+        let is_active = self.await_proof(&custom, false, until).await.is_ok();
+        if !is_active {
+            proof.measured.insert(0, format!("`{line}` reports that the fault has ended"));
+        } else if self.awaits_failback(&custom) {
+            let text = format!("`{line}` still reports the fault before the failback");
+            proof.measured.insert(0, text);
+            state.lock().await.postponed.push(custom);
+            proof.unproven = None;
+        } else {
+            // A lapse, because a repeated measurement does not run the command again.
+            proof.lapses.push(format!("`{line}` reports that the fault is still active"));
+        }
+    }
+
+    /// Adds to `proof` whether an active custom fault is in effect by `until`.
+    async fn prove_custom_fault(
+        &self,
+        state: &tokio::sync::Mutex<Applied>,
+        custom: UserCommand,
+        until: Instant,
+        proof: &mut Proof,
+    ) {
+        if custom.is_event() {
+            // If it had failed, the change would have no proof.
+            proof.measured.insert(0, format!("`{}` has ended", command::quote(&custom.inject)));
+            return;
+        }
+        if let Err(error) = self.await_proof(&custom, true, until).await {
+            proof.unproven.get_or_insert_with(|| error.to_string());
+            return;
+        }
+        let line = command::quote(&custom.prove);
+        proof.measured.insert(0, format!("`{line}` reports that the fault is active"));
+        state.lock().await.proven.insert(custom);
     }
 }
 

@@ -73,15 +73,24 @@ impl SteadyGate<'_> {
         let now = self.context.now();
         let wait = self.readiness.options.steady.wait;
         let mut steady = self.readiness.steady_load(now);
-        let silent = self.audience.without_messages();
-        let waiting = silent.as_ref().map(|_| "some subscribers are not ready".into());
-        let unusable = silent.or_else(|| self.driver.objection());
-        let waiting = waiting.or_else(|| unusable.as_ref().map(ToString::to_string));
-        let missed = self.readiness.unsteady_probe(None, now).or(waiting);
         let load_held = steady.held;
+
+        // Besides the load, the steady state needs the subscribers, the client and the probes.
+        let silent = self.audience.without_messages();
+        let has_silent_subscribers = silent.is_some();
+        let unusable = silent.or_else(|| self.driver.objection());
+        let client_objection = if has_silent_subscribers {
+            Some("some subscribers are not ready".to_string())
+        } else {
+            unusable.as_ref().map(ToString::to_string)
+        };
+        let missed = self.readiness.unsteady_probe(None, now).or(client_objection);
         steady.held &= missed.is_none();
         let dead = self.nodes.dead.lock().clone();
-        if !steady.held && dead.is_empty() && timeline.waited() < wait {
+        let all_alive = dead.is_empty();
+
+        // Waiting is of no use after a node has died.
+        if !steady.held && all_alive && timeline.waited() < wait {
             if timeline.waited().is_zero() {
                 self.context.emit(EventKind::NotSteadyYet { steady, missed, wait });
             }
@@ -90,29 +99,34 @@ impl SteadyGate<'_> {
             return Ok(false);
         }
         if steady.held
-            && dead.is_empty()
+            && all_alive
             && let Some(why) = self.readiness.guard_objection(now)
         {
             state.needs_restart = true;
-            return self.postpone(timeline, state, id, why).map(|()| false);
+            self.postpone(timeline, state, id, why)?;
+            return Ok(false);
         }
-        if steady.held && std::mem::take(&mut state.needs_restart) {
+        if steady.held && state.needs_restart {
+            state.needs_restart = false;
             timeline.restart(now, self.readiness.options.steady.window);
             return Ok(false);
         }
+
+        // The wait is over. These two causes have errors of their own.
         if load_held
-            && dead.is_empty()
+            && all_alive
             && let Some(unusable) = unusable
         {
             return Err(Abort::failed(unusable));
         }
-        if !load_held && dead.is_empty() && firedrill_agent::open_files::has_run_out() {
+        if !load_held && all_alive && firedrill_agent::open_files::has_run_out() {
             return Err(Abort::OutOfFiles { limit: firedrill_agent::open_files::maximum() });
         }
+
         if self.readiness.has_clients || !self.readiness.options.steady_probes.is_empty() {
             self.context.emit(EventKind::Steady(steady));
         }
-        if steady.held && dead.is_empty() {
+        if steady.held && all_alive {
             return Ok(true);
         }
         let why = if steady.held {
@@ -122,7 +136,7 @@ impl SteadyGate<'_> {
         } else {
             self.readiness.describe_unsteady(&steady)
         };
-        Err(Abort::NotSteady { why, is_overdue: dead.is_empty() })
+        Err(Abort::NotSteady { why, is_overdue: all_alive })
     }
 
     /// Waits for the planned load and the tests, and then for the steady state, unless a mistake in the scenario

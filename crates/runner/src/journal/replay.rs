@@ -20,6 +20,9 @@ pub const REPLAY_LIMIT: Duration = Duration::from_secs(10);
 /// Pause before asking a platform again after it failed to revert something.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
+/// The description of a reverted change. `Ok(None)`: there was nothing to revert.
+type RevertResult = Result<Option<String>, RevertError>;
+
 impl Journal {
     /// Reverts all changes that this runner has not reverted, and closes the journal if none remain. Includes changes
     /// that a watchdog has reverted, because the runner may have repeated them since. The user's commands run through
@@ -52,41 +55,51 @@ impl Journal {
         let has_sites =
             others.iter().filter_map(|(_, how)| how.platform()).collect::<BTreeSet<_>>().len() > 1;
         let is_refused = |id: &u32| self.state().failed.contains_key(id);
-        let (retried, others): (Vec<_>, Vec<_>) = others.into_iter().partition(|(id, how)| {
-            how.is_worth_retrying() || has_sites && how.platform().is_some() && !is_refused(id)
+        let (concurrent, others): (Vec<_>, Vec<_>) = others.into_iter().partition(|(id, how)| {
+            how.is_worth_retrying() || (has_sites && how.platform().is_some() && !is_refused(id))
         });
-        let one = |(id, how): (u32, Undo)| {
-            let failed = self.state().failed.get(&id).cloned();
-            let outcome = match failed {
+        let undo_unless_refused = |id: u32, how: &Undo| {
+            let refusal = self.state().failed.get(&id).cloned();
+            match refusal {
                 Some(reason) => Err(RevertError::Reported(reason)),
-                None => undo(providers, &how, env, deadline, give_up),
-            };
-            (id, how, outcome)
-        };
-        let all = processes.into_iter().map(one);
-        let all =
-            all.chain(std::iter::once_with(|| revert_concurrently(providers, retried)).flatten());
-        let mut replayed = Replayed::default();
-        for (id, how, outcome) in all.chain(others.into_iter().map(one)) {
-            match outcome {
-                Ok(what) => {
-                    replayed.undone.extend(what);
-                    self.warn_on_error(self.done(id));
-                }
-                Err(RevertError::NeedsPerson) => {
-                    replayed.left.push(how.by_hand());
-                    self.warn_on_error(self.done(id));
-                }
-                Err(why) => {
-                    replayed.left.push(format!("{} ({why})", how.by_hand()));
-                    replayed.open.push((id, how, why.to_string()));
-                }
+                None => undo(providers, how, env, deadline, give_up),
             }
+        };
+
+        let mut replayed = Replayed::default();
+        for (id, how) in processes {
+            let outcome = undo_unless_refused(id, &how);
+            self.record_outcome(id, how, outcome, &mut replayed);
+        }
+        for (id, how, outcome) in revert_concurrently(providers, concurrent) {
+            self.record_outcome(id, how, outcome, &mut replayed);
+        }
+        for (id, how) in others {
+            let outcome = undo_unless_refused(id, &how);
+            self.record_outcome(id, how, outcome, &mut replayed);
         }
         if replayed.open.is_empty() {
             self.warn_on_error(self.state().put(&Line::Closed).map_err(|e| self.fail(e)));
         }
         replayed
+    }
+
+    /// Adds the outcome of a change to `replayed`. Marks the change as done if it is reverted, or is left to the user.
+    fn record_outcome(&self, id: u32, how: Undo, outcome: RevertResult, replayed: &mut Replayed) {
+        match outcome {
+            Ok(what) => {
+                replayed.undone.extend(what);
+                self.warn_on_error(self.done(id));
+            }
+            Err(RevertError::NeedsPerson) => {
+                replayed.left.push(how.by_hand());
+                self.warn_on_error(self.done(id));
+            }
+            Err(why) => {
+                replayed.left.push(format!("{} ({why})", how.by_hand()));
+                replayed.open.push((id, how, why.to_string()));
+            }
+        }
     }
 
     /// Failing to record a reverted change is not an error.
@@ -209,31 +222,44 @@ pub(crate) fn revert_without_journal(
 fn revert_concurrently(
     providers: &Providers,
     open: Vec<(u32, Undo)>,
-) -> Vec<(u32, Undo, Result<Option<String>, RevertError>)> {
-    let mut platforms = BTreeMap::<_, Vec<_>>::new();
-    open.into_iter().for_each(|entry| platforms.entry(entry.1.platform()).or_default().push(entry));
-    let revert = |open: &[(u32, Undo)]| {
-        let changes = open.iter().filter_map(|(_, how)| match how {
-            Undo::Platform(change) => Some(change),
-            _ => None,
-        });
-        providers.revert(&changes.collect::<Vec<_>>())
-    };
-    let reverted = std::thread::scope(|scope| {
-        let start =
-            |open| (open, std::thread::Builder::new().spawn_scoped(scope, move || revert(open)));
-        let threads: Vec<_> = platforms.values().map(Vec::as_slice).map(start).collect();
-        let results = threads.into_iter().flat_map(|(open, thread)| {
-            thread.ok().and_then(|one| one.join().ok()).unwrap_or_else(|| revert(open))
-        });
-        results.into_iter().collect::<Vec<_>>()
+) -> Vec<(u32, Undo, RevertResult)> {
+    let mut platforms = BTreeMap::<_, Vec<(u32, Undo)>>::new();
+    for (id, how) in open {
+        platforms.entry(how.platform()).or_default().push((id, how));
+    }
+
+    let mut outcomes = vec![];
+    std::thread::scope(|scope| {
+        let mut threads = vec![];
+        for changes in platforms.values() {
+            let thread = std::thread::Builder::new()
+                .spawn_scoped(scope, move || revert_on_platform(providers, changes));
+            threads.push((changes, thread));
+        }
+        for (changes, thread) in threads {
+            // If a thread did not start or has panicked, this one does its work.
+            let joined = thread.ok().and_then(|thread| thread.join().ok());
+            outcomes.extend(joined.unwrap_or_else(|| revert_on_platform(providers, changes)));
+        }
     });
     platforms
         .into_values()
         .flatten()
-        .zip(reverted)
+        .zip(outcomes)
         .map(|((id, how), outcome)| (id, how, outcome))
         .collect()
+}
+
+/// Reverts changes of one platform, and returns their results in the same order.
+fn revert_on_platform(providers: &Providers, open: &[(u32, Undo)]) -> Vec<RevertResult> {
+    let changes: Vec<_> = open
+        .iter()
+        .filter_map(|(_, how)| match how {
+            Undo::Platform(change) => Some(change),
+            _ => None,
+        })
+        .collect();
+    providers.revert(&changes)
 }
 
 /// Reverts one change. `Ok(None)`: there was nothing to revert.
@@ -243,7 +269,7 @@ fn undo(
     env: &CommandEnv,
     deadline: Instant,
     give_up: &dyn Fn() -> bool,
-) -> Result<Option<String>, RevertError> {
+) -> RevertResult {
     match how {
         Undo::ReapProcesses { run } => {
             let before = process::marked(run).len();

@@ -21,7 +21,7 @@ use firedrill_core::event::{Event, EventKind, Start};
 use firedrill_core::runtime;
 use firedrill_core::secret::{Snapshot, scrub};
 use firedrill_judge::Code;
-use firedrill_record::history::{Change, FaultSpan, Time};
+use firedrill_record::history::{FaultSpan, Time};
 use firedrill_report::notify::{About, Fault, Kind, Notice, Outbox, Publication};
 use firedrill_report::{Link, RunReport, Status, metrics, plural};
 use firedrill_scenario::Target;
@@ -253,54 +253,81 @@ fn result(report: &RunReport) -> String {
     }
 }
 
-/// Must be called when the drill's clock starts.
+/// Sends the notices for the events of a drill. Must be called when the drill's clock starts.
 fn translate(
     mut events: UnboundedReceiver<Event>,
     outbox: Arc<Outbox>,
     watchdog: Option<Notes>,
     about: About,
 ) -> impl Future<Output = ()> {
-    let started_ms = Timestamp::now().as_millisecond();
-    let unix = move |change: &Change| unix_ms(started_ms, change.effective);
+    let translator = Translator { started_ms: Timestamp::now().as_millisecond(), watchdog, about };
     async move {
-        while let Some(Event { at, kind }) = events.recv().await {
-            let notice = |kind, text| Notice::new(kind, unix_ms(started_ms, at), text, &about);
-            let of_fault = |kind: Kind, span: &FaultSpan| {
-                let unproven = span.healed.as_ref().or(span.injected.as_ref())?.unproven.as_ref();
-                let doubt = unproven.map(|why| format!(" (not proven: {why})")).unwrap_or_default();
-                let fault = Fault {
-                    number: span.number(),
-                    what: span.what.clone(),
-                    injected_ms: unix(span.injected.as_ref()?),
-                    healed_ms: span.healed.as_ref().map(unix),
-                };
-                let text = format!("fault {} {}: {}{doubt}", fault.number, kind.name(), fault.what);
-                watchdog.iter().for_each(|notes| notes.send(&Note::Fault(fault.clone())));
-                Some(Notice { fault: Some(fault), ..notice(kind, text) })
-            };
-            let notice = match kind {
-                EventKind::Started(start) => Some(notice(Kind::Started, started(&start))),
-                EventKind::Injected { fault, .. } => of_fault(Kind::Injected, &fault),
-                EventKind::Healed(fault) => of_fault(Kind::Healed, &fault),
-                EventKind::Aborting(why) => {
-                    Some(notice(Kind::Aborted, format!("the drill ends early: {why}")))
-                }
-                EventKind::Ended(end) => {
-                    let note = Note::Ended(end.left_behind);
-                    watchdog.iter().for_each(|notes| notes.send(&note));
-                    None
-                }
-                _ => None,
-            };
-            if let Some(notice) = notice {
+        while let Some(event) = events.recv().await {
+            if let Some(notice) = translator.handle(event) {
                 outbox.send(&notice.scrubbed());
             }
         }
     }
 }
 
-fn unix_ms(started_ms: i64, at: Time) -> i64 {
-    started_ms + (at.0 / 1_000_000) as i64
+/// Turns the events of a drill into notices, and into notes for the watchdog.
+struct Translator {
+    /// When the drill's clock started, in milliseconds of Unix time.
+    started_ms: i64,
+    watchdog: Option<Notes>,
+    about: About,
+}
+
+impl Translator {
+    /// Informs the watchdog of a fault or of the end, and returns the event's notice, if it has one.
+    fn handle(&self, Event { at, kind }: Event) -> Option<Notice> {
+        match kind {
+            EventKind::Started(start) => Some(self.notice(Kind::Started, at, started(&start))),
+            EventKind::Injected { fault, .. } => self.handle_fault(Kind::Injected, at, &fault),
+            EventKind::Healed(fault) => self.handle_fault(Kind::Healed, at, &fault),
+            EventKind::Aborting(why) => {
+                Some(self.notice(Kind::Aborted, at, format!("the drill ends early: {why}")))
+            }
+            EventKind::Ended(end) => {
+                self.send_note(&Note::Ended(end.left_behind));
+                None
+            }
+            _ => None,
+        }
+    }
+
+    /// Informs the watchdog of an injection or a heal, and returns its notice. `None`: the fault was never injected.
+    fn handle_fault(&self, kind: Kind, at: Time, span: &FaultSpan) -> Option<Notice> {
+        let injected = span.injected.as_ref()?;
+        let fault = Fault {
+            number: span.number(),
+            what: span.what.clone(),
+            injected_ms: self.unix_ms(injected.effective),
+            healed_ms: span.healed.as_ref().map(|healed| self.unix_ms(healed.effective)),
+        };
+        self.send_note(&Note::Fault(fault.clone()));
+
+        let mut text = format!("fault {} {}: {}", fault.number, kind.name(), fault.what);
+        let last_change = span.healed.as_ref().unwrap_or(injected);
+        if let Some(why) = &last_change.unproven {
+            text += &format!(" (not proven: {why})");
+        }
+        Some(Notice { fault: Some(fault), ..self.notice(kind, at, text) })
+    }
+
+    fn notice(&self, kind: Kind, at: Time, text: String) -> Notice {
+        Notice::new(kind, self.unix_ms(at), text, &self.about)
+    }
+
+    fn send_note(&self, note: &Note) {
+        if let Some(watchdog) = &self.watchdog {
+            watchdog.send(note);
+        }
+    }
+
+    fn unix_ms(&self, at: Time) -> i64 {
+        self.started_ms + (at.0 / 1_000_000) as i64
+    }
 }
 
 fn started(start: &Start) -> String {

@@ -150,21 +150,36 @@ impl Layout {
 
     /// Where an arrow enters each row between two boxes: in the gap that is nearest to the straight line.
     fn passes(&self, upper: &Rectangle, lower: &Rectangle) -> Vec<(i32, i32)> {
-        let rows = self.boxes.iter().map(|other| other.y).filter(|y| upper.y < *y && *y < lower.y);
-        let pass = |y: i32| {
-            let distance = lower.centre() - upper.centre();
+        let rows_between: BTreeSet<i32> = self
+            .boxes
+            .iter()
+            .map(|other| other.y)
+            .filter(|y| upper.y < *y && *y < lower.y)
+            .collect();
+        let distance = lower.centre() - upper.centre();
+        let mut passes = vec![];
+        for y in rows_between {
             let ideal = upper.centre() + distance * (y - upper.y) / (lower.y - upper.y);
-            let row = || self.boxes.iter().filter(|other| other.y == y);
-            let sides = [3 * PADDING, PADDING].map(|clearance| {
-                let sides = row().flat_map(|b| [b.x - clearance, b.x + b.width + clearance]);
-                let is_free = |x: &i32| {
-                    row().all(|b| *x <= b.x - clearance || *x >= b.x + b.width + clearance)
-                };
-                sides.chain([ideal]).filter(is_free).min_by_key(|x| (x - ideal).abs())
-            });
-            (sides.into_iter().flatten().next().unwrap_or(ideal), y)
-        };
-        rows.into_iter().collect::<BTreeSet<_>>().into_iter().map(pass).collect()
+            let x = self
+                .nearest_gap(y, ideal, 3 * PADDING)
+                .or_else(|| self.nearest_gap(y, ideal, PADDING))
+                .unwrap_or(ideal);
+            passes.push((x, y));
+        }
+        passes
+    }
+
+    /// The x that is nearest to `ideal`, and at least `clearance` away from each box of the row at `y`.
+    fn nearest_gap(&self, y: i32, ideal: i32, clearance: i32) -> Option<i32> {
+        let blocked: Vec<[i32; 2]> = self
+            .boxes
+            .iter()
+            .filter(|other| other.y == y)
+            .map(|other| [other.x - clearance, other.x + other.width + clearance])
+            .collect();
+        let is_free = |x: &i32| blocked.iter().all(|[left, right]| x <= left || x >= right);
+        let candidates = blocked.iter().flatten().copied().chain([ideal]);
+        candidates.filter(is_free).min_by_key(|x| (x - ideal).abs())
     }
 }
 
@@ -212,25 +227,45 @@ fn rows(units: &[Unit], links: &BTreeSet<(usize, usize)>) -> Vec<Vec<Vec<usize>>
 /// traffic come last.
 fn ranks(clusters: &[&[usize]], links: &BTreeSet<(usize, usize)>) -> Vec<usize> {
     let count = clusters.len();
-    let pairs = || (0..count).flat_map(|a| (0..count).map(move |b| (a, b)));
-    let calls = |&(a, b): &(usize, usize)| {
-        links.iter().any(|(from, to)| clusters[a].contains(from) && clusters[b].contains(to))
-    };
-    let mut reaches: BTreeSet<_> = pairs().filter(calls).collect();
-    for via in 0..count {
-        let indirect =
-            |&(a, b): &(_, _)| reaches.contains(&(a, via)) && reaches.contains(&(via, b));
-        let found: Vec<_> = pairs().filter(indirect).collect();
-        reaches.extend(found);
-    }
+    let reaches = reachable_pairs(clusters, links);
     let is_idle = |at| reaches.iter().all(|&(a, b)| a != at && b != at);
     let mut ranks: Vec<_> = (0..count).map(|at| if is_idle(at) { count } else { 0 }).collect();
+    // Each round follows all chains by at least one call, and no chain has more than `count` clusters.
     for _ in 0..count {
-        for &(a, b) in reaches.iter().filter(|&&(a, b)| !reaches.contains(&(b, a))) {
-            ranks[b] = ranks[b].max(ranks[a] + 1);
+        for &(caller, server) in &reaches {
+            let is_mutual = reaches.contains(&(server, caller));
+            if !is_mutual {
+                ranks[server] = ranks[server].max(ranks[caller] + 1);
+            }
         }
     }
     ranks
+}
+
+/// The pairs of clusters in which the first calls the second, directly or through others (Warshall's algorithm).
+fn reachable_pairs(
+    clusters: &[&[usize]],
+    links: &BTreeSet<(usize, usize)>,
+) -> BTreeSet<(usize, usize)> {
+    let mut reaches = BTreeSet::new();
+    for (a, callers) in clusters.iter().enumerate() {
+        for (b, servers) in clusters.iter().enumerate() {
+            if links.iter().any(|(from, to)| callers.contains(from) && servers.contains(to)) {
+                reaches.insert((a, b));
+            }
+        }
+    }
+    let count = clusters.len();
+    for via in 0..count {
+        for a in 0..count {
+            for b in 0..count {
+                if reaches.contains(&(a, via)) && reaches.contains(&(via, b)) {
+                    reaches.insert((a, b));
+                }
+            }
+        }
+    }
+    reaches
 }
 
 /// Cuts the middle out of a text that is too wide, because the names of pods differ at their ends.

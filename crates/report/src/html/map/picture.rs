@@ -92,6 +92,14 @@ struct Link {
     effects: BTreeSet<Option<Kind>>,
 }
 
+/// The first phase, with which each phase is compared.
+#[derive(Debug, Clone, Copy)]
+struct Baseline {
+    has_samples: bool,
+    /// The bytes of its busiest link, per second. At least 1.
+    busiest: f64,
+}
+
 pub(super) struct Painter<'a> {
     run: &'a Run,
     units: &'a Units<'a>,
@@ -112,36 +120,46 @@ impl<'a> Painter<'a> {
         let links: Vec<_> = phases.iter().map(|phase| self.links(phase, first)).collect();
         // Later phases do not set the scale, because a replica that copies its data would dwarf all other traffic.
         let busiest = links[0].values().map(|link| link.earlier_rate).fold(1.0, f64::max);
-        let picture = |(phase, links): (&Phase, &BTreeMap<(usize, usize), Link>)| {
-            let name = phase.name;
-            let period = self.period(phase);
-            let [from, to] = [phase.from, phase.to].map(Time::as_secs_f64).map(LoadClock::seconds);
-            let time = format!("{from:.1} to {:.1} s", to.max(from));
-            if period.0.is_empty() {
-                return Picture { name, time, boxes: vec![], arrows: vec![], omitted: 0 };
-            }
-            let leaders = self.leaders(phase.to);
-            let boxes = (0..self.units.all.len()).map(|at| self.state(at, phase, links, &leaders));
-            let boxes: Vec<_> = boxes.into_iter().collect();
-            let mut arrows: Vec<_> = links
-                .iter()
-                .map(|(&ends, link)| {
-                    let rate = per_second(link.volume.bytes(), period);
-                    let is_dead = |at: usize| matches!(boxes[at].kind, "down" | "paused");
-                    let is_new = link.earlier_rate == 0.0 && !first.0.is_empty();
-                    let has_grown = is_new
-                        || link.earlier_rate > 0.0
-                            && rate > (GROWTH * link.earlier_rate).max(SHARE_MIN * busiest);
-                    let kind = link.kind(is_dead(ends.0) || is_dead(ends.1), has_grown);
-                    self.arrow(ends, link, kind, (rate, busiest))
-                })
-                .collect();
-            // Later arrows are drawn on top.
-            arrows.sort_by(|a, b| a.kind.cmp(&b.kind).then(a.width.total_cmp(&b.width)));
-            let omitted = arrows.len().saturating_sub(ARROWS_MAX);
-            Picture { name, time, boxes, arrows: arrows.split_off(omitted), omitted }
-        };
-        phases.iter().zip(&links).map(picture).collect()
+        let baseline = Baseline { has_samples: !first.0.is_empty(), busiest };
+        phases
+            .iter()
+            .zip(&links)
+            .map(|(phase, links)| self.picture(phase, links, baseline))
+            .collect()
+    }
+
+    /// Draws one phase, with its most important arrows.
+    fn picture(
+        &self,
+        phase: &Phase,
+        links: &BTreeMap<(usize, usize), Link>,
+        baseline: Baseline,
+    ) -> Picture {
+        let name = phase.name;
+        let period = self.period(phase);
+        let from = LoadClock::seconds(phase.from.as_secs_f64());
+        let to = LoadClock::seconds(phase.to.as_secs_f64());
+        let time = format!("{from:.1} to {:.1} s", to.max(from));
+        if period.0.is_empty() {
+            return Picture { name, time, boxes: vec![], arrows: vec![], omitted: 0 };
+        }
+
+        let leaders = self.leaders(phase.to);
+        let boxes: Vec<_> =
+            (0..self.units.all.len()).map(|at| self.state(at, phase, links, &leaders)).collect();
+        let is_dead = |at: usize| matches!(boxes[at].kind, "down" | "paused");
+
+        let mut arrows = vec![];
+        for (&ends, link) in links {
+            let rate = per_second(link.volume.bytes(), period);
+            let has_dead_end = is_dead(ends.0) || is_dead(ends.1);
+            let kind = link.kind(has_dead_end, link.has_grown(rate, baseline));
+            arrows.push(self.arrow(ends, link, kind, (rate, baseline.busiest)));
+        }
+        // Later arrows are drawn on top.
+        arrows.sort_by(|a, b| a.kind.cmp(&b.kind).then(a.width.total_cmp(&b.width)));
+        let omitted = arrows.len().saturating_sub(ARROWS_MAX);
+        Picture { name, time, boxes, arrows: arrows.split_off(omitted), omitted }
     }
 
     /// A phase that is shorter than a sample gets those around it.
@@ -317,6 +335,15 @@ impl<'a> Painter<'a> {
 }
 
 impl Link {
+    /// Whether traffic has moved to this link, which now has `rate` bytes per second.
+    fn has_grown(&self, rate: f64, baseline: Baseline) -> bool {
+        if self.earlier_rate == 0.0 {
+            // Without earlier samples, the link may not be new.
+            return baseline.has_samples;
+        }
+        rate > (GROWTH * self.earlier_rate).max(SHARE_MIN * baseline.busiest)
+    }
+
     fn kind(&self, has_dead_end: bool, has_grown: bool) -> Kind {
         match self.effects.last().copied().flatten() {
             Some(Kind::Cut) if self.effects.len() > 1 => Kind::Impaired,

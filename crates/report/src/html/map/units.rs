@@ -96,31 +96,44 @@ impl<'a> Units<'a> {
 
 /// Combines the nodes as little as the limits allow.
 fn combine<'a>(run: &'a Run, nodes: &BTreeSet<&'a NodeId>) -> BTreeMap<Key<'a>, Vec<&'a NodeId>> {
-    let inventory = &run.record.header.inventory;
-    let has_zones = inventory.zones().len() > 1;
-    let keys = |node: &'a NodeId| -> [Key<'a>; 6] {
-        // Each service of a Compose project is a group, also if it has one container.
-        let groups = run.groups.iter().filter(|g| g.nodes.len() > 1 && g.nodes.contains(node));
-        let group = groups.min_by_key(|group| group.nodes.len()).map(|group| group.name.as_str());
-        let zone =
-            if has_zones { inventory.get(node.as_str()).map(|n| n.zone.as_str()) } else { None };
-        let by_group = (None, group.unwrap_or(node.as_str()));
-        [
-            (group.or(zone), node.as_str()),
-            group.and(zone).map_or(by_group, |zone| (group, zone)),
-            by_group,
-            (None, group.or(zone).unwrap_or("nodes")),
-            (None, zone.unwrap_or("nodes")),
-            (None, "nodes"),
-        ]
-    };
+    let has_zones = run.record.header.inventory.zones().len() > 1;
     let mut levels: [BTreeMap<Key, Vec<&NodeId>>; 6] = Default::default();
     for &node in nodes {
-        for (level, key) in levels.iter_mut().zip(keys(node)) {
+        for (level, key) in levels.iter_mut().zip(keys_by_level(run, node, has_zones)) {
             level.entry(key).or_default().push(node);
         }
     }
-    let limits = [UNITS_MAX, DIVIDED_MAX].into_iter().chain(std::iter::repeat(UNITS_MAX));
-    let fitting = levels.into_iter().zip(limits).find(|(level, limit)| level.len() <= *limit);
-    fitting.map(|(level, _)| level).unwrap_or_default()
+    // The second level divides the groups by zone.
+    let limits = [UNITS_MAX, DIVIDED_MAX, UNITS_MAX, UNITS_MAX, UNITS_MAX, UNITS_MAX];
+    for (level, limit) in levels.into_iter().zip(limits) {
+        if level.len() <= limit {
+            return level;
+        }
+    }
+    BTreeMap::new()
+}
+
+/// The box of a node at each level of detail, from a box for each node to one box for all.
+fn keys_by_level<'a>(run: &'a Run, node: &'a NodeId, has_zones: bool) -> [Key<'a>; 6] {
+    let name = node.as_str();
+    // Each service of a Compose project is a group, also if it has one container.
+    let group = run
+        .groups
+        .iter()
+        .filter(|group| group.nodes.len() > 1 && group.nodes.contains(node))
+        .min_by_key(|group| group.nodes.len())
+        .map(|group| group.name.as_str());
+    let inventory = &run.record.header.inventory;
+    let zone = if has_zones { inventory.get(name).map(|node| node.zone.as_str()) } else { None };
+
+    let by_node = (group.or(zone), name);
+    let by_group = (None, group.unwrap_or(name));
+    let by_group_and_zone = match (group, zone) {
+        (Some(group), Some(zone)) => (Some(group), zone),
+        _ => by_group,
+    };
+    let by_group_or_zone = (None, group.or(zone).unwrap_or("nodes"));
+    let by_zone = (None, zone.unwrap_or("nodes"));
+    let all_in_one = (None, "nodes");
+    [by_node, by_group_and_zone, by_group, by_group_or_zone, by_zone, all_in_one]
 }

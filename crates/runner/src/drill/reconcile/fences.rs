@@ -78,16 +78,11 @@ impl Reconciler {
     pub async fn start(&self, nodes: &[NodeId]) -> Result<(), String> {
         let mut down = vec![];
         for node in nodes {
-            down.extend(self.is_down(node).await.then(|| node.clone()));
+            if self.is_down(node).await {
+                down.push(node.clone());
+            }
         }
-        let keeps_down = |node: &&NodeId| {
-            let active = self.active();
-            active
-                .values()
-                .filter_map(|effect| effect.conditions.get(*node))
-                .any(|c| c.life != Life::Running)
-        };
-        if let Some(node) = down.iter().find(keeps_down) {
+        if let Some(node) = down.iter().find(|node| self.is_kept_down_by_fault(node)) {
             return Err(format!("a fault keeps {node} down; start it in `failback`"));
         }
         // The fence of a pod that has only crashed would stop its whole controller.
@@ -103,5 +98,13 @@ impl Reconciler {
             }
         }
         unproven.map_or(Ok(()), Err)
+    }
+
+    /// Whether an active fault keeps the node from running.
+    fn is_kept_down_by_fault(&self, node: &NodeId) -> bool {
+        self.active()
+            .values()
+            .filter_map(|effect| effect.conditions.get(node))
+            .any(|condition| condition.life != Life::Running)
     }
 }
