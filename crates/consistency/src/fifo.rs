@@ -38,72 +38,61 @@ impl Check for Fifo {
     }
 
     fn check_named(&self, record: &Record, names: &Names) -> Finding {
-        let named = NamedRecord { record, names };
-        let mut queues: BTreeMap<Key, Vec<&Operation>> = BTreeMap::new();
-        for o in client_operations(record).filter(|o| !matches!(o.outcome, Outcome::Fail(_))) {
-            if let Call::Enqueue { key, .. } | Call::Dequeue { key } = o.call {
-                queues.entry(key).or_default().push(o);
-            }
-        }
+        let queues = operations_by_queue(record);
         let operations: usize = queues.values().map(Vec::len).sum();
         if operations == 0 {
             return Finding::new(Code::NoOperations, text::NOT_USED);
         }
+
+        // The first queue with each kind of result.
         let mut violated = None;
         let mut undecided = None;
         let mut unproven = None;
-        for (key, queue) in &queues {
+        for (&key, queue) in &queues {
             match self.check_queue(queue) {
                 QueueResult::Linearizable => {}
-                QueueResult::Unproven(reason) => _ = unproven.get_or_insert((key, reason)),
-                QueueResult::Broken(reason, culprits) => {
-                    _ = violated.get_or_insert((key, reason, culprits))
+                QueueResult::Unproven(reason) => {
+                    unproven.get_or_insert((key, reason));
                 }
-                QueueResult::Undecided(reason) => _ = undecided.get_or_insert((key, reason)),
+                QueueResult::Broken(reason, culprits) => {
+                    violated.get_or_insert((key, reason, culprits));
+                }
+                QueueResult::Undecided(limit) => {
+                    undecided.get_or_insert((key, limit));
+                }
             }
         }
-        let finding = match (violated, undecided) {
-            (Some((key, reason, mut culprits)), _) => {
-                culprits.sort_by_key(|o| (o.invoked, o.id));
-                let n = culprits.len();
-                let ops = ops(&culprits);
-                let calls: Vec<ContainerCall> = ops.iter().map(|op| op.call).collect();
-                let explanation = describe::explain(named, &Queue, &calls, &culprits);
-                let refutation =
-                    self.budget.proves().then(|| proof::refute(&Queue, &ops)).transpose();
-                let code = match refutation {
-                    Ok(_) => text::code(reason.as_ref()),
-                    Err(_) => Code::Unproven,
-                };
-                let failed_write = failed_enqueue(record, *key, reason.as_ref());
-                let code = failed_write.map_or(code, |_| Code::AbortedRead);
-                let defect = refutation.as_ref().err().copied();
-                Finding::new(code, text::broken(*key, reason.as_ref(), failed_write, defect, names))
-                    .about(format!("k{key}"))
-                    .with_evidence([text::unexplained(n, operations)])
-                    .with_operations(named, culprits)
-                    .with_evidence(failed_write.map(|write| describe::failed_write(named, write)))
-                    .with_evidence(refutation.ok().flatten().map(String::from))
-                    .with_explanations(explanation)
-            }
-            (None, Some((key, reached))) => {
-                Finding::new(Code::LimitReached, text::undecided(*key, &reached))
-                    .about(format!("k{key}"))
-            }
-            (None, None) if !queues.values().flatten().any(|o| is_observed(o)) => {
-                Finding::new(Code::NoReads, text::NO_READ)
-            }
-            (None, None) => Linearized {
+
+        let finding = if let Some((key, reason, culprits)) = violated {
+            let named = NamedRecord { record, names };
+            self.explain_violation(named, key, reason.as_ref(), culprits, operations)
+        } else if let Some((key, limit)) = undecided {
+            Finding::new(Code::LimitReached, text::undecided(key, &limit)).about(format!("k{key}"))
+        } else if !queues.values().flatten().any(|o| is_observed(o)) {
+            Finding::new(Code::NoReads, text::NO_READ)
+        } else {
+            Linearized {
                 operations,
                 objects: queues.len(),
                 kind: "queue",
                 unproven: unproven.map(|(key, reason)| (Some(format!("k{key}")), reason)),
                 is_proven: self.budget.proves(),
             }
-            .finding(),
+            .finding()
         };
         finding.with_figure("operations", operations as f64)
     }
+}
+
+/// The enqueues and dequeues of each queue, except those that failed.
+fn operations_by_queue(record: &Record) -> BTreeMap<Key, Vec<&Operation>> {
+    let mut queues: BTreeMap<Key, Vec<&Operation>> = BTreeMap::new();
+    for o in client_operations(record).filter(|o| !matches!(o.outcome, Outcome::Fail(_))) {
+        if let Call::Enqueue { key, .. } | Call::Dequeue { key } = o.call {
+            queues.entry(key).or_default().push(o);
+        }
+    }
+    queues
 }
 
 /// Returns the enqueue of an element that was dequeued, if it was reported as failed.
@@ -147,6 +136,43 @@ impl Fifo {
             QueueVerdict::Broken(reason, culprits) => QueueResult::Broken(Some(reason), culprits),
             QueueVerdict::Unexplained | QueueVerdict::Undecided => search_queue(all, budget),
         }
+    }
+
+    /// The finding for a queue that is not linearizable. `operations` is the number of operations on all queues.
+    fn explain_violation<'a>(
+        &self,
+        named: NamedRecord<'a>,
+        key: Key,
+        reason: Option<&QueueViolation>,
+        mut culprits: Vec<&'a Operation>,
+        operations: usize,
+    ) -> Finding {
+        culprits.sort_by_key(|o| (o.invoked, o.id));
+        let ops = ops(&culprits);
+        let calls: Vec<ContainerCall> = ops.iter().map(|op| op.call).collect();
+        let explanation = describe::explain(named, &Queue, &calls, &culprits);
+
+        // The proof fails if it finds a valid order of the culprits, which is a defect of the check.
+        let refutation =
+            if self.budget.proves() { Some(proof::refute(&Queue, &ops)) } else { None };
+        let confirmation = refutation.and_then(Result::ok);
+        let defect = refutation.and_then(Result::err);
+
+        let failed_write = failed_enqueue(named.record, key, reason);
+        let code = if failed_write.is_some() {
+            Code::AbortedRead
+        } else if defect.is_some() {
+            Code::Unproven
+        } else {
+            text::code(reason)
+        };
+        Finding::new(code, text::broken(key, reason, failed_write, defect, named.names))
+            .about(format!("k{key}"))
+            .with_evidence([text::unexplained(culprits.len(), operations)])
+            .with_operations(named, culprits)
+            .with_evidence(failed_write.map(|write| describe::failed_write(named, write)))
+            .with_evidence(confirmation.map(String::from))
+            .with_explanations(explanation)
     }
 }
 

@@ -12,9 +12,9 @@ mod text;
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 use super::names::NamedRecord;
-use super::operations::{NEVER, client_operations, latest_effect, may_take_effect, reply};
+use super::operations::{client_operations, latest_effect, may_take_effect, reply};
 use super::{Check, Code, Finding, Names, describe};
-use firedrill_record::history::{Call, Key, Operation, Record, Reply, Time};
+use firedrill_record::history::{Call, Key, Operation, Record, Reply};
 
 /// Checks all sets of a record.
 #[derive(Debug)]
@@ -24,6 +24,15 @@ pub struct Set;
 struct SetHistory<'a> {
     inserts: HashMap<i64, &'a Operation>,
     reads: Vec<(&'a Operation, &'a [i64])>,
+}
+
+impl SetHistory<'_> {
+    /// Whether an insertion was acknowledged, but no read started after any acknowledgement.
+    fn is_unread(&self) -> bool {
+        let acknowledged = self.inserts.values().filter(|o| o.outcome.is_ok());
+        let Some(first) = acknowledged.map(|o| latest_effect(o)).min() else { return false };
+        self.reads.iter().all(|(read, _)| read.invoked <= first)
+    }
 }
 
 /// The kinds of violation, worst first.
@@ -80,50 +89,63 @@ impl Check for Set {
     }
 
     fn check_named(&self, record: &Record, names: &Names) -> Finding {
-        let mut sets: BTreeMap<Key, SetHistory> = BTreeMap::new();
-        for o in client_operations(record) {
-            match (&o.call, reply(o)) {
-                (Call::Insert { key, element }, _) => {
-                    sets.entry(*key).or_default().inserts.insert(*element, o);
-                }
-                (Call::Elements { key }, Some(Reply::Values(values))) => {
-                    sets.entry(*key).or_default().reads.push((o, values));
-                }
-                _ => {}
-            }
-        }
-        let unread = sets.iter().find(|(_, s)| {
-            let acked =
-                s.inserts.values().filter(|o| o.outcome.is_ok()).map(|o| latest_effect(o)).min();
-            acked.is_some_and(|t| s.reads.iter().all(|(r, _)| r.invoked <= t))
-        });
-        let unread = unread.map(|(key, _)| *key);
+        let mut sets = histories_by_key(record);
+        let unread = sets.iter().find(|(_, set)| set.is_unread()).map(|(key, _)| *key);
         let mut violations: Vec<_> =
             sets.iter_mut().flat_map(|(key, set)| find_violations(*key, set)).collect();
-        for phantom in violations.iter_mut().filter(|one| one.kind == ViolationKind::Phantom) {
-            let element = phantom.element.saturating_neg();
-            let mut others = sets.iter().filter(|(key, _)| **key != phantom.key && element > 0);
-            if let Some(insertion) = others.find_map(|(_, set)| set.inserts.get(&element)) {
-                phantom.kind = ViolationKind::Misplaced;
-                phantom.element = element;
-                phantom.operations.push(insertion);
-            }
-        }
+        mark_misplaced(&mut violations, &sets);
         let first_invocation = |b: &Violation| b.operations.first().map(|o| (o.invoked, o.id));
         violations.sort_by_key(|b| (b.kind, first_invocation(b), b.key, b.element));
-        let reads: usize = sets.values().map(|s| s.reads.len()).sum();
-        match (violations.first(), unread) {
-            (None, _) if reads == 0 => Finding::new(Code::NoReads, text::NO_READ),
-            (None, Some(key)) => {
-                Finding::new(Code::NotReadAtEnd, text::unread(key)).about(format!("k{key}"))
+
+        let reads: usize = sets.values().map(|set| set.reads.len()).sum();
+        let finding = if let Some(worst) = violations.first() {
+            explain(NamedRecord { record, names }, &violations, worst)
+        } else if reads == 0 {
+            Finding::new(Code::NoReads, text::NO_READ)
+        } else if let Some(key) = unread {
+            Finding::new(Code::NotReadAtEnd, text::unread(key)).about(format!("k{key}"))
+        } else {
+            let inserts: usize = sets.values().map(|set| set.inserts.len()).sum();
+            Finding::pass(text::agree(inserts, reads))
+        };
+        finding.with_figure("lost_elements", count_of(&violations, ViolationKind::Lost) as f64)
+    }
+}
+
+/// The insertions and the successful reads of each set.
+fn histories_by_key(record: &Record) -> BTreeMap<Key, SetHistory<'_>> {
+    let mut sets: BTreeMap<Key, SetHistory> = BTreeMap::new();
+    for o in client_operations(record) {
+        match (&o.call, reply(o)) {
+            (Call::Insert { key, element }, _) => {
+                sets.entry(*key).or_default().inserts.insert(*element, o);
             }
-            (None, None) => {
-                let n: usize = sets.values().map(|s| s.inserts.len()).sum();
-                Finding::pass(text::agree(n, reads))
+            (Call::Elements { key }, Some(Reply::Values(values))) => {
+                sets.entry(*key).or_default().reads.push((o, values));
             }
-            (Some(worst), _) => explain(NamedRecord { record, names }, &violations, worst),
+            _ => {}
         }
-        .with_figure("lost_elements", count_of(&violations, ViolationKind::Lost) as f64)
+    }
+    sets
+}
+
+/// Turns the phantoms that are elements of another set into misplaced elements.
+fn mark_misplaced<'a>(violations: &mut [Violation<'a>], sets: &BTreeMap<Key, SetHistory<'a>>) {
+    for violation in violations {
+        // Clients record an element of another set with a minus.
+        if violation.kind != ViolationKind::Phantom || violation.element >= 0 {
+            continue;
+        }
+        let element = violation.element.saturating_neg();
+        let insert = sets
+            .iter()
+            .filter(|(key, _)| **key != violation.key)
+            .find_map(|(_, set)| set.inserts.get(&element).copied());
+        if let Some(insert) = insert {
+            violation.kind = ViolationKind::Misplaced;
+            violation.element = element;
+            violation.operations.push(insert);
+        }
     }
 }
 
@@ -149,82 +171,98 @@ fn explain(named: NamedRecord, violations: &[Violation], worst: &Violation) -> F
     finding
 }
 
+/// Finds the violations of one set, at most one of each kind for an element. Sorts its reads by invocation.
 fn find_violations<'a>(key: Key, set: &mut SetHistory<'a>) -> Vec<Violation<'a>> {
-    set.reads.sort_by_key(|(r, _)| (r.invoked, r.id));
+    set.reads.sort_by_key(|(read, _)| (read.invoked, read.id));
     let mut violations = vec![];
-    let mut seen: HashMap<i64, HashSet<usize>> = HashMap::new();
-    let mut known: HashMap<i64, (Time, &Operation)> = HashMap::new();
-    let mut reported: HashSet<i64> = HashSet::new();
+    // For each element, the indexes of the reads that returned it.
+    let mut readers: HashMap<i64, HashSet<usize>> = HashMap::new();
     let mut duplicated: HashSet<i64> = HashSet::new();
-    for (i, (read, values)) in set.reads.iter().enumerate() {
-        for element in *values {
-            if !seen.entry(*element).or_default().insert(i) && duplicated.insert(*element) {
-                let operations =
-                    set.inserts.get(element).copied().into_iter().chain([*read]).collect();
-                violations.push(Violation {
-                    kind: ViolationKind::Duplicated,
-                    key,
-                    element: *element,
-                    operations,
-                });
+    let mut unexpected: HashSet<i64> = HashSet::new();
+    for (i, &(read, values)) in set.reads.iter().enumerate() {
+        for &element in values {
+            let insert = set.inserts.get(&element).copied();
+            let violation = |kind| {
+                let operations = insert.into_iter().chain([read]).collect();
+                Violation { kind, key, element, operations }
+            };
+            let is_repeated = !readers.entry(element).or_default().insert(i);
+            if is_repeated && duplicated.insert(element) {
+                violations.push(violation(ViolationKind::Duplicated));
             }
-            let end = latest_effect(read);
-            let since = known.entry(*element).or_insert((end, read));
-            *since = (*since).min_by_time((end, read));
-            let insert = set.inserts.get(element);
-            if insert.is_none_or(|o| !may_take_effect(o) || o.invoked > end)
-                && reported.insert(*element)
+            if let Some(kind) = classify_unexpected(insert, read)
+                && unexpected.insert(element)
             {
-                let operations = insert.copied().into_iter().chain([*read]).collect();
-                let kind = if insert.is_some_and(|o| !may_take_effect(o)) {
-                    ViolationKind::Aborted
-                } else {
-                    ViolationKind::Phantom
-                };
-                violations.push(Violation { kind, key, element: *element, operations });
+                violations.push(violation(kind));
             }
         }
     }
-    for (element, insert) in &set.inserts {
-        if insert.outcome.is_ok() {
-            let since = known.entry(*element).or_insert((NEVER, insert));
-            *since = (*since).min_by_time((latest_effect(insert), insert));
-        }
-    }
-    let none = HashSet::new();
+
     // An element that this set never got cannot be missing from it.
-    known.retain(|element, _| set.inserts.contains_key(element));
-    for (element, (since, proof)) in known {
-        let found_by = seen.get(&element).unwrap_or(&none);
-        let first = set.reads.partition_point(|(r, _)| r.invoked <= since);
-        let missing = (first..set.reads.len()).filter(|i| !found_by.contains(i));
-        let (one, last) = missing.fold((None, None), |(a, _), i| (a.or(Some(i)), Some(i)));
-        let (Some(one), Some(last)) = (one, last) else { continue };
-        let is_acknowledged = set.inserts.get(&element).is_some_and(|o| o.outcome.is_ok());
-        let is_found_later = found_by.iter().any(|i| *i > last);
-        let kind = if is_found_later {
-            ViolationKind::Stale
-        } else if is_acknowledged {
-            ViolationKind::Lost
-        } else {
-            ViolationKind::Vanished
-        };
-        let witness = if kind == ViolationKind::Stale { one } else { last };
-        let insert = set.inserts.get(&element).copied();
-        let operations = insert.into_iter().chain([proof, set.reads[witness].0]).collect();
-        violations.push(Violation { kind, key, element, operations });
+    for (&element, &insert) in &set.inserts {
+        let found_by = readers.remove(&element).unwrap_or_default();
+        violations.extend(find_missing(key, set, element, insert, &found_by));
     }
     violations
 }
 
-trait Earlier {
-    fn min_by_time(self, other: Self) -> Self;
+/// The violation, if any, when `read` returns an element that has this insertion, or none.
+fn classify_unexpected(insert: Option<&Operation>, read: &Operation) -> Option<ViolationKind> {
+    let Some(insert) = insert else { return Some(ViolationKind::Phantom) };
+    if !may_take_effect(insert) {
+        return Some(ViolationKind::Aborted);
+    }
+    if insert.invoked > latest_effect(read) {
+        return Some(ViolationKind::Phantom);
+    }
+    None
 }
 
-impl Earlier for (Time, &Operation) {
-    fn min_by_time(self, other: Self) -> Self {
-        if other.0 < self.0 { other } else { self }
+/// The violation if a read misses an element that was certainly in the set. `found_by` has the indexes of the reads
+/// that returned the element.
+fn find_missing<'a>(
+    key: Key,
+    set: &SetHistory<'a>,
+    element: i64,
+    insert: &'a Operation,
+    found_by: &HashSet<usize>,
+) -> Option<Violation<'a>> {
+    let proof = earliest_proof(set, insert, found_by)?;
+    let present_since = latest_effect(proof);
+    let from = set.reads.partition_point(|(read, _)| read.invoked <= present_since);
+    let mut misses = (from..set.reads.len()).filter(|i| !found_by.contains(i));
+    let first_miss = misses.next()?;
+    let last_miss = misses.next_back().unwrap_or(first_miss);
+
+    let is_found_later = found_by.iter().any(|i| *i > last_miss);
+    let (kind, witness) = if is_found_later {
+        (ViolationKind::Stale, first_miss)
+    } else if insert.outcome.is_ok() {
+        (ViolationKind::Lost, last_miss)
+    } else {
+        (ViolationKind::Vanished, last_miss)
+    };
+    Some(Violation { kind, key, element, operations: vec![insert, proof, set.reads[witness].0] })
+}
+
+/// The first operation to return that proves that an element is in the set: its acknowledged insertion, or one of
+/// the reads `found_by`. Among those that return at the same time, it is the first read.
+fn earliest_proof<'a>(
+    set: &SetHistory<'a>,
+    insert: &'a Operation,
+    found_by: &HashSet<usize>,
+) -> Option<&'a Operation> {
+    let first_read = found_by
+        .iter()
+        .copied()
+        .min_by_key(|&i| (latest_effect(set.reads[i].0), i))
+        .map(|i| set.reads[i].0);
+    if insert.outcome.is_ok()
+        && first_read.is_none_or(|read| latest_effect(insert) < latest_effect(read))
+    {
+        return Some(insert);
     }
+    first_read
 }
 
 #[cfg(test)]

@@ -59,6 +59,7 @@ pub(super) struct Call<'c> {
 }
 
 impl<'c> Call<'c> {
+    /// Finds the faults of a request. Starts to record the call if a fault affects it or its dependency is watched.
     pub fn begin<'a>(
         context: Context<'c>,
         host: Option<String>,
@@ -73,18 +74,23 @@ impl<'c> Call<'c> {
             Effect::of(table.faults_of(&names).filter(|(_, fault)| request.is_selected_by(fault)));
         let is_watched =
             |name: &&str| table.watches.iter().any(|(watch, _)| watch.to.name == *name);
-        let content = names.iter().any(is_watched).then(|| Content::new(&request, headers));
-        names.retain(|name| is_watched(name) || !effect.rules.is_empty());
-        let notes = (!names.is_empty()).then(|| {
-            let mut call = DependencyCall::default();
-            call.at = interceptor.log.now();
-            call.rules = effect.rules.clone();
-            let table = table.clone();
-            let names = names.into_iter().map(String::from).collect();
-            let notes = Arc::new(Mutex::new(Notes { table, names, call, content }));
-            (interceptor.log.open(notes.clone()), notes)
-        });
-        Call { context, table, host, request, effect, notes }
+        let content =
+            if names.iter().any(is_watched) { Some(Content::new(&request, headers)) } else { None };
+        // A call without faults is recorded only for the watched dependencies.
+        if effect.rules.is_empty() {
+            names.retain(is_watched);
+        }
+        let names: Vec<String> = names.into_iter().map(String::from).collect();
+        if names.is_empty() {
+            return Call { context, table, host, request, effect, notes: None };
+        }
+
+        let mut call = DependencyCall::default();
+        call.at = interceptor.log.now();
+        call.rules = effect.rules.clone();
+        let notes = Arc::new(Mutex::new(Notes { table: table.clone(), names, call, content }));
+        let number = interceptor.log.open(notes.clone());
+        Call { context, table, host, request, effect, notes: Some((number, notes)) }
     }
 
     fn note(&self, change: impl FnOnce(&mut Notes)) {

@@ -112,36 +112,58 @@ impl InjectedFaults {
         let sent = self.replace(requested.clone());
         let must_resend = std::mem::take(&mut self.must_resend);
         let ProcessFaults { load, disk, clock, stalls } = requested.clone();
-        let has_new_clock = clock != sent.clock || must_resend && !clock.is_none();
-        let has_new_stalls = stalls != sent.stalls || must_resend && !stalls.is_empty();
-        let orders = [
-            (load != sent.load || must_resend && !load.is_healthy())
-                .then_some(Order::Load { load, own: original }),
-            (disk != sent.disk || must_resend && !disk.is_healthy()).then_some(Order::Disk(disk)),
-            has_new_clock.then_some(Order::Clock(clock)),
-            has_new_stalls.then_some(Order::Stalls(stalls)),
-        ];
+        let has_new_load = load != sent.load || (must_resend && !load.is_healthy());
+        let has_new_disk = disk != sent.disk || (must_resend && !disk.is_healthy());
+        let has_new_clock = clock != sent.clock || (must_resend && !clock.is_none());
+        let has_new_stalls = stalls != sent.stalls || (must_resend && !stalls.is_empty());
+
+        let mut orders = vec![];
+        if has_new_load {
+            orders.push(Order::Load { load, own: original });
+        }
+        if has_new_disk {
+            orders.push(Order::Disk(disk));
+        }
+        if has_new_clock {
+            orders.push(Order::Clock(clock));
+        }
+        if has_new_stalls {
+            orders.push(Order::Stalls(stalls));
+        }
+
         let mut result = Ok(());
-        for order in orders.into_iter().flatten() {
-            let is_disk = matches!(order, Order::Disk(_));
-            result = result.and(match agent.request(order).await {
-                Ok(Done::Held { lapses: more, rooms }) => {
-                    lapses.extend(more);
-                    if is_disk {
-                        let rooms = Measured { rooms, ..Measured::default() };
-                        self.disk_findings =
-                            (requested.disk.clone(), check_disk(&requested.disk, &rooms));
-                    }
-                    Ok(())
-                }
-                Ok(other) => Err(ControlError::unexpected(other)),
-                Err(cause) => Err(cause),
-            });
+        for order in orders {
+            let outcome = self.send_order(agent, order, requested, lapses).await;
+            // The first error is kept.
+            result = result.and(outcome);
         }
         if (has_new_clock || has_new_stalls) && agent.hello.traces_calls {
             self.tracing.collect(agent).await;
         }
         result
+    }
+
+    /// Sends the order for a part of the `requested` faults. For disk faults, keeps what the agent has measured.
+    async fn send_order(
+        &mut self,
+        agent: &Arc<ProcessAgent>,
+        order: Order,
+        requested: &ProcessFaults,
+        lapses: &mut Vec<String>,
+    ) -> Result<(), ControlError> {
+        let is_disk = matches!(order, Order::Disk(_));
+        match agent.request(order).await? {
+            Done::Held { lapses: more, rooms } => {
+                lapses.extend(more);
+                if is_disk {
+                    let measured = Measured { rooms, ..Measured::default() };
+                    self.disk_findings =
+                        (requested.disk.clone(), check_disk(&requested.disk, &measured));
+                }
+                Ok(())
+            }
+            other => Err(ControlError::unexpected(other)),
+        }
     }
 
     /// Returns the measurements from before the node ended, or nothing if they do not prove the requested disk faults.

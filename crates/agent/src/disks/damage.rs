@@ -11,7 +11,7 @@ use glob::{MatchOptions, Pattern};
 use rustix::fs::OFlags;
 
 use super::disk::Disk;
-use super::files::{Root, read_chunk};
+use super::files::{Entry, Root, read_chunk};
 use super::protocol::DamageOrder;
 use super::usage::has_marks;
 use crate::error::DriveError;
@@ -78,37 +78,67 @@ pub(super) fn damage(disks: &[&Disk], order: &DamageOrder) -> Result<DiskFact, D
     let roots = disks.iter().map(|disk| disk.root()).collect::<Result<Vec<_>, _>>()?;
     let mut all = vec![];
     for (disk, root) in disks.iter().zip(&roots) {
-        for (path, file) in root.list().into_iter().filter(|(_, f)| f.has_one_link && f.length > 0)
-        {
-            let before = disk.before_load.get(&path).filter(|before| before.is_same_file(&file));
-            let used = before.and(disk.used_before_load.get(&path)).copied();
-            let grown_from =
-                || used.filter(|used| root.used_length(&path).is_ok_and(|now| now > *used));
-            let new_from = (before != Some(&file)).then(|| grown_from().unwrap_or(0));
-            let name = Path::new(&disk.folder.name).join(&path);
-            all.push(Candidate { root, name, path, length: file.length, new_from });
-        }
+        all.extend(candidates(disk, root));
     }
     let selected = select(&all, order)?;
+
     let mut chunks = vec![];
     for file in &selected {
         chunks.extend(file.chunks()?.into_iter().map(|(offset, used)| (file, offset, used)));
     }
     let total: u64 = chunks.iter().map(|(.., used)| used).sum();
+    // The lowest three bits of the seed choose the bit to flip. The others choose one of the used bytes.
     let mut position = (order.seed >> 3).checked_rem(total).unwrap_or_default();
     for (file, offset, used) in chunks {
-        match position.checked_sub(used) {
-            Some(rest) => position = rest,
-            None => return change(file, offset, position as usize, order),
+        if position < used {
+            return change(file, offset, position as usize, order);
         }
+        position -= used;
     }
+    Err(nothing_to_damage(all, order))
+}
+
+/// The files of a disk that are not empty and have no other name.
+fn candidates<'a>(disk: &Disk, root: &'a Root) -> Vec<Candidate<'a>> {
+    let mut all = vec![];
+    for (path, file) in root.list() {
+        if !file.has_one_link || file.length == 0 {
+            continue;
+        }
+        let new_from = start_of_new_data(disk, root, &path, &file);
+        let name = Path::new(&disk.folder.name).join(&path);
+        all.push(Candidate { root, name, path, length: file.length, new_from });
+    }
+    all
+}
+
+/// Where the data of the load starts in a file: after the earlier data if the file has grown, otherwise at 0. `None`:
+/// the load has not changed the file.
+fn start_of_new_data(disk: &Disk, root: &Root, path: &Path, file: &Entry) -> Option<u64> {
+    let Some(before) = disk.before_load.get(path) else { return Some(0) };
+    if !before.is_same_file(file) {
+        return Some(0);
+    }
+    if before == file {
+        return None;
+    }
+    if let Some(&used_before) = disk.used_before_load.get(path)
+        && root.used_length(path).is_ok_and(|used| used > used_before)
+    {
+        return Some(used_before);
+    }
+    Some(0)
+}
+
+/// The error for an order that selects no used byte. If the order has a pattern, the error lists the largest files.
+fn nothing_to_damage(mut all: Vec<Candidate>, order: &DamageOrder) -> DriveError {
     all.sort_by_key(|file| std::cmp::Reverse(file.length));
     let largest: Vec<_> =
-        all.iter().take(LISTED_MAX).map(|f| f.name.display().to_string()).collect();
-    Err(match order.files.clone() {
+        all.iter().take(LISTED_MAX).map(|file| file.name.display().to_string()).collect();
+    match order.files.clone() {
         Some(pattern) if !largest.is_empty() => DriveError::NoMatch { pattern, largest },
         _ => DriveError::NoFiles,
-    })
+    }
 }
 
 fn select<'a>(

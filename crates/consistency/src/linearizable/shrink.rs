@@ -225,12 +225,22 @@ impl Needs {
     }
 }
 
+/// An operation of known outcome that sets a value: an entry of [`Setters::known`].
+struct KnownSetter {
+    /// Its index.
+    op: usize,
+    returned: u64,
+    /// The index of the operation that was invoked last, among this entry and the earlier ones.
+    newest: usize,
+    /// The time of the earliest invocation, among this entry and the later ones.
+    earliest_call: u64,
+}
+
 /// The operations that set values, indexed for observers.
 #[derive(Default)]
 struct Setters {
-    /// Operations of known outcome, sorted by return: return, index, the index of the latest invocation up to this
-    /// entry, and the earliest invocation in this entry or a later one.
-    known: Vec<(u64, usize, usize, u64)>,
+    /// Operations of known outcome, sorted by return.
+    known: Vec<KnownSetter>,
     /// Writes of unknown outcome by value, the earliest first, and how many of them remain.
     unknown: HashMap<u32, (Vec<usize>, usize), RandomState>,
     /// Compare-and-sets of unknown outcome.
@@ -244,7 +254,12 @@ impl Setters {
             match (op.call.sets(), op.returned, op.call) {
                 (None, ..) => {}
                 (Some(_), Some(returned), _) => {
-                    all.known.push((returned, i, i, op.invoked));
+                    all.known.push(KnownSetter {
+                        op: i,
+                        returned,
+                        newest: i,
+                        earliest_call: op.invoked,
+                    });
                 }
                 (Some(value), None, Action::Write(_)) => {
                     all.unknown.entry(value).or_default().0.push(i);
@@ -252,16 +267,20 @@ impl Setters {
                 (Some(_), None, _) => all.swaps.push(i),
             }
         }
-        all.known.sort_unstable();
-        let mut latest = None::<usize>;
-        let mut earliest = u64::MAX;
+        all.known.sort_unstable_by_key(|known| (known.returned, known.op));
+        let mut newest = None::<usize>;
         for known in &mut all.known {
-            let newest = latest.filter(|i| ops[*i].invoked > ops[known.1].invoked);
-            known.2 = *latest.insert(newest.unwrap_or(known.1));
+            if let Some(newest) = newest
+                && ops[newest].invoked > ops[known.op].invoked
+            {
+                known.newest = newest;
+            }
+            newest = Some(known.newest);
         }
+        let mut earliest = u64::MAX;
         for known in all.known.iter_mut().rev() {
-            earliest = earliest.min(known.3);
-            known.3 = earliest;
+            earliest = earliest.min(known.earliest_call);
+            known.earliest_call = earliest;
         }
         for (writes, _) in all.unknown.values_mut() {
             writes.sort_by_key(|i| ops[*i].invoked);
@@ -274,26 +293,23 @@ impl Setters {
         let Some(needs) = Needs::new(observer.call) else { return };
         let end = observer.returned.unwrap_or(u64::MAX);
         let meets = |i: usize| ops[i].call.sets().is_some_and(|v| needs.is_met_by(v));
-        // Operations that returned before this time were overwritten before the observer was invoked.
-        let before = self.known.partition_point(|known| known.0 < observer.invoked);
-        let newest = before.checked_sub(1).map(|last| self.known[last].2);
-        let overwritten = newest.map_or(0, |newest| ops[newest].invoked);
-        let from = self.known.partition_point(|known| known.0 < overwritten);
+
+        // The newest operation that returned before the observer was invoked has overwritten all those that returned
+        // before its own invocation.
+        let before = self.known.partition_point(|known| known.returned < observer.invoked);
+        let newest = self.known[..before].last().map(|known| known.newest);
+        let overwritten_at = newest.map_or(0, |newest| ops[newest].invoked);
+        let from = self.known.partition_point(|known| known.returned < overwritten_at);
+        let (overwritten, visible) = self.known.split_at(from);
+
         let mut is_explained = false;
-        let mut keep = |i| {
-            is_explained = true;
-            retain(i);
-        };
-        for (_, i, _, earliest) in &self.known[from..] {
-            if *earliest > end {
-                break;
+        let candidates =
+            visible.iter().take_while(|known| known.earliest_call <= end).map(|known| known.op);
+        for i in candidates.chain(self.swaps.iter().copied()) {
+            if ops[i].invoked <= end && meets(i) {
+                is_explained = true;
+                retain(i);
             }
-            if ops[*i].invoked <= end && meets(*i) {
-                keep(*i);
-            }
-        }
-        for i in self.swaps.iter().filter(|i| ops[**i].invoked <= end && meets(**i)) {
-            keep(*i);
         }
         for (value, (writes, kept)) in &mut self.unknown {
             // If another observer already claimed the write that this one could have observed, this one needs the
@@ -304,13 +320,20 @@ impl Setters {
                 && let Some(next) = writes.get(*kept)
             {
                 *kept += 1;
-                keep(*next);
+                is_explained = true;
+                retain(*next);
             }
         }
-        newest.into_iter().for_each(&mut retain);
-        if let (Needs::Value(_), false) = (needs, is_explained) {
-            let last_overwritten = self.known[..from].iter().rev().find(|known| meets(known.1));
-            last_overwritten.into_iter().for_each(|known| retain(known.1));
+
+        // These two only make the result easier to understand.
+        if let Some(newest) = newest {
+            retain(newest);
+        }
+        if !is_explained
+            && matches!(needs, Needs::Value(_))
+            && let Some(last_overwritten) = overwritten.iter().rfind(|known| meets(known.op))
+        {
+            retain(last_overwritten.op);
         }
     }
 }

@@ -216,6 +216,37 @@ impl ByValue {
 
 /// The operations that took effect, grouped into blocks.
 fn effects(actions: &[TimedAction]) -> Result<(Vec<Effect>, Vec<Block>), Zones> {
+    let setters = unique_setters(actions)?;
+    let Certain { certain, finders } = certain(actions, &setters)?;
+    let observers = Observers::new(actions, &certain, &finders)?;
+
+    // Each write starts a block, and so does the initial value.
+    let initial = Effect { op: usize::MAX, span: Interval { invoked: 0, returned: 0 }, value: 0 };
+    let writes = actions.iter().enumerate().filter_map(|(at, &(op, action, span))| match action {
+        Action::Write(value) if certain[at] => Some(Effect { op, span, value }),
+        _ => None,
+    });
+    let mut all = Vec::with_capacity(actions.len() + 1);
+    let mut blocks = vec![];
+    let mut placed_swaps = 0;
+    for write in std::iter::once(initial).chain(writes) {
+        let from = all.len();
+        all.push(write);
+        placed_swaps += observers.append_followers(actions, write.value, &mut all);
+        blocks.push(block(&all, from)?);
+    }
+
+    if placed_swaps < observers.swaps.all().count() {
+        // The other swaps form a cycle: each one found the value of another, so none can have been the first.
+        let placed: HashSet<usize> = all.iter().map(|effect| effect.op).collect();
+        let cycle = observers.swaps.all().filter(|at| !placed.contains(&actions[*at].0));
+        return Err(conflict_of(actions, &finders, cycle));
+    }
+    Ok((all, blocks))
+}
+
+/// The operation that sets each value. Zones cannot decide if a value is set twice, or if the initial value is set.
+fn unique_setters(actions: &[TimedAction]) -> Result<ByValue, Zones> {
     let mut setters = ByValue::new(actions);
     for (at, (_, action, _)) in actions.iter().enumerate() {
         if let Action::Write(value) | Action::Swap(_, value) = action
@@ -224,63 +255,70 @@ fn effects(actions: &[TimedAction]) -> Result<(Vec<Effect>, Vec<Block>), Zones> 
             return Err(Zones::Undecided);
         }
     }
-    let Certain { certain, finders } = certain(actions, &setters)?;
-    // The given operations, and the operations that prove that they took effect.
-    let conflict_of = |indexes: &mut dyn Iterator<Item = usize>| {
-        let all = indexes.flat_map(|at| finders_of(&finders, at));
-        Zones::Broken(all.map(|at| actions[at].0).collect())
-    };
-    let mut reads: Vec<(Value, u64, usize)> = vec![];
-    let mut replaced = ByValue::new(actions);
-    for (at, (_, action, span)) in actions.iter().enumerate().filter(|(at, _)| certain[*at]) {
-        match action {
-            Action::Read(value) => reads.push((*value, span.invoked, at)),
-            Action::Swap(from, _) => {
-                if let Some(other) = replaced.insert(*from, at) {
-                    return Err(conflict_of(&mut [other, at].into_iter()));
+    Ok(setters)
+}
+
+/// A conflict of the operations at these indexes. It includes the operations that prove that they took effect.
+fn conflict_of(
+    actions: &[TimedAction],
+    finders: &[u32],
+    indexes: impl IntoIterator<Item = usize>,
+) -> Zones {
+    let all = indexes.into_iter().flat_map(|at| finders_of(finders, at));
+    Zones::Broken(all.map(|at| actions[at].0).collect())
+}
+
+/// The operations that certainly took effect and found a value.
+struct Observers {
+    /// The value, the invocation and the index of each read, sorted.
+    reads: Vec<(Value, u64, usize)>,
+    /// The compare-and-set that replaced each value.
+    swaps: ByValue,
+}
+
+impl Observers {
+    /// Fails if two compare-and-sets replaced the same value.
+    fn new(actions: &[TimedAction], certain: &[bool], finders: &[u32]) -> Result<Observers, Zones> {
+        let mut reads = vec![];
+        let mut swaps = ByValue::new(actions);
+        for (at, (_, action, span)) in actions.iter().enumerate().filter(|(at, _)| certain[*at]) {
+            match action {
+                Action::Read(value) => reads.push((*value, span.invoked, at)),
+                Action::Swap(from, _) => {
+                    if let Some(other) = swaps.insert(*from, at) {
+                        return Err(conflict_of(actions, finders, [other, at]));
+                    }
                 }
+                Action::Write(_) | Action::Missed(_) => {}
             }
-            Action::Write(_) | Action::Missed(_) => {}
         }
+        reads.sort_unstable();
+        Ok(Observers { reads, swaps })
     }
-    reads.sort_unstable();
-    let readers = |value: Value| {
-        let from = reads.partition_point(|(v, ..)| *v < value);
-        reads[from..].iter().take_while(move |(v, ..)| *v == value).map(|(_, _, at)| *at)
-    };
-    let mut all = Vec::with_capacity(actions.len() + 1);
-    let mut blocks = vec![];
-    let never_written = Interval { invoked: 0, returned: 0 };
-    let writes = actions.iter().enumerate().filter(|(at, _)| certain[*at]);
-    let writes = writes.filter_map(|(_, (i, action, span))| match action {
-        Action::Write(value) => Some((*i, *value, *span)),
-        _ => None,
-    });
-    let mut swaps = replaced.all().count();
-    for (op, mut value, span) in std::iter::once((usize::MAX, 0, never_written)).chain(writes) {
-        let from = all.len();
-        all.push(Effect { op, span, value });
+
+    /// Appends the effects that follow the write of `value` in its block: the reads of the value, the compare-and-set
+    /// that replaced it, the reads of the new value, and so on. Returns the number of compare-and-sets.
+    fn append_followers(
+        &self,
+        actions: &[TimedAction],
+        mut value: Value,
+        all: &mut Vec<Effect>,
+    ) -> usize {
+        let mut swap_count = 0;
         loop {
-            all.extend(readers(value).map(|at| Effect {
-                op: actions[at].0,
-                span: actions[at].2,
-                value,
-            }));
-            let Some(swap) = replaced.get(value) else { break };
+            let from = self.reads.partition_point(|(found, ..)| *found < value);
+            for (_, _, at) in self.reads[from..].iter().take_while(|(found, ..)| *found == value) {
+                let (op, _, span) = actions[*at];
+                all.push(Effect { op, span, value });
+            }
+            let Some(swap) = self.swaps.get(value) else { break };
             let (op, Action::Swap(_, to), span) = actions[swap] else { break };
             value = to;
             all.push(Effect { op, span, value });
-            swaps -= 1;
+            swap_count += 1;
         }
-        blocks.push(block(&all, from)?);
+        swap_count
     }
-    if swaps > 0 {
-        // These swaps form a cycle: each one found the value of another, so none can have been the first.
-        let placed: HashSet<usize> = all.iter().map(|effect| effect.op).collect();
-        let rest = replaced.all().filter(|at| !placed.contains(&actions[*at].0));
-        return Err(conflict_of(&mut rest.into_iter()));
-    }
-    Ok((all, blocks))
 }
 
 /// The operations that certainly took effect.

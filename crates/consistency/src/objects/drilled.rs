@@ -24,36 +24,26 @@ pub fn finding(record: &Record, budget: Budget) -> Finding {
         Err(key) => return Finding::new(Code::NotReadAtEnd, crate::log::unread(key)),
     };
     let record = dense.as_ref().unwrap_or(record);
-    let mut messages = Messages::default();
-    let objects = match record.header.workload.model.as_str() {
-        "counter" => split_by_key(record, counter, |ops| History::Counter(Counter::default(), ops)),
-        "set" => split_by_key(record, set, History::Set),
-        _ => split_by_key(record, |o| log(o, &mut messages), History::Log),
-    };
-    let names = messages.names.into();
-    let faults = describe::faults(record);
-    let mut places = BTreeMap::new();
-    let recorded = objects.into_iter().map(|(key, (indexes, failed, history))| {
-        let source =
-            |at: &usize| Source { process: record.operations[*at].process.into(), line: 0 };
-        let one = Recorded::new(history, indexes.iter().map(source).collect());
-        let key = format!("k{key}");
-        places.insert(key.clone(), indexes);
-        let key = Some(key);
-        let names = Arc::clone(&names);
-        let faults = faults.clone();
-        Recorded { key, names, faults, failed, ..one }
-    });
-    let recorded: Vec<Recorded> = recorded.collect();
+    let Objects { recorded, indexes } = Objects::new(record);
     if recorded.is_empty() {
         return Finding::new(Code::NoOperations, text::NO_OPERATION);
     }
-    let operation =
-        |one: &Recorded, at: usize| record.operations.get(*places.get(one.key.as_ref()?)?.get(at)?);
+
+    // Finds the operation of the record that has the index `at` in the history of an object.
+    let operation = |one: &Recorded, at: usize| {
+        let key = one.key.as_ref()?;
+        let index = indexes.get(key)?.get(at)?;
+        record.operations.get(*index)
+    };
     let places = Places {
-        one: &|one, at| match operation(one, at).and_then(|o| Some((o.process, o.returned?))) {
-            Some((process, end)) => Place::Return(process, end),
-            None => Place::Last,
+        one: &|one, at| {
+            if let Some(o) = operation(one, at)
+                && let Some(returned) = o.returned
+            {
+                Place::Return(o.process, returned)
+            } else {
+                Place::Last
+            }
         },
         ids: &|one, culprits| {
             culprits.iter().filter_map(|(at, _)| Some(operation(one, *at)?.id)).collect()
@@ -67,6 +57,46 @@ pub fn finding(record: &Record, budget: Budget) -> Finding {
         },
     };
     judge_objects(&recorded, budget, &places)
+}
+
+/// The objects of a record.
+struct Objects {
+    recorded: Vec<Recorded>,
+    /// By the name of an object: the index in the record of each operation in its history.
+    indexes: BTreeMap<String, Vec<usize>>,
+}
+
+impl Objects {
+    fn new(record: &Record) -> Objects {
+        let mut messages = Messages::default();
+        let histories = match record.header.workload.model.as_str() {
+            "counter" => {
+                split_by_key(record, counter, |ops| History::Counter(Counter::default(), ops))
+            }
+            "set" => split_by_key(record, set, History::Set),
+            _ => split_by_key(record, |o| log(o, &mut messages), History::Log),
+        };
+        let names: Arc<[String]> = messages.names.into();
+        let faults = describe::faults(record);
+        let source =
+            |at: &usize| Source { process: record.operations[*at].process.into(), line: 0 };
+
+        let mut recorded = vec![];
+        let mut indexes = BTreeMap::new();
+        for (key, (object_indexes, failed, history)) in histories {
+            let key = format!("k{key}");
+            let sources = object_indexes.iter().map(source).collect();
+            indexes.insert(key.clone(), object_indexes);
+            recorded.push(Recorded {
+                key: Some(key),
+                names: Arc::clone(&names),
+                faults: faults.clone(),
+                failed,
+                ..Recorded::new(history, sources)
+            });
+        }
+        Objects { recorded, indexes }
+    }
 }
 
 /// The operations of an object, by their indexes in the record, its failed writes, and its history.

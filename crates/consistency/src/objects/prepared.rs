@@ -81,96 +81,166 @@ pub(super) struct Prepared {
 impl Prepared {
     /// Fails if there are too many operations in flight; the error is the operation at which the limit was exceeded.
     pub fn new<O: Object>(object: &O, ops: &[Op<O::Call>]) -> Result<Prepared, usize> {
-        let mut prepared = Prepared::default();
-        let mut kinds: HashMap<&O::Call, u32, RandomState> = HashMap::default();
-        let mut classes: HashMap<u32, usize, RandomState> = HashMap::default();
-        let mut last: HashMap<u32, u32, RandomState> = HashMap::default();
-        let mut slots: Vec<Option<InFlight>> = vec![];
-        let mut free: Vec<u32> = vec![];
-        let mut slot_of = vec![0_u32; ops.len()];
-        let mut states: HashMap<O::State, u32, RandomState> = HashMap::default();
-        let mut number = |state: O::State| {
-            let next = states.len() as u32;
-            *states.entry(state).or_insert(next)
-        };
+        let mut builder = Builder::new(object, ops);
         for (at, returns) in events(ops) {
-            let op = &ops[at];
-            let now = prepared.events.len() as u32;
             if returns {
-                let slot = slot_of[at];
-                let from = prepared.flights.len() as u32;
-                prepared.flights.extend(slots.get_mut(slot as usize).and_then(Option::take));
-                let others = prepared.flights.len();
-                prepared.flights.extend(slots.iter().flatten());
-                // Operations that return earlier are tried first, since they usually took effect earlier.
-                prepared.flights[others..]
-                    .sort_unstable_by_key(|f| (ops[f.op as usize].returned, f.op));
-                last.clear();
-                for (place, flight) in prepared.flights[from as usize..].iter_mut().enumerate() {
-                    flight.same = last.insert(flight.kind, place as u32).unwrap_or(NONE);
-                }
-                let to = prepared.flights.len();
-                if to > FLIGHTS_MAX {
-                    return Err(at);
-                }
-                free.push(slot);
-                prepared.events.push(Event::Return { slot, op: at as u32, from, to: to as u32 });
-                continue;
+                builder.add_return(at)?;
+            } else if ops[at].returned.is_some() {
+                builder.add_call(at);
+            } else {
+                builder.add_unknown(at);
             }
-            let observes = object.observes(&op.call);
-            let next = kinds.len() as u32;
-            let kind = *kinds.entry(&op.call).or_insert(next);
-            if op.returned.is_none() {
-                // The result of an unknown observation is unknown.
-                if !observes {
-                    let next = prepared.classes.len();
-                    let class = *classes.entry(kind).or_insert(next);
-                    if class == next {
-                        let op = at as u32;
-                        let leaves = object.overwrites(&ops[at].call).map(&mut number);
-                        prepared.classes.push(Class {
-                            op,
-                            kind,
-                            since: vec![],
-                            ops: vec![],
-                            leaves,
-                        });
-                    }
-                    prepared.classes[class].ops.push(at as u32);
-                    prepared.classes[class].since.push(now);
-                }
-                continue;
-            }
-            let slot = free.pop().unwrap_or(slots.len() as u32);
-            let changes = object.overwrites(&op.call).is_some();
-            let needs = match object.needs(&op.call) {
-                _ if changes => NOTHING,
-                Some(state) => number(state),
-                None => ANY,
-            };
-            let flight = InFlight { slot, op: at as u32, observes, needs, kind, same: NONE };
-            match slots.get_mut(slot as usize) {
-                Some(slot) => *slot = Some(flight),
-                None => slots.push(Some(flight)),
-            }
-            slot_of[at] = slot;
-            prepared.events.push(Event::Call(flight));
         }
-        let unknown = prepared.classes.iter().filter(|class| class.leaves.is_none());
-        let used: Vec<u32> = unknown
-            .map(|class| object.needs(&ops[class.op as usize].call).map_or(ANY, &mut number))
+        Ok(builder.finish())
+    }
+}
+
+/// Builds a [`Prepared`] from calls and returns in order of time. Each `at` is an index in `ops`.
+struct Builder<'a, O: Object> {
+    object: &'a O,
+    ops: &'a [Op<O::Call>],
+    prepared: Prepared,
+    /// The number of each call.
+    kinds: HashMap<&'a O::Call, u32, RandomState>,
+    /// The number of each state.
+    states: HashMap<O::State, u32, RandomState>,
+    /// The index of a class, by the number of its call.
+    class_of_kind: HashMap<u32, usize, RandomState>,
+    /// The last place of each kind among the operations in flight at one return. It is a field to reuse its memory.
+    last_of_kind: HashMap<u32, u32, RandomState>,
+    /// The operation in flight in each slot.
+    slots: Vec<Option<InFlight>>,
+    free_slots: Vec<u32>,
+    /// The slot of each operation.
+    slot_of: Vec<u32>,
+}
+
+impl<'a, O: Object> Builder<'a, O> {
+    fn new(object: &'a O, ops: &'a [Op<O::Call>]) -> Self {
+        Builder {
+            object,
+            ops,
+            prepared: Prepared::default(),
+            kinds: HashMap::default(),
+            states: HashMap::default(),
+            class_of_kind: HashMap::default(),
+            last_of_kind: HashMap::default(),
+            slots: vec![],
+            free_slots: vec![],
+            slot_of: vec![0; ops.len()],
+        }
+    }
+
+    /// Returns the number of a call. Equal calls get equal numbers.
+    fn number_call(&mut self, call: &'a O::Call) -> u32 {
+        let next = self.kinds.len() as u32;
+        *self.kinds.entry(call).or_insert(next)
+    }
+
+    /// Returns the number of a state. Equal states get equal numbers.
+    fn number_state(&mut self, state: O::State) -> u32 {
+        let next = self.states.len() as u32;
+        *self.states.entry(state).or_insert(next)
+    }
+
+    /// Returns the number of the state that a call needs, or [`ANY`].
+    fn number_needed_state(&mut self, call: &O::Call) -> u32 {
+        match self.object.needs(call) {
+            Some(state) => self.number_state(state),
+            None => ANY,
+        }
+    }
+
+    /// Adds the call of an operation with a known outcome, and gives it a slot.
+    fn add_call(&mut self, at: usize) {
+        let call = &self.ops[at].call;
+        let observes = self.object.observes(call);
+        let kind = self.number_call(call);
+        let overwrites = self.object.overwrites(call).is_some();
+        let needs = if overwrites { NOTHING } else { self.number_needed_state(call) };
+        let slot = self.free_slots.pop().unwrap_or(self.slots.len() as u32);
+        let flight = InFlight { slot, op: at as u32, observes, needs, kind, same: NONE };
+        match self.slots.get_mut(slot as usize) {
+            Some(slot) => *slot = Some(flight),
+            None => self.slots.push(Some(flight)),
+        }
+        self.slot_of[at] = slot;
+        self.prepared.events.push(Event::Call(flight));
+    }
+
+    /// Adds an operation of unknown outcome to the class of its call.
+    fn add_unknown(&mut self, at: usize) {
+        let call = &self.ops[at].call;
+        let kind = self.number_call(call);
+        // An observation of unknown outcome says nothing.
+        if self.object.observes(call) {
+            return;
+        }
+        let op = at as u32;
+        let next = self.prepared.classes.len();
+        let index = *self.class_of_kind.entry(kind).or_insert(next);
+        if index == next {
+            let leaves = self.object.overwrites(call).map(|state| self.number_state(state));
+            self.prepared.classes.push(Class { op, kind, since: vec![], ops: vec![], leaves });
+        }
+        let now = self.prepared.events.len() as u32;
+        let class = &mut self.prepared.classes[index];
+        class.ops.push(op);
+        class.since.push(now);
+    }
+
+    /// Adds a return with the operations in flight, and frees its slot. Fails with `at` above [`FLIGHTS_MAX`].
+    fn add_return(&mut self, at: usize) -> Result<(), usize> {
+        let ops = self.ops;
+        let slot = self.slot_of[at];
+        let returning = self.slots.get_mut(slot as usize).and_then(Option::take);
+
+        let flights = &mut self.prepared.flights;
+        let from = flights.len();
+        flights.extend(returning);
+        let others = flights.len();
+        flights.extend(self.slots.iter().flatten());
+        // Operations that return earlier are tried first, since they usually took effect earlier.
+        flights[others..].sort_unstable_by_key(|f| (ops[f.op as usize].returned, f.op));
+
+        self.last_of_kind.clear();
+        for (place, flight) in flights[from..].iter_mut().enumerate() {
+            flight.same = self.last_of_kind.insert(flight.kind, place as u32).unwrap_or(NONE);
+        }
+
+        let to = flights.len();
+        if to > FLIGHTS_MAX {
+            return Err(at);
+        }
+        self.free_slots.push(slot);
+        let event = Event::Return { slot, op: at as u32, from: from as u32, to: to as u32 };
+        self.prepared.events.push(event);
+        Ok(())
+    }
+
+    /// Divides the classes into those that any operation may need, and those that only an operation in flight can need.
+    fn finish(mut self) -> Prepared {
+        let ops = self.ops;
+        let mut prepared = std::mem::take(&mut self.prepared);
+        // The states that other unknown operations may need.
+        let needed: Vec<u32> = prepared
+            .classes
+            .iter()
+            .filter(|class| class.leaves.is_none())
+            .map(|class| self.number_needed_state(&ops[class.op as usize].call))
             .collect();
-        for (at, class) in (0..).zip(&prepared.classes) {
-            // Another unknown operation may need the state, too.
-            let state = class.leaves.filter(|state| !used.contains(state) && !used.contains(&ANY));
-            match state.filter(|state| !prepared.by_state.contains_key(state)) {
-                Some(state) => {
-                    prepared.by_state.insert(state, at);
-                    prepared.on_demand.push(at);
-                }
-                None => prepared.always.push(at),
+        for (index, class) in (0..).zip(&prepared.classes) {
+            if let Some(state) = class.leaves
+                && !needed.contains(&state)
+                && !needed.contains(&ANY)
+                && !prepared.by_state.contains_key(&state)
+            {
+                prepared.by_state.insert(state, index);
+                prepared.on_demand.push(index);
+            } else {
+                prepared.always.push(index);
             }
         }
-        Ok(prepared)
+        prepared
     }
 }

@@ -30,7 +30,7 @@ impl Check for Sessions {
             return Finding::new(Code::NoOperations, text::NO_OPERATION);
         }
         let mut broken = vec![];
-        let mut undecided = vec![];
+        let mut undecided: Vec<(Guarantee, String)> = vec![];
         for guarantee in &self.0 {
             let outcome = check(&operations, *guarantee);
             let reasons = outcome.describe(names);
@@ -44,46 +44,59 @@ impl Check for Sessions {
                 }
                 Outcome::Holds => {}
                 Outcome::Violated { operations: culprits, .. } => {
-                    let culprits = culprits.iter().filter_map(|at| operations.get(*at).copied());
-                    broken.push((*guarantee, reasons, culprits.collect::<Vec<_>>()));
+                    let culprits =
+                        culprits.iter().filter_map(|at| operations.get(*at).copied()).collect();
+                    broken.push(BrokenGuarantee { guarantee: *guarantee, reasons, culprits });
                 }
                 Outcome::Undecided(_) => undecided.push((*guarantee, reasons)),
             }
         }
-        let finding = match (broken.first(), undecided.first()) {
-            (Some((guarantee, reasons, culprits)), _) => {
-                let last = culprits.iter().max_by_key(|o| o.invoked);
-                let fault = last.and_then(|o| describe::during(record, o));
-                let all: Vec<Guarantee> = broken.iter().map(|(guarantee, ..)| *guarantee).collect();
-                let summary = text::broken(&all, reasons, fault);
-                let mut finding = Finding::new(code(*guarantee), summary).during(fault);
-                finding.add_operations(
-                    broken.iter().flat_map(|(.., culprits)| culprits.iter().copied()),
-                );
-                let mut keys = culprits.iter().map(|o| steps::key(&o.call));
-                let key = keys.next().filter(|first| keys.all(|key| key == *first));
-                finding.object = key.map(|key| format!("k{key}"));
-                finding
-            }
-            (None, Some((guarantee, why))) => {
-                Finding::new(Code::Undecided, text::undecided_guarantee(*guarantee, why))
-            }
-            (None, None) if !operations.iter().any(|o| is_observed(o)) => {
-                Finding::new(Code::NoReads, text::NO_READ)
-            }
-            (None, None) => Finding::pass(text::all_hold(&self.0, operations.len())),
+
+        let mut finding = if let Some(first) = broken.first() {
+            violation_finding(record, first, &broken)
+        } else if let Some((guarantee, why)) = undecided.first() {
+            Finding::new(Code::Undecided, text::undecided_guarantee(*guarantee, why))
+        } else if !operations.iter().any(|o| is_observed(o)) {
+            Finding::new(Code::NoReads, text::NO_READ)
+        } else {
+            Finding::pass(text::all_hold(&self.0, operations.len()))
         };
-        let lines = broken.iter().flat_map(|(guarantee, reasons, culprits)| {
-            std::iter::once(text::heading(*guarantee, reasons)).chain(describe::operations(
-                NamedRecord { record, names },
-                culprits.iter().copied(),
-            ))
-        });
+        let named = NamedRecord { record, names };
+        for BrokenGuarantee { guarantee, reasons, culprits } in &broken {
+            finding = finding
+                .with_evidence([text::heading(*guarantee, reasons)])
+                .with_evidence(describe::operations(named, culprits.iter().copied()));
+        }
         finding
-            .with_evidence(lines)
             .with_figure("operations", operations.len() as f64)
             .with_figure("broken_guarantees", broken.len() as f64)
     }
+}
+
+/// A guarantee that does not hold.
+struct BrokenGuarantee<'a> {
+    guarantee: Guarantee,
+    reasons: String,
+    /// The operations that prove the violation.
+    culprits: Vec<&'a Operation>,
+}
+
+/// The finding for `all` broken guarantees, without evidence. The `first` of them decides its code, fault and object.
+fn violation_finding(record: &Record, first: &BrokenGuarantee, all: &[BrokenGuarantee]) -> Finding {
+    let last_culprit = first.culprits.iter().max_by_key(|o| o.invoked);
+    let fault = last_culprit.and_then(|o| describe::during(record, o));
+    let guarantees: Vec<Guarantee> = all.iter().map(|broken| broken.guarantee).collect();
+    let summary = text::broken(&guarantees, &first.reasons, fault);
+    let mut finding = Finding::new(code(first.guarantee), summary).during(fault);
+    finding.add_operations(all.iter().flat_map(|broken| broken.culprits.iter().copied()));
+    finding.object = common_key(&first.culprits).map(|key| format!("k{key}"));
+    finding
+}
+
+/// The key of these operations, if all have the same one.
+fn common_key(operations: &[&Operation]) -> Option<Key> {
+    let key = steps::key(&operations.first()?.call);
+    if operations.iter().all(|o| steps::key(&o.call) == key) { Some(key) } else { None }
 }
 
 fn code(violated: Guarantee) -> Code {

@@ -257,16 +257,39 @@ async fn remove_project(
     let with_mounts = mounts::volumes_with_mounts(api, project).await?;
     let mut removed = remove_labelled(api, &label, Some(PROJECT_STOP_SECS), timeout).await?;
     // The helper of a restore step uses the project's network and volumes.
+    removed += remove_project_helpers(api, project).await?;
+    mounts::remove_volumes(api, with_mounts).await?;
+    removed += remove_networks_and_volumes(api, &label).await?;
+    removed += remove_built_images(api, project).await?;
+    if removed == 0 {
+        return Ok(None);
+    }
+    let what = "containers, networks, volumes and images";
+    Ok(Some(format!("removed {removed} {what} of project {project}")))
+}
+
+/// Removes the helper containers of the runs that belong to a project. Returns their number.
+async fn remove_project_helpers(api: &Api, project: &str) -> Result<usize, Error> {
     let filters = HashMap::from([("label", vec![RUN_LABEL])]);
     let options = ListContainersOptionsBuilder::default().all(true).filters(&filters).build();
-    let helpers = engine::containers(api, Some(options)).await?.into_iter();
-    let runs = helpers.filter_map(|helper| helper.labels?.remove(RUN_LABEL));
-    for run in runs.filter(|run| project_of(run) == project).collect::<BTreeSet<_>>() {
+    let helpers = engine::containers(api, Some(options)).await?;
+    let runs: BTreeSet<String> = helpers
+        .into_iter()
+        .filter_map(|helper| helper.labels?.remove(RUN_LABEL))
+        .filter(|run| project_of(run) == project)
+        .collect();
+    let mut removed = 0;
+    for run in runs {
         let label = format!("{RUN_LABEL}={run}");
         removed += remove_labelled(api, &label, Some(HELPER_STOP_SECS), Duration::ZERO).await?;
     }
-    mounts::remove_volumes(api, with_mounts).await?;
-    let filters = HashMap::from([("label", vec![label.as_str()])]);
+    Ok(removed)
+}
+
+/// Removes the networks with this label, then the volumes. Returns their number.
+async fn remove_networks_and_volumes(api: &Api, label: &str) -> Result<usize, Error> {
+    let filters = HashMap::from([("label", vec![label])]);
+    let mut removed = 0;
     let options = ListNetworksOptionsBuilder::default().filters(&filters).build();
     let networks = api.list_networks(Some(options)).await?;
     for network in networks.iter().filter_map(|network| network.id.as_deref()) {
@@ -278,18 +301,22 @@ async fn remove_project(
         removed +=
             count_removed(api.remove_volume(&volume.name, None::<RemoveVolumeOptions>).await)?;
     }
-    // Compose names a built image after the project and the service, unless the file sets a name.
-    let all = api.list_images(None::<ListImagesOptions>).await?;
-    let built = |tag: &&String| {
-        let rest = tag.strip_prefix(project);
-        rest.is_some_and(|rest| rest.starts_with(['-', '_']))
-    };
-    for tag in all.iter().flat_map(|image| &image.repo_tags).filter(built) {
-        let image = api.remove_image(tag, None::<RemoveImageOptions>, None).await;
-        removed += count_removed(image.map(drop))?;
+    Ok(removed)
+}
+
+/// Removes the images that Compose has built for a project. Returns their number.
+async fn remove_built_images(api: &Api, project: &str) -> Result<usize, Error> {
+    let images = api.list_images(None::<ListImagesOptions>).await?;
+    let mut removed = 0;
+    for tag in images.iter().flat_map(|image| &image.repo_tags) {
+        // Compose names a built image after the project and the service, unless the file sets a name.
+        let is_built = tag.strip_prefix(project).is_some_and(|rest| rest.starts_with(['-', '_']));
+        if is_built {
+            let removal = api.remove_image(tag, None::<RemoveImageOptions>, None).await;
+            removed += count_removed(removal.map(drop))?;
+        }
     }
-    let what = "containers, networks, volumes and images";
-    Ok((removed > 0).then(|| format!("removed {removed} {what} of project {project}")))
+    Ok(removed)
 }
 
 /// The number of objects that a removal removed: 0 if the object was already gone.

@@ -105,32 +105,41 @@ fn container(found: ContainerInspectResponse, is_node: bool) -> Container {
 
 /// Those that the loss leaves running. `label` has the zone of a container.
 pub(crate) fn find(all: &[Container], label: &str, loss: ZoneLoss) -> Vec<Spared> {
-    let nodes = || all.iter().filter(|one| one.is_node).map(|one| &one.component);
-    let is_spared = |Container { component, addresses, is_node }: &&Container| {
-        // A container that was added to a service of nodes is not one of their dependencies.
-        let is_replica = *is_node || nodes().any(|node| node.name == component.name);
-        let is_called = loss.called.iter().any(|at| addresses.contains(&at.ip()));
-        !is_replica
-            && component.labels.get(label).is_some_and(|zone| zone == loss.zone)
-            && (is_called || nodes().any(|node| node.calls(component)))
-    };
-    let describe =
-        |Container { component: Component { name, labels, .. }, addresses, .. }: &Container| {
-            let is_in_project = nodes().all(|node| node.labels.get(PROJECT) == labels.get(PROJECT));
-            let (kind, field) =
-                if addresses.is_empty() || labels.contains_key(PROJECT) && is_in_project {
-                    ("service", "services")
-                } else {
-                    ("container", "containers")
-                };
-            Spared::new(
-                loss.zone,
-                format!("{kind} {name}"),
-                true,
-                format!("select it too, with `{field}: [..., {name}]`"),
-            )
-        };
-    all.iter().filter(is_spared).map(describe).collect::<BTreeSet<_>>().into_iter().collect()
+    let nodes: Vec<&Component> =
+        all.iter().filter(|one| one.is_node).map(|one| &one.component).collect();
+    let mut spared = BTreeSet::new();
+    for container in all {
+        let zone = container.component.labels.get(label);
+        if zone.is_some_and(|zone| zone == loss.zone) && is_dependency(container, &nodes, loss) {
+            spared.insert(describe(container, &nodes, loss.zone));
+        }
+    }
+    spared.into_iter().collect()
+}
+
+/// Whether the nodes have called a container, or name it in their configuration.
+fn is_dependency(container: &Container, nodes: &[&Component], loss: ZoneLoss) -> bool {
+    let Container { component, addresses, is_node } = container;
+    // A container that was added to a service of nodes is not one of their dependencies.
+    if *is_node || nodes.iter().any(|node| node.name == component.name) {
+        return false;
+    }
+    let is_called = loss.called.iter().any(|at| addresses.contains(&at.ip()));
+    is_called || nodes.iter().any(|node| node.calls(component))
+}
+
+/// Names a spared container, and says how to select it: as a service if it has no address yet or is in the project of
+/// the nodes, otherwise as a container.
+fn describe(container: &Container, nodes: &[&Component], zone: &str) -> Spared {
+    let Component { name, labels, .. } = &container.component;
+    let project = labels.get(PROJECT);
+    let is_in_project =
+        project.is_some() && nodes.iter().all(|node| node.labels.get(PROJECT) == project);
+    let is_service = container.addresses.is_empty() || is_in_project;
+    let (kind, field) =
+        if is_service { ("service", "services") } else { ("container", "containers") };
+    let advice = format!("select it too, with `{field}: [..., {name}]`");
+    Spared::new(zone, format!("{kind} {name}"), true, advice)
 }
 
 #[cfg(test)]

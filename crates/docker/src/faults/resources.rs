@@ -15,6 +15,20 @@ use firedrill_agent::node_process::protocol::{Done, Order};
 use firedrill_core::condition::{Condition, Disk, Resources};
 use firedrill_target::TargetError;
 
+/// Returns the access of each resource agent that a condition needs.
+fn required_access(context: &Context, condition: &Condition) -> Vec<Access> {
+    let mut required = vec![];
+    if !condition.load.is_healthy() {
+        required.push(Access::Cgroups);
+    }
+    let faults = process_faults(&context.options, condition);
+    let faults_without_load = ProcessFaults { load: Resources::default(), ..faults };
+    if condition.is_out_of_memory || !faults_without_load.is_healthy() {
+        required.push(Access::Memory);
+    }
+    required
+}
+
 impl Member {
     /// Sends an order to a resource agent. `extract` returns `None` for an unexpected answer.
     async fn request<T>(
@@ -126,13 +140,7 @@ impl Member {
         if condition.is_out_of_memory && state.observed.running {
             self.memory_limit(state)?;
         }
-        let faults = process_faults(&context.options, condition);
-        let needs_memory = condition.is_out_of_memory
-            || !ProcessFaults { load: Resources::default(), ..faults }.is_healthy();
-        let planned =
-            [(Access::Cgroups, !condition.load.is_healthy()), (Access::Memory, needs_memory)];
-        state.resource_agents.planned =
-            planned.into_iter().filter_map(|(access, is)| is.then_some(access)).collect();
+        state.resource_agents.planned = required_access(context, condition);
         self.start_planned_agents(context, state).await;
         if !condition.clock.is_none()
             && let Some(agent) = state.resource_agents.disk_and_clock.alive()

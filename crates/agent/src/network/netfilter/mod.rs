@@ -217,19 +217,22 @@ impl Netfilter {
     /// Sums the counters of the rules whose comment is `prefix` and an index below `length`.
     fn counters(&mut self, prefix: &str, length: usize) -> io::Result<Vec<u64>> {
         let mut packets = vec![0; length];
-        let tables = [Table::Internet].into_iter();
-        for table in tables.chain(self.features.ingress.then_some(Table::Device)) {
+        let mut tables = vec![Table::Internet];
+        if self.features.ingress {
+            tables.push(Table::Device);
+        }
+        for table in tables {
             let mut request = self.socket.messages();
             let header = batch::header(Some(table));
             request.message(batch::kind(GET_RULE), REQUEST | DUMP, &header);
             request.text(1, Table::NAME);
             self.socket.dump(request, |reply| {
                 let rule = reply.attributes(4);
-                let comment = rule.get(7).and_then(batch::decode_comment);
-                let index = comment.and_then(|c| c.strip_prefix(prefix)?.parse::<usize>().ok());
-                let slot = index.and_then(|index| packets.get_mut(index));
-                if let (Some(slot), Some(count)) = (slot, counter_value(rule)) {
-                    *slot += count;
+                if let Some(index) = index_in_comment(rule, prefix)
+                    && let Some(sum) = packets.get_mut(index)
+                    && let Some(count) = counter_value(rule)
+                {
+                    *sum += count;
                 }
             })?;
         }
@@ -244,6 +247,14 @@ pub(super) fn is_claimed(cause: &io::Error) -> bool {
 
 fn nf_tables_error(cause: io::Error) -> AgentError {
     KernelOperation::UseNfTables.error(cause)
+}
+
+/// Returns the number that follows `prefix` in a rule's comment.
+fn index_in_comment(rule: Attributes, prefix: &str) -> Option<usize> {
+    /// `NFTA_RULE_USERDATA` in the kernel's `nf_tables.h`.
+    const USER_DATA: u16 = 7;
+    let comment = batch::decode_comment(rule.get(USER_DATA)?)?;
+    comment.strip_prefix(prefix)?.parse().ok()
 }
 
 /// Returns the value of a rule's counter.

@@ -282,21 +282,30 @@ fn proc_error(path: &str, source: io::Error) -> ClockError {
     ClockError::Proc { path: path.into(), source }
 }
 
+/// Reads and parses the vDSO of this process.
 fn read_agent_vdso() -> Result<Vdso, ClockError> {
-    let maps = "/proc/self/maps";
-    let text = fs::read_to_string(maps).map_err(|source| proc_error(maps, source))?;
-    let missing = || kernel_error(VdsoError::NotMapped);
-    let line = text.lines().find(|line| line.ends_with("[vdso]")).ok_or_else(missing)?;
-    let address = |hex: &str| usize::from_str_radix(hex, 16).ok();
-    let range = line.split(' ').next().and_then(|range| range.split_once('-'));
-    let range = range.and_then(|(start, end)| address(start).zip(address(end)));
-    let length = range.and_then(|(start, end)| end.checked_sub(start)).ok_or_else(missing)?;
-    let read = Memory::open(Path::new("/proc/self")).and_then(|memory| match memory {
-        Some(memory) => memory.read(length),
-        None => Err(io::ErrorKind::NotFound.into()),
-    });
-    let bytes = read.map_err(|source| proc_error("/proc/self/mem", source))?;
+    let path = "/proc/self/maps";
+    let maps = fs::read_to_string(path).map_err(|source| proc_error(path, source))?;
+    let length = vdso_length(&maps).ok_or_else(|| kernel_error(VdsoError::NotMapped))?;
+    let bytes = read_agent_image(length).map_err(|source| proc_error("/proc/self/mem", source))?;
     Vdso::parse(bytes).map_err(kernel_error)
+}
+
+/// Returns the length of the vDSO in the text of `/proc/PID/maps`, whose lines start with `START-END` in hexadecimal.
+fn vdso_length(maps: &str) -> Option<usize> {
+    let line = maps.lines().find(|line| line.ends_with("[vdso]"))?;
+    let (start, end) = line.split(' ').next()?.split_once('-')?;
+    let start = usize::from_str_radix(start, 16).ok()?;
+    let end = usize::from_str_radix(end, 16).ok()?;
+    end.checked_sub(start)
+}
+
+/// Reads the first `length` bytes of the vDSO of this process.
+fn read_agent_image(length: usize) -> io::Result<Vec<u8>> {
+    let Some(memory) = Memory::open(Path::new("/proc/self"))? else {
+        return Err(io::ErrorKind::NotFound.into());
+    };
+    memory.read(length)
 }
 
 #[cfg(test)]

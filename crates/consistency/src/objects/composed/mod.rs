@@ -233,79 +233,120 @@ fn walk<C>(
     Some((Answer::Yes, Some(search.path())))
 }
 
+/// Whether an operation with this effect is possible in all states that a part has in this branch.
+fn matches_all_cases(branch: &Branch, part: u32, touch: Touch) -> bool {
+    branch.parts[part as usize].iter().all(|case| touch.after(case.value).is_some())
+}
+
 impl Search<'_> {
     fn is_exhausted(&self) -> bool {
         self.meter.is_exhausted
             || self.branches.iter().map(Branch::bytes).sum::<usize>() > self.memory
     }
 
-    /// Handles the call of an operation. Returns the target for its return, if it has one.
+    /// Handles the call of an operation. `end` is the event of its return, or `u32::MAX` if its outcome is unknown.
+    /// Returns the target for its return, if it has one.
     fn call(&mut self, op: u32, effect: Joint, end: u32) -> Option<Target> {
-        let returns = end != u32::MAX;
         if let ([(part, touch)], None) = (effect.touches.as_slice(), effect.others) {
-            let part_state = &mut self.parts[*part as usize];
-            if !returns {
-                // The result of this observation is unknown.
-                if !touch.observes() {
-                    part_state.open_unknown(*touch);
-                }
-                return None;
-            }
-            let slot = part_state.open(*touch, end);
-            if touch.observes() {
-                for branch in &mut self.branches {
-                    let cases = Rc::make_mut(&mut branch.parts[*part as usize]);
-                    cases.iter_mut().for_each(|case| part_state.settle(case));
-                    cases.sort_unstable();
-                }
-            }
-            return Some(Target::Local { part: *part, slot });
+            return self.call_local(*part, *touch, end);
         }
-        let observes = effect.observes();
-        let mismatch = Cell::new(0);
-        if !returns {
-            let has_same_effect = |open: &&Open| open.slot.is_none() && open.effect == effect;
-            let same = self.open.iter().rev().find(has_same_effect).map(|open| open.op);
-            if !observes {
-                self.open.push(Open { op, effect, slot: None, same, mismatch });
-            }
+        if end == u32::MAX {
+            self.open_unknown(op, effect);
             return None;
         }
         let is_free = |slot: &u32| self.open.iter().all(|open| open.slot != Some(*slot));
         let slot = (0..).find(is_free)?;
-        self.open.push(Open { op, effect, slot: Some(slot), same: None, mismatch });
-        let mut branches = std::mem::take(&mut self.branches);
-        branches.iter_mut().for_each(|branch| self.settle(branch, self.event + 1));
-        self.branches = branches;
+        self.open.push(Open { op, effect, slot: Some(slot), same: None, mismatch: Cell::new(0) });
+        self.settle_branches();
         Some(Target::Joint { slot })
+    }
+
+    /// Like [`call`](Search::call), for an operation on one part.
+    fn call_local(&mut self, part: u32, touch: Touch, end: u32) -> Option<Target> {
+        let part_state = &mut self.parts[part as usize];
+        if end == u32::MAX {
+            // An observation of unknown outcome says nothing.
+            if !touch.observes() {
+                part_state.open_unknown(touch);
+            }
+            return None;
+        }
+        let slot = part_state.open(touch, end);
+        if touch.observes() {
+            for branch in &mut self.branches {
+                let cases = Rc::make_mut(&mut branch.parts[part as usize]);
+                for case in cases.iter_mut() {
+                    part_state.settle(case);
+                }
+                cases.sort_unstable();
+            }
+        }
+        Some(Target::Local { part, slot })
+    }
+
+    /// Handles the call of an operation on several parts whose outcome is unknown. Ignores an observation.
+    fn open_unknown(&mut self, op: u32, effect: Joint) {
+        if effect.observes() {
+            return;
+        }
+        let has_same_effect = |open: &&Open| open.slot.is_none() && open.effect == effect;
+        let same = self.open.iter().rev().find(has_same_effect).map(|open| open.op);
+        self.open.push(Open { op, effect, slot: None, same, mismatch: Cell::new(0) });
+    }
+
+    /// Settles each branch. The observations take effect before the next event.
+    fn settle_branches(&mut self) {
+        let mut branches = std::mem::take(&mut self.branches);
+        for branch in &mut branches {
+            self.settle(branch, self.event + 1);
+        }
+        self.branches = branches;
     }
 
     /// Applies the observations that match all possible states.
     fn settle(&mut self, branch: &mut Branch, event: u32) {
         for open in &self.open {
-            let Some(slot) = open.slot.filter(|slot| !branch.done.has(*slot)) else { continue };
-            let fits = |(part, touch): (u32, Touch)| {
-                let cases = &branch.parts[part as usize];
-                cases.iter().all(|case| touch.after(case.value).is_some())
-            };
-            let mismatch = open.mismatch.get();
-            let still_mismatches =
-                open.effect.touch(mismatch).is_some_and(|touch| !fits((mismatch, touch)));
-            if still_mismatches || !open.effect.observes() {
+            let Some(slot) = open.slot else { continue };
+            if branch.done.has(slot) {
                 continue;
             }
-            match open.effect.each(self.parts.len() as u32).find(|touch| !fits(*touch)) {
-                Some((part, _)) => open.mismatch.set(part),
-                None => {
-                    branch.done.set(slot);
-                    record_step(&mut self.steps_taken, branch, open.op, event);
-                }
+            // The part that did not match at the last attempt probably still does not, so it is tried first.
+            let last_mismatch = open.mismatch.get();
+            if let Some(touch) = open.effect.touch(last_mismatch)
+                && !matches_all_cases(branch, last_mismatch, touch)
+            {
+                continue;
             }
+            if !open.effect.observes() {
+                continue;
+            }
+            let mismatch = open
+                .effect
+                .each(self.parts.len() as u32)
+                .find(|(part, touch)| !matches_all_cases(branch, *part, *touch));
+            if let Some((part, _)) = mismatch {
+                open.mismatch.set(part);
+                continue;
+            }
+            branch.done.set(slot);
+            record_step(&mut self.steps_taken, branch, open.op, event);
         }
     }
 
     /// Handles a return: the operation has taken effect in all remaining branches.
     fn returns(&mut self, target: Target) {
+        self.branches = self.advance_branches(target);
+        match target {
+            Target::Local { part, slot } => self.parts[part as usize].close(slot),
+            Target::Joint { slot } => self.open.retain(|open| open.slot != Some(slot)),
+        }
+        self.meter.keep(&mut self.branches, |branch| branch.used.len());
+        self.settle_branches();
+    }
+
+    /// Takes the branches, and extends them breadth-first with open operations until the target has taken effect.
+    /// Returns the branches in which it has. Stops early at the limits of the meter and of the memory.
+    fn advance_branches(&mut self, target: Target) -> Vec<Branch> {
         let relevant = self.relevant(target);
         let mut seen = Front::default();
         let mut after = Front::default();
@@ -315,7 +356,7 @@ impl Search<'_> {
             std::mem::take(&mut self.branches).into_iter().map(|branch| (branch, None)).collect();
         let mut tried: usize = 0;
         let mut bytes: usize = 0;
-        while let Some((branch, unused_unknown)) = queue.pop_front() {
+        while let Some((mut branch, unused_unknown)) = queue.pop_front() {
             tried += 1;
             if tried / TRIED_PER_KEPT > self.meter.width && !after.is_empty() {
                 self.meter.is_narrow = true;
@@ -326,51 +367,48 @@ impl Search<'_> {
             if !self.meter.step() {
                 break;
             }
-            match target {
-                Target::Joint { slot } if branch.done.has(slot) => {
-                    let mut branch = branch;
-                    branch.done.clear(slot);
-                    after.add(branch, &mut self.meter);
-                    continue;
+
+            if let Target::Joint { slot } = target
+                && branch.done.has(slot)
+            {
+                branch.done.clear(slot);
+                after.add(branch, &mut self.meter);
+                continue;
+            }
+            if !seen.add(branch.clone(), &mut self.meter) {
+                continue;
+            }
+            if let Target::Local { part, slot } = target {
+                // The target follows an unused unknown operation only if that one accesses its part.
+                let is_next =
+                    unused_unknown.is_none_or(|at| self.open[at].effect.touch(part).is_some());
+                if is_next && let Some(forced) = self.force_local(&branch, part, slot) {
+                    after.add(forced, &mut self.meter);
                 }
-                _ if !seen.add(branch.clone(), &mut self.meter) => continue,
-                Target::Joint { .. } => {}
-                Target::Local { part, slot } => {
-                    let part_state = &self.parts[part as usize];
-                    let cases = &branch.parts[part as usize];
-                    let is_done = cases.iter().all(|case| case.is_done(slot));
-                    let is_next = unused_unknown.is_none_or(|unused_unknown| {
-                        self.open[unused_unknown].effect.touch(part).is_some()
-                    });
-                    let cases = if is_next {
-                        part_state.force(cases, slot, &mut self.meter)
-                    } else {
-                        vec![]
-                    };
-                    if !cases.is_empty() {
-                        let mut branch = branch.clone();
-                        branch.put(part, cases);
-                        after.add(branch, &mut self.meter);
-                    }
-                    if is_done {
-                        continue; // no other operation has to take effect first
-                    }
+                if branch.parts[part as usize].iter().all(|case| case.is_done(slot)) {
+                    continue; // no other operation has to take effect first
                 }
             }
+
             for at in &relevant {
                 if unused_unknown.is_none_or(|unused_unknown| self.is_next(unused_unknown, *at)) {
                     queue.extend(self.join(&branch, *at));
                 }
             }
         }
-        match target {
-            Target::Local { part, slot } => self.parts[part as usize].close(slot),
-            Target::Joint { slot } => self.open.retain(|open| open.slot != Some(slot)),
+        after.all()
+    }
+
+    /// The branch after the operation in this slot of a part has taken effect. `None`: it cannot take effect.
+    fn force_local(&mut self, branch: &Branch, part: u32, slot: u32) -> Option<Branch> {
+        let part_state = &self.parts[part as usize];
+        let cases = part_state.force(&branch.parts[part as usize], slot, &mut self.meter);
+        if cases.is_empty() {
+            return None;
         }
-        let mut branches = after.all();
-        self.meter.keep(&mut branches, |branch| branch.used.len());
-        branches.iter_mut().for_each(|branch| self.settle(branch, self.event + 1));
-        self.branches = branches;
+        let mut after = branch.clone();
+        after.put(part, cases);
+        Some(after)
     }
 
     /// The operations that may have to take effect before this return. All others share no part with the returning

@@ -103,30 +103,38 @@ impl Part {
 
     /// The possible states after the return of an operation on this part alone. It has taken effect in all of them.
     pub fn force(&self, possible: &[Case], slot: u32, meter: &mut Meter) -> Possible {
-        let is_target = |flight: &&Flight| flight.slot == slot;
-        let touch =
-            self.flights.iter().find(is_target).map(|flight| flight.touch).unwrap_or_default();
-        let is_done = |case: &Case| case.is_done(slot);
+        let (mut done, pending): (Possible, Possible) =
+            possible.iter().cloned().partition(|case| case.is_done(slot));
+        done.extend(self.take_effect(pending, slot, meter));
         let mut after = Antichain::default();
-        let mut add = |mut case: Case| {
+        for mut case in done {
+            // The slot is free after the return.
             case.done.clear(slot);
             after.add(&case);
-        };
-        possible.iter().filter(|case| is_done(case)).cloned().for_each(&mut add);
-        let open = possible.iter().filter(|case| !is_done(case)).cloned().collect();
-        if touch.observes() {
-            let fits = |case: &Case| touch.after(case.value).is_some();
-            self.reach(open, None, fits, meter).into_iter().filter(is_done).for_each(add);
-        } else {
-            for mut case in self.reach(open, Some(slot), |_| false, meter) {
-                if let Some(value) = touch.after(case.value) {
-                    case.value = value;
-                    self.settle(&mut case);
-                    add(case);
-                }
-            }
         }
         after.kept(meter)
+    }
+
+    /// The states that are reachable from `pending` and in which the operation in this slot has just taken effect.
+    fn take_effect(&self, pending: Possible, slot: u32, meter: &mut Meter) -> Vec<Case> {
+        let flight = self.flights.iter().find(|flight| flight.slot == slot);
+        let touch = flight.map(|flight| flight.touch).unwrap_or_default();
+        if touch.observes() {
+            // The search itself applies an observation as soon as it matches.
+            let fits = |case: &Case| touch.after(case.value).is_some();
+            let mut reached = self.reach(pending, None, fits, meter);
+            reached.retain(|case| case.is_done(slot));
+            return reached;
+        }
+        let mut after = vec![];
+        for mut case in self.reach(pending, Some(slot), |_| false, meter) {
+            if let Some(value) = touch.after(case.value) {
+                case.value = value;
+                self.settle(&mut case);
+                after.push(case);
+            }
+        }
+        after
     }
 
     /// The possible states after an operation on several parts takes effect. `None`: unchanged, because the

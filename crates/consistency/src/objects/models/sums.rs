@@ -157,6 +157,13 @@ struct Node {
     rest: bool,
 }
 
+impl Node {
+    /// Whether the operation in this slot has taken effect.
+    fn is_settled(&self, slot: u32) -> bool {
+        self.settled >> slot & 1 != 0
+    }
+}
+
 /// By event, sum and settled operations: the unknown additions that earlier paths had used there.
 type Visited = HashMap<(u32, i64, u64), Vec<Rc<Vec<usize>>>, RandomState>;
 
@@ -336,7 +343,7 @@ impl<'a> Sums<'a> {
     }
 
     /// Applies the returning addition at once if that skips no pending read. Also advances to the next value to be
-    /// read, and continues there.
+    /// read, and continues there. Adds the paths that get past the return to `next`. `None`: the steps ran out.
     fn advance_sum(
         &mut self,
         at: &Return,
@@ -344,8 +351,8 @@ impl<'a> Sums<'a> {
         steps: &mut u64,
         next: &mut Vec<Node>,
     ) -> Option<()> {
-        let open = |slot: u32| node.settled >> slot & 1 == 0;
-        let due = at.reads.iter().find(|(_, flight)| open(flight.slot)).map(|(value, _)| *value);
+        let next_read = at.reads.iter().find(|(_, flight)| !node.is_settled(flight.slot));
+        let due = next_read.map(|(value, _)| *value);
         let returning = at.flights.first()?;
         if let CounterCall::Add(by) = self.ops[returning.op as usize].call
             && due.is_none_or(|due| due >= node.sum + by)
@@ -357,25 +364,31 @@ impl<'a> Sums<'a> {
             let used = Rc::clone(&node.used);
             next.push(self.read(at, Node { sum, settled, used, taken, ..node }));
         }
+
+        // Each way to reach the value of the next read: some known additions, and unknown ones for the remainder.
         let Some(due) = due else { return Some(()) };
         let mut subsets = vec![];
         self.known(at, &node, (0, due - node.sum, 0), steps, &mut subsets)?;
-        for (chosen, rest) in subsets {
-            let Some((used, unknown)) = self.unknown(&at.unknown, &node.used, rest) else {
+        for (chosen, remainder) in subsets {
+            let Some((used, unknown)) = self.unknown(&at.unknown, &node.used, remainder) else {
                 continue;
             };
-            let places = (0..at.flights.len()).filter(|place| chosen >> place & 1 != 0);
-            let known = places.map(|place| &at.flights[place]);
-            let settled = known.clone().fold(node.settled, |all, flight| all | 1 << flight.slot);
+            let mut settled = node.settled;
             let mut taken = node.taken.clone();
-            taken.extend(known.map(|flight| flight.op));
+            for (place, flight) in at.flights.iter().enumerate() {
+                if chosen >> place & 1 != 0 {
+                    settled |= 1 << flight.slot;
+                    taken.push(flight.op);
+                }
+            }
             taken.extend(&unknown);
-            let cost = node.cost + unknown.len().max(usize::from(rest > 0));
-            let after = Node { sum: due, settled, used, taken, cost, ..node };
-            let after = self.read(at, after);
-            match after.settled >> at.slot & 1 {
-                0 => self.advance_sum(at, after, steps, next)?,
-                _ => next.push(after),
+            // With an unlimited supply, `unknown` is empty, but a remainder still needs at least one addition.
+            let cost = node.cost + unknown.len().max(usize::from(remainder > 0));
+            let after = self.read(at, Node { sum: due, settled, used, taken, cost, ..node });
+            if after.is_settled(at.slot) {
+                next.push(after);
+            } else {
+                self.advance_sum(at, after, steps, next)?;
             }
         }
         Some(())

@@ -105,12 +105,18 @@ fn lines(value: &Value) -> Vec<String> {
 
 /// The configuration of a service, each text with a description of its source.
 pub(crate) fn texts(service: &Value, model: &Value) -> Vec<(String, String)> {
-    let fields = [("environment", "\n"), ("entrypoint", " "), ("command", " ")];
-    let field = |(key, separator)| (format!("`{key}`"), lines(&service[key]).join(separator));
-    let mut texts = fields.map(field).to_vec();
+    let mut texts = vec![];
+    for (key, separator) in [("environment", "\n"), ("entrypoint", " "), ("command", " ")] {
+        texts.push((format!("`{key}`"), lines(&service[key]).join(separator)));
+    }
+
     let entries = |key: &str| service[key].as_array().into_iter().flatten();
-    let mounts = entries("volumes").filter_map(Mount::parse).filter(|mount| mount.is_folder);
-    let mut paths: Vec<PathBuf> = mounts.map(|mount| mount.source.into()).collect();
+    let mut paths: Vec<PathBuf> = entries("volumes")
+        .filter_map(Mount::parse)
+        .filter(|mount| mount.is_folder)
+        .map(|mount| mount.source.into())
+        .collect();
+    // The model defines each config or secret by its content or by a file.
     for key in ["configs", "secrets"] {
         for entry in entries(key) {
             let name = as_text(entry.get("source").unwrap_or(entry));
@@ -119,14 +125,25 @@ pub(crate) fn texts(service: &Value, model: &Value) -> Vec<(String, String)> {
             paths.extend(definition["file"].as_str().map(PathBuf::from));
         }
     }
-    let read = |path: PathBuf| {
-        fs::metadata(&path).ok().filter(|file| file.is_file() && file.len() <= BYTES_MAX)?;
-        let text = fs::read_to_string(&path).ok()?;
-        let settings = text.lines().filter(|line| !line.trim_start().starts_with('#'));
-        Some((format!("file {}", path.display()), settings.collect::<Vec<_>>().join("\n")))
-    };
-    texts.extend(paths.iter().flat_map(|path| files(path)).filter_map(read));
+
+    for file in paths.iter().flat_map(|path| files(path)) {
+        if let Some(settings) = read_settings(&file) {
+            texts.push((format!("file {}", file.display()), settings));
+        }
+    }
     texts
+}
+
+/// The text of a file without its comment lines. `None`: it is not a regular file, too large, or unreadable as text.
+fn read_settings(path: &Path) -> Option<String> {
+    let metadata = fs::metadata(path).ok()?;
+    if !metadata.is_file() || metadata.len() > BYTES_MAX {
+        return None;
+    }
+    let text = fs::read_to_string(path).ok()?;
+    let settings: Vec<&str> =
+        text.lines().filter(|line| !line.trim_start().starts_with('#')).collect();
+    Some(settings.join("\n"))
 }
 
 /// A file, or the configuration files in a folder.

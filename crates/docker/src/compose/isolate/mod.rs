@@ -361,6 +361,8 @@ impl Rewriter<'_> {
         }
     }
 
+    /// Makes a network private to the project. If one of its subnets is in use, the engine chooses the addresses
+    /// instead. That fails if a service has a fixed address in the network.
     fn network(
         &mut self,
         name: &str,
@@ -382,29 +384,33 @@ impl Rewriter<'_> {
                  containers and without fixed addresses"
             ));
         }
-        let subnets = network.get("ipam").and_then(|ipam| ipam.get("config")?.as_array());
-        let subnets =
-            subnets.into_iter().flatten().filter_map(|config| config.get("subnet")?.as_str());
-        let in_use =
-            subnets.filter_map(|subnet| Some((subnet, self.used_resources.subnet(subnet)?)));
-        let Some((subnet, owner)) =
-            in_use.map(|(s, owner)| (s.to_string(), owner.to_string())).next()
-        else {
-            return Ok(());
-        };
-        let is_fixed = |service: &Value| {
-            let attachment = service.get("networks").and_then(|networks| networks.get(name));
-            attachment.is_some_and(|attachment| {
-                FIXED_ADDRESS_KEYS.iter().any(|k| !attachment[k].is_null())
-            })
-        };
-        if services.values().any(is_fixed) {
+
+        let Some((subnet, owner)) = self.first_subnet_in_use(network) else { return Ok(()) };
+        if services.values().any(|service| has_fixed_address(service, name)) {
             return Err(ProjectError::SubnetInUse { network: name.into(), subnet, other: owner });
         }
         network.remove("ipam");
         self.changes.subnets.push((subnet, name.into()));
         Ok(())
     }
+
+    /// The first subnet of a network that overlaps with an existing network, and the name of that one.
+    fn first_subnet_in_use(&self, network: &Map<String, Value>) -> Option<(String, String)> {
+        for config in network.get("ipam")?.get("config")?.as_array()? {
+            if let Some(subnet) = config["subnet"].as_str()
+                && let Some(owner) = self.used_resources.subnet(subnet)
+            {
+                return Some((subnet.to_string(), owner.to_string()));
+            }
+        }
+        None
+    }
+}
+
+/// Whether a service has a fixed address in the network of this name.
+fn has_fixed_address(service: &Value, network: &str) -> bool {
+    let attachment = &service["networks"][network];
+    FIXED_ADDRESS_KEYS.iter().any(|key| !attachment[key].is_null())
 }
 
 #[cfg(test)]

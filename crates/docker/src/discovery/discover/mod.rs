@@ -545,21 +545,39 @@ impl ContainerState {
 
 /// Returns the bindings of each TCP and UDP port.
 fn bindings(ports: impl Iterator<Item = (String, Option<Vec<PortBinding>>)>) -> Vec<Vec<Binding>> {
-    let port_bindings = |(key, bindings): (String, Option<Vec<PortBinding>>)| {
-        let (port, transport) = match key.split_once('/').unwrap_or((&key, "tcp")) {
-            (port, "tcp") => (port.parse().ok()?, Transport::Tcp),
-            (port, "udp") => (port.parse().ok()?, Transport::Udp),
-            _ => return None,
-        };
-        let binding = |binding: PortBinding| {
-            let ip = binding.host_ip.filter(|ip| !ip.is_empty());
-            let ip: IpAddr = ip.map_or(Ok(Ipv4Addr::UNSPECIFIED.into()), |ip| ip.parse()).ok()?;
-            let address = SocketAddr::new(ip, binding.host_port?.parse().ok()?);
-            Some(Binding { port, transport, address })
-        };
-        Some(bindings?.into_iter().filter_map(binding).collect())
+    let mut all = vec![];
+    for (key, host_bindings) in ports {
+        let Some((port, transport)) = parse_port_key(&key) else { continue };
+        let Some(host_bindings) = host_bindings else { continue };
+        let bindings: Vec<Binding> = host_bindings
+            .iter()
+            .filter_map(bound_address)
+            .map(|address| Binding { port, transport, address })
+            .collect();
+        all.push(bindings);
+    }
+    all
+}
+
+/// Parses a port such as `53/udp`. The default is TCP. `None`: it is invalid, or has another transport.
+fn parse_port_key(key: &str) -> Option<(u16, Transport)> {
+    let (port, transport) = key.split_once('/').unwrap_or((key, "tcp"));
+    let transport = match transport {
+        "tcp" => Transport::Tcp,
+        "udp" => Transport::Udp,
+        _ => return None,
     };
-    ports.filter_map(port_bindings).collect()
+    Some((port.parse().ok()?, transport))
+}
+
+/// Returns the address of a binding on the engine's host, if it is valid. Its IP address defaults to `0.0.0.0`.
+fn bound_address(binding: &PortBinding) -> Option<SocketAddr> {
+    let ip: IpAddr = match binding.host_ip.as_deref() {
+        None | Some("") => Ipv4Addr::UNSPECIFIED.into(),
+        Some(ip) => ip.parse().ok()?,
+    };
+    let port = binding.host_port.as_deref()?.parse().ok()?;
+    Some(SocketAddr::new(ip, port))
 }
 
 #[cfg(test)]
