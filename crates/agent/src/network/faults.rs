@@ -147,7 +147,7 @@ impl NetworkFaults {
         self.filter.features()
     }
 
-    /// Replaces the active links with exactly these. On an error the previous ones stay active.
+    /// Replaces the active links with exactly these. After an error, either set may be active.
     pub(super) fn set_links(&mut self, links: Vec<LinkFault>) -> Result<(), NetworkError> {
         self.validate(&links)?;
         if !links.iter().any(|fault| fault.link.delivery.is_refusal()) {

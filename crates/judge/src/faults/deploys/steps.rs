@@ -6,7 +6,7 @@ use crate::times::analysis::Analysis;
 use crate::times::outages::{NOTICEABLE, Rule, Symptom};
 use firedrill_record::history::deploys::DeployStep;
 use firedrill_record::history::run::Run;
-use firedrill_record::history::{Change, FaultSpan, Record, Time};
+use firedrill_record::history::{Change, FaultSpan, Record};
 
 /// Returns a record in which each further replacement is a fault with the number of its deploy, so that a recovery time
 /// includes no pause. The start of the rollback is the heal of those of the rollout. `record` is that of the run, or a
