@@ -218,7 +218,9 @@ fn regression_is_judged_with_the_copy_of_its_baseline() {
     // Time-outs and dropped operations would leave the latency open.
     let gated =
         gated.replace("timeout: 500ms", "timeout: 20s").replace("workers: 10", "workers: 300");
-    home.write("drills/s.yaml", &gated);
+    // The runner's own delays blur a latency of a few milliseconds.
+    let slow = "for: 2s, inject: {latency: {nodes: all, latency: 500ms, clients: only}}";
+    home.write("drills/s.yaml", &gated.replace("for: 1s, inject: {kill: {nodes: one}}", slow));
     home.run("plan drills/s.yaml")
         .expect(2, &["s.yaml:8:", "firedrill baseline RUN... -o drills/b.json"]);
     // A baseline whose latency is far from that of any machine.

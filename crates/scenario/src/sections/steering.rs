@@ -41,7 +41,7 @@ pub struct OnDemand {
     pub failback: RunbookSteps,
 }
 
-/// Who may end a fault, apart from firedrill.
+/// The party that may end a fault, apart from firedrill.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Repair {
@@ -62,7 +62,7 @@ pub struct FaultRequest {
     pub by: Option<String>,
     /// The hypothesis.
     pub expect: Option<String>,
-    /// Who may end it.
+    /// Whether people may end it.
     pub repair: Option<Repair>,
 }
 

@@ -24,7 +24,7 @@ pub struct Step {
     pub faults: Vec<At<Spec>>,
     /// The hypothesis.
     pub expect: Option<String>,
-    /// Who may end it.
+    /// Whether people may end it.
     pub repair: Option<At<Repair>>,
     /// The answer to each injection.
     pub runbook: Runbook,
