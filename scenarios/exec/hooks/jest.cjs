@@ -37,7 +37,7 @@ function handleEvents(environment) {
 module.exports = (globalConfig, config, environment, ...rest) => {
   handleEvents(environment);
   // The runner belongs to the Jest that has called this function. A package manager may hide it from the project.
-  const requireAsJest = createRequire(module.parent?.filename ?? process.argv[1]);
+  const requireAsJest = createRequire(require.cache[__filename]?.parent?.filename ?? process.argv[1]);
   const runner = requireAsJest("jest-circus/runner");
   return (runner.default ?? runner)(globalConfig, config, environment, ...rest);
 };

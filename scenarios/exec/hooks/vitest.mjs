@@ -5,7 +5,13 @@ import * as vitest from "vitest";
 /** @type {typeof import("./faults.cjs")} */
 const faults = createRequire(import.meta.url)("./faults.cjs");
 
-/** @returns {Promise<Pick<typeof vitest.TestRunner, "getTestFn" | "setTestFn">>} */
+/**
+ * @typedef {object} Bodies
+ * @property {(test: vitest.RunnerTestCase) => () => unknown} getTestFn
+ * @property {(test: vitest.RunnerTestCase, body: () => Promise<void>) => unknown} setTestFn
+ */
+
+/** @returns {Promise<Bodies>} */
 async function accessToBodies() {
   // `TestRunner` is new in Vitest 4.1, where its setter is the getter by mistake.
   const runner = vitest.TestRunner;
