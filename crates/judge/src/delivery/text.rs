@@ -120,7 +120,7 @@ fn relative_to(fault: Option<&FaultSpan>, at: Time) -> String {
     format!("{relation} {}", describe::fault(fault))
 }
 
-/// Describes a subscriber at a time: `subscriber 3 (at n1)`.
+/// Describes a subscriber at a time: `subscriber 3 (connected to n1)`.
 fn subscriber(facts: &Facts, number: usize, at: Time) -> String {
     let name = name(facts, number);
     let connections = Connections::of(facts.subscriber(number));

@@ -56,8 +56,8 @@ impl PodCounts {
         }
 
         let is_ending = pod.metadata.deletion_timestamp.is_some();
-        let is_selected = pods.is_member(pod) || !groups.is_empty();
-        if is_selected && (!has_ended(pod) || is_ending) {
+        let is_present = !has_ended(pod) || is_ending;
+        if is_present && (pods.is_member(pod) || !groups.is_empty()) {
             let counted = CountedPod {
                 namespace: state.namespace.clone(),
                 groups,

@@ -272,8 +272,10 @@ fn replaced_member<'a>(
         return Some(member);
     }
 
-    let is_unselected = pods.is_union() && !pods.is_member(pod);
-    if !may_be_renamed(pod) || is_unselected {
+    if !may_be_renamed(pod) {
+        return None;
+    }
+    if pods.is_union() && !pods.is_member(pod) {
         return None;
     }
     if current.machine.is_empty() {
