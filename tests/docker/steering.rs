@@ -60,6 +60,7 @@ fn game_day_is_improvised_repaired_by_hand_and_written_up() {
     let text = home.read("day.md");
     assert!(text.contains("facilitator") && text.contains("people ended fault 2"), "{text}");
     assert!(text.contains("nobody") && !text.contains("<b>"), "{text}");
+    assert!(text.contains("n1 starts again"), "{text}");
     let steps: Vec<&str> = text.lines().filter(|line| line.contains("- {at: ")).collect();
     assert_eq!(steps.len(), 2, "{text}");
     home.write("tonight.yaml", &format!("{start}faults:\n{}\n", steps.join("\n")));

@@ -1,9 +1,9 @@
 //! Describes what people did during a drill.
 
 use firedrill_judge::actions::response;
-use firedrill_record::history::Time;
 use firedrill_record::history::action::{Action, ActionKind};
 use firedrill_record::history::run::Run;
+use firedrill_record::history::{FaultKind, FaultSpan, NodeEvent, NodeEventKind, Time};
 
 use crate::run::EventReport;
 
@@ -95,7 +95,11 @@ pub(crate) fn faults_as_scenario(run: &Run) -> Vec<String> {
         let at = injected.issued.since(load.began).as_secs_f64().round();
         let length = match &last.unwrap_or(fault).healed {
             Some(heal) if fault.kind().has_heal() && !fault.planned_for.is_zero() => {
-                let seconds = heal.issued.since(injected.effective).as_secs_f64();
+                let end = match starts_during(run, fault).last() {
+                    Some(start) if fault.kind() != FaultKind::Crash => start.at,
+                    _ => heal.issued,
+                };
+                let seconds = end.since(injected.effective).as_secs_f64();
                 format!(" for: {}s,", seconds.round().max(1.0))
             }
             _ => String::new(),
@@ -104,4 +108,19 @@ pub(crate) fn faults_as_scenario(run: &Run) -> Vec<String> {
     }
     entries.sort();
     entries.into_iter().map(|(_, entry)| entry).collect()
+}
+
+/// The starts of the nodes that a fault has ended, before its heal.
+pub(crate) fn starts_during<'a>(run: &'a Run, fault: &FaultSpan) -> Vec<&'a NodeEvent> {
+    let (Some(injected), Some(healed)) = (&fault.injected, &fault.healed) else { return vec![] };
+    // A cluster replaces a pod at once, as the fault intends.
+    if !fault.kind().ends_processes() || run.record.header.layout().is_orchestrated(&fault.nodes) {
+        return vec![];
+    }
+    run.record
+        .nodes
+        .iter()
+        .filter(|event| event.kind == NodeEventKind::Started && fault.nodes.contains(&event.node))
+        .filter(|event| (injected.effective..healed.issued).contains(&event.at))
+        .collect()
 }

@@ -9,6 +9,7 @@ use crate::markdown::{code_block, escape_cell as escape};
 use crate::run::{FaultReport, RunReport, Status};
 use firedrill_core::secret::scrub;
 use firedrill_judge::actions::{hypothesis_mark, response};
+use firedrill_judge::spec::Since;
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{FaultKind, SampleValue};
 
@@ -138,9 +139,10 @@ fn outage(report: &RunReport, fault: &FaultReport) -> String {
     if fault.injected.is_none() || report.workload.is_none() {
         return "-".into();
     }
+    let recovery =
+        report.recoveries.iter().find(|time| time.fault == number && time.since != Since::Heal);
     let Some(outages) = &report.outages else {
-        let time = report.recoveries.iter().find(|time| time.fault == number);
-        return time.map_or("-".into(), |time| format!("{:.1} s", time.figure.value / 1e3));
+        return recovery.map_or("-".into(), |time| format!("{:.1} s", time.figure.value / 1e3));
     };
     // The users of each region have their own outages.
     let mut by_region: BTreeMap<&Option<String>, f64> = BTreeMap::new();
@@ -151,7 +153,8 @@ fn outage(report: &RunReport, fault: &FaultReport) -> String {
     }
     match by_region.into_values().reduce(f64::max) {
         Some(length) if is_open => format!("over {length:.1} s"),
-        Some(length) => format!("{length:.1} s"),
+        // The recovery time is the figure of the page, and leaves out what the record cannot show.
+        Some(length) => format!("{:.1} s", recovery.map_or(length, |time| time.figure.value / 1e3)),
         None => "none".into(),
     }
 }
@@ -191,11 +194,26 @@ fn timeline(report: &RunReport, run: Option<&Run>) -> String {
             events.push((event.at_s, event.what.clone()));
         }
     }
-    events.extend(run.map(alerts).unwrap_or_default());
+    if let Some(run) = run {
+        events.extend(alerts(run));
+        events.extend(early_starts(run));
+    }
     events.sort_by(|one, other| one.0.total_cmp(&other.0));
     let rows: Vec<Vec<String>> =
         events.into_iter().map(|(at, what)| vec![clock(at - origin), what]).collect();
     table("Timeline", &["time", "event"], &rows)
+}
+
+/// The starts of a fault's nodes before its heal, by people or by the platform.
+fn early_starts(run: &Run) -> Vec<(f64, String)> {
+    let mut events = vec![];
+    for fault in &run.record.faults {
+        for start in crate::actions::starts_during(run, fault) {
+            let what = format!("{} starts again, before any heal", start.node);
+            events.push((start.at.as_secs_f64(), what));
+        }
+    }
+    events
 }
 
 /// When each alert began to fire, and when it was resolved.

@@ -6,7 +6,7 @@ const { afterEach, beforeEach } = require("node:test");
 const faults = require("./faults.cjs");
 
 /** @typedef { (this: Parent, kind: string, call: {ctx: {name: string}}) => Promise<void> } RunHook */
-/** @typedef { {parent: Parent | null, runHook: RunHook} } Parent The root, a suite, or a test with subtests. */
+/** @typedef { {name: string, parent: Parent | null, runHook: RunHook} } Parent The root, a suite or a test. */
 
 /**
  * Adds empty hooks, without which `runHook` is not called.
@@ -27,16 +27,25 @@ function addRootHooks() {
   return created[0];
 }
 
+/**
+ * @param {Parent} parent
+ * @returns {string[]} the names down to this suite or test
+ */
+function titles(parent) {
+  return parent.parent ? [...titles(parent.parent), parent.name] : [];
+}
+
 function install() {
   /** @type {Parent} */
   const prototype = Object.getPrototypeOf(addRootHooks());
   const runHook = prototype.runHook;
   prototype.runHook = async function (kind, call) {
-    // Subtests are a part of their parent's body.
+    // The hooks of a subtest interrupt the body of its parent.
     const isInBody = this.parent !== null && this.constructor.name !== "Suite";
-    if (kind === "afterEach" && !isInBody) await faults.stop();
+    if (kind === "afterEach" || (kind === "beforeEach" && isInBody)) await faults.stop();
     await runHook.call(this, kind, call);
-    if (kind === "beforeEach" && !isInBody) await faults.start(call.ctx.name);
+    if (kind === "beforeEach") await faults.start([...titles(this), call.ctx.name].join(" > "));
+    if (kind === "afterEach" && isInBody) await faults.start(titles(this).join(" > "));
   };
 }
 

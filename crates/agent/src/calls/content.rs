@@ -106,21 +106,19 @@ fn unpack(body: &[u8]) -> Vec<u8> {
     unpacked
 }
 
-/// The data of an upload to S3, without the sizes and the signatures of its chunks. `None`: it has another form.
+/// The data of an upload to S3, without the sizes and the signatures of its chunks. A call that was reset ends at any
+/// byte. `None`: it has another form.
 fn join_chunks(mut body: &[u8]) -> Option<Vec<u8>> {
     let mut data = vec![];
-    loop {
-        let httparse::Status::Complete((start, size)) = httparse::parse_chunk_size(body).ok()?
-        else {
-            return None;
-        };
-        if size == 0 {
-            return Some(data);
-        }
-        let (chunk, rest) = body[start..].split_at_checked(usize::try_from(size).ok()?)?;
-        data.extend(chunk);
-        body = rest.strip_prefix(b"\r\n")?;
+    while let httparse::Status::Complete((start, size)) = httparse::parse_chunk_size(body).ok()?
+        && size > 0
+    {
+        let rest = &body[start..];
+        let length = usize::try_from(size).ok()?.min(rest.len());
+        data.extend(&rest[..length]);
+        body = rest.get(length + b"\r\n".len()..).unwrap_or_default();
     }
+    Some(data)
 }
 
 /// The field at a path such as `$.messages[0].id`.
@@ -170,6 +168,10 @@ mod tests {
             describe(&[("Content-Encoding", "aws-chunked")], &chunks.concat(), key()),
             plain
         );
+        for length in [0, 2, 10, 40] {
+            let reset = &chunks.concat()[..length];
+            assert!(!describe(&[("Content-Encoding", "aws-chunked")], reset, key()).is_partial);
+        }
         let header =
             |value| describe(&[("key", value)], b"", IdempotencyKey::Header("Key".into())).key;
         assert!(header("a") == header("a") && header("a") != header("b") && header("").is_none());

@@ -5,6 +5,7 @@ use serde_json::json;
 
 use crate::Scenario;
 use crate::fault::{At, Place};
+use crate::workload::Workload;
 use crate::yaml::tree::{Entry, Node, Value};
 use firedrill_core::model::Model;
 use firedrill_judge::{REGIONAL, RunCheck, SCOPED, Scope, Timeouts};
@@ -43,7 +44,7 @@ impl Scenario {
     /// Applies `check_data`.
     pub(crate) fn add_data_check(&mut self) {
         let Some(At { value: true, place }) = self.check_data else { return };
-        let Some(value) = self.workload.as_ref().and_then(|load| data_check(load.model)) else {
+        let Some(value) = self.workload.as_ref().and_then(data_check) else {
             return;
         };
         if self.checks.iter().all(|check| check.name() != value.name()) {
@@ -54,12 +55,14 @@ impl Scenario {
 }
 
 /// The mildest check that finds lost data. `None`: the model has no data.
-fn data_check(model: Model) -> Option<RunCheck> {
-    let check = match model {
+fn data_check(workload: &Workload) -> Option<RunCheck> {
+    let guarantee =
+        if workload.client.may_drop_messages() { "at-most-once" } else { "at-least-once" };
+    let check = match workload.model {
         Model::Requests | Model::Access => return None,
         Model::Bank => json!("bank"),
         Model::Messages => json!({"delivery": {
-            "guarantee": "at-least-once", "order": "none", "within": "60s", "from": "heal"
+            "guarantee": guarantee, "order": "none", "within": "60s", "from": "heal"
         }}),
         _ => json!({"lost-writes": {}}),
     };

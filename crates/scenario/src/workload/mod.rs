@@ -389,6 +389,15 @@ impl ClientSpec {
         self.models() == [Model::Messages]
     }
 
+    /// Whether its options let the broker drop messages by design.
+    pub fn may_drop_messages(&self) -> bool {
+        match self {
+            ClientSpec::Mqtt(client) => client.qos == 0,
+            ClientSpec::Nats(client) => client.jetstream.is_none(),
+            _ => false,
+        }
+    }
+
     /// Whether the client can poll the members of a group.
     pub fn knows_members(&self) -> bool {
         self.http().is_none() && !self.is_only_for_messages()

@@ -21,7 +21,7 @@ pub(super) struct Request {
     pub end: Time,
 }
 
-/// A request belongs to the only case that has its name, with or without the file and the groups in front.
+/// A request belongs to the only case that has its name, where either may lack the file and the groups in front.
 pub(super) fn pair_by_name(cases: &mut [SuiteCase], requests: &[Request]) {
     let mut by_name: HashMap<String, Vec<usize>> = HashMap::new();
     let mut by_ending: HashMap<String, Vec<usize>> = HashMap::new();
@@ -34,7 +34,9 @@ pub(super) fn pair_by_name(cases: &mut [SuiteCase], requests: &[Request]) {
     }
     for request in requests {
         let name = words(&request.test).join(" ");
-        if let Some([only]) = by_name.get(&name).or(by_ending.get(&name)).map(Vec::as_slice) {
+        let title = words(request.test.rsplit(" > ").next().unwrap_or_default()).join(" ");
+        let found = by_name.get(&name).or(by_ending.get(&name)).or(by_name.get(&title));
+        if let Some([only]) = found.map(Vec::as_slice) {
             // Of the attempts of a repeated test, the last one has the result.
             cases[*only].time = Some([request.start, request.end]);
         }

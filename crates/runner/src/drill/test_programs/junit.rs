@@ -6,7 +6,7 @@
 //!
 //! Invariant: a case has no known secret, and its texts have a fixed limit.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::fs;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
@@ -21,7 +21,7 @@ use super::requests::Period;
 use firedrill_core::secret::scrub;
 use firedrill_core::transcript::mask;
 use firedrill_record::history::Time;
-use firedrill_record::history::test_programs::{SuiteCase, SuiteResult};
+use firedrill_record::history::test_programs::{CASE_SEPARATOR, SuiteCase, SuiteResult};
 use firedrill_record::shorten;
 use firedrill_report::plain;
 
@@ -128,11 +128,24 @@ fn merge_attempts(all: Vec<SuiteCase>, has_succeeded: bool) -> Vec<SuiteCase> {
     merged
 }
 
+/// A group of cases in a file.
+#[derive(Debug, Clone, Default)]
+struct Suite {
+    /// Its position in the file, from 1. 0: the cases are in no suite.
+    number: usize,
+    /// The names down to it, each followed by a separator.
+    path: String,
+}
+
 /// The content of one file.
 #[derive(Debug, Default)]
 struct Report {
     cases: Vec<SuiteCase>,
     suites: usize,
+    /// The suites around the element that is being read.
+    open_suites: Vec<Suite>,
+    /// The innermost suite of each case.
+    suites_of_cases: Vec<Suite>,
     /// The time of its first suite.
     duration: Option<Duration>,
     /// Whether the cases are not in the order in which they ran. gotestsum sorts them.
@@ -151,7 +164,10 @@ impl Report {
         let mut failure: Option<String> = None;
         loop {
             match (reader.read_event()?, &mut failure) {
-                (Event::Eof, _) => return Ok(report),
+                (Event::Eof, _) => {
+                    report.tell_namesakes_apart();
+                    return Ok(report);
+                }
                 (Event::Start(element), None) => {
                     let is_failure = report.start(&element, &mut case, run);
                     failure = is_failure.then(String::new);
@@ -167,9 +183,36 @@ impl Report {
                     failure = None;
                 }
                 (Event::End(element), None) if element.local_name().as_ref() == b"testcase" => {
-                    report.cases.extend(case.take());
+                    if let Some(case) = case.take() {
+                        report.cases.push(case);
+                        report.suites_of_cases.push(report.open_suite());
+                    }
+                }
+                (Event::End(element), None) if element.local_name().as_ref() == b"testsuite" => {
+                    report.open_suites.pop();
                 }
                 _ => {}
+            }
+        }
+    }
+
+    fn open_suite(&self) -> Suite {
+        self.open_suites.last().cloned().unwrap_or_default()
+    }
+
+    /// Cases with one name in one suite are the attempts of a test. In different suites, they get the names of those,
+    /// or else their numbers.
+    fn tell_namesakes_apart(&mut self) {
+        let mut suites_by_name: HashMap<String, BTreeMap<usize, &str>> = HashMap::new();
+        for (case, suite) in self.cases.iter().zip(&self.suites_of_cases) {
+            suites_by_name.entry(case.name.clone()).or_default().insert(suite.number, &suite.path);
+        }
+        for (case, suite) in self.cases.iter_mut().zip(&self.suites_of_cases) {
+            let suites = &suites_by_name[&case.name];
+            if suites.values().filter(|path| **path == suite.path).count() > 1 {
+                case.name += &format!(" (suite {})", suite.number);
+            } else if suites.len() > 1 {
+                case.name = clean(&format!("{}{}", suite.path, case.name));
             }
         }
     }
@@ -180,6 +223,8 @@ impl Report {
         match (element.local_name().as_ref(), case) {
             (b"testsuite", _) => {
                 self.suites += 1;
+                let path = format!("{}{}{CASE_SEPARATOR}", self.open_suite().path, get("name"));
+                self.open_suites.push(Suite { number: self.suites, path });
                 self.duration = self.duration.or(seconds(&get("time")));
             }
             (b"testcase", case) => {
@@ -329,6 +374,16 @@ mod tests {
             LastRun { start: Time::ZERO, started_at: SystemTime::now(), has_succeeded: false };
         let cases = Report::parse(xml, run).unwrap().cases;
         assert_eq!([cases[0].result, cases[1].result], [SuiteResult::Skipped, SuiteResult::Failed]);
+    }
+
+    #[test]
+    fn cases_with_one_name_in_different_suites_stay_apart() {
+        let xml = ["a", "b", "b"]
+            .map(|name| format!(r#"<testsuite name="{name}"><testcase name="t"/></testsuite>"#));
+        let run = LastRun { start: Time::ZERO, started_at: SystemTime::now(), has_succeeded: true };
+        let cases = Report::parse(&xml.concat(), run).unwrap().cases;
+        let names: Vec<&str> = cases.iter().map(|case| case.name.as_str()).collect();
+        assert_eq!(names, ["a > t", "t (suite 2)", "t (suite 3)"]);
     }
 
     #[test]

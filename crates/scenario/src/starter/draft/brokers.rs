@@ -41,15 +41,6 @@ impl Broker {
     pub fn port(self) -> u16 {
         if self == Broker::Mqtt { 1883 } else { 4222 }
     }
-
-    /// The lines of its checks. They ask only for what the broker promises with any settings.
-    pub fn checks(self) -> String {
-        let guarantee = if self == Broker::JetStream { "at-least-once" } else { "at-most-once" };
-        format!(
-            "  - delivery: {{guarantee: {guarantee}, order: none, within: 30s, from: heal}}\n  \
-             - reconnect: {{within: 30s, from: heal}}\n"
-        )
-    }
 }
 
 impl Draft {
@@ -60,8 +51,8 @@ impl Draft {
 
     pub(super) fn broker_workload(&mut self, layout: &Layout, broker: Broker, stem: &str) {
         let (client, first_field, advice) = match broker {
-            Broker::Mqtt => ("mqtt", Some("qos: 0"), "use `qos: 1`, and require `at-least-once`"),
-            Broker::Nats => ("nats", None, "add `jetstream: {}`, and require `at-least-once`"),
+            Broker::Mqtt => ("mqtt", Some("qos: 0"), "use `qos: 1`"),
+            Broker::Nats => ("nats", None, "add `jetstream: {}`"),
             Broker::JetStream => ("nats", Some("jetstream: {}"), ""),
         };
         let mut fields: Vec<String> = first_field.into_iter().map(String::from).collect();
@@ -69,7 +60,9 @@ impl Draft {
         self.text += &doubts::of_group(layout.entry, layout.groups);
         self.text += "  model: messages\n";
         if !advice.is_empty() {
-            self.text += &format!("  # If the broker must keep messages, {advice}.\n");
+            self.text += &format!(
+                "  # If the broker must keep messages, {advice}. `check_data` follows that.\n"
+            );
         }
         self.text += &format!("  client: {{{client}: {{{}}}}}\n", fields.join(", "));
     }

@@ -54,13 +54,18 @@ impl Draft {
         let (drilled, others) = groups.split_at(count);
         self.first_faults(layout, drilled, others);
 
+        let is_broker = matches!(layout.load, Load::Broker(_));
+        if is_broker {
+            self.text += "\n# Adds the check `delivery`, with the guarantee of the client.\n\
+                          check_data: true\n";
+        }
         self.text += "\n# Each fault waits until the system has recovered from the one before.\n\
                       steady_state: {before: each}\n\
                       blast_radius: {nodes: 1}\n\n\
                       # See `firedrill list checks`.\nchecks:\n  \
                       - recovery: {within: 15s, from: heal}   # without `from`: during the fault\n";
-        if let Load::Broker(broker) = layout.load {
-            self.text += &broker.checks();
+        if is_broker {
+            self.text += "  - reconnect: {within: 30s, from: heal}\n";
         } else if has_api || matches!(layout.load, Load::Database) {
             self.text += "  - lost-writes\n";
         }

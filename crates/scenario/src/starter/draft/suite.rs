@@ -81,8 +81,8 @@ impl Draft {
     /// `base` is the path of this scenario.
     pub(super) fn suite(&mut self, layout: &Layout, base: &Path) {
         self.text += SHARED_CHECKS;
-        if let Load::Broker(broker) = layout.load {
-            self.text += &broker.checks();
+        if matches!(layout.load, Load::Broker(_)) {
+            self.text += "  - reconnect: {within: 30s, from: heal}\n";
         }
         self.text += &layout.back_to_normal("2m");
         self.text +=

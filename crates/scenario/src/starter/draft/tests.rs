@@ -490,12 +490,15 @@ fn path_comes_from_the_proxy_or_from_a_server_behind_it() {
 fn brokers_get_their_built_in_clients() {
     let nats = || service("bus", "nats:2", &[4222, 8222]);
     for (broker, client, guarantee) in [
-        (service("bus", "eclipse-mosquitto:2", &[]), "{mqtt: {qos: 0}}", "at-most-once"),
-        (nats().running("--user a --pass b"), "username: a, password: {file", "at-most-once"),
-        (nats().running("-js -m 8222"), "{nats: {jetstream: {}}}", "at-least-once"),
+        (service("bus", "eclipse-mosquitto:2", &[]), "{mqtt: {qos: 0}}", "AtMostOnce"),
+        (nats().running("--user a --pass b"), "username: a, password: {file", "AtMostOnce"),
+        (nats().running("-js -m 8222"), "{nats: {jetstream: {}}}", "AtLeastOnce"),
     ] {
         assert_eq!(draft(std::slice::from_ref(&broker)).skeleton, None);
-        assert_has(&[broker], &[client, &format!("guarantee: {guarantee}")]);
+        assert_has(std::slice::from_ref(&broker), &[client]);
+        let scenario = Scenario::parse("s.yaml", &draft(&[broker]).text, &[]).unwrap();
+        let checks = format!("{:?}", scenario.checks);
+        assert!(checks.contains(guarantee), "{checks}");
     }
 }
 
