@@ -117,7 +117,7 @@ fn failing_probe_fails_the_drill() {
 #[test]
 fn planning_refuses_what_needs_clients() {
     for (line, from, to, message) in [
-        (1, "probes: [{name: page", "labels: {x: y} #", "expected a `workload`, or `probes`"),
+        (1, "probes: [{name: page", "labels: {x: y} #", "a `workload`, `tests`, or `probes`"),
         (9, "node-deaths: {max: 0}", "linearizable", "`linearizable` judges the operations"),
         (9, "node-deaths: {max: 0}", "availability: {at_least: 1%}", "`availability` judges"),
         (9, "node-deaths: {max: 0}", "redundancy: {within: 5s}", "the state of members"),
