@@ -32,11 +32,13 @@ pub(super) fn write(batch: &mut Batch, links: &[LinkFault], features: Features) 
 pub(super) fn write_peer_resets(batch: &mut Batch, links: &[LinkFault]) {
     let table = Table::Internet;
     batch.empty_chain(table, RESETTING_PEERS, Some(Hook::FirstOutput));
-    // A socket answers only two stray SYNs in a second, but each stray FIN.
+    // A socket answers only two stray segments in a second, but each FIN outside of its window. The kernel derives a
+    // first sequence number from the addresses and the time, so the prompt's own is in the window of a young socket.
     batch.rule(table, RESETTING_PEERS, "", |e| {
         e.marked(PROMPT_MARK);
         e.untracked();
         e.set_tcp_flags(FIN | ACK);
+        e.set_tcp_sequence(0);
     });
     batch.rule(table, RESETTING_PEERS, "", |e| {
         e.on_loopback();

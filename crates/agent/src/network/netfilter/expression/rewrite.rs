@@ -29,6 +29,12 @@ impl Expressions<'_> {
         self.set_payload(Header::Transport, TCP_FLAGS, &[flags], None);
     }
 
+    /// Replaces the sequence number of a TCP segment that this node sends.
+    pub(in super::super) fn set_tcp_sequence(&mut self, sequence: u32) {
+        const OFFSET: u32 = 4;
+        self.set_payload(Header::Transport, OFFSET, &sequence.to_be_bytes(), None);
+    }
+
     /// Lets the node itself receive an outgoing frame, at its loopback device.
     pub(in super::super) fn turn_back(&mut self) {
         self.set_payload(Header::Ethernet, 0, &[0; 6], None);
