@@ -17,7 +17,7 @@ target:
     namespace: default
     statefulset: redis
     ports: {client: 6379}
-    agent_image: firedrill/agent:0.1.4
+    agent_image: firedrill/agent:0.1.5
 
 workload: {client: redis, model: set, rate: 50/s, keys: 5}
 

@@ -7,7 +7,7 @@ use firedrill_core::condition::{CallAction, Condition};
 /// The version of this program.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// The earlier versions whose agents understand this runner. Their hellos say which orders they know.
-const EARLIER: [&str; 4] = ["0.1.0", "0.1.1", "0.1.2", "0.1.3"];
+const EARLIER: [&str; 5] = ["0.1.0", "0.1.1", "0.1.2", "0.1.3", "0.1.4"];
 
 pub(super) fn is_supported(version: &str) -> bool {
     version == VERSION || EARLIER.contains(&version)

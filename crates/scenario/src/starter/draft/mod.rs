@@ -429,7 +429,7 @@ impl Draft {
         }
         self.text +=
             "    # Faults of the network need an agent. `firedrill image` builds its image.\n";
-        self.text += "    # agent_image: registry.example.com/firedrill/agent:0.1.4\n";
+        self.text += "    # agent_image: registry.example.com/firedrill/agent:0.1.5\n";
     }
 
     /// Names the Service that forwards to a group's port, else one that forwards to none of its ports, because the
