@@ -109,8 +109,12 @@ fn partition_survives_a_restart_of_the_node() {
     nodes.scenario("  - {at: 1s, for: 60s, inject: {partition: {isolate: n3}}}\n");
     let mut drill = nodes.home.start("run s.yaml -v");
     drill.wait_for("fault 1: injected");
-    // The next table has the counters of the traffic.
-    let rules = || nodes.snapshot("n3").split("table inet").next().unwrap().to_string();
+    // The agent's other table has the counters of the traffic.
+    let rules = || {
+        let snapshot = nodes.snapshot("n3");
+        let table = snapshot.split("table ").find(|table| table.starts_with("netdev firedrill"));
+        table.unwrap_or_default().to_string()
+    };
     let cut = rules();
     assert!(cut.contains("firedrill link"), "{cut}");
     docker(&format!("restart --time 0 {}", nodes.container("n3")));

@@ -137,7 +137,7 @@ fn limit_changed_by_a_user_is_kept() {
     let mut drill = single_node.home.start("run s.yaml");
     drill.wait_for("fault 1: injected");
     docker(&format!("update --cpus 0.7 {}", single_node.name));
-    drill.end().expect(0, &[]);
+    drill.end().expect(3, &["the fault ended early", "lifted its limit"]);
     assert!(quota(&single_node.name).contains("70000"), "{}", quota(&single_node.name));
     // The heal by `firedrill heal`, which restores only the memory limit, because the user did not change it.
     let memory = "memory-limit: {nodes: all, limit: 300MiB}";
