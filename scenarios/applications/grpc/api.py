@@ -4,6 +4,7 @@
 """
 
 import contextlib
+import json
 import sys
 import threading
 import time
@@ -11,7 +12,20 @@ import time
 import grpc
 from flask import Flask
 
-options = [("grpc.lb_policy_name", "round_robin"), ("grpc.default_authority", "users")]
+# A Python server that begins to stop answers CANCELLED to the calls that are on their way to it.
+retry = {
+    "retryableStatusCodes": ["CANCELLED"],
+    "maxAttempts": 3,
+    "initialBackoff": "0.05s",
+    "maxBackoff": "0.05s",
+    "backoffMultiplier": 1,
+}
+config = {"methodConfig": [{"name": [{"service": "Users", "method": "Get"}], "retryPolicy": retry}]}
+options = [
+    ("grpc.lb_policy_name", "round_robin"),
+    ("grpc.default_authority", "users"),
+    ("grpc.service_config", json.dumps(config)),
+]
 channel = grpc.insecure_channel(f"ipv4:{sys.argv[2]}", options)
 get: "grpc.UnaryUnaryMultiCallable[bytes, bytes]" = channel.unary_unary("/Users/Get")
 watch: "grpc.UnaryStreamMultiCallable[bytes, bytes]" = channel.unary_stream("/Users/Watch")
