@@ -52,6 +52,32 @@ fn faults_feel_like_the_real_events() {
     compare(&[MAIN_ROWS, &[POWER_LOSS]].concat());
 }
 
+#[test]
+fn idle_connection_at_a_published_port_ends_as_after_a_reboot() {
+    if !engine() || !may_mount() {
+        return;
+    }
+    let home = Home::new();
+    let mount = format!("{}:/wire.py:ro", wire::program().display());
+    home.write(
+        "compose.yaml",
+        &format!(
+            "services: {{server: {{image: firedrill/patroni, entrypoint: [python3, /wire.py, serve], volumes: ['{mount}'], ports: ['127.0.0.1::5000']}}}}"
+        ),
+    );
+    home.write(
+        "s.yaml",
+        "name: wire\ntarget: {docker: {compose: compose.yaml, ports: {client: 5000}}}",
+    );
+    let mut drill = home.start("serve --scenario s.yaml --yes");
+    let api = Api::of(&mut drill, "control");
+    let nodes = api.call("GET /nodes", "", 200);
+    let address = nodes[0]["ports"]["client"].as_str().unwrap();
+    assert!(address.starts_with("127.0.0.1:"), "{address}");
+    wire::assert_like_real_reboot(&api, address);
+    drill.interrupt();
+}
+
 mod long {
     #[test]
     fn other_faults_feel_like_the_real_events() {

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
+use std::time::Duration;
 
 use crate::api::Api;
 use crate::repository;
@@ -63,6 +64,9 @@ pub const LONG_ROWS: &[Row] = &[
 ];
 /// Only for a Compose project that the drill creates.
 pub const POWER_LOSS: Row = row("power-loss: {nodes: server/all}", "drop", OPEN);
+/// A silent death that ends while the observer waits.
+const REBOOT: Row =
+    Row { seconds: 60, ..row("kill: {nodes: server/all, silent: true}", "reboot", &["idle"]) };
 
 /// The program that is the server and the observer.
 pub fn program() -> PathBuf {
@@ -78,7 +82,7 @@ impl Row {
     /// The seconds that a probe takes at least. A busy machine only adds to them.
     fn minimum(&self, probe: &str) -> f64 {
         match (self.event, probe) {
-            ("drop", "keepalive") => 1.5,
+            ("drop", "keepalive") | ("reboot", "idle") => 1.5,
             ("drop", "user timeout") => 6.5,
             ("loss" | "corrupt" | "reorder" | "bandwidth", "large") => 0.2,
             ("latency", "in flight" | "new" | "datagram" | "large") => 0.2,
@@ -107,15 +111,12 @@ impl Row {
 /// Injects each fault through the API of `serve`. `observers` returns a shell command for each path to the server:
 /// `wire.py observe` without its last argument.
 pub fn assert_like_real_events(api: &Api, rows: &[Row], observers: impl Fn(&Row) -> Vec<String>) {
-    let real_event = program().with_file_name("real_event.py");
     let mut differences = vec![];
     for (number, row) in rows.iter().enumerate() {
         let commands = observers(row);
         let mut observers: Vec<_> = commands.iter().map(|command| start(command, row)).collect();
         observers.iter_mut().for_each(|observer| assert_eq!(read_line(observer), "ready\n"));
-        let unshare = "unshare --net --mount --pid --fork";
-        let real =
-            start(&format!("{unshare} python3 '{}' {}", real_event.display(), row.event), row);
+        let real = start_real_event(row);
 
         api.call(&format!("PUT /faults/row{number}"), row.fault, 200);
         observers
@@ -133,6 +134,32 @@ pub fn assert_like_real_events(api: &Api, rows: &[Row], observers: impl Fn(&Row)
         api.call(&format!("DELETE /faults/row{number}"), "", 200);
     }
     assert!(differences.is_empty(), "{}", differences.join("\n"));
+}
+
+/// Kills the server silently for 3 s. An idle connection to `address` must then end as it does after a real reboot:
+/// its next keepalive gets a reset.
+pub fn assert_like_real_reboot(api: &Api, address: &str) {
+    let (host, port) = address.rsplit_once(':').unwrap();
+    let mut observer =
+        start(&format!("python3 '{}' idle {host} {port}", program().display()), &REBOOT);
+    assert_eq!(read_line(&mut observer), "ready\n");
+    let real = start_real_event(&REBOOT);
+
+    api.call("PUT /faults/reboot", REBOOT.fault, 200);
+    writeln!(observer.stdin.as_mut().unwrap()).unwrap();
+    std::thread::sleep(Duration::from_secs(3));
+    api.call("DELETE /faults/reboot", "", 200);
+
+    let (real, drilled) = (finish(real), finish(observer));
+    println!("{}\n  real:    {real:.2?}\n  drilled: {drilled:.2?}", REBOOT.fault);
+    let differences = REBOOT.differences(&real, &drilled);
+    assert!(differences.is_empty(), "{}", differences.join("\n"));
+}
+
+fn start_real_event(row: &Row) -> Child {
+    let real_event = program().with_file_name("real_event.py");
+    let unshare = "unshare --net --mount --pid --fork";
+    start(&format!("{unshare} python3 '{}' {}", real_event.display(), row.event), row)
 }
 
 fn start(command: &str, row: &Row) -> Child {
