@@ -29,11 +29,15 @@ mod long {
         let tests = std::env::current_exe().unwrap();
         let script = repository().join("tests/fixtures/usual-host.sh");
         let folder = tempfile::tempdir().unwrap();
-        let pack = r#"mkdir -p job; printf '#!/bin/bash\nFIREDRILL=%q CONTRACT=%q exec bash %q %s\n' "$@" >job/run
+        let pack = r#"mkdir -p job "${WRITABLE#/}"
+            printf '#!/bin/bash\nFIREDRILL=%q CONTRACT=%q exec bash %q %s\n' "$@" >job/run
             chmod 755 job job/run
-            tar --create --file job.tar --owner 1000 --group 1000 job --directory / "${1#/}" "${2#/}" "${3#/}""#;
+            tar --create --file job.tar --owner 1000 --group 1000 job "${WRITABLE#/}" \
+                --directory / "${1#/}" "${2#/}" "${3#/}""#;
         let mut packer = Command::new("bash");
         packer.args(["-ec", pack, "bash"]).args([binary, &tests, &script]).arg(cases);
+        // The test kit keeps its locks there.
+        packer.env("WRITABLE", repository().join("target"));
         assert!(packer.current_dir(&folder).status().unwrap().success());
 
         let mut guest = Command::new(repository().join("tests/lab/usual-host"));
