@@ -65,7 +65,7 @@ fn forwarding_locations(configuration: &str) -> Vec<Location<'_>> {
     for block in configuration.split("location ").skip(1) {
         let Some((head, body)) = block.split_once('{') else { continue };
         let prefix = head.trim_start_matches("^~").trim();
-        let body = body.split('}').next().unwrap_or_default();
+        let body = until_end_of_block(body);
         if is_plain_path(prefix)
             && let Some((_, rest)) = body.split_once("_pass")
         {
@@ -74,6 +74,20 @@ fn forwarding_locations(configuration: &str) -> Vec<Location<'_>> {
         }
     }
     locations
+}
+
+/// The text before the brace that closes the current block. A block may contain others, such as `if`.
+fn until_end_of_block(text: &str) -> &str {
+    let mut depth = 0;
+    for (position, character) in text.char_indices() {
+        match character {
+            '{' => depth += 1,
+            '}' if depth == 0 => return &text[..position],
+            '}' => depth -= 1,
+            _ => {}
+        }
+    }
+    text
 }
 
 /// The path at the proxy that leads to this path of a server. Without known locations, it is the same.

@@ -477,6 +477,10 @@ fn path_comes_from_the_proxy_or_from_a_server_behind_it() {
         (location("/", ""), "/health"),
         (location("/api/", "/"), "/api/health"),
         (location("/api/", ""), "/api/"),
+        (
+            "location /api/ { if ($request_method = OPTIONS) { return 204; } proxy_pass http://api:8000/; }".into(),
+            "/api/health",
+        ),
         ("bind :80\n  option httpchk GET /ready HTTP/1.1\n  server a api:8000".into(), "/ready"),
     ] {
         let proxy = service("lb", "nginx", &[80]).published();
