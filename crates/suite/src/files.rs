@@ -140,15 +140,18 @@ pub fn latest_results(outs: &[PathBuf], named: &[PathBuf]) -> Result<Vec<RunRepo
     for file in outs.iter().flat_map(|out| SuiteFile::list(out)) {
         let mut runs = file.read()?;
         for run in &mut runs {
-            // The run's own result is more recent if its target was healed since.
-            match by_name.get(&run.run) {
-                Some(own) if run.run.is_some() => run.clone_from(own),
-                _ => run.page = None,
+            let has_folder = run.run.is_some();
+            if has_folder && let Some(from_folder) = by_name.get(&run.run) {
+                // This result is more recent than the suite's if the target was healed since.
+                run.clone_from(from_folder);
+            } else {
+                // Without its folder, there is no page to link.
+                run.page = None;
             }
         }
         suites.push(runs);
     }
-    // Among equal results the last suite wins, which must be the one with all repetitions.
+    // Of two lists with the same run, `latest` takes the later one. So suites come last: they have all repetitions.
     let mut all: Vec<Vec<RunReport>> = by_name.into_values().map(|run| vec![run]).collect();
     all.append(&mut suites);
     Ok(suite::latest(&all))

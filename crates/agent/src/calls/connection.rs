@@ -31,6 +31,7 @@ impl Kind {
         } else if http2::PREFACE.starts_with(bytes) {
             return None;
         }
+        // Only the request line matters. Once it has a version, errors such as too many headers are irrelevant.
         let mut request = httparse::Request::new(&mut []);
         match (request.parse(bytes), request.version) {
             (_, Some(_)) => Some(Kind::Http1),

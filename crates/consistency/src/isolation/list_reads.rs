@@ -11,7 +11,7 @@ use super::writes::NONE;
 use firedrill_record::history::transactions::{Action, Outcome, Transaction, Transactions};
 
 impl Lists<'_> {
-    /// Adds the anomalies of single reads.
+    /// Adds the anomalies of single reads, and lost updates.
     pub fn facts(&self, facts: &mut Facts) {
         self.dirty_updates(facts);
         self.reversed_appends(facts);
@@ -21,13 +21,9 @@ impl Lists<'_> {
             latest: vec![(NONE, 0, false); self.orders.len()],
             updates: vec![],
         };
-        let mut firsts = Vec::with_capacity(self.orders.len());
-        let mut total = 0;
-        for order in &self.orders {
-            firsts.push(total);
-            total += order.values().len() + 1;
-        }
-        let mut first_update = vec![NONE; total];
+        // For each key and each length of its list: the first transaction that read this version and then appended.
+        let mut first_updates: Vec<Vec<u32>> =
+            self.orders.iter().map(|order| vec![NONE; order.values().len() + 1]).collect();
         for (number, txn) in committed(self.history) {
             scratch.load(self.history, number, txn);
             for at in 0..scratch.steps.len() {
@@ -48,7 +44,7 @@ impl Lists<'_> {
                 if !self.orders[key as usize].values().starts_with(values) {
                     continue;
                 }
-                let first = &mut first_update[firsts[key as usize] + values.len()];
+                let first = &mut first_updates[key as usize][values.len()];
                 if *first == NONE {
                     *first = number;
                 } else {

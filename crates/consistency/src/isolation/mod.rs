@@ -372,7 +372,8 @@ fn order_needed(history: &Transactions, proscribed: Anomalies) -> Option<Label> 
     }
 }
 
-/// Searches for cycles of data dependencies and `order`. Also returns whether the graph has no edges at all.
+/// Searches for cycles of data dependencies and `order`. Also returns whether there was nothing to judge: no anomaly,
+/// and no transaction that depends on another.
 fn cycles_of(
     history: &Transactions,
     order: Option<Label>,
@@ -385,7 +386,7 @@ fn cycles_of(
     let budget = options.budget;
     let input = SearchInput { history, order, proscribed, preferred, budget };
     let found = cycles::search(&graph, input);
-    let empty = found.anomalies.is_empty() && is_empty(&graph, history.len());
+    let empty = found.anomalies.is_empty() && has_no_dependencies(&graph, history.len());
     (found, empty)
 }
 
@@ -401,7 +402,7 @@ fn graph_of(history: &Transactions, order: Option<Label>, data: impl FnOnce(&mut
 }
 
 /// Whether no transaction depends on another.
-fn is_empty(graph: &Graph, txns: usize) -> bool {
+fn has_no_dependencies(graph: &Graph, txns: usize) -> bool {
     let mut steps = 0;
     for txn in 0..txns as u32 {
         let mut stack: Vec<u32> = graph.arcs(txn).iter().map(|arc| arc.to).collect();

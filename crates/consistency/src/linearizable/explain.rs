@@ -198,23 +198,34 @@ fn find_excess_swaps(register: &Register, at: usize) -> Option<ExcessSwaps> {
     else {
         return None;
     };
-    let found = |op: &&Op| {
-        matches!(op.call, Action::Swap(from, _) if from == value)
-            && op.returned.is_some_and(|t| t <= end)
-    };
-    let mut found: Vec<u64> = register.ops.iter().filter(found).map(|op| op.invoked).collect();
-    found.sort_unstable();
-    let set = |op: &&Op| op.call.sets() == Some(value) && op.invoked <= end;
-    let mut set: Vec<u64> =
-        register.ops.iter().filter(set).map(|op| op.returned.unwrap_or(u64::MAX)).collect();
-    set.sort_unstable();
-    // Between two operations that found the value, another one must have set it. This finds the shortest interval
-    // with too few of those.
-    let since = |from: u64| set.len() - set.partition_point(|returned| *returned < from);
-    let (from, times, set) = found.iter().rev().zip(1..).find_map(|(from, times)| {
-        let set = since(*from);
-        (times > set + 1).then_some((*from, times, set))
-    })?;
-    let value = found_value(register.operations[at]);
-    Some(ExcessSwaps { from: Time(from), to: Time(end), value, found: times, set })
+    let mut swap_starts = vec![];
+    let mut write_ends = vec![];
+    for op in &register.ops {
+        let found_the_value = matches!(op.call, Action::Swap(from, _) if from == value);
+        if found_the_value && op.returned.is_some_and(|returned| returned <= end) {
+            swap_starts.push(op.invoked);
+        }
+        if op.call.sets() == Some(value) && op.invoked <= end {
+            write_ends.push(op.returned.unwrap_or(u64::MAX));
+        }
+    }
+    swap_starts.sort_unstable();
+    write_ends.sort_unstable();
+
+    // Between two swaps that found the value, another operation must have set it, so n swaps need n - 1 writes. This
+    // finds the shortest interval with fewer.
+    for (swaps, &from) in (1..).zip(swap_starts.iter().rev()) {
+        let writes = write_ends.len() - write_ends.partition_point(|returned| *returned < from);
+        if writes < swaps - 1 {
+            let value = found_value(register.operations[at]);
+            return Some(ExcessSwaps {
+                from: Time(from),
+                to: Time(end),
+                value,
+                found: swaps,
+                set: writes,
+            });
+        }
+    }
+    None
 }

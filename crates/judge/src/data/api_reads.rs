@@ -1,6 +1,6 @@
 //! Prepares the record of a drill through an application's API for the checks of data.
 
-use std::collections::HashMap;
+use std::collections::HashSet;
 use std::time::Duration;
 
 use crate::legend;
@@ -14,26 +14,44 @@ use firedrill_record::history::{Call, Operation, Outcome, Record, Reply, Stage};
 /// If the drill was aborted and the final reads of a list failed, its other reads do not count: the client does that
 /// when it finds that the service cuts its lists.
 pub(crate) fn adapt(record: &Record, visible_within: Duration) -> Option<Record> {
-    let is_list = |o: &Operation| matches!(o.call, Call::Elements { .. } | Call::ReadLog { .. });
-    let mut is_read = HashMap::new();
-    if record.end.as_ref().is_some_and(|end| end.aborted.is_some()) {
-        for o in record.operations.iter().filter(|o| o.stage == Stage::Final && is_list(o)) {
-            *is_read.entry(legend::key(&o.call)).or_insert(false) |= o.outcome.is_ok();
-        }
-    }
-    if visible_within.is_zero() && is_read.values().all(|is_read| *is_read) {
+    let cut_lists = cut_lists(record);
+    if visible_within.is_zero() && cut_lists.is_empty() {
         return None;
     }
     let mut adapted = record.clone();
     for o in adapted.operations.iter_mut().filter(|o| o.stage == Stage::Load) {
-        if is_list(o) && is_read.get(&legend::key(&o.call)) == Some(&false) {
+        // A dequeue that finds nothing is a read, too.
+        let found_nothing = o.outcome == Outcome::Ok(Reply::Value(None));
+        if reads_list(o) && cut_lists.contains(&legend::key(&o.call)) {
             o.outcome = Outcome::Fail("the list may be cut".into());
-        } else if o.call.is_read() || o.outcome == Outcome::Ok(Reply::Value(None)) {
+        } else if o.call.is_read() || found_nothing {
             o.invoked = o.invoked - visible_within;
             o.intended = o.intended.min(o.invoked);
         }
     }
     Some(adapted)
+}
+
+/// The keys of the lists whose final reads all failed, if the drill was aborted.
+fn cut_lists(record: &Record) -> HashSet<Option<u32>> {
+    let was_aborted = record.end.as_ref().is_some_and(|end| end.aborted.is_some());
+    if !was_aborted {
+        return HashSet::new();
+    }
+    let mut failed = HashSet::new();
+    let mut succeeded = HashSet::new();
+    for read in record.operations.iter().filter(|o| o.stage == Stage::Final && reads_list(o)) {
+        if read.outcome.is_ok() {
+            succeeded.insert(legend::key(&read.call));
+        } else {
+            failed.insert(legend::key(&read.call));
+        }
+    }
+    &failed - &succeeded
+}
+
+fn reads_list(operation: &Operation) -> bool {
+    matches!(operation.call, Call::Elements { .. } | Call::ReadLog { .. })
 }
 
 #[cfg(test)]

@@ -44,35 +44,59 @@ pub struct Change {
     pub to: f64,
 }
 
+/// A stretch of runs with about the same cost. It ends where the next one starts.
+struct Level {
+    /// Its first run.
+    start: usize,
+    /// The run that revealed it.
+    seen_at: usize,
+}
+
 /// The changes of a series of costs, the oldest first. Two levels differ by more than `allowance`.
 pub fn changes(costs: &[f64], allowance: f64) -> Vec<Change> {
-    let scale = Scale { allowance };
+    let levels = find_levels(costs, &Scale { allowance });
+    let median_of = |index: usize| {
+        let end = levels.get(index + 1).map_or(costs.len(), |next| next.start);
+        middle(reference(&costs[levels[index].start..end]))
+    };
+    (1..levels.len())
+        .map(|index| Change {
+            since: levels[index].start,
+            seen_at: levels[index].seen_at,
+            from: median_of(index - 1),
+            to: median_of(index),
+        })
+        .collect()
+}
+
+/// Finds the levels run by run, as they would have appeared on each day.
+fn find_levels(costs: &[f64], scale: &Scale) -> Vec<Level> {
     let logs: Vec<_> = costs.iter().map(|cost| scale.log(*cost)).collect();
-    // The start of each level, and the run that revealed it.
-    let mut levels = vec![(0, 0)];
-    for latest in 0..logs.len() {
-        let seen = &logs[..=latest];
-        if let [.., (before, _), (since, seen_at)] = levels[..]
-            && latest - since < SEARCHED_RUNS
-        {
-            levels.pop();
-            // Further runs may show that the latest change was chance, or that it came at another run.
-            if scale.differ(middle(reference(&seen[before..since])), middle(&seen[since..])) {
-                levels.push((best_start(seen, before, since), seen_at));
-            }
+    let mut levels = vec![Level { start: 0, seen_at: 0 }];
+    for run in 0..logs.len() {
+        let seen = &logs[..=run];
+        revise_last_level(&mut levels, seen, scale);
+        let last_start = levels.last().map_or(0, |level| level.start);
+        if let Some(start) = scale.next_level(seen, last_start) {
+            levels.push(Level { start, seen_at: run });
         }
-        let start = levels.last().map_or(0, |(start, _)| *start);
-        levels.extend(scale.next_level(seen, start).map(|since| (since, latest)));
     }
-    let level = |at: usize| {
-        let end = levels.get(at + 1).map_or(costs.len(), |(next, _)| *next);
-        middle(reference(&costs[levels[at].0..end]))
-    };
-    let change = |at: usize| {
-        let (since, seen_at) = levels[at];
-        Change { since, seen_at, from: level(at - 1), to: level(at) }
-    };
-    (1..levels.len()).map(change).collect()
+    levels
+}
+
+/// Moves the start of a recent level to the run that now fits best, or removes the level if it was chance. `seen`: the
+/// logarithms of all runs so far.
+fn revise_last_level(levels: &mut Vec<Level>, seen: &[f64], scale: &Scale) {
+    let [.., previous, last] = &mut levels[..] else { return };
+    if seen.len() - last.start > SEARCHED_RUNS {
+        return;
+    }
+    let previous_median = middle(reference(&seen[previous.start..last.start]));
+    if scale.differ(previous_median, middle(&seen[last.start..])) {
+        last.start = best_start(seen, previous.start, last.start);
+    } else {
+        levels.pop();
+    }
 }
 
 /// Turns costs into logarithms. The allowance is added first, so that costs near zero are close to each other.

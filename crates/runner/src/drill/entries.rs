@@ -23,7 +23,7 @@ use firedrill_record::inventory::{EntryPoint, Inventory, NodeId, Region};
 const PERIOD: Duration = Duration::from_millis(400);
 /// The most comparisons. A replica that is later than that is a backup.
 const ATTEMPTS: u32 = 50;
-/// The number of keys that an entry must show. With half of the keys, it would pass once in 32 drills.
+/// The most keys that an entry must show. With half of the keys, it would show five in one of 32 drills.
 const KEYS: usize = 5;
 
 /// How the data of the entries is compared.
@@ -72,37 +72,49 @@ impl<'a> Entries<'a> {
 
     /// Finds out which zones share their data, until the first fault.
     pub async fn compare(&self, monitor: &Monitor, reconciler: &Reconciler) {
-        let compare = async |(entry, is_shared): &(EntryPoint, Mutex<Option<bool>>)| {
-            monitor.keep_writes(true);
-            sleep(PERIOD * 2).await;
-            let mut shown = vec![];
-            for server in entry.servers.iter().cycle().take(ATTEMPTS as usize) {
-                sleep(PERIOD).await;
-                if !reconciler.active_faults().is_empty() {
-                    return;
-                }
-                let mut reads = foreign_reads(entry, &monitor.kept_writes());
-                reads.retain(|read| !shown.contains(read));
-                let expected = shown.len() + reads.len();
-                for read in reads {
-                    let Some(Outcome::Ok(reply)) = self.system.driver.read_at(server, &read).await
-                    else {
-                        break;
-                    };
-                    shown.extend(
-                        shows_foreign_write(entry, &monitor.kept_writes(), &read, &reply)
-                            .then_some(read),
-                    );
-                    *is_shared.lock() = Some(shown.len() == expected);
-                }
-                if *is_shared.lock() == Some(true) {
-                    return;
-                }
-            }
-        };
-        join_all(self.all.iter().filter(|(_, is_shared)| is_shared.lock().is_none()).map(compare))
-            .await;
+        monitor.keep_writes(true);
+        let undecided = self.all.iter().filter(|(_, is_shared)| is_shared.lock().is_none());
+        join_all(
+            undecided.map(|(entry, is_shared)| {
+                self.compare_entry(entry, is_shared, monitor, reconciler)
+            }),
+        )
+        .await;
         monitor.keep_writes(false);
+    }
+
+    /// Reads the other zones' writes at this entry, until it has shown them all or a fault begins.
+    async fn compare_entry(
+        &self,
+        entry: &EntryPoint,
+        is_shared: &Mutex<Option<bool>>,
+        monitor: &Monitor,
+        reconciler: &Reconciler,
+    ) {
+        sleep(PERIOD * 2).await;
+        let mut confirmed = vec![];
+        for server in entry.servers.iter().cycle().take(ATTEMPTS as usize) {
+            sleep(PERIOD).await;
+            if !reconciler.active_faults().is_empty() {
+                return;
+            }
+            let mut unconfirmed = foreign_reads(entry, &monitor.kept_writes());
+            unconfirmed.retain(|read| !confirmed.contains(read));
+            let total = confirmed.len() + unconfirmed.len();
+            for read in unconfirmed {
+                let Some(Outcome::Ok(reply)) = self.system.driver.read_at(server, &read).await
+                else {
+                    break;
+                };
+                if shows_foreign_write(entry, &monitor.kept_writes(), &read, &reply) {
+                    confirmed.push(read);
+                }
+                *is_shared.lock() = Some(confirmed.len() == total);
+            }
+            if *is_shared.lock() == Some(true) {
+                return;
+            }
+        }
     }
 
     /// Records the result, and returns the entries that must have all data.

@@ -387,6 +387,11 @@ impl Spec {
         !self.leaders().is_empty()
     }
 
+    /// Whether it depends on the leader that the workload's client finds, and not only on those of named groups.
+    pub fn needs_workload_leader(&self) -> bool {
+        self.leaders().contains(&None)
+    }
+
     /// The groups on whose leaders it depends. `None` is the leader that the workload's client finds.
     pub fn leaders(&self) -> BTreeSet<Option<String>> {
         self.parts().selections.iter().flat_map(Nodes::leaders).collect()

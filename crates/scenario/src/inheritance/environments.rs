@@ -101,20 +101,27 @@ fn definitions<'a>(trees: &'a [Node], name: &str) -> Vec<(usize, &'a Node)> {
 
 /// An inherited environment was written for the client of its own file. If one of the `later` files has chosen
 /// another kind of client, or no workload, removes the parts of the environment that would undo that.
+///
+/// `later` starts with the drill's own file. The first one that chooses decides.
 fn keep_client_of(later: &[Node], environment: &mut Node) {
-    for workload in later.iter().filter_map(|tree| tree.field("workload")) {
-        if workload.is_written_null() {
-            environment.remove_fields(&["workload"]);
-            return;
-        }
-        let Some(chosen) = workload.field("client").and_then(Node::variant) else { continue };
-        let Some(changed) = environment.field_mut("workload") else { return };
-        let kind = changed.field("client").and_then(Node::variant);
-        if kind.is_some_and(|kind| !kind.eq_ignore_ascii_case(chosen)) {
-            changed.remove_fields(&["client"]);
-        }
+    let deciding = later
+        .iter()
+        .filter_map(|tree| tree.field("workload"))
+        .find(|workload| workload.is_written_null() || client_kind(workload).is_some());
+    let Some(deciding) = deciding else { return };
+    let Some(chosen) = client_kind(deciding) else {
+        environment.remove_fields(&["workload"]);
         return;
+    };
+    if let Some(inherited) = environment.field_mut("workload")
+        && client_kind(inherited).is_some_and(|kind| !kind.eq_ignore_ascii_case(chosen))
+    {
+        inherited.remove_fields(&["client"]);
     }
+}
+
+fn client_kind(workload: &Node) -> Option<&str> {
+    workload.field("client").and_then(Node::variant)
 }
 
 fn is_mapping_or_null(node: &Node) -> bool {

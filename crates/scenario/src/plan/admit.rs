@@ -60,7 +60,7 @@ pub fn admit(
     if length.is_zero() && spec.needs_length() || length > LENGTH_MAX {
         return Err(NotAdmitted::Length(length));
     }
-    if spec.leaders().contains(&None) && scenario.workload.is_none() {
+    if spec.needs_workload_leader() && scenario.workload.is_none() {
         return Err(NotAdmitted::LeaderWithoutWorkload { fault: spec.name() });
     }
     let mut faults =

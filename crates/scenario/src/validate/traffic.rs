@@ -41,7 +41,7 @@ impl Rules<'_> {
             self.refuse(place, RuleError::SteadyStateWithoutWorkload { field });
         }
         let faults = scenario.all_faults().map(|(_, fault)| fault);
-        for fault in faults.filter(|fault| fault.leaders().contains(&None)) {
+        for fault in faults.filter(|fault| fault.needs_workload_leader()) {
             self.refuse(fault.place, RuleError::LeaderWithoutWorkload { fault: fault.name() });
         }
     }

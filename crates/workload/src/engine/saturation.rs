@@ -62,7 +62,8 @@ pub(super) async fn watch(shared: Arc<Shared>, workers: u32) {
     let mut started_before = started();
     let mut interval = Interval::default();
     loop {
-        let due = clock.now() + PERIOD;
+        let slept_at = clock.now();
+        let due = slept_at + PERIOD;
         tokio::select! {
             biased;
             () = clock.sleep_until(due) => {}
@@ -71,26 +72,31 @@ pub(super) async fn watch(shared: Arc<Shared>, workers: u32) {
         let woke_at = clock.now();
         tokio::task::yield_now().await;
         let now = clock.now();
-        let wait = woke_at.since(due + TIMER_RESOLUTION) + now.since(woke_at);
+        let timer_lateness = woke_at.since(due + TIMER_RESOLUTION);
+        let time_in_queue = now.since(woke_at);
+        let last_wait = timer_lateness + time_in_queue;
+
         interval.measurements += 1;
-        interval.total_wait += wait;
+        interval.total_wait += last_wait;
         interval.lacks_clients |= shared.counts.starting.load(Ordering::Relaxed) * 2 >= workers;
         let is_over = shared.closed.is_cancelled();
         if now.since(from) < INTERVAL && !is_over {
             continue;
         }
+
         if let Some(delay) = shared.sessions.driver().take_client_delay() {
             shared.sink.client_delayed(from, now, delay);
         }
-        let delay = interval.delay(now.since(from), workers, started() - started_before);
-        let backlog = shared.schedule().oldest().filter(|oldest| now.since(*oldest) > STALL);
-        match (delay, backlog) {
+        let mean_delay = interval.delay(now.since(from), workers, started() - started_before);
+        let overdue_start = shared.schedule().oldest().filter(|oldest| now.since(*oldest) > STALL);
+        if let Some(overdue_start) = overdue_start {
             // Even dropping the starts takes too long.
-            (_, Some(oldest)) => report(oldest.min(from), now, delay.unwrap_or(wait)),
-            (Some(delay), None) => report(from, now, delay),
+            report(overdue_start.min(from), now, mean_delay.unwrap_or(last_wait));
+        } else if let Some(mean_delay) = mean_delay {
+            report(from, now, mean_delay);
+        } else if last_wait + PERIOD >= STALL {
             // The whole process stood still, so that starts expired although workers were free.
-            (None, None) if wait + PERIOD >= STALL => report(due - PERIOD, now, wait),
-            (None, None) => {}
+            report(slept_at, now, last_wait);
         }
         if is_over {
             return;

@@ -51,29 +51,54 @@ impl Entries {
     pub fn refresh(&mut self) {
         self.found = vec![];
         self.errors = vec![];
-        let (machine, targets): (Vec<_>, Vec<_>) =
-            self.scopes.stores.iter().cloned().partition(|store| store.scope == Scope::Machine);
-        let pinned: Vec<_> = targets.iter().map(Store::pinned).collect();
-        let leads_there = |entry: &DrillEntry| entry.elsewhere().any(|s| pinned.contains(s));
-        let local = Store::open(&crate::providers(), Scope::Machine)
-            .map(|store| self.survey(&store, |entry| !machine.is_empty() || leads_there(entry)));
+        let targets: Vec<Store> = self
+            .scopes
+            .stores
+            .iter()
+            .filter(|store| store.scope != Scope::Machine)
+            .cloned()
+            .collect();
+        let target_scopes: Vec<Scope> = targets.iter().map(Store::pinned).collect();
+        let local = self.survey_machine(&target_scopes);
         for store in &targets {
-            let found = self.survey(store, |_| true);
-            if found.is_empty() && self.errors.iter().all(|(scope, _)| *scope != store.scope) {
-                let missing = self.runtime.block_on(store.check_exists()).err();
-                self.errors.extend(missing.map(|error| (store.scope.clone(), error)));
-            }
-            self.found.extend(found);
+            self.read_target(store);
         }
-        let local = local.unwrap_or_default();
-        for Found { store, entry, .. } in local.iter().filter(|found| !found.is_running) {
-            let others = self.healer.other_stores(store, entry).into_iter();
-            for other in others.filter(|other| !pinned.contains(&other.pinned())) {
-                let found = self.survey(&other, |other| other.id == entry.id);
+        for dead in local.iter().filter(|found| !found.is_running) {
+            self.read_counterparts(dead, &target_scopes);
+        }
+        self.found.extend(local);
+    }
+
+    /// All entries on this machine if the command includes it, and else those of drills at these targets.
+    fn survey_machine(&mut self, target_scopes: &[Scope]) -> Vec<Found> {
+        let Some(store) = Store::open(&crate::providers(), Scope::Machine) else { return vec![] };
+        let includes_machine = self.scopes.stores.iter().any(|store| store.scope == Scope::Machine);
+        self.survey(&store, |entry| {
+            includes_machine || entry.elsewhere().any(|scope| target_scopes.contains(scope))
+        })
+    }
+
+    /// Adds the entries at a target. One that has none may not exist, which is an error.
+    fn read_target(&mut self, store: &Store) {
+        let found = self.survey(store, |_| true);
+        let has_error = self.errors.iter().any(|(scope, _)| *scope == store.scope);
+        if found.is_empty()
+            && !has_error
+            && let Err(error) = self.runtime.block_on(store.check_exists())
+        {
+            self.errors.push((store.scope.clone(), error));
+        }
+        self.found.extend(found);
+    }
+
+    /// Adds the counterparts of an entry on this machine, except at the targets that were already read.
+    fn read_counterparts(&mut self, local: &Found, read_scopes: &[Scope]) {
+        for store in self.healer.other_stores(&local.store, &local.entry) {
+            if !read_scopes.contains(&store.pinned()) {
+                let found = self.survey(&store, |entry| entry.id == local.entry.id);
                 self.found.extend(found);
             }
         }
-        self.found.extend(local);
     }
 
     fn survey(&mut self, store: &Store, is_wanted: impl Fn(&DrillEntry) -> bool) -> Vec<Found> {

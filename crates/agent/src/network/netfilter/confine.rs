@@ -23,7 +23,7 @@ pub(in crate::network) struct ProbeRules {
     pub listener: Option<u16>,
 }
 
-/// `None` removes the rules.
+/// Writes the rules that drop all traffic except that with the `allowed` hosts. `None` removes the rules.
 pub(super) fn write(
     batch: &mut Batch,
     allowed: Option<&BTreeSet<IpAddr>>,
@@ -64,11 +64,12 @@ pub(super) fn write(
             });
         }
     }
+    // All other packets are dropped. Outgoing ones need a rule for each IP version, which any address can stand for.
     batch.rule(table, INCOMING, "", |e| e.drop());
-    for address in LOCALHOST {
+    for any_address in LOCALHOST {
         batch.rule(table, OUTGOING, "", |e| {
-            e.version(Version::from(address), false);
-            drop_unnoticed(e, address, features);
+            e.version(Version::from(any_address), false);
+            drop_unnoticed(e, any_address, features);
         });
     }
 }

@@ -62,19 +62,26 @@ impl ValueZones {
     }
 
     fn record(&mut self, action: Action, Interval { invoked, returned }: Interval) {
-        let (value, sets) = match action {
+        let (value, is_write) = match action {
             // The result of this read is unknown.
             Action::Read(_) if returned == NEVER => return,
             Action::Read(value) => (value as usize, false),
             Action::Write(value) => (value as usize, true),
-            Action::Swap(..) | Action::Missed(_) => return self.is_plain = false,
+            Action::Swap(..) | Action::Missed(_) => {
+                self.is_plain = false;
+                return;
+            }
         };
         if value >= self.by_value.len() {
             self.by_value.resize(value + 1, UNSET);
         }
         let zone = &mut self.by_value[value];
-        if sets && std::mem::replace(&mut zone.set, invoked) != NEVER {
-            self.is_plain = false;
+        if is_write {
+            let was_written_before = zone.set != NEVER;
+            if was_written_before {
+                self.is_plain = false;
+            }
+            zone.set = invoked;
         }
         zone.earliest_return = zone.earliest_return.min(returned);
         zone.latest_call = zone.latest_call.max(invoked);

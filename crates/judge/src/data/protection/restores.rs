@@ -123,25 +123,43 @@ pub(crate) fn without_expected_losses(run: &Run, is_judged: bool) -> Option<(Run
     let faults = injected(&run.record);
     let removed = absent.len();
     let mut lost = 0;
-    if let Some(disaster) = faults.iter().rfind(|fault| is_judged && fault.is_disaster()) {
-        let missing = writes::follow(run, &faults, None).missing.into_iter();
-        let missing =
-            missing.filter(|m| m.faults.iter().flatten().any(|fault| fault.is_disaster()));
-        absent.extend(missing.map(|missing| (missing.write.key, missing.write.item)));
-        lost = absent.len() - removed;
-        // A write of unknown outcome may have been read, and then been lost.
-        absent.extend(run.record.operations.iter().filter_map(|o| match (&o.call, &o.outcome) {
-            (&Call::Insert { key, element }, Outcome::Unknown(_)) if o.invoked < disaster.to => {
-                Some((key, element))
+    if is_judged && let Some(disaster) = faults.iter().rfind(|fault| fault.is_disaster()) {
+        for element in lost_by_disasters(run, &faults) {
+            if absent.insert(element) {
+                lost += 1;
             }
-            _ => None,
-        }));
+        }
+        // A write of unknown outcome may have been read, and then been lost.
+        absent.extend(unknown_inserts_before(run, disaster.to));
     }
     let reads = reads_during_restores(run, &faults);
     if absent.is_empty() && reads.is_empty() {
         return None;
     }
     Some((without(run, &absent, &reads), text::left_out(removed, lost, reads.len())))
+}
+
+/// The key and the element of each missing write that a disaster may have lost.
+fn lost_by_disasters(run: &Run, faults: &[Injected]) -> Vec<(u32, i64)> {
+    let mut lost = vec![];
+    for missing in writes::follow(run, faults, None).missing {
+        if let Some([first, last]) = missing.faults
+            && (first.is_disaster() || last.is_disaster())
+        {
+            lost.push((missing.write.key, missing.write.item));
+        }
+    }
+    lost
+}
+
+/// The key and the element of each insert with an unknown outcome that began before `time`.
+fn unknown_inserts_before(run: &Run, time: Time) -> impl Iterator<Item = (u32, i64)> {
+    run.record.operations.iter().filter_map(move |o| match (&o.call, &o.outcome) {
+        (&Call::Insert { key, element }, Outcome::Unknown(_)) if o.invoked < time => {
+            Some((key, element))
+        }
+        _ => None,
+    })
 }
 
 fn without(run: &Run, absent: &HashSet<(u32, i64)>, reads: &HashSet<u64>) -> Run {

@@ -23,10 +23,10 @@ const READY_DELAY: Duration = Duration::from_millis(100);
 /// What the record shows of the use of a node, from the least to the most.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Use {
-    None,
+    Unused,
     /// Its traffic was not measured, and the clients do not know which node has answered.
     Unknown,
-    Some,
+    Used,
 }
 
 /// A node, and the time in which it ran one version.
@@ -46,17 +46,17 @@ fn use_of(run: &Run, (node, time): &Term) -> Use {
     };
     let is_busy = || busy_at_times(run, period).iter().any(is_load);
     if sent.clone().any(|o| is_own(o) && o.outcome.is_ok()) || is_busy() {
-        return Use::Some;
+        return Use::Used;
     }
     if is_direct {
-        return Use::None;
+        return Use::Unused;
     }
     // A time without a whole sample is too short, if the node is measured otherwise.
     if period.measures(node) || period.0.is_empty() && run.traffic.all().measures(node) {
-        return Use::None;
+        return Use::Unused;
     }
     if sent.next().is_none() && !operations.is_empty() {
-        return Use::None;
+        return Use::Unused;
     }
     Use::Unknown
 }
@@ -87,7 +87,7 @@ fn uses<'a>(deploy: &Deploy<'a>) -> Vec<(Requirement<'a>, Use)> {
 
     let mut all = vec![];
     // A standby may have had no traffic before, and the peers of a canary run the old version, too.
-    if old.len() > 1 || use_of_new == Use::None {
+    if old.len() > 1 || use_of_new == Use::Unused {
         all.push((Requirement::Old, use_of_old));
     }
     all.push((Requirement::New, use_of_new));
@@ -101,7 +101,7 @@ fn uses<'a>(deploy: &Deploy<'a>) -> Vec<(Requirement<'a>, Use)> {
     all.extend(last_uses(deploy));
     for (is_rollback, terms) in [(false, &new), (true, &back)] {
         if has_subscription(run, &old) && !terms.is_empty() && !has_subscription(run, terms) {
-            all.push((Requirement::Subscribers { is_rollback }, Use::None));
+            all.push((Requirement::Subscribers { is_rollback }, Use::Unused));
         }
     }
     all
@@ -109,7 +109,7 @@ fn uses<'a>(deploy: &Deploy<'a>) -> Vec<(Requirement<'a>, Use)> {
 
 /// The most use that any of these nodes had in the part of its term that lies within `time`.
 fn most_use(run: &Run, terms: &[Term], time: &Range<Time>) -> Use {
-    let mut most = Use::None;
+    let mut most = Use::Unused;
     for (node, term) in terms {
         let part = term.start.max(time.start)..term.end.min(time.end);
         if !part.is_empty() {
@@ -140,12 +140,14 @@ fn has_subscription(run: &Run, terms: &[Term]) -> bool {
     })
 }
 
+/// The use of each node in the last part of each version's term.
+///
 /// If all nodes shared the load, each must do so again: a load balancer hides a node whose health check fails. On
 /// Kubernetes, the cluster reports that, and a Service does not move connections to a new pod.
 fn last_uses<'a>(deploy: &Deploy<'a>) -> Vec<(Requirement<'a>, Use)> {
     let run = deploy.run;
     let start = deploy.steps.first().map_or(Time::ZERO, |step| step.from);
-    let was_used = |node| use_of(run, &(node, start - LAST_PART..start)) == Use::Some;
+    let was_used = |node| use_of(run, &(node, start - LAST_PART..start)) == Use::Used;
     if run.record.header.layout().is_orchestrated(&deploy.fault.nodes)
         || !deploy.fault.nodes.iter().all(was_used)
     {
@@ -187,7 +189,7 @@ fn last_part(deploy: &Deploy, term: &Range<Time>) -> Option<Range<Time>> {
 /// Says which version got no traffic. A deploy that has ended early has other cases for that.
 pub(super) fn unused(deploy: &Deploy) -> Option<String> {
     deploy.fault.injected.as_ref().filter(|change| change.unproven.is_none())?;
-    let (requirement, _) = uses(deploy).into_iter().find(|(_, used)| *used == Use::None)?;
+    let (requirement, _) = uses(deploy).into_iter().find(|(_, used)| *used == Use::Unused)?;
     Some(text::unused(requirement, &failed_requests(deploy, requirement)) + &text::overlap(deploy))
 }
 

@@ -192,22 +192,30 @@ pub(crate) fn tests_syncs(run: &Run, fault: &FaultSpan) -> Option<bool> {
 
 /// Whether writes succeeded while syncs failed, and no power loss came during that time.
 pub(crate) fn hides_failed_syncs(run: &Run) -> bool {
-    Window::all(&run.record).any(|stall| {
-        let end = stall.fault.healed.as_ref().map_or(stall.end(), |heal| heal.issued);
-        let time = stall.injected.effective..end;
-        let is_cut = |cut: Window| {
-            time.contains(&cut.injected.issued) && tests_syncs(run, cut.fault).is_some()
-        };
-        let is_within = |write: &&Operation| {
-            time.contains(&write.invoked) && write.returned.is_some_and(|at| time.contains(&at))
-        };
-        let mut during = run.record.operations.iter().filter(is_within);
-        facts(run, stall.fault)
-            .iter()
-            .any(|(_, fact)| matches!(fact, DiskFact::Syncs { failed: true, .. }))
-            && during.any(|write| write.outcome.is_ok() && !write.call.is_read())
-            && !Window::all(&run.record).any(is_cut)
-    })
+    for window in Window::all(&run.record).filter(|window| fails_syncs(run, window.fault)) {
+        let end = window.fault.healed.as_ref().map_or(window.end(), |heal| heal.issued);
+        let time = window.injected.effective..end;
+        let has_acknowledged_write = run.record.operations.iter().any(|o| {
+            o.outcome.is_ok()
+                && !o.call.is_read()
+                && time.contains(&o.invoked)
+                && o.returned.is_some_and(|at| time.contains(&at))
+        });
+        let has_power_loss = Window::all(&run.record)
+            .any(|other| time.contains(&other.injected.issued) && is_power_loss(run, other.fault));
+        if has_acknowledged_write && !has_power_loss {
+            return true;
+        }
+    }
+    false
+}
+
+fn fails_syncs(run: &Run, fault: &FaultSpan) -> bool {
+    facts(run, fault).iter().any(|(_, fact)| matches!(fact, DiskFact::Syncs { failed: true, .. }))
+}
+
+fn is_power_loss(run: &Run, fault: &FaultSpan) -> bool {
+    facts(run, fault).iter().any(|(_, fact)| matches!(fact, DiskFact::Lost { .. }))
 }
 
 /// The nodes that have used asynchronous I/O while an agent held back their syncs.

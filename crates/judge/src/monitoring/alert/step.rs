@@ -123,18 +123,28 @@ impl<'a> States<'a> {
         let healed = fault.healed.as_ref()?.issued;
         let fired = self.firing(injected, window.end()).next()?.at;
         let mut during = self.between(fired, healed).filter(|sample| sample.returned < healed);
-        let end = during.find(|sample| is_firing(sample) != Some(true))?;
-        let is_back = |node: &NodeId| {
-            let mut starts =
-                record.nodes.iter().filter(|event| event.kind == NodeEventKind::Started);
-            starts.any(|event| event.node == *node && (injected..=end.returned).contains(&event.at))
-        };
-        // A pod's replacement can have another name.
+        let first_not_firing = during.find(|sample| is_firing(sample) != Some(true))?;
+        let stopped_at = first_not_firing.returned;
+
+        // The alert may rightly end once the nodes are back. A pod's replacement can have another name.
         let is_replaced =
             record.header.layout().is_orchestrated(&fault.nodes) && window.ends_by_itself();
-        let is_over = is_replaced || !fault.nodes.is_empty() && fault.nodes.iter().all(is_back);
-        let doubt = is_firing(end).is_none().then(|| self.gap(end.at, end.returned)).flatten();
-        (!is_over).then(|| EarlyEnd { fault, lead: healed.since(end.returned), doubt })
+        let has_restarted = |node: &NodeId| {
+            record.nodes.iter().any(|event| {
+                event.kind == NodeEventKind::Started
+                    && event.node == *node
+                    && (injected..=stopped_at).contains(&event.at)
+            })
+        };
+        let are_all_back = !fault.nodes.is_empty() && fault.nodes.iter().all(has_restarted);
+        if is_replaced || are_all_back {
+            return None;
+        }
+        let doubt = match is_firing(first_not_firing) {
+            None => self.gap(first_not_firing.at, stopped_at),
+            Some(_) => None,
+        };
+        Some(EarlyEnd { fault, lead: healed.since(stopped_at), doubt })
     }
 
     /// Returns why Prometheus did not answer at some time in this interval.

@@ -229,25 +229,25 @@ impl MachineFaults {
     ) -> Result<(), ChangeError> {
         let command = requests.iter().find_map(|request| request.command.clone());
         let mut failures = vec![];
-        // Heal commands run first, because other changes need a working Kubernetes node. The Kubernetes node is
-        // closed before a command takes it away.
-        let is_healed = changes
+        // Heal commands run first, because other changes need a working Kubernetes node.
+        let needs_heal = changes
             .active_command
             .as_ref()
             .is_some_and(|active_command| Some(&active_command.commands) != command.as_ref());
-        if is_healed
+        if needs_heal
             && changes.lost.is_active()
             && let Ok(Ok(node)) = timeout(LAST_CHECK_TIMEOUT, api.get(machine)).await
         {
             changes.observe(Instant::now(), machine, &node);
         }
-        if is_healed && let Some(active_command) = changes.active_command.as_mut() {
+        if needs_heal && let Some(active_command) = changes.active_command.as_mut() {
             changes.lost.end(&self.lapses);
             match self.heal_command(api, machine, active_command).await {
                 Ok(()) => changes.active_command = None,
                 Err(error) => failures.push(error),
             }
         }
+        // The cordon and the taints close the Kubernetes node before a command takes it away.
         let settings = MachineRequest::joined(requests);
         if !changes.settings.is(&settings) {
             let observe = |node: &Node| changes.observe(Instant::now(), machine, node);

@@ -431,8 +431,8 @@ fn spawn_reinjection(target: &Arc<RunningTarget>, member: &Member, cause: &'stat
     });
 }
 
-/// Injects the requested faults again in the node's current pod. Returns the state of the pod, or `None` if there is
-/// none.
+/// Injects the requested faults again in the node's current pod. Returns the state of the pod. `None`: there is no pod
+/// to wait for, because it is missing, out of reach or held silent, or the drill is ending.
 async fn reinject(
     target: &RunningTarget,
     member: &Member,
@@ -443,15 +443,15 @@ async fn reinject(
     if target.context.agents.shutdown.is_cancelled() {
         return Ok(None);
     }
-    let uid = state.current.uid.clone();
-    let faults = state.agents.network.describe_faults();
+    let uid_before = state.current.uid.clone();
+    let faults_before = state.agents.network.describe_faults();
     member.refresh(&mut state);
     // A pod that is not scheduled yet is handled once it is.
     let is_placed = !state.current.machine.is_empty() && !state.is_unreachable;
     if state.current.uid.is_empty() || state.current.terminating || !is_placed {
         return Ok(None);
     }
-    let same_pod = state.current.uid == uid;
+    let same_pod = state.current.uid == uid_before;
     let agent_exited = state.agents.network.agent_exited();
     if agent_exited {
         state.agents.network.remove_agent();
@@ -469,13 +469,14 @@ async fn reinject(
     if state.lost_process_faults().is_some() {
         member.wait_for_restart_report(&mut state).await;
     }
+    // The wait may have found a restarted or stopped container.
     if state.current.container.running && state.lost_process_faults().is_some() {
         member.process_agent(context, &mut state).await.map_err(|e| member.failed(e))?;
     }
     member.inject_process_faults(context, &mut state).await?;
     // A new pod without faults is not a lapse, because its peers' agents still held the links. A lost agent is one.
     if agent_exited && same_pod {
-        state.agents.note_gap(cause, faults);
+        state.agents.note_gap(cause, faults_before);
     }
     Ok(Some(observed))
 }

@@ -114,7 +114,7 @@ impl<'a> Restored<'a> {
 
     /// Examines the place of the copy before its restore.
     pub async fn check_place(&mut self) -> Result<&'static str, CopyError> {
-        self.check().await?;
+        self.verify_separate_and_close().await?;
         Ok("the place of the copy shares no node, volume or address with the source, and shows \
              no fresh write")
     }
@@ -236,7 +236,7 @@ impl<'a> Restored<'a> {
 
     /// Fails unless it is separate from the source, and closes it. A restore that failed may still have opened a way to
     /// the source. Only nodes that do not start cannot show a write.
-    async fn check(&mut self) -> Result<(), CopyError> {
+    async fn verify_separate_and_close(&mut self) -> Result<(), CopyError> {
         let checked = async {
             if self.check_resources().await? && self.book.is_none() {
                 let _ = self.start().await;
@@ -359,31 +359,38 @@ impl<'a> Restored<'a> {
         Ok(self.context.journal([entry.map_err(Abort::failed)?]).await?.pop())
     }
 
-    /// Restores the copy, records its reads, and removes it.
+    /// Restores the copy, records its reads, and removes it. Returns the proof of the fault.
     pub async fn run(&mut self) -> Result<&'static str, CopyError> {
         let context = self.context;
-        let entry = self.journal_cleanup().await?;
+        let cleanup_entry = self.journal_cleanup().await?;
+        // A copy is also verified and removed if its restore has failed.
         let restored = self.restore().await;
-        if let Err(error) = self.check().await {
+        if let Err(error) = self.verify_separate_and_close().await {
             // No one should be advised to run `cleanup` on the source.
-            context.close_entry(entry);
-            return Err(if entry.is_some() { CopyError::Kept(error.into()) } else { error });
+            context.close_entry(cleanup_entry);
+            let has_cleanup = cleanup_entry.is_some();
+            return Err(if has_cleanup { CopyError::Kept(error.into()) } else { error });
         }
-        let mut cleaned = Ok(());
-        if let Some(run) = self.spec.cleanup.clone() {
-            let command = RunnableCommand::new(run, Span(leftovers::LIMIT));
-            let commands = self.backups.commands;
-            let purpose = commands.purpose(Stage::Cleanup, &[]);
-            let end = context.stop.hard.cancelled();
-            cleaned = match commands.run(&command, purpose, end).await {
-                Some(result) => result.map_err(CopyError::Cleanup),
-                None => Err(Abort::Interrupted.into()),
-            };
-        }
+        let cleaned = self.clean_up().await;
         if cleaned.is_ok() {
-            context.close_entry(entry);
+            context.close_entry(cleanup_entry);
         }
-        restored?.into_iter().flatten().for_each(|read| context.emit(EventKind::Protection(read)));
-        cleaned.map(|()| "the copy is still separate from the source")
+        for read in restored?.unwrap_or_default() {
+            context.emit(EventKind::Protection(read));
+        }
+        cleaned?;
+        Ok("the copy is still separate from the source")
+    }
+
+    /// Runs the command `cleanup`, if there is one.
+    async fn clean_up(&mut self) -> Result<(), CopyError> {
+        let Some(run) = self.spec.cleanup.clone() else { return Ok(()) };
+        let command = RunnableCommand::new(run, Span(leftovers::LIMIT));
+        let commands = self.backups.commands;
+        let purpose = commands.purpose(Stage::Cleanup, &[]);
+        match commands.run(&command, purpose, self.context.stop.hard.cancelled()).await {
+            Some(result) => result.map_err(CopyError::Cleanup),
+            None => Err(Abort::Interrupted.into()),
+        }
     }
 }

@@ -32,6 +32,7 @@ impl Reconciler {
         if nodes.is_empty() {
             return None;
         }
+        // A change without a new fault applies the nodes' conditions again, and proves the heals in `healed`.
         Some(self.change(&nodes, None).await)
     }
 }
