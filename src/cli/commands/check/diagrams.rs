@@ -1,6 +1,6 @@
 //! Writes diagrams of failed checks to files: an HTML page for each check, and each diagram as SVG.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -12,13 +12,10 @@ use firedrill_runner::judge::{render_page, slug};
 /// Writes the pages for `--explain`, with each diagram as a separate SVG file.
 pub fn write_all(reports: &mut [RunReport], folder: &Path) -> Result<(), CliError> {
     // Histories from different folders may have the same name.
-    let mut known: BTreeMap<String, u32> = BTreeMap::new();
+    let mut prefixes = BTreeSet::new();
     for report in reports {
-        let mut prefix = slug(&report.scenario);
-        let times = known.entry(prefix.clone()).and_modify(|times| *times += 1).or_insert(1);
-        if *times > 1 {
-            prefix += &format!("-{times}");
-        }
+        let prefix = unused_name(&slug(&report.scenario), &prefixes);
+        prefixes.insert(prefix.clone());
         for case in report.cases.iter_mut() {
             if case.explanations.is_empty() {
                 if case.status == Status::Fail {
@@ -39,8 +36,32 @@ pub fn write_all(reports: &mut [RunReport], folder: &Path) -> Result<(), CliErro
     Ok(())
 }
 
+/// The name itself, or else the name with the first free number from 2.
+fn unused_name(name: &str, used: &BTreeSet<String>) -> String {
+    let mut candidate = name.to_string();
+    let mut number = 1;
+    while used.contains(&candidate) {
+        number += 1;
+        candidate = format!("{name}-{number}");
+    }
+    candidate
+}
+
 fn write(path: &Path, text: &str) -> Result<(), CliError> {
     let folder = path.parent().map_or_else(PathBuf::new, Path::to_path_buf);
     let written = fs::create_dir_all(folder).and_then(|()| fs::write(path, scrub(text).as_bytes()));
     written.map_err(|source| CliError::write(path, source))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbered_name_does_not_overwrite_another_history() {
+        let used = BTreeSet::from(["a".to_string(), "a-2".to_string()]);
+        assert_eq!(unused_name("b", &used), "b");
+        assert_eq!(unused_name("a", &used), "a-3");
+        assert_eq!(unused_name("a-2", &used), "a-2-2");
+    }
 }
