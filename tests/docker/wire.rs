@@ -65,9 +65,12 @@ fn idle_connection_at_a_published_port_ends_as_after_a_reboot() {
             "services: {{server: {{image: firedrill/patroni, entrypoint: [python3, /wire.py, serve], volumes: ['{mount}'], ports: ['127.0.0.1::5000']}}}}"
         ),
     );
+    // Only a node that the scenario lets die silently gets a relay.
     home.write(
         "s.yaml",
-        "name: wire\ntarget: {docker: {compose: compose.yaml, ports: {client: 5000}}}",
+        "name: wire
+target: {docker: {compose: compose.yaml, ports: {client: 5000}}}
+on_demand: [{name: death, inject: {kill: {nodes: server, silent: true}}}]",
     );
     let mut drill = home.start("serve --scenario s.yaml --yes");
     let api = Api::of(&mut drill, "control");

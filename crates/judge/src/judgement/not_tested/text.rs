@@ -134,7 +134,8 @@ pub fn unmoved_leader(fault: &FaultSpan, group: Option<&str>, leader: &NodeId) -
 pub fn reset_for_clients(all: &[&FaultSpan]) -> String {
     format!(
         "silence for the drill's clients: the Docker host closed their connections to a published \
-         port in {}; name that port in the target's `ports`, and use neither `url` nor generators",
+         port in {}; name that port in the target's `ports`, use neither `url` nor generators, and \
+         with `serve`, list the fault under `on_demand`",
         faults(all)
     )
 }
