@@ -51,6 +51,8 @@ struct Unexplained<'a> {
     forced: Vec<Suspect<'a>>,
     /// Those of sessions that were older than any other has become.
     undecided: Vec<Suspect<'a>>,
+    /// The lowest age at which a session that met no fault was rejected.
+    shortest_natural_life: Option<Duration>,
 }
 
 /// The latest fault that was active during the life of a session.
@@ -70,7 +72,7 @@ impl<'a> Unexplained<'a> {
             .filter(|logout| fault_during(logout, faults).is_none())
             .map(|logout| logout.age)
             .min();
-        let mut found = Unexplained::default();
+        let mut found = Unexplained { shortest_natural_life, ..Unexplained::default() };
         for logout in &logins.logouts {
             let Some(fault) = fault_during(logout, faults) else { continue };
             let age = logout.age + LIFE_TOLERANCE;

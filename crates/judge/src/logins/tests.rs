@@ -62,6 +62,13 @@ fn drill_waits_until_a_session_is_as_old_as_the_rejected_ones() {
 }
 
 #[test]
+fn sessions_that_are_used_too_seldom_get_a_remedy() {
+    let finding = judge(&run(&[[26, 13, 10], [46, 20, 10]]), 0);
+    assert_eq!(finding.code, Code::TooShort);
+    assert!(finding.summary.contains("after 20 s; with fewer `workers`"), "{finding:?}");
+}
+
+#[test]
 fn check_does_not_apply_without_a_login() {
     let mut anonymous = run(&[]);
     anonymous.logins = None;
