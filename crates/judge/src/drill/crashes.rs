@@ -72,6 +72,14 @@ impl Crashes {
         all
     }
 
+    /// The first of the crashes, if the node has no process now.
+    pub(crate) fn down_since(&self) -> Option<Time> {
+        match self.running_since {
+            Some(_) => None,
+            None => self.times.first().copied(),
+        }
+    }
+
     /// Whether the node loops. It has `timeout` after its first crash to start a process that stays up.
     pub fn stability(&self, now: Time, timeout: Duration) -> Stability {
         let (Some(first), Some(last)) = (self.times.first(), self.times.last()) else {

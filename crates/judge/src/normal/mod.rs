@@ -17,13 +17,13 @@ use serde::Deserialize;
 
 use crate::claims::claim::{Claim, Evaluation, combine};
 use crate::claims::requirement::{Drill, Requirement};
-use crate::drill::crashes::last_changes;
+use crate::drill::crashes::Crashes;
 use crate::times::window::{Window, first_injection, last_active, next_injection};
 use crate::{Code, Measurement};
 use firedrill_record::history::deploys::DeployFact;
 use firedrill_record::history::run::{NodeState, Run};
 use firedrill_record::history::runbook::Phase;
-use firedrill_record::history::{Change, FaultSpan, NodeEvent, NodeEventKind, Time};
+use firedrill_record::history::{Change, FaultSpan, NodeEvent, Time};
 use firedrill_record::inventory::NodeId;
 use firedrill_record::quantity::Span;
 
@@ -160,18 +160,18 @@ impl Observation<'_> {
     }
 }
 
-/// The nodes that have crashed and are still dead at `end`, each with the time since which they should have run.
-pub fn dead_nodes<'a>(
-    events: &'a [NodeEvent],
-    heal: &Change,
-    end: Time,
-) -> impl Iterator<Item = (&'a NodeId, Time)> + use<'a> {
-    let healed_at = heal.issued;
-    last_changes(events, end)
-        .into_values()
-        .filter(|event| matches!(event.kind, NodeEventKind::Died(_)))
-        .filter(|event| !event.kind.is_regular_exit())
-        .map(move |event| (&event.node, event.at.max(healed_at)))
+/// The nodes that have crashed and are still dead at `end`, each with the time since which they should have run. A
+/// restart that soon ends in the next crash does not reset that time.
+pub fn dead_nodes(events: &[NodeEvent], heal: &Change, end: Time) -> Vec<(NodeId, Time)> {
+    let until_end: Vec<NodeEvent> =
+        events.iter().filter(|event| event.at <= end).cloned().collect();
+    let mut all = vec![];
+    for (node, crashes) in Crashes::since(&until_end, Time::ZERO) {
+        if let Some(first_crash) = crashes.down_since() {
+            all.push((node.clone(), first_crash.max(heal.issued)));
+        }
+    }
+    all
 }
 
 /// The failure for the first node that stayed dead for longer than the limit. It needs no link, so it also finds a
@@ -179,8 +179,9 @@ pub fn dead_nodes<'a>(
 fn measure_dead_node(run: &Run, limit: Span) -> Option<Measurement> {
     calm_times(run).into_iter().find_map(|calm| {
         let (node, since) = dead_nodes(&run.record.nodes, calm.heal, calm.end)
+            .into_iter()
             .find(|(_, since)| calm.end.since(*since) > limit.0)?;
-        let summary = text::stayed_dead(node, calm.end.since(since), calm.fault, limit);
+        let summary = text::stayed_dead(&node, calm.end.since(since), calm.fault, limit);
         let failure = Measurement::new(Code::NotBackToNormal, summary);
         Some(failure.about(node.to_string()).during(Some(calm.fault)))
     })

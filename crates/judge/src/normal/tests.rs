@@ -6,6 +6,7 @@ use super::*;
 use crate::drill::doubts::decide;
 use crate::fixtures::{kill, ms, record, whole};
 use crate::{Analysis, Finding};
+use firedrill_record::history::NodeEventKind;
 use firedrill_record::history::run::NodeChange;
 use firedrill_record::history::traffic::{Party, Quiet, Reading, Route, TrafficSample, Volume};
 use firedrill_record::inventory::{Inventory, Node};
@@ -165,8 +166,21 @@ fn dead_node_fails_without_a_link() {
     quiet.record.nodes.push(event(7, NodeEventKind::Died("exit code 1".into())));
     assert_eq!(
         judge(&quiet, 20).summary,
-        "worker died, and stayed dead for 30 s after the heal of fault 1: kill n1; limit 20s"
+        "worker died, and was not back for 30 s after the heal of fault 1: kill n1; limit 20s"
     );
     quiet.record.nodes.push(event(12, NodeEventKind::Started));
     assert_eq!(judge(&quiet, 20).code, Code::Ok);
+}
+
+#[test]
+fn only_a_restart_that_lasts_ends_the_time_of_a_dead_node() {
+    let event = |second, kind| NodeEvent { at: at(second), node: "worker".into(), kind };
+    let crash = |second| event(second, NodeEventKind::Died("exit code 1".into()));
+    let code_with_restart_at = |second| {
+        let mut quiet = run(&[]);
+        quiet.record.nodes.extend([crash(11), event(second, NodeEventKind::Started), crash(30)]);
+        judge(&quiet, 20).code
+    };
+    assert_eq!(code_with_restart_at(29), Code::NotBackToNormal);
+    assert_eq!(code_with_restart_at(12), Code::Ok);
 }

@@ -65,7 +65,7 @@ pub(super) fn not_back(one: &Observation, limit: Span) -> String {
 
 pub(super) fn stayed_dead(node: &NodeId, time: Duration, fault: &FaultSpan, limit: Span) -> String {
     format!(
-        "{node} died, and stayed dead for {} after the heal of {}; limit {limit}",
+        "{node} died, and was not back for {} after the heal of {}; limit {limit}",
         seconds(time),
         describe::fault(fault)
     )

@@ -50,16 +50,17 @@ impl WholeSystem<'_> {
 
     /// A node or a link that the check `back-to-normal` still waits for.
     pub fn missing_for_check(&self, timeline: &Timeline) -> Option<Missing> {
-        self.dead_node(timeline).or_else(|| self.missing_link(timeline))
-    }
-
-    fn dead_node(&self, timeline: &Timeline) -> Option<Missing> {
         // A little longer than the limit, so that the record shows that it was missed.
         let wait = self.traffic.limit_of_links()? + TICK;
         let now = self.context.now();
-        let events = self.nodes.events.lock();
-        let (node, since) = normal::dead_nodes(&events, last_heal(timeline)?, now)
-            .find(|(_, since)| now < *since + wait)?;
+        let dead_nodes = normal::dead_nodes(&self.nodes.events.lock(), last_heal(timeline)?, now);
+        let Some((node, since)) = dead_nodes.into_iter().min_by_key(|(_, since)| *since) else {
+            return self.missing_link(timeline);
+        };
+        if now >= since + wait {
+            // The check has failed. Each restart of that node would begin a new wait for its links.
+            return None;
+        }
         Some(Missing { what: format!("{node} is dead"), remaining: (since + wait).since(now) })
     }
 
