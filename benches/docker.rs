@@ -108,7 +108,8 @@ async fn target(run: &str, names: &[String], folder: &Path) -> Outcome<(Docker, 
         searches_links: false,
         scaling: None,
         run: run.into(),
-        folder: folder.into(),
+        log_folder: Some(folder.into()),
+        quotes_logs: true,
         engine: None,
         compose: None,
         nodes: found.into_iter().map(|node| (node.id, node.zone)).collect(),
@@ -232,7 +233,7 @@ fn sites(folder: &Path) -> Outcome<()> {
         let scenario = json!({"name": "bench", "target": target, "faults": faults, "recover": "1s", "probes": [probe]});
         std::fs::write(folder.join("s.yaml"), scenario.to_string())?;
         let mut drill = Command::new(firedrill_testkit::binary());
-        drill.args(["run", "s.yaml", "--json", "r.json"]).current_dir(folder).output()?;
+        drill.args(["run", "s.yaml", "--yes", "--json", "r.json"]).current_dir(folder).output()?;
         let report: Value = serde_json::from_slice(&std::fs::read(folder.join("r.json"))?)?;
         let [cut, heal] = ["injected", "healed"].map(|change| {
             let took = |fault: &Value| {
@@ -400,7 +401,8 @@ fn overhead(folder: &Path) -> Outcome<()> {
         compose_times.push(up? + down?);
 
         let mut drill = Command::new(firedrill_testkit::binary());
-        let total = time_command(folder, drill.args(["run", "s.yaml", "--json", "r.json"]))?;
+        let total =
+            time_command(folder, drill.args(["run", "s.yaml", "--yes", "--json", "r.json"]))?;
         drill_times.push(total.saturating_sub(load_duration(folder)?));
     }
     println!(

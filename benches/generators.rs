@@ -70,6 +70,7 @@ fn measure(rate: u32) -> Result<(), Box<dyn Error>> {
     command.args([
         "run",
         "-q",
+        "--yes",
         "s.yaml",
         "--await-generators",
         "1",

@@ -54,7 +54,8 @@ impl Namespace {
     fn options(&self, selector: PodSelector) -> Options {
         Options {
             run: format!("bench-{:08x}", rand::random::<u32>()),
-            folder: self.home.path("run"),
+            log_folder: Some(self.home.path("run")),
+            quotes_logs: true,
             grace_period: Duration::from_secs(14),
             cluster: self.which(),
             pods: pods(&self.name, selector),

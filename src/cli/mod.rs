@@ -33,6 +33,7 @@ use firedrill_target::TargetError;
 /// Runs the program with the process's arguments. Invalid arguments end the process with exit code 2.
 pub fn main() -> ExitCode {
     firedrill_agent::open_files::raise();
+    firedrill_core::secret::remember_environment();
     firedrill_runner::operator::set_commit(env!("FIREDRILL_COMMIT"));
     let mut command = args::help::with_groups(Cli::command());
     // The installer of 0.1.0 compares the whole line of a plain `--version`.

@@ -3,7 +3,9 @@
 //! Whether to use colour depends on `NO_COLOR`, `CLICOLOR`, `CLICOLOR_FORCE`, `CI` and on whether the output is a
 //! terminal; `anstream` decides. A closed pipe (`| head`) ends the output without an error.
 
-use std::io::{self, ErrorKind, IsTerminal, Write};
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, ErrorKind, IsTerminal, Write};
+use std::os::fd::AsFd;
 use std::sync::LazyLock;
 
 use anstream::AutoStream;
@@ -39,15 +41,31 @@ pub fn say(line: &str) {
     let _ = write_all(&mut AutoStream::auto(io::stderr()), &format!("{}\n", scrub(line)));
 }
 
-/// Whether a user can answer a question: standard input and standard error are terminals, and this is not a CI job.
+/// Whether a user watches: standard input and standard error are terminals, and this is not a CI job.
 pub(crate) fn is_attended() -> bool {
     io::stdin().is_terminal() && io::stderr().is_terminal() && !in_ci()
 }
 
+/// Whether a user can answer a question, also if a pipe or a script is in between.
+pub(crate) fn can_ask() -> bool {
+    is_attended() || !in_ci() && controlling_terminal().is_some()
+}
+
+/// The controlling terminal, unless this process is in its background, where reading would stop it.
+fn controlling_terminal() -> Option<File> {
+    let terminal = File::options().read(true).write(true).open("/dev/tty").ok()?;
+    (is_foreground_of(&terminal) == Some(true)).then_some(terminal)
+}
+
 /// Whether this process may read from its terminal. `None`: the input is none, or its process group is outside this PID
-/// namespace. `getpgrp` comes last, because rustix must not get the 0 of such a group.
+/// namespace.
 pub(crate) fn is_in_foreground() -> Option<bool> {
-    rustix::termios::tcgetpgrp(io::stdin()).ok().map(|group| group == rustix::process::getpgrp())
+    is_foreground_of(io::stdin())
+}
+
+/// `getpgrp` comes last, because rustix must not get the 0 of a group outside this PID namespace.
+fn is_foreground_of(terminal: impl AsFd) -> Option<bool> {
+    rustix::termios::tcgetpgrp(terminal).ok().map(|group| group == rustix::process::getpgrp())
 }
 
 /// Whether this is a CI job, whose output goes to a log.
@@ -55,13 +73,23 @@ pub(crate) fn in_ci() -> bool {
     is_set("CI")
 }
 
-/// Asks a question on standard error. Only `y` and `yes` mean yes; the end of the input means no.
-pub(crate) fn confirm(question: &str) -> bool {
-    let _ = write_all(&mut AutoStream::auto(io::stderr()), &format!("{question} [y/N] "));
+/// Shows a description and asks a question. Only `y` and `yes` mean yes; the end of the input means no.
+pub(crate) fn confirm(description: &str, question: &str) -> bool {
+    let prompt = format!("{}\n{question} [y/N] ", scrub(description));
+    if is_attended() {
+        return ask(&prompt, &mut AutoStream::auto(io::stderr()), io::stdin().lock());
+    }
+    controlling_terminal()
+        .is_some_and(|terminal| ask(&prompt, &mut &terminal, BufReader::new(&terminal)))
+}
+
+fn ask(prompt: &str, output: &mut impl Write, mut input: impl BufRead) -> bool {
+    let _ = write_all(output, prompt);
     let mut answer = String::new();
-    let read = io::stdin().read_line(&mut answer);
+    let read = input.read_line(&mut answer);
     if !answer.ends_with('\n') {
-        say(""); // after Ctrl-D, the cursor is still on the line of the question
+        // After Ctrl-D, the cursor is still on the line of the question.
+        let _ = write_all(output, "\n");
     }
     read.is_ok() && is_yes(&answer)
 }

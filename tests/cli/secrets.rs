@@ -150,6 +150,56 @@ fn aborted_drill_leaves_no_secret() {
 }
 
 #[test]
+fn heal_redacts_the_logs_and_runs_a_command_whose_password_is_in_no_file_of_the_run() {
+    let Some(home) = home("{env: SECRET}") else { return };
+    let fault = "{at: 1s, for: 60s, inject: {command: {inject: [touch, down], prove: [test, -e, down], \
+                 heal: [sh, -c, 'echo $2 >healed; rm down', redis-cli, -a, in-a-step-1]}}}";
+    let scenario =
+        home.read("s.yaml").replace("{at: 1s, for: 500ms, inject: {pause: {nodes: one}}}", fault);
+    home.write(
+        "s.yaml",
+        &scenario.replace("duration: 2s", "").replace("starts with", "has $DATABASE_URL and"),
+    );
+    let drill = drill_until(&home, "fault 1: injected", || {
+        let mut command = home.command("run s.yaml");
+        command.env("SECRET", SECRET).env("DATABASE_URL", "host=db x://app:inherited-2@db");
+        home.start_command(command)
+    });
+    home.kill_all(drill);
+    let text_in = |folder: &Path| -> String {
+        let texts = files(folder).into_iter().map(|path| fs::read(path).unwrap());
+        String::from_utf8_lossy(&texts.flatten().collect::<Vec<_>>()).into()
+    };
+    assert!(!text_in(&home.run_folder()).contains("in-a-step-1"));
+    assert_clean("the state of the machine", &text_in(&home.path("state")));
+
+    let output = home.run("heal --machine").expect(0, &["healed"]);
+    assert_eq!(home.read("healed"), "in-a-step-1\n");
+    let all = [output.out, output.err, text_in(&home.run_folder()), text_in(&home.path("state"))]
+        .concat();
+    assert!(all.contains("@db and <redacted>"));
+    assert_clean("the healed run", &all);
+    assert!(!all.contains("in-a-step-1") && !all.contains("inherited-2"));
+    assert_eq!(home.path("state").read_dir().unwrap().count(), 0);
+}
+
+#[test]
+fn control_token_is_not_in_the_log_of_a_job() {
+    let home = Home::new();
+    home.write("s.yaml", SHORT);
+    let mut command = home.command("run s.yaml --ui");
+    command.env("CI", "true");
+    let mut drill = home.start_command(command);
+    let log = drill.wait_for("load begins").stderr();
+    let (_, rest) = log.split_once("control  in the file ").unwrap();
+    let link = fs::read_to_string(rest.lines().next().unwrap()).unwrap();
+    let (_, token) = link.trim().split_once('#').unwrap();
+    let output = drill.interrupt();
+    assert!(token.len() == 32 && !output.err.contains(token) && !output.out.contains(token));
+    home.assert_nothing_left();
+}
+
+#[test]
 fn exec_client_gets_secrets_from_its_environment() {
     let home = Home::new();
     let script = "import os, sys\nsys.stderr.write('it is ' + os.environ['OWN_TOKEN'] + '\\n')\nsys.exit(3)\n";

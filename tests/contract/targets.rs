@@ -136,7 +136,8 @@ pub fn container() -> Option<TestTarget> {
         searches_links: false,
         scaling: None,
         run: run.clone(),
-        folder: containers.0.home.path("run"),
+        log_folder: Some(containers.0.home.path("run")),
+        quotes_logs: true,
         engine: None,
         compose: None,
         selector: docker::Selector::Project { project, services: vec![] },
@@ -215,7 +216,8 @@ pub fn pod() -> Option<TestTarget> {
         nodes.iter().map(|node| (node.clone(), test_target(node).replace('n', "dc"))).collect();
     let options = kubernetes::Options {
         run: run.clone(),
-        folder: members.home.path("run"),
+        log_folder: Some(members.home.path("run")),
+        quotes_logs: true,
         cluster: kubernetes::Which {
             kubeconfig: Some(kubeconfig),
             context: None,

@@ -38,7 +38,7 @@ fn declined_drill_changes_nothing_and_is_reported() {
 }
 
 #[test]
-fn drill_starts_after_yes_and_does_not_ask_without_a_terminal() {
+fn running_system_is_drilled_only_after_a_yes() {
     if !engine() {
         return;
     }
@@ -60,11 +60,29 @@ fn drill_starts_after_yes_and_does_not_ask_without_a_terminal() {
     drill.wait_for("fault 1: injected");
     drill.end().expect(0, &["PASS  short"]);
     assert_ne!(started(), before);
-    // Without a terminal, and with `--yes`, firedrill does not ask.
+
+    let before = started();
+    let home = &single_node.home;
+    let mut piped = in_terminal(home, "run s.yaml 2>&1 </dev/null | cat");
+    piped.wait_for("Run this drill? [y/N]");
+    answer(&mut piped, "n\n");
+    piped.end().expect(0, &["nothing was changed"]);
+    let inject = format!(
+        "inject --containers {} {{\"kill\":{{\"nodes\":\"all\"}}}} --for 1s",
+        single_node.name
+    );
+    for arguments in ["run s.yaml", "try s.yaml", &inject] {
+        home.run_command(home.unconfirmed(arguments)).expect(2, &["no terminal", "add --yes"]);
+    }
+    assert_eq!(started(), before);
+
+    // In a CI job, and with `--yes`, firedrill does not ask.
     let prompt = "[y/N]";
-    let mut script = single_node.home.start("run s.yaml");
-    script.wait_for("load begins");
-    let output = script.interrupt().expect(3, &["Docker engine", &single_node.name]);
+    let mut job = home.unconfirmed("run s.yaml");
+    job.env("CI", "true");
+    let mut job = home.start_command(job);
+    job.wait_for("load begins");
+    let output = job.interrupt().expect(3, &["Docker engine", &single_node.name]);
     assert!(!output.err.contains(prompt), "{}", output.err);
     let mut agreed = in_terminal(&single_node.home, "run s.yaml --yes");
     agreed.wait_for("load begins");

@@ -87,8 +87,7 @@ mod long {
         }
         let home = Home::new();
         home.write("compose.yaml", COMPOSE);
-        home.run("new s.yaml --from compose.yaml")
-            .expect(0, &["s-cache.password", "firedrill plan"]);
+        home.run("new s.yaml --from compose.yaml").expect(0, &["firedrill plan"]);
         let text = home.read("s.yaml");
         assert!(!text.contains("s3cret") && text.contains("zone_label: dc"), "{text}");
         home.run("plan s.yaml").expect(0, &["kill the leader of cache", "kill web (dc1)"]);

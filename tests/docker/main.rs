@@ -18,6 +18,7 @@ mod exec_clients;
 mod explore;
 mod faults;
 mod first_drill;
+mod folders;
 mod groups;
 mod host_unchanged;
 mod image;

@@ -128,10 +128,7 @@ fn running_copy_of_the_project_is_not_disturbed() {
     };
     let running = snapshot();
     let files = || before.home.path("settings").read_dir().unwrap().count();
-    before
-        .home
-        .run("plan s.yaml")
-        .expect(0, &["is used by container", "/settings, which contains data"]);
+    before.home.run("plan s.yaml").expect(0, &["is used by container", "its own copy of"]);
     before.home.run("run s.yaml").expect(0, &["PASS"]);
     assert_eq!((snapshot(), files()), (running, 1));
     assert!(!before.home.path("logs").exists(), "the drill creates no folder on the host");

@@ -92,7 +92,7 @@ checks: [{{recovery: {{within: 20s}}}}]
 }
 
 #[test]
-fn volumes_that_scaling_would_delete_are_named_and_a_fence_is_refused() {
+fn scaling_and_fences_that_would_delete_volumes_are_refused() {
     let Some(cluster) = cluster().filter(|cluster| cluster.is_lab()) else {
         return println!("skipped: only the lab has the image");
     };
@@ -137,7 +137,7 @@ checks: [{{recovery: {{within: 20s, from: heal}}}}]
     let fence = "inject: {stop: {nodes: db-0}}, failover: [{stop: db/all}]";
     run("run s.yaml", fence).expect(2, &["delete its volumes: data-db-0, data-db-1", "`Retain`"]);
     run("plan s.yaml", "inject: {scale: {to: 1}}")
-        .expect(0, &["deletes the volumes data-db-1 with"]);
+        .expect(2, &["delete its volumes: data-db-1;", "`Retain`"]);
     let retain = r#"{"spec":{"persistentVolumeClaimRetentionPolicy":{"whenScaled":"Retain"}}}"#;
     members.kubectl(&format!("patch statefulset db -p {retain}"));
     run("plan s.yaml", fence)

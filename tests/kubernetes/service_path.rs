@@ -81,12 +81,22 @@ fn relays_find_a_service_that_does_not_route_and_the_imitation_admits_it() {
 }
 
 #[test]
-fn relays_disappear_after_sigkill() {
+fn relays_serve_no_other_pod_and_disappear_after_sigkill() {
     let Some(members) = web() else { return };
     write_scenario(&members, &with_relays(&members), "10m");
     let mut drill = members.home.start_command(members.command("run s.yaml -v"));
     drill.wait_for("through relay pods");
-    assert!(!relays(&members).is_empty());
+    let pods = members.get("pods?labelSelector=firedrill.relay");
+    let relay = text_at(&items(&pods)[0], "/status/podIP");
+    let request = |address: &str| {
+        let namespace = &members.namespace;
+        let wget = format!("exec -n {namespace} deploy/web -- wget -q -T 5 -O - http://{address}/");
+        members.cluster.try_kubectl(&wget)
+    };
+    assert!(request("127.0.0.1:8080").status.success());
+    let refused = request(&format!("{relay}:8470"));
+    let error = String::from_utf8_lossy(&refused.stderr);
+    assert!(error.contains("reset by peer") || error.contains("error getting response"), "{error}");
     members.home.kill_all(drill);
     assert_no_relays(&members);
 }

@@ -88,17 +88,14 @@ mod long {
         start("second");
         wait_for_log("second", "not run: halted by");
         switch("resume").expect(0, &[]);
-        // The roles of earlier releases have no rule for the switch.
+        // A drill that could not be halted does not start.
         let old: Vec<&str> = printed
             .lines()
             .filter(|line| !line.contains("firedrill-halt") && !line.contains("[leases]"))
             .collect();
         apply(&old.join("\n"), "");
         start("third");
-        wait_for_log("third", "cannot read the stop switch");
-        wait_for_log("third", "fault 1: injected");
-        switch("halt").expect(0, &["third"]);
-        wait_for_cut(&members, false);
+        wait_for_log("third", "firedrill-halt");
         members.assert_no_agents();
     }
 }

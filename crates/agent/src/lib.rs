@@ -11,6 +11,7 @@
 //! | [`open_files`] | raises the limit of open files, and keeps a reserve for heals |
 //! | [`tree`] | deletes trees of files, without following links or entering mounts |
 //! | [`disks`] | the agent that owns the nodes' data: power loss, stalled syncs, damaged files |
+//! | `copy` | copies the folders of the host for a drill's own Compose project |
 //! | `conversation` | the line protocol that all agents speak, with its lease |
 //! | `network` | the agent in a node's network namespace: link and DNS faults |
 //! | `node_process` | the agent in a node's process namespace: resources, disks, syncs, clocks, pauses |
@@ -18,8 +19,8 @@
 //! | `control` | the runner's side of the agents: sends orders, and proves their effect |
 //! | `error` | all errors, and their messages |
 //!
-//! `conversation`, `network`, `node_process`, `relay`, `control` and most of `disks` need the feature `agents`. Only
-//! the agents need privileges. They are separate processes, so that each has only those for its own faults.
+//! `copy`, `conversation`, `network`, `node_process`, `relay`, `control` and most of `disks` need the feature `agents`.
+//! Only the agents need privileges. They are separate processes, so that each has only those for its own faults.
 //!
 //! The crate has no `unsafe` code: rustix, nix and tappers make the system calls.
 
@@ -29,6 +30,8 @@ pub mod command;
 pub mod control;
 #[cfg(feature = "agents")]
 pub mod conversation;
+#[cfg(feature = "agents")]
+pub mod copy;
 pub mod disks;
 mod error;
 pub mod folders;

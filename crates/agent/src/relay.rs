@@ -1,20 +1,26 @@
 //! A relay: runs in a pod, and forwards each TCP connection to one address, that of a Service. It neither retries nor
 //! reuses connections, so that a client sees what a pod of the cluster would see.
 //!
-//! Invariant: the relay ends when the runner's control connection closes, or is silent for the lease.
+//! Invariants: the relay ends when the runner's control connection closes, or is silent for the lease. It forwards only
+//! connections from the address of that runner and from its load generators, so that no other pod can use it to get
+//! past a NetworkPolicy.
 //!
-//! On the control connection, the relay first sends its [`Reach`] as a line of JSON. Then it answers each byte with
-//! one byte: 1 if it has failed a client since the last answer for lack of its own resources, otherwise 0.
+//! On the control connection, the runner first sends its [`Key`]. The relay answers with its [`Reach`] as a line of
+//! JSON. Then it answers each byte with one byte: 1 if it has failed a client since the last answer for lack of its own
+//! resources, otherwise 0.
 
 use std::io;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use futures::StreamExt;
 use futures::future::join_all;
+use futures::stream::FuturesUnordered;
 use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
@@ -47,24 +53,66 @@ pub struct Reach {
     pub endpoints: Vec<Connect>,
 }
 
-/// Forwards connections to `service` until the runner is gone. `endpoints` are only tested.
-pub async fn serve(
-    lease: Duration,
-    service: SocketAddr,
-    endpoints: &[SocketAddr],
-) -> io::Result<()> {
+/// The random bytes with which a runner proves that the relay is its own.
+pub type Key = [u8; 32];
+
+/// The digest of a key. Only this is in the relay's pod, which others can read.
+pub fn digest(key: &Key) -> String {
+    Sha256::digest(key).iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// The settings of a relay.
+#[derive(Debug)]
+pub struct Options {
+    /// How long the runner may be silent.
+    pub lease: Duration,
+    /// The [`digest`] of the runner's key.
+    pub key_digest: String,
+    /// The addresses of the runner's load generators.
+    pub generators: Vec<IpAddr>,
+    /// The address of the Service.
+    pub service: SocketAddr,
+    /// Some of its endpoints, which are only tested.
+    pub endpoints: Vec<SocketAddr>,
+}
+
+/// Forwards connections to the Service until the runner is gone.
+pub async fn serve(options: Options) -> io::Result<()> {
+    let Options { lease, key_digest, generators, service, endpoints } = options;
+    let clients = listen(CLIENT_PORT).await?;
+    let control = listen(CONTROL_PORT).await?;
+    let mut runner = timeout(RUNNER_TIMEOUT, accept_runner(control, &key_digest)).await??;
+    let sources = [runner.peer_addr()?.ip()].into_iter().chain(generators);
+    let sources = sources.map(|address| address.to_canonical()).collect();
     let has_failed = Arc::new(AtomicBool::new(false));
-    runtime::spawn(accept(listen(CLIENT_PORT).await?, service, has_failed.clone()));
-    let listener = listen(CONTROL_PORT).await?;
-    let (mut runner, _) = timeout(RUNNER_TIMEOUT, listener.accept()).await??;
-    drop(listener);
+    runtime::spawn(accept(clients, sources, service, has_failed.clone()));
     runner.set_nodelay(true)?;
-    let greeting = serde_json::to_string(&reach(service, endpoints).await)? + "\n";
+    let greeting = serde_json::to_string(&reach(service, &endpoints).await)? + "\n";
     runner.write_all(greeting.as_bytes()).await?;
     while let Ok(Ok(_)) = timeout(lease, runner.read_u8()).await {
         runner.write_u8(has_failed.swap(false, Ordering::Relaxed).into()).await?;
     }
     Ok(())
+}
+
+/// Returns the first connection that sends the key. One that sends nothing does not delay the others.
+async fn accept_runner(listener: TcpListener, key_digest: &str) -> io::Result<TcpStream> {
+    let authenticate = async |mut stream: TcpStream| {
+        let mut key = Key::default();
+        stream.read_exact(&mut key).await.ok()?;
+        (digest(&key) == key_digest).then_some(stream)
+    };
+    let mut pending = FuturesUnordered::new();
+    loop {
+        tokio::select! {
+            accepted = listener.accept() => pending.push(authenticate(accepted?.0)),
+            Some(result) = pending.next() => {
+                if let Some(runner) = result {
+                    return Ok(runner);
+                }
+            }
+        }
+    }
 }
 
 async fn listen(port: u16) -> io::Result<TcpListener> {
@@ -88,13 +136,23 @@ async fn reach(service: SocketAddr, endpoints: &[SocketAddr]) -> Reach {
     Reach { service: outcome, endpoints: join_all(endpoints.iter().copied().map(test)).await }
 }
 
-async fn accept(listener: TcpListener, service: SocketAddr, has_failed: Arc<AtomicBool>) {
+/// Forwards the connections from `sources`, and resets all others.
+async fn accept(
+    listener: TcpListener,
+    sources: Vec<IpAddr>,
+    service: SocketAddr,
+    has_failed: Arc<AtomicBool>,
+) {
     loop {
-        let Ok((mut client, _)) = listener.accept().await else {
+        let Ok((mut client, source)) = listener.accept().await else {
             has_failed.store(true, Ordering::Relaxed);
             sleep(ACCEPT_RETRY_DELAY).await;
             continue;
         };
+        if !sources.contains(&source.ip().to_canonical()) {
+            let _ = client.set_zero_linger();
+            continue;
+        }
         let has_failed = has_failed.clone();
         runtime::spawn(async move {
             if let Err(error) = forward(&mut client, service).await {

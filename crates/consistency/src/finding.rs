@@ -9,6 +9,14 @@ use super::names::NamedRecord;
 use super::{Code, Verdict, describe};
 use firedrill_record::history::{FaultSpan, Operation};
 
+/// Begins each line of evidence that a node, a test or a command has printed. Notifications leave these lines out.
+pub const OUTPUT_MARK: &str = "| ";
+
+/// Marks a line of such output.
+pub fn quote_output(line: impl AsRef<str>) -> String {
+    format!("{OUTPUT_MARK}{}", line.as_ref())
+}
+
 /// The result of a check.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Finding {
@@ -114,6 +122,11 @@ impl Finding {
     pub fn with_evidence(mut self, lines: impl IntoIterator<Item = String>) -> Finding {
         self.evidence.extend(lines);
         self
+    }
+    /// Appends lines that a node, a test or a command has printed.
+    #[must_use]
+    pub fn with_output(self, lines: impl IntoIterator<Item = impl AsRef<str>>) -> Finding {
+        self.with_evidence(lines.into_iter().map(quote_output))
     }
     /// Appends explanations.
     #[must_use]

@@ -45,7 +45,7 @@ pub use bank::{Bank, Total};
 pub use budget::Budget;
 pub use code::Code;
 pub use fifo::Fifo;
-pub use finding::{Case, CaseKind, Finding, Judgement};
+pub use finding::{Case, CaseKind, Finding, Judgement, OUTPUT_MARK, quote_output};
 pub use linearizable::Linearizable;
 pub use names::Names;
 pub use verdict::Verdict;

@@ -4,11 +4,14 @@
 //! Invariant: neither `Debug` nor `Display` nor serialisation of a [`Secret`] reveals its value; only
 //! [`Secret::reveal`] does.
 
+mod digests;
 pub mod files;
+pub mod forms;
 mod names;
 mod redaction;
 mod tokens;
 pub mod url;
+mod variables;
 
 use std::fmt;
 use std::sync::Arc;
@@ -17,12 +20,14 @@ use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::de::{Deserializer, Visitor};
 use serde::{Deserialize, Serialize, Serializer};
 
+pub use digests::Digests;
 pub use names::is_secret;
 pub use redaction::{
     Snapshot, exempt, has_known_secrets, json_secrets, remember, scrub, scrub_bytes, spans,
 };
 pub use tokens::remember_token;
 pub use url::credentials;
+pub use variables::{is_setting, remember_environment, remember_guess, remember_variable};
 
 /// Replaces a secret value in output.
 pub const REDACTED: &str = "<redacted>";
@@ -56,6 +61,9 @@ pub enum Reference {
     Env(String),
     /// The file that holds the secret, relative to the scenario's folder. One trailing line break is removed.
     File(String),
+    /// `SERVICE/VARIABLE` or `SERVICE/--OPTION`: where a service of the target's `compose` has the secret, in its
+    /// environment or in its command.
+    Compose(String),
 }
 
 impl fmt::Display for Reference {
@@ -63,6 +71,7 @@ impl fmt::Display for Reference {
         match self {
             Reference::Env(name) => write!(f, "{{env: {name}}}"),
             Reference::File(path) => write!(f, "{{file: {path}}}"),
+            Reference::Compose(setting) => write!(f, "{{compose: {setting}}}"),
         }
     }
 }
@@ -149,9 +158,14 @@ impl<'de> Visitor<'de> for SecretVisitor {
         let (expected, text) = match &reference {
             Reference::Env(name) => ("the name of an environment variable", name),
             Reference::File(path) => ("the path of a file", path),
+            Reference::Compose(setting) => ("SERVICE/VARIABLE or SERVICE/--OPTION", setting),
         };
-        let is_variable = matches!(reference, Reference::Env(_));
-        if text.is_empty() || is_variable && text.contains(['=', '\0']) {
+        let is_malformed = match reference {
+            Reference::Env(_) => text.contains(['=', '\0']),
+            Reference::File(_) => false,
+            Reference::Compose(_) => !text.contains('/'),
+        };
+        if text.is_empty() || is_malformed {
             Err(serde::de::Error::custom(format!("expected {expected}, found `{text}`")))
         } else {
             Ok(Secret::from_reference(reference))
@@ -167,7 +181,8 @@ impl JsonSchema for Secret {
         let reference = generator.subschema_for::<Reference>();
         schemars::json_schema!({
             "description": "a text, or better where it is: {env: NAME}, an environment variable, \
-                or {file: PATH}, a file, from the scenario's folder",
+                {file: PATH}, a file, from the scenario's folder, or {compose: SERVICE/VARIABLE}, \
+                a variable of a service in the Compose file",
             "anyOf": [{ "type": "string" }, reference],
         })
     }

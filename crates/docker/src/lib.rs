@@ -71,8 +71,10 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 pub struct Options {
     /// The run's ID. All helper containers have it as a label.
     pub run: String,
-    /// The run's folder. At the end, the nodes' logs are written to `nodes/NAME.log` in it.
-    pub folder: PathBuf,
+    /// At the end, the nodes' logs are written to `nodes/NAME.log` in this folder. `None`: they are not saved.
+    pub log_folder: Option<PathBuf>,
+    /// Whether errors may quote them.
+    pub quotes_logs: bool,
     /// The run's temporary folder, for backups and restored data.
     pub data: PathBuf,
     /// The certificates of the proxies, if the containers must get the authority of this run.

@@ -89,8 +89,10 @@ use firedrill_record::inventory::NodeId;
 pub struct Options {
     /// The run's id.
     pub run: String,
-    /// The run's folder. The nodes' logs go to `nodes/NAME.log` in it at the end.
-    pub folder: PathBuf,
+    /// The nodes' logs go to `nodes/NAME.log` in this folder at the end. `None`: they are not saved.
+    pub log_folder: Option<PathBuf>,
+    /// Whether errors may quote them.
+    pub quotes_logs: bool,
     /// The cluster, and the drill's own namespace.
     pub cluster: Which,
     /// Selects the pods that are the nodes, and their zones.

@@ -11,6 +11,9 @@ use firedrill_core::secret::{files, scrub_bytes};
 /// How the first line of a saved log begins if a part of it is missing.
 pub const INCOMPLETE: &str = "[firedrill: ";
 
+/// Takes the place of the end of a log in an error, if the run may not keep logs.
+pub const NOT_QUOTED: &str = "\n  not read from a running system; `show_logs: true` shows it";
+
 /// A line that reaches this length, in bytes, is searched for secrets in parts.
 const LINE_MAX: usize = 1 << 20;
 /// The maximum size of a saved log, in bytes.

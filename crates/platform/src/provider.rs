@@ -9,6 +9,7 @@ use std::sync::Arc;
 use crate::state_store::{Fenced, Scope, StateStore};
 use crate::{PlatformChange, Refused, Target, TargetError, ZoneLoss};
 use firedrill_core::condition::{Condition, Port};
+use firedrill_record::history::protection::Place;
 use firedrill_record::history::spared::Spared;
 use firedrill_record::inventory::{Groups, Inventory, NodeId};
 use firedrill_scenario::plan::Plan;
@@ -176,6 +177,10 @@ pub trait Platform: Any + Debug + Send + Sync {
     /// Declares that the system of an earlier version of the scenario is running. [`Platform::accept`] then keeps the
     /// addresses that it has chosen for that one.
     fn continue_from(&self, _running: &dyn Platform) {}
+    /// The value of the reference `{compose: SETTING}`.
+    fn compose_setting(&self, _setting: &str) -> Result<String, Refused> {
+        Err(Refused::for_want("the target has no Compose file", "write {env: NAME} instead"))
+    }
     /// The files that describe the system, in addition to the scenario.
     fn files(&self) -> Vec<PathBuf> {
         vec![]
@@ -223,9 +228,31 @@ pub struct Prepared {
     pub generators: Vec<std::net::IpAddr>,
     /// Whether a search has chosen the faults.
     pub is_trial: bool,
+    /// The placeholders such as `folder:./data` in its commands, each with the absolute path of the original.
+    pub folders: BTreeMap<String, PathBuf>,
 }
 
 impl Prepared {
+    /// Whether each drill gets a system that shares nothing with those of other drills.
+    pub fn may_run_side_by_side(&self) -> bool {
+        !self.keeps_data && self.platform.machine_locks().is_empty()
+    }
+
+    /// The folder below which the target saves the nodes' logs. Logs that are only searched go to the temporary one.
+    /// `None`: nothing needs them.
+    pub fn log_folder(&self, paths: &RunPaths) -> Option<PathBuf> {
+        if self.scenario.keeps_logs() {
+            return Some(paths.folder.clone());
+        }
+        self.scenario.searches(Place::Logs).then(|| paths.data.clone())
+    }
+
+    /// The placeholders of [`Prepared::folders`], each with the path of its copy in this run.
+    pub fn folder_copies(&self, paths: &RunPaths) -> Vec<(String, String)> {
+        let copy = |original| copy_in(&copies_in(&paths.data), original).display().to_string();
+        self.folders.iter().map(|(name, original)| (name.clone(), copy(original))).collect()
+    }
+
     /// The kinds of faults that people may make up during the drill.
     pub fn improvisable(&self) -> Vec<&'static firedrill_scenario::FaultForm> {
         let cannot = |node: &NodeId, condition: &Condition| self.platform.cannot(node, condition);
@@ -254,6 +281,16 @@ pub struct RunPaths {
 /// The folder `{backups}` in the folder of the nodes' data. No node can have its name.
 pub fn backups_in(data: &Path) -> PathBuf {
     data.join(".backups")
+}
+
+/// Likewise, the folder with the copies of the host's folders, if commands on this machine need them.
+pub fn copies_in(data: &Path) -> PathBuf {
+    data.join(".folders")
+}
+
+/// The path of a copy in a folder of copies. It repeats the absolute path of its original.
+pub fn copy_in(copies: &Path, original: &Path) -> PathBuf {
+    copies.join(original.strip_prefix("/").unwrap_or(original))
 }
 
 /// Formats a path for messages: relative if it is below the working directory.

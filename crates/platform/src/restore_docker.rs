@@ -90,7 +90,8 @@ pub enum What {
         #[serde(default)]
         runner: u32,
     },
-    /// Empty the folder `{backups}`, in which containers may have left files that the runner's user cannot remove.
+    /// Empty the folder `{backups}`, or that with the copies of the host's folders. Containers may have left files
+    /// there that the runner's user cannot remove.
     Backups {
         /// The folder, on the engine's machine.
         folder: PathBuf,
@@ -116,7 +117,9 @@ impl std::fmt::Display for What {
             What::Limits { name, .. } => write!(f, "limits of container {name}"),
             What::Devices { name, .. } => write!(f, "network devices in container {name}"),
             What::Helpers { .. } => write!(f, "helper containers and their image"),
-            What::Backups { folder, .. } => write!(f, "backups in {}", folder.display()),
+            What::Backups { folder, .. } => {
+                write!(f, "files of containers in {}", folder.display())
+            }
             What::Project { project, .. } => write!(f, "Compose project {project}"),
         }
     }
@@ -189,7 +192,7 @@ impl Restore {
                 format!("{docker} rm --force $({docker} ps --all --quiet --filter {theirs})")
             }
             What::Backups { folder, .. } => {
-                format!("as root, delete the run's own backups in {}", folder.display())
+                format!("as root, delete the run's own files in {}", folder.display())
             }
             What::Project { project, .. } => {
                 let label = format!("label={PROJECT}={project}");

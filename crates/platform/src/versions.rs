@@ -4,7 +4,7 @@ use futures::future::BoxFuture;
 use sha2::{Digest, Sha256};
 
 use crate::TargetError;
-use firedrill_core::secret::{is_secret, remember};
+use firedrill_core::secret::{is_secret, remember_variable};
 use firedrill_record::inventory::NodeId;
 
 /// Shorter values are switches, and would hide parts of other words.
@@ -58,6 +58,7 @@ pub fn without_secrets<'a>(
     variables: impl Iterator<Item = (&'a str, &'a str)>,
 ) -> String {
     let secrets = variables.filter_map(|(name, value)| {
+        remember_variable(name, value);
         if is_secret(name) {
             Some(value)
         } else {
@@ -65,11 +66,7 @@ pub fn without_secrets<'a>(
         }
     });
     let secrets: Vec<_> = secrets.filter(|secret| secret.len() >= SECRET_LENGTH_MIN).collect();
-    // The saved logs have the same lines. A plain word, such as `postgres`, would be hidden in all texts.
-    secrets
-        .iter()
-        .filter(|secret| !secret.chars().all(char::is_alphabetic))
-        .for_each(|secret| remember(secret));
+    // In such a short quote, even a plain word may be hidden.
     secrets.iter().fold(log, |log, secret| log.replace(secret, "<redacted>"))
 }
 

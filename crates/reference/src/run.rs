@@ -103,7 +103,7 @@ fn command(drill: &Drill, home: &Home) -> Command {
     let mut wrapper = drill.wrapper.iter().flat_map(|line| line.split(' '));
     command.args(wrapper.next().map(|path| repository().join("scenarios").join(path)));
     command.args(wrapper);
-    command.arg(binary()).args(["run", &drill.file()]);
+    command.arg(binary()).args(["run", "--yes", &drill.file()]);
     command.args(variant.target.map(|target| format!("--target={target}")));
     command.args(variant.in_cluster.then_some("--in-cluster"));
     command.args(variant.set.iter().flat_map(|setting| ["--set", setting]));

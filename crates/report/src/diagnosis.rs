@@ -2,7 +2,7 @@
 //! clients sent and got, and with the nodes' log lines.
 //!
 //! Invariant: what a system has answered or logged reaches a report only through a [`Diagnosis`], and
-//! [`RunReport::without_diagnosis`] removes it again for notifications.
+//! [`RunReport::for_receivers`] removes it again for notifications.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -384,16 +384,6 @@ impl RunReport {
         let is_shown = shows_logs && self.verdict == Status::Fail;
         self.log_lines = if is_shown { diagnosis.log_lines(run) } else { vec![] };
         self.last_log_lines = if shows_logs { diagnosis.last_log_lines(self, run) } else { vec![] };
-    }
-
-    /// Removes what the system has answered and logged.
-    #[must_use]
-    pub fn without_diagnosis(mut self) -> RunReport {
-        for case in &mut self.cases {
-            case.facts.clear();
-            case.example.clear();
-        }
-        RunReport { log_lines: vec![], last_log_lines: vec![], ..self }
     }
 }
 

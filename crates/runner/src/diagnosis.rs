@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use crate::journal::log_redaction;
 use crate::{exchanges, node_logs};
 use firedrill_core::secret;
 use firedrill_record::history::run::Run;
@@ -16,7 +17,7 @@ pub(crate) fn add(
     run: &Run,
     mut scenario: Option<&mut Scenario>,
 ) -> Diagnosis {
-    let may_read_logs = may_read_logs(run, scenario.as_deref_mut());
+    let may_read_logs = may_read_logs(folder, run, scenario.as_deref_mut());
     let scenario = scenario.as_deref();
     let traces = scenario.and_then(|scenario| scenario.traces.as_ref());
     let mut diagnosis = Diagnosis {
@@ -39,12 +40,12 @@ pub(crate) fn add(
     diagnosis
 }
 
-/// Whether the nodes' logs cannot reveal a secret: they have none, or this process knows what to mask.
-fn may_read_logs(run: &Run, scenario: Option<&mut Scenario>) -> bool {
+/// Whether the nodes' logs cannot reveal a secret: they are redacted, or the scenario has none.
+fn may_read_logs(folder: &Path, run: &Run, scenario: Option<&mut Scenario>) -> bool {
     let has_secrets = scenario.is_none_or(|scenario| {
         !scenario.secrets().is_empty() || scenario.sources.text().contains(secret::REDACTED)
     });
-    // The logs of local nodes are redacted after the drill, by the runner or by its watchdog.
+    // The logs of local nodes are redacted after the drill, by the runner or else by whatever heals it.
     let is_redacted = run.record.end.is_some() || !run.record.header.layout().is_local();
-    is_redacted || !has_secrets || secret::has_known_secrets()
+    is_redacted || log_redaction::is_done(folder).unwrap_or(!has_secrets)
 }

@@ -42,6 +42,9 @@ pub enum Error {
     Journal(#[from] JournalError),
     #[error("watchdog: {0}")]
     Watchdog(io::Error),
+    /// The private folder of the run cannot be written.
+    #[error("cannot write to the folder for the secrets of a heal: {0}")]
+    PrivateFolder(#[source] io::Error),
     #[error("notify: {0}")]
     Receiver(String),
     #[error("probe {name}: {source}")]
@@ -146,6 +149,11 @@ pub(crate) enum Refusal {
     LeftBehind { run: String, left: String, option: String },
     #[error("cannot read the stop switch and the locks of {scope}: {source}")]
     Store { scope: String, source: firedrill_target::state_store::StoreError },
+    #[error(
+        "this account may not read the stop switch of {scope}, so `firedrill halt` could not stop \
+         the drill: {why}"
+    )]
+    SwitchForbidden { scope: String, why: String },
     #[error("preflight: {0}")]
     Preflight(String),
     #[error("interrupted before the drill started")]
@@ -463,6 +471,8 @@ pub(crate) enum SecretError {
     NotUnicode(String),
     #[error("cannot read {}: {source}", path.display())]
     Unreadable { path: PathBuf, source: io::Error },
+    #[error("{0} needs a target with `compose`, and is only for what connects to its services")]
+    NoCompose(String),
     #[error("{0} was removed from this copy of the scenario")]
     Redacted(String),
     #[error("{0} had a secret, which was removed from this copy of the scenario")]
@@ -477,6 +487,7 @@ impl SecretError {
             SecretError::Unreadable { .. } => {
                 "paths are relative to the folder of the file that contains them".into()
             }
+            SecretError::NoCompose(_) => "write {env: NAME} or {file: PATH} instead".into(),
             SecretError::Redacted(path) => {
                 format!("give it with --set '{path}={{env: NAME}}', or write that here")
             }

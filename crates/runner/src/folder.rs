@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::io::Write;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
@@ -57,7 +57,7 @@ pub(crate) fn create(prepared: &Prepared, out: &Path, binary: &Path) -> Result<R
     let name = firedrill_scenario::ascii_name(&prepared.scenario.name);
     let run = format!("{name}-{stamp}-{:04x}", rand::random::<u16>());
     let folder = out.join(&run);
-    fs::create_dir_all(out).map_err(Error::write(out))?;
+    create_out(out)?;
     files::create_folder(&folder).map_err(Error::write(&folder))?;
     let folder = fs::canonicalize(&folder).map_err(Error::write(&folder))?;
     let write = |name: &str, text: &str| {
@@ -85,8 +85,23 @@ pub(crate) fn create(prepared: &Prepared, out: &Path, binary: &Path) -> Result<R
         files::write(&path, text.map_err(not_json)?).map_err(Error::write(&path))?;
     }
     write(PLAN_FILE, &serde_json::to_string_pretty(&prepared.plan).map_err(not_json)?)?;
-    let data = std::env::temp_dir().join(format!("firedrill-{run}"));
+    let data = data_of(&run);
     Ok(RunPaths { run, folder, data, binary: binary.to_path_buf() })
+}
+
+/// Creates a folder of runs, unless it exists. A new one is ignored by Git, because runs have the system's answers and
+/// logs.
+pub fn create_out(out: &Path) -> Result<(), Error> {
+    if out.is_dir() {
+        return Ok(());
+    }
+    let ignore = || fs::write(out.join(".gitignore"), "# Created by firedrill.\n*\n");
+    fs::create_dir_all(out).and_then(|()| ignore()).map_err(Error::write(out))
+}
+
+/// The temporary folder of a run, for the data of its nodes.
+pub(crate) fn data_of(run: &str) -> PathBuf {
+    std::env::temp_dir().join(format!("firedrill-{run}"))
 }
 
 /// The result in a run's folder, if it has an intact one.

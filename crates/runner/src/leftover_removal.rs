@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::drill::execution::Execution;
 use crate::error::{Cause, CopyError};
-use crate::leftovers::{Job, LIMIT, Leftover};
+use crate::leftovers::{Job, LIMIT, Leftover, is_redacted};
 use crate::other_target::{self, OtherTarget};
 use crate::{Runner, assemble, folder, prepare, secrets};
 use firedrill_agent::command::{self, CommandEnv};
@@ -15,9 +15,9 @@ use firedrill_record::history::protection::AccessCall;
 use firedrill_record::history::run::{Run, find_history};
 use firedrill_record::history::{Key, Outcome};
 use firedrill_record::inventory::{AddressBook, Endpoints, NodeId};
-use firedrill_scenario::Scenario;
 use firedrill_scenario::fault::Spec;
-use firedrill_target::provider::RunPaths;
+use firedrill_scenario::{Scenario, replace_placeholders};
+use firedrill_target::provider::{RunPaths, backups_in};
 
 impl Job {
     /// The scenario of the run. If secrets were removed from its copy, the original has them.
@@ -35,6 +35,17 @@ impl Job {
             Ok(scenario)
         };
         read(&run.join(folder::SCENARIO_FILE)).or_else(|_| read(&self.file))
+    }
+
+    /// The command that removes the copy of the fault at this position.
+    fn cleanup(&self, scenario: &Scenario, position: usize) -> Result<Vec<String>, Cause> {
+        let argv = match scenario.all_faults().nth(position).map(|(_, fault)| &fault.value) {
+            Some(Spec::RestoreCopy(copy)) => copy.cleanup.as_ref(),
+            _ => None,
+        };
+        let argv = argv.ok_or("the scenario no longer has this `cleanup`")?;
+        let backups = backups_in(&folder::data_of(&self.run)).display().to_string();
+        Ok(replace_placeholders(argv, &[("backups", backups)]))
     }
 }
 
@@ -63,7 +74,7 @@ async fn run_teardown_step(
         .teardown
         .get(index)
         .and_then(|step| step.command())
-        .filter(|command| command.run[..] == argv[..])
+        .filter(|command| command.run[..] == argv[..] || is_redacted(argv))
         .ok_or("the scenario no longer has this step")?;
     Execution::new(&command, command.texts(), CommandEnv::default(), Some(scenario))
         .run(limit)
@@ -86,7 +97,12 @@ impl Runner {
             }
             Leftover::Copy(position, argv) => {
                 self.require_separate_copy(&job, &scenario, *position).await?;
-                Ok(command::run(argv.clone(), LIMIT, CommandEnv::default()).await?)
+                let argv = if is_redacted(argv) {
+                    job.cleanup(&scenario, *position)?
+                } else {
+                    argv.clone()
+                };
+                Ok(command::run(argv, LIMIT, CommandEnv::default()).await?)
             }
         }
     }

@@ -1,7 +1,8 @@
 //! What only a client or a further check can remove after the runner has died: credentials, restored copies, and
 //! whatever a teardown with secrets removes.
 //!
-//! The journal has no secrets. So its entry starts firedrill again, with a file that leads to the run's scenario.
+//! The run's folder has no secrets. So the journal's entry starts firedrill again, with a file that leads to the run's
+//! scenario. That also has the commands that are redacted in the file.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -10,7 +11,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::journal::Undo;
-use firedrill_core::secret::files;
+use firedrill_core::secret::{self, REDACTED, files};
 use firedrill_record::inventory::NodeId;
 use firedrill_target::provider::{Prepared, RunPaths};
 
@@ -40,7 +41,22 @@ pub(crate) struct Job {
     pub leftover: Leftover,
 }
 
+/// Whether a command of a [`Leftover`] has lost a secret.
+pub(crate) fn is_redacted(argv: &[String]) -> bool {
+    argv.iter().any(|argument| argument.contains(REDACTED))
+}
+
 impl Leftover {
+    /// Replaces a command that has a secret with its redacted line.
+    fn redacted(mut self) -> Leftover {
+        if let Leftover::Copy(_, argv) | Leftover::Teardown { argv, .. } = &mut self
+            && !secret::spans(&argv.join(" ")).is_empty()
+        {
+            *argv = ["sh".into(), "-c".into(), crate::public_text::command(argv)].into();
+        }
+        self
+    }
+
     /// Writes it to the run's folder under this name, and returns the entry for the journal.
     pub fn save(self, name: &str, prepared: &Prepared, paths: &RunPaths) -> std::io::Result<Undo> {
         let job = Job {
@@ -48,7 +64,7 @@ impl Leftover {
             file: prepared.file.clone().into(),
             environment: prepared.scenario.environment.clone(),
             target: prepared.plan.target.clone(),
-            leftover: self,
+            leftover: self.redacted(),
         };
         let path = paths.folder.join(format!("{name}.json"));
         files::write(&path, serde_json::to_vec(&job)?)?;

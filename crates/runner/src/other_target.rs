@@ -91,6 +91,7 @@ impl OtherTarget {
             notes,
             platform,
             keeps_data,
+            folders: Default::default(),
             is_trial: false,
         })
     }

@@ -9,7 +9,8 @@ use crate::scenario_file::{Overrides, input, read_text};
 use crate::{Runner, assemble, baseline, config, decryption, secrets};
 use firedrill_agent::command::quote;
 use firedrill_core::condition::Condition;
-use firedrill_core::secret::scrub;
+use firedrill_core::model::Model;
+use firedrill_core::secret::{self, scrub};
 use firedrill_judge::{Scope, Spec};
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::fault::{At, StepKind};
@@ -73,12 +74,15 @@ impl Runner {
             .all_clients()
             .try_for_each(|(_, c)| check_client(&scenario, c))
             .map_err(invalid)?;
+        check_queue(&scenario).map_err(invalid)?;
         let request =
             Request { scenario: &scenario, file, binary: &self.binary, run: "", login: programs };
         let provider = self.providers.get(scenario.target.kind()).map_err(Refused::from);
         let Inspection { inventory, groups, platform, mut notes, keeps_data } = provider
             .and_then(|provider| provider.inspect(&request))
             .map_err(|refused| invalid(refused.diagnose(&scenario)))?;
+        // The record needs the names of nodes, also if a password equals one.
+        secret::exempt(inventory.ids().map(NodeId::to_string));
         // A new seed is below 2^32, so that it is short enough to read aloud.
         let seed = overrides.seed.or(scenario.seed).unwrap_or_else(|| rand::random::<u32>().into());
         let scenario = scenario.match_names(&inventory).with_members(groups);
@@ -99,6 +103,7 @@ impl Runner {
             platform,
             keeps_data,
             generators: vec![],
+            folders: Default::default(),
             is_trial: false,
         })
     }
@@ -122,15 +127,14 @@ fn accept(
     is_first: bool,
     is_preview: bool,
 ) -> Result<Prepared, InvalidScenario> {
+    let invalid = |errors: Vec<Diagnostic>| InvalidScenario::from_diagnostics(file, &errors);
     secrets::resolve(&mut prepared.scenario, file)?;
-    decryption::prepare(&mut prepared, file)
-        .map_err(|errors| InvalidScenario::from_diagnostics(file, &errors))?;
+    secrets::resolve_from_compose(&mut prepared).map_err(invalid)?;
+    decryption::prepare(&mut prepared, file).map_err(invalid)?;
     if missing_program(&prepared).is_none() {
-        check_programs(&mut prepared.scenario, is_preview)
-            .map_err(|all| InvalidScenario::from_diagnostics(file, &all))?;
+        check_programs(&mut prepared.scenario, is_preview).map_err(invalid)?;
     }
-    let accepted = prepared.platform.clone().accept(&mut prepared, is_first);
-    accepted.map_err(|errors| InvalidScenario::from_diagnostics(file, &errors))?;
+    prepared.platform.clone().accept(&mut prepared, is_first).map_err(invalid)?;
     prepared.notes.extend(other_changes(&prepared.scenario));
     prepared.notes.extend(crate::drill::test_programs::addresses::note(&prepared));
     prepared.notes.extend(crate::runbook_notes::all(&prepared.scenario, &prepared.plan));
@@ -172,10 +176,7 @@ fn other_changes(scenario: &Scenario) -> Vec<String> {
         }
         _ => None,
     });
-    let is_access = scenario
-        .workload
-        .as_ref()
-        .is_some_and(|load| load.model == firedrill_core::model::Model::Access);
+    let is_access = scenario.workload.as_ref().is_some_and(|load| load.model == Model::Access);
     let credentials =
         is_access.then(|| "the workload creates credentials, and removes them at the end".into());
     commands
@@ -218,6 +219,19 @@ fn check_client(scenario: &Scenario, client: &At<ClientSpec>) -> Result<(), Vec<
         return refuse(message, Some(help.into()));
     }
     assemble::tls_error(client).map_or(Ok(()), |message| refuse(message, None))
+}
+
+/// Refuses a queue that may have the elements of others. Nothing shows whose an element is before it is taken.
+fn check_queue(scenario: &Scenario) -> Result<(), Vec<Diagnostic>> {
+    let Some(dequeue) = scenario.request_for_existing_data() else { return Ok(()) };
+    if scenario.workload.as_ref().is_some_and(|workload| workload.model != Model::Queue) {
+        return Ok(());
+    }
+    let message = "the drill would take and discard the elements that are already in this queue \
+                   of a running system";
+    let help = "put {run} into the queue's name, as in /queues/{run}-{key}; if only drills use \
+                this queue, add `change_existing_data: true` to the workload";
+    Err(vec![scenario.sources.diagnose(dequeue.place, message, Some(help.into()))])
 }
 
 /// Reads a scenario to clean up after its drill, without the configuration.

@@ -159,17 +159,17 @@ impl Contents {
         self.run.iter_mut().for_each(|run| add_planned_changes(run, folder));
         let Contents { report, run, scenario, .. } = self;
         let found = run.as_ref().map(|run| diagnosis::add(report, folder, run, scenario.as_mut()));
-        self.render(found.as_ref())
+        self.render(&self.report, found.as_ref())
     }
 
     /// Renders the page for notifications, without what the system has answered and logged.
     pub(crate) fn public_page(&self) -> Result<String, Error> {
-        self.render(None)
+        self.render(&self.report.clone().for_receivers(), None)
     }
 
-    fn render(&self, diagnosis: Option<&Diagnosis>) -> Result<String, Error> {
+    fn render(&self, report: &RunReport, diagnosis: Option<&Diagnosis>) -> Result<String, Error> {
         Ok(html::page(Page {
-            report: &self.report,
+            report,
             run: self.run.as_ref(),
             thresholds: &self.scenario.as_ref().map(thresholds).unwrap_or_default(),
             diagnosis,

@@ -12,12 +12,13 @@ use crate::control::{Commands, Steering};
 use crate::drill::{self, Safety};
 use crate::error::Error;
 use crate::events::{Subscriber, subscribe};
+use crate::journal::log_redaction;
 use crate::journal::{Journal, Undo};
 use crate::judge::Drilled;
 use crate::notify::Notifier;
 use crate::shared::{Permit, Registration, Rules};
 use crate::watchdog::Watchdog;
-use crate::{Runner, assemble, folder, judge, node_logs, reports, runs, secrets};
+use crate::{Runner, assemble, folder, judge, node_logs, reports, runs};
 use firedrill_core::condition::Condition;
 use firedrill_core::event::{Event, EventKind};
 use firedrill_record::history::deliveries::DELIVERIES_FILE;
@@ -238,7 +239,7 @@ impl Runner {
         let marks = (!has_times).then(|| node_logs::write_marks(&paths.folder));
         let end = drill::run(options, target, driver, safety, commands, subscribers).await;
         drop(marks);
-        secrets::scrub_node_logs(&paths.folder);
+        log_redaction::redact_logs(&paths.folder);
         let end = end?;
         let files = [HISTORY_FILE, DELIVERIES_FILE].map(|name| paths.folder.join(name));
         for error in
@@ -265,6 +266,9 @@ impl Runner {
         let processes = Undo::ReapProcesses { run: paths.run.clone() };
         journal.record(vec![Undo::RemoveFolder(paths.data.clone()), processes]).await?;
         fs::create_dir_all(&paths.data).map_err(Error::write(&paths.data))?;
+        if !prepared.scenario.target.abilities().has_containers {
+            log_redaction::prepare(journal.private_folder()).map_err(Error::PrivateFolder)?;
+        }
         let guard = Some(self.binary.clone());
         let providers = self.providers.clone();
         Ok(Safety { journal: Some(journal), watchdog: Some(watchdog), guard, providers })

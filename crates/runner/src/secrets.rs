@@ -1,22 +1,28 @@
 //! Reads the scenario's secrets from the environment and from files, and warns about secrets in clear text.
 
-use std::borrow::Cow;
 use std::fs;
 use std::path::Path;
 
 use crate::error::{InvalidScenario, SecretError};
-use firedrill_core::secret::{self, REDACTED, Reference, Secret, files};
+use firedrill_core::secret::{REDACTED, Reference, Secret};
 use firedrill_scenario::fault::Place;
-use firedrill_scenario::{EnvValue, NotifySpec, Scenario, Sources, Target};
+use firedrill_scenario::{Diagnostic, EnvValue, NotifySpec, Scenario, Sources, Target};
+use firedrill_target::Refused;
+use firedrill_target::provider::Prepared;
 
-/// Reads the secrets that the scenario's drill needs. On failure, reports every missing secret with its line.
+/// Reads the secrets that the scenario's drill needs, except those in its Compose file. On failure, reports every
+/// missing secret with its line.
 pub fn resolve(scenario: &mut Scenario, file: &Path) -> Result<(), InvalidScenario> {
     let sources = scenario.sources.clone();
     let scenario_folder = file.parent().unwrap_or(Path::new(""));
     let mut errors: Vec<(Place, String, Option<String>)> = vec![];
     let at = |place, error: SecretError| (place, error.to_string(), Some(error.help()));
+    let has_compose = matches!(&scenario.target.value, Target::Docker(it) if it.compose.is_some());
     for field in scenario.secrets() {
         let Some(reference) = field.secret.reference() else { continue };
+        if has_compose && matches!(reference, Reference::Compose(_)) {
+            continue;
+        }
         match read(reference, sources.config_folder(field.place).unwrap_or(scenario_folder)) {
             Ok(value) => {
                 field.secret.resolve(value);
@@ -77,6 +83,7 @@ pub(crate) fn read(reference: &Reference, folder: &Path) -> Result<String, Secre
             let line = text.strip_suffix('\n').map(|line| line.strip_suffix('\r').unwrap_or(line));
             Ok(line.unwrap_or(&text).to_string())
         }
+        Reference::Compose(_) => Err(SecretError::NoCompose(reference.to_string())),
     }
 }
 
@@ -102,24 +109,18 @@ fn redacted(scenario: &mut Scenario) -> Vec<(String, Place)> {
     found
 }
 
-/// Redacts secrets in the logs that the nodes of a run wrote.
-pub(crate) fn scrub_node_logs(run: &Path) {
-    let folder = run.join("nodes");
-    let scrub = || -> std::io::Result<()> {
-        for entry in fs::read_dir(&folder)? {
-            let path = entry?.path();
-            if let Cow::Owned(clean) = secret::scrub_bytes(&fs::read(&path)?) {
-                files::write(&path, clean)?;
-            }
+/// Reads the secrets that the scenario's Compose file has.
+pub(crate) fn resolve_from_compose(prepared: &mut Prepared) -> Result<(), Vec<Diagnostic>> {
+    let sources = prepared.scenario.sources.clone();
+    let mut errors = vec![];
+    for field in prepared.scenario.secrets() {
+        let Some(Reference::Compose(setting)) = field.secret.reference() else { continue };
+        match prepared.platform.compose_setting(setting) {
+            Ok(value) => field.secret.resolve(value),
+            Err(Refused { why, help }) => errors.push(sources.diagnose(field.place, why, help)),
         }
-        Ok(())
-    };
-    if secret::has_known_secrets()
-        && folder.is_dir()
-        && let Err(e) = scrub()
-    {
-        tracing::warn!("the nodes' logs may contain secrets: {e}");
     }
+    if errors.is_empty() { Ok(()) } else { Err(errors) }
 }
 
 /// Warns about secrets in clear text in the scenario or on the command line.

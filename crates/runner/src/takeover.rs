@@ -10,10 +10,11 @@ use std::time::Duration;
 use jiff::Timestamp;
 use tokio_util::sync::CancellationToken;
 
+use crate::journal::log_redaction;
 use crate::notify::{self, Endpoint, Note, Notifier, RunInfo};
 use crate::shared::RunEntries;
 use crate::watchdog::{Runner, State};
-use crate::{Providers, journal, metrics, reports, runs, secrets};
+use crate::{Providers, journal, metrics, reports, runs};
 use firedrill_core::runtime::Runtime;
 use firedrill_record::history::runbook::is_only_unfinished;
 use firedrill_record::shell::quote_path;
@@ -56,7 +57,7 @@ pub fn watch(providers: &Providers, folder: &Path, lease: Duration, log: fn(&str
     }
     match (Run::of(runner.notes(), log), runner.state()) {
         (Some(run), state) if state.is_lost() => {
-            secrets::scrub_node_logs(folder);
+            log_redaction::redact_logs(folder);
             let left = if cause == State::Dismissed { &run.left_behind } else { &left };
             run.report_loss(state, left, healed_ms);
             run.write_reports(folder, cause != State::Dismissed);
@@ -65,6 +66,8 @@ pub fn watch(providers: &Providers, folder: &Path, lease: Duration, log: fn(&str
             run.report_retry(&left);
             reports::after_heal(folder, HEALER).map(drop).unwrap_or_else(|e| log(&e.to_string()));
         }
+        // A tryout sends no notes.
+        (None, state) if state.is_lost() => log_redaction::redact_remaining_logs(folder),
         _ => {}
     }
     left.is_empty()
@@ -162,13 +165,12 @@ impl Run {
             reports::complete(folder)
         };
         let (page, report) = match written {
-            Ok(contents) => (contents.public_page().ok(), contents.report.without_diagnosis()),
+            Ok(contents) => (contents.public_page().ok(), contents.report.for_receivers()),
             Err(error) => return (self.log)(&error.to_string()),
         };
         let RunInfo { about, location, endpoints, .. } = &*self.info;
         let recent = runs::recent_links(folder.parent().unwrap_or(folder), &about.scenario);
         let notice = notify::finished(about, &report);
-        let report = report.scrubbed();
         let location = location.clone();
         let publication = Some(Publication { report, page, location, recent }.into());
         let endpoints = endpoints.iter().filter(|endpoint| endpoint.publishes()).cloned();

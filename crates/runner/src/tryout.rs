@@ -15,7 +15,8 @@ use crate::control::{Commands, Stop, channel};
 use crate::drill::tryout::{Host, host};
 use crate::error::{Abort, Error};
 use crate::events::{Subscriber, subscribe};
-use crate::{RunOptions, Runner, assemble, drill, folder, secrets};
+use crate::journal::log_redaction;
+use crate::{RunOptions, Runner, assemble, drill, folder};
 use firedrill_agent::tree;
 use firedrill_judge::traffic::{reached_groups, unreached_warnings};
 use firedrill_record::history::deliveries::Stored;
@@ -74,6 +75,9 @@ impl Runner {
         work: impl AsyncFnOnce(Tryout),
     ) -> TryoutEnd {
         let failed = |error| TryoutEnd { error: Some(error), ..TryoutEnd::default() };
+        if let Err(error) = folder::create_out(&options.out) {
+            return failed(error.to_string());
+        }
         options.out.push(FOLDER);
         let notifier = crate::notify::Notifier::for_scenario(prepared);
         let (permit, paths) = match self.admit(prepared, &mut options, commands, &notifier).await {
@@ -115,7 +119,7 @@ impl Runner {
 /// Replaces the logs of the last tryout with those in this folder.
 fn keep_logs(folder: &Path) -> Option<PathBuf> {
     let kept = folder.with_file_name("logs");
-    secrets::scrub_node_logs(folder);
+    log_redaction::redact_logs(folder);
     tree::remove(&kept).ok()?;
     fs::rename(folder.join("nodes"), &kept).ok().map(|()| kept)
 }

@@ -86,7 +86,7 @@ pub use system::targets::{
     Target, TargetKind,
 };
 pub use values::address::{Address, Host};
-pub use values::braces::{placeholders_in, replace_placeholders};
+pub use values::braces::{folders_in, placeholders_in, replace_placeholders};
 pub use values::json::Json;
 pub use values::name::{ascii_name, name_hash};
 pub use values::node_references::{NodeReference, ReferencedNode};
@@ -172,7 +172,8 @@ pub struct Scenario {
     pub notify: Vec<At<NotifySpec>>,
     /// The links from the operations in the report to their traces.
     pub traces: Option<At<Traces>>,
-    /// Show lines of the nodes' logs in the terminal and in JUnit, and keep what backups write to standard output.
+    /// Keep the nodes' logs, show lines of them in the terminal and in JUnit, and keep what backups write to standard
+    /// output.
     /// Default: only if the drill starts the system, because any other may have real data.
     pub show_logs: Option<bool>,
     /// Commands to run in order before the nodes start.
@@ -428,6 +429,11 @@ impl Scenario {
             _ => true,
         });
         checks.filter_map(|check| Some(At { value: check.spec()?, place: check.place }))
+    }
+
+    /// Whether the run's folder gets the nodes' logs. Those of a running system have the data of its users.
+    pub fn keeps_logs(&self) -> bool {
+        self.shows_logs() || self.target.is_created()
     }
 
     /// The value of `show_logs`, or its default.

@@ -158,7 +158,7 @@ fn is_failure(report: &RunReport) -> bool {
 /// Whether a drill shares nothing with others, and a process without a terminal can run it.
 fn is_independent(drill: &Prepared) -> bool {
     let scenario = &drill.scenario;
-    !drill.keeps_data
+    drill.may_run_side_by_side()
         && scenario.setup.is_empty()
         && scenario.teardown.is_empty()
         && scenario.waits_for_person().is_none()

@@ -73,8 +73,21 @@ impl Home {
         fs::read_to_string(self.path(name)).unwrap_or_else(|e| panic!("{name}: {e}"))
     }
 
-    /// A firedrill command with these arguments, separated by spaces.
+    /// A firedrill command with these arguments, separated by spaces. A drill gets `--yes`, as it does in a script.
     pub fn command(&self, arguments: &str) -> Command {
+        let is_confirmed = arguments.split_whitespace().any(|word| word == "--yes" || word == "-y");
+        match arguments.split_once(' ') {
+            Some((name @ ("run" | "try" | "inject" | "serve" | "nodes"), rest))
+                if !is_confirmed =>
+            {
+                self.unconfirmed(&format!("{name} --yes {rest}"))
+            }
+            _ => self.unconfirmed(arguments),
+        }
+    }
+
+    /// A firedrill command with exactly these arguments.
+    pub fn unconfirmed(&self, arguments: &str) -> Command {
         let mut command = Command::new(crate::binary());
         command.args(arguments.split_whitespace()).current_dir(self.folder.path());
         command.env("FIREDRILL_STATE_DIR", self.path("state"));

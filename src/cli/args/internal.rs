@@ -52,6 +52,12 @@ pub enum OfAgent {
     /// Search or empty the volumes of a node
     #[command(hide = true)]
     AgentData(Passed),
+    /// Copy folders of the host
+    #[command(hide = true)]
+    AgentCopy(Passed),
+    /// Remove the contents of a folder
+    #[command(hide = true)]
+    AgentEmpty { folder: std::path::PathBuf },
     /// Run the agent that owns the nodes' disks
     #[command(hide = true)]
     AgentDisks(Passed),

@@ -32,6 +32,10 @@ pub fn run(command: OfAgent) -> Result<Exit, CliError> {
         OfAgent::AgentReads(passed) => agent_reads(&passed.args),
         OfAgent::AgentLimits(passed) => agent_limits(&passed.args),
         OfAgent::AgentData(passed) => agent_data(&passed.args),
+        OfAgent::AgentCopy(passed) => agent_copy(&passed.args),
+        OfAgent::AgentEmpty { folder } => {
+            agent::tree::remove_contents(&folder).map(|()| Exit::Pass).map_err(CliError::failed)
+        }
         OfAgent::AgentDisks(passed) => agent_disks(passed.args),
         OfAgent::AgentDisksCheck => agent_disks_check(),
         OfAgent::AgentDisksRelease(passed) => agent_disks_release(&passed.args),
@@ -177,6 +181,12 @@ struct Relay {
     /// Exit after this time without a message from the runner
     #[arg(long)]
     lease: Span,
+    /// Serve the runner whose key has this SHA-256 digest
+    #[arg(long)]
+    key_digest: String,
+    /// Also serve the load generator at this address
+    #[arg(long)]
+    generator: Vec<std::net::IpAddr>,
     /// The address of the Service
     service: SocketAddr,
     /// Endpoints to test if the Service does not answer
@@ -186,7 +196,13 @@ struct Relay {
 /// Forwards connections until the runner is gone.
 fn agent_relay(args: Vec<OsString>) -> Result<Exit, CliError> {
     let relay = Relay::parse_from(with_name("firedrill agent-relay", args));
-    let served = agent::relay::serve(relay.lease.0, relay.service, &relay.endpoints);
+    let served = agent::relay::serve(agent::relay::Options {
+        lease: relay.lease.0,
+        key_digest: relay.key_digest,
+        generators: relay.generator,
+        service: relay.service,
+        endpoints: relay.endpoints,
+    });
     Runtime::current_thread()?.block_on(served).map_err(|e| CliError::of("the relay", e))?;
     Ok(Exit::Pass)
 }
@@ -266,6 +282,15 @@ fn agent_data(args: &[OsString]) -> Result<Exit, CliError> {
         parsed.ok_or(UsageError::Expected("folders, marks and a flag as JSON"))?;
     let examined = agent::folders::examine(&folders, &marks, destroys).map_err(CliError::failed)?;
     terminal::data(&serde_json::to_string(&examined).map_err(CliError::failed)?)?;
+    Ok(Exit::Pass)
+}
+
+/// Copies folders, and prints which of them are sockets or devices.
+fn agent_copy(args: &[OsString]) -> Result<Exit, CliError> {
+    let parsed = args.first().and_then(|json| serde_json::from_str(json.to_str()?).ok());
+    let order: agent::copy::Order = parsed.ok_or(UsageError::Expected("an order as JSON"))?;
+    let special = order.carry_out().map_err(CliError::failed)?;
+    terminal::data(&serde_json::to_string(&special).map_err(CliError::failed)?)?;
     Ok(Exit::Pass)
 }
 

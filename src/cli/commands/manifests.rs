@@ -248,7 +248,7 @@ pub fn secrets_for_cluster(prepared: &Prepared) -> Result<ClusterSecrets, CliErr
         }
         let name = match field.secret.reference() {
             Some(Reference::Env(name)) => name.clone(),
-            Some(Reference::File(_)) => unused(&variable(&field.path), &keys),
+            Some(_) => unused(&variable(&field.path), &keys),
             None if clear.iter().any(|clear| clear.place == field.place) => {
                 unused(&variable(&field.path), &keys)
             }

@@ -7,7 +7,6 @@ use std::path::Path;
 use crate::cli::args::{ClientKind, NewArgs, TargetKind};
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, UsageError, terminal};
-use firedrill_core::secret::files;
 use firedrill_record::shell::quote_path;
 use firedrill_scenario::draft::{CHECK, Draft, Product};
 use firedrill_scenario::{self as scenario, Language};
@@ -93,7 +92,7 @@ fn write_package(scenario: &Path, package: &[(&str, &str)]) -> Result<(), CliErr
 
 /// Writes a scenario with its files, and says what to do next.
 pub(super) fn write_draft(file: &Path, draft: &Draft, advice: &[String]) -> Result<Exit, CliError> {
-    for (name, _) in draft.files.iter().chain(&draft.password_files).chain(&draft.drills) {
+    for (name, _) in draft.files.iter().chain(&draft.drills) {
         let path = file.with_file_name(name);
         if path.symlink_metadata().is_ok() {
             return Err(UsageError::FileExists(path).into());
@@ -118,12 +117,6 @@ pub(super) fn write_draft(file: &Path, draft: &Draft, advice: &[String]) -> Resu
             ""
         };
         terminal::say(&format!("wrote {}{task}", quote_path(&path)));
-    }
-    for (name, password) in &draft.password_files {
-        let path = file.with_file_name(name);
-        files::write(&path, password).map_err(|source| CliError::write(&path, source))?;
-        let path = path.display();
-        terminal::say(&format!("wrote a database's password to {path}; do not commit it"));
     }
     for variable in &draft.variables {
         terminal::say(&format!("set {variable} to the database's password"));

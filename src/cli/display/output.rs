@@ -1,6 +1,5 @@
 //! Writes reports to standard output, to the files that the user named, and for GitHub Actions.
 
-use std::borrow::Cow;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path, PathBuf};
@@ -9,7 +8,6 @@ use crate::cli::args::Verbosity;
 use crate::cli::args::run::RunArgs;
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, terminal};
-use firedrill_core::secret;
 use firedrill_report::text::Detail;
 use firedrill_report::{self as report, RunReport};
 use firedrill_runner::folder::replace_file;
@@ -45,6 +43,18 @@ impl Outputs {
             json: args.json.clone(),
             metrics: args.metrics.clone(),
         }
+    }
+
+    /// Creates the folder of runs if a file is in it. Otherwise writing that file would create a plain folder.
+    pub fn create_out(&self, out: &Path) -> Result<(), CliError> {
+        let absolute =
+            |path: &Path| resolve(&std::path::absolute(path).unwrap_or_default(), &mut 0);
+        let mut files = [&self.junit, &self.json, &self.metrics].into_iter().flatten();
+        if files.any(|file| absolute(file).parent().is_some_and(|it| it.starts_with(absolute(out))))
+        {
+            firedrill_runner::folder::create_out(out)?;
+        }
+        Ok(())
     }
 
     /// Fails if two options name the same file, other than `/dev/null`.
@@ -115,12 +125,8 @@ pub fn invalid(invalid: &InvalidScenario) -> RunReport {
 }
 
 /// The reports with all known secrets redacted.
-fn scrubbed(runs: &[RunReport]) -> Cow<'_, [RunReport]> {
-    if secret::has_known_secrets() {
-        runs.iter().cloned().map(RunReport::scrubbed).collect()
-    } else {
-        Cow::Borrowed(runs)
-    }
+fn scrubbed(runs: &[RunReport]) -> Vec<RunReport> {
+    runs.iter().cloned().map(RunReport::scrubbed).collect()
 }
 
 /// A run's result as text.

@@ -107,11 +107,14 @@ impl Server {
         &self.shared.access.control_token
     }
 
-    /// The links, for the terminal.
-    pub fn links(&self, with_control: bool) -> String {
-        let url = self.url();
-        let control = with_control.then(|| format!("\ncontrol  {url}/#{}", self.control_token()));
-        format!("watch    {url}/#{}{}", self.shared.access.watch_token, control.unwrap_or_default())
+    /// The link to the page with the token that may only watch.
+    pub fn watch_link(&self) -> String {
+        format!("{}/#{}", self.url(), self.shared.access.watch_token)
+    }
+
+    /// The link to the page with the token that may act.
+    pub fn control_link(&self) -> String {
+        format!("{}/#{}", self.url(), self.control_token())
     }
 
     /// Gives this page to the browsers, completes the answers in progress, and stops.

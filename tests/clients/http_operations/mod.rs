@@ -2,6 +2,7 @@
 #![cfg(feature = "http")]
 
 mod application;
+mod existing_data;
 mod planted;
 mod protocol;
 mod sessions;

@@ -1,5 +1,5 @@
 //! The secret values that this process knows. A search finds them in a text in plain form, and as JSON, URLs and
-//! base64 encode them.
+//! base64 encode them. It also finds the passwords that `forms` knows by their place.
 //!
 //! This is the last line of defence: code that writes files should not have secrets in the first place. The search
 //! ignores values that look like ordinary words or numbers.
@@ -10,14 +10,15 @@ use std::ops::Range;
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD_NO_PAD, URL_SAFE_NO_PAD};
+use memchr::memmem::Finder;
 use parking_lot::RwLock;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
 
-use super::{REDACTED, tokens, url};
+use super::{REDACTED, forms, tokens, url};
 
 /// Shorter values are not searched for.
-const LENGTH_MIN: usize = 4;
+pub(super) const LENGTH_MIN: usize = 4;
 /// A shorter value of only letters or only digits is found only as a whole word.
 const DISTINCT_LENGTH: usize = 12;
 /// Shorter numbers are not searched for, because they could be any figure.
@@ -60,8 +61,16 @@ const RESERVED_WORDS: &[&str] = &[
 struct Registry {
     secrets: BTreeSet<String>,
     ordinary: BTreeSet<String>,
-    /// The texts to search for, longest first, and whether each must be a whole word.
-    forms: Vec<(String, bool)>,
+    /// The texts to search for, longest first.
+    forms: Vec<Form>,
+}
+
+/// A secret, or one of its encodings.
+struct Form {
+    text: String,
+    /// Whether it counts only as a whole word.
+    is_word: bool,
+    finder: Finder<'static>,
 }
 
 static REGISTRY: RwLock<Registry> = RwLock::new(Registry {
@@ -139,17 +148,22 @@ fn add_forms(registry: &mut Registry, values: &[String]) {
             registry.ordinary.contains(*value) || RESERVED_WORDS.contains(&value.as_str());
         value.len() >= min_length && !is_word && *value != REDACTED
     });
-    for form in searched.flat_map(|value| forms(value)).collect::<Vec<_>>() {
-        let order =
-            |other: &(String, bool)| form.0.len().cmp(&other.0.len()).then(other.cmp(&form));
+    for (text, is_word) in searched.flat_map(|value| encodings(value)).collect::<Vec<_>>() {
+        let order = |other: &Form| text.len().cmp(&other.text.len()).then(other.text.cmp(&text));
         if let Err(position) = registry.forms.binary_search_by(order) {
-            registry.forms.insert(position, form);
+            let finder = Finder::new(&text).into_owned();
+            registry.forms.insert(position, Form { text, is_word, finder });
         }
     }
 }
 
+/// The texts to search for, and whether each must be a whole word.
+pub(super) fn known_forms() -> Vec<(String, bool)> {
+    REGISTRY.read().forms.iter().map(|form| (form.text.clone(), form.is_word)).collect()
+}
+
 /// Returns the texts to search for: the value itself and its encoded forms.
-fn forms(value: &str) -> Vec<(String, bool)> {
+fn encodings(value: &str) -> Vec<(String, bool)> {
     let plain =
         value.bytes().all(|b| b.is_ascii_alphabetic()) || value.bytes().all(|b| b.is_ascii_digit());
     let mut forms = vec![(value.to_string(), plain && value.len() < DISTINCT_LENGTH)];
@@ -184,26 +198,25 @@ fn forms(value: &str) -> Vec<(String, bool)> {
     forms
 }
 
-/// Whether there is anything to search for.
+/// Whether this process knows the value of any secret.
 pub fn has_known_secrets() -> bool {
     !REGISTRY.read().forms.is_empty() || tokens::is_any_known()
 }
 
-/// Returns the positions of known secrets in a text, in order and without overlaps.
+/// Whether letters or digits adjoin this part of a text. MySQL's `-p` has no space before its password.
+pub(super) fn is_inside_word(text: &str, span: &Range<usize>) -> bool {
+    let before = &text[..span.start];
+    before.ends_with(char::is_alphanumeric) && !before.ends_with("-p")
+        || text[span.end..].starts_with(char::is_alphanumeric)
+}
+
+/// Returns the positions of secrets in a text, in order and without overlaps.
 pub fn spans(text: &str) -> Vec<Range<usize>> {
     let registry = REGISTRY.read();
-    let mut found: Vec<Range<usize>> = vec![];
-    for (form, whole_word) in registry.forms.iter().filter(|(form, _)| form.len() <= text.len()) {
-        for (at, _) in text.match_indices(form.as_str()) {
-            let end = at + form.len();
-            let before = text[..at].chars().next_back();
-            let after = text[end..].chars().next();
-            let joined = |c: Option<char>| c.is_some_and(char::is_alphanumeric);
-            let is_inside_word = *whole_word && (joined(before) || joined(after));
-            if !is_inside_word && found.iter().all(|other| other.end <= at || end <= other.start) {
-                found.push(at..end);
-            }
-        }
+    let mut found = forms::spans(text);
+    for form in registry.forms.iter().filter(|form| form.text.len() <= text.len()) {
+        let spans = form.finder.find_iter(text.as_bytes()).map(|at| at..at + form.text.len());
+        found.extend(spans.filter(|span| !(form.is_word && is_inside_word(text, span))));
     }
     found.extend(tokens::spans(text));
     found.sort_by_key(|span| span.start);
@@ -215,7 +228,7 @@ pub fn spans(text: &str) -> Vec<Range<usize>> {
     found
 }
 
-/// Returns a text with all known secrets replaced.
+/// Returns a text with all secrets replaced.
 pub fn scrub(text: &str) -> Cow<'_, str> {
     let spans = spans(text);
     if spans.is_empty() {
@@ -234,9 +247,6 @@ pub fn scrub(text: &str) -> Cow<'_, str> {
 
 /// Like [`scrub`], for bytes that should be text. Other bytes remain unchanged.
 pub fn scrub_bytes(bytes: &[u8]) -> Cow<'_, [u8]> {
-    if !has_known_secrets() {
-        return Cow::Borrowed(bytes);
-    }
     match scrub(&String::from_utf8_lossy(bytes)) {
         Cow::Owned(clean) if clean.contains(REDACTED) => Cow::Owned(clean.into_bytes()),
         _ => Cow::Borrowed(bytes),

@@ -1,6 +1,6 @@
 //! The helper container that searches or empties volumes and folders.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use bollard::Docker as Api;
 use bollard::models::HostConfig;
@@ -14,7 +14,7 @@ use crate::error::Error;
 use firedrill_agent::folders::{Examined, refuse_mount};
 use firedrill_agent::plaintext::Marks;
 use firedrill_agent::tree;
-use firedrill_target::provider::backups_in;
+use firedrill_target::provider::{backups_in, copies_in};
 
 /// Searches or empties volumes and folders in a helper container. `mounts` are their names and sources.
 pub(crate) async fn examine(
@@ -70,10 +70,11 @@ async fn run_helper(
     serde_json::from_str(&output).map_err(|_| Error::HelperExited { code: 0, output })
 }
 
-/// Empties a run's backup folder, with a helper if this user may not remove the files of containers. The removal of the
-/// run's data reports mounts.
-pub(crate) async fn remove_backups(api: &Api, run: &str, folder: &Path) -> Result<(), Error> {
-    let is_of_run = folder.ends_with(backups_in(Path::new(&format!("firedrill-{run}"))));
+/// Empties a run's folder of backups or of copies, with a helper if this user may not remove the files of containers.
+/// The removal of the run's data reports mounts.
+pub(crate) async fn empty_run_folder(api: &Api, run: &str, folder: &Path) -> Result<(), Error> {
+    let data = PathBuf::from(format!("firedrill-{run}"));
+    let is_of_run = folder.ends_with(backups_in(&data)) || folder.ends_with(copies_in(&data));
     // In the helper, the folder is a mount in any case, and a link is resolved.
     let is_plain = |path: &Path| !path.is_symlink() && refuse_mount(path).is_ok();
     if !is_of_run || !folder.ancestors().take(2).all(is_plain) {
@@ -81,8 +82,14 @@ pub(crate) async fn remove_backups(api: &Api, run: &str, folder: &Path) -> Resul
     }
     if tree::remove_contents(folder).is_err_and(|left| left.mounts.is_empty()) {
         let image = agent_image::ensure(api, Path::new(agent_image::SELF), run).await?;
-        let mounts = [("backups".into(), folder.display().to_string())];
-        examine((api, run, &image), &mounts, &Marks::default(), true).await?;
+        let host = HostConfig {
+            binds: Some(vec![format!("{}:/data", folder.display())]),
+            cap_add: Some(vec!["DAC_OVERRIDE".into(), "FOWNER".into()]),
+            network_mode: Some("none".into()),
+            ..AgentSpec::bare()
+        };
+        let command = vec!["agent-empty".into(), "/data".into()];
+        Helper { run, image: &image, name: "data", command, host }.run(api).await?;
     }
     Ok(())
 }

@@ -1,5 +1,5 @@
-//! Lists the resources that an engine's containers use: host ports, folders that they write to, subnets and image
-//! names.
+//! Lists the resources that an engine's containers use: host ports, folders that they write to, subnets, image
+//! names and routes.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fs;
@@ -9,22 +9,28 @@ use std::time::SystemTime;
 
 use bollard::Docker as Api;
 use bollard::errors::Error;
+use bollard::models::ContainerSummary;
 use bollard::query_parameters::{
     InspectContainerOptions, ListContainersOptionsBuilder, ListImagesOptions, ListNetworksOptions,
 };
 
 use super::PROJECT_PREFIX;
-use crate::api::engine::containers;
+use crate::api::engine::{containers, is_local};
 use crate::api::host::Host;
 use crate::api::subnet::overlap;
 use firedrill_target::restore_docker::PROJECT;
 
 /// The maximum number of files to inspect when checking whether a container writes to a folder. A folder with more
 /// files counts as written to.
-const FILES_MAX: usize = 20_000;
+const FILES_MAX: usize = 1_000_000;
 
 /// The kernel gives files the time of its last tick, so they can look this much older than they are.
 const FILE_CLOCK_STEP: std::time::Duration = std::time::Duration::from_millis(20);
+
+/// The label with the folder of a container's Compose project.
+const WORKING_DIR: &str = "com.docker.compose.project.working_dir";
+/// The proxies that take their routes from the labels of containers. Each label starts with the proxy's name.
+const PROXIES: [&str; 2] = ["traefik", "caddy"];
 
 /// Resources in use at an engine.
 #[derive(Debug, Clone, Default)]
@@ -39,6 +45,71 @@ pub(crate) struct UsedResources {
     pub images: BTreeSet<String>,
     /// The machine that has the ports.
     pub host: Host,
+    /// The running containers.
+    pub neighbours: Vec<Neighbour>,
+    /// Whether Traefik runs on the engine's machine without a container.
+    pub has_host_proxy: bool,
+}
+
+/// A running container, as programs that watch the engine see it.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Neighbour {
+    pub name: String,
+    /// Its Compose project, and the folder of that.
+    pub project: Option<String>,
+    pub folder: Option<PathBuf>,
+    /// Whether it has labels for a proxy.
+    pub has_routes: bool,
+    pub is_proxy: bool,
+    pub uses_engine: bool,
+}
+
+impl Neighbour {
+    fn of(name: &str, container: &ContainerSummary) -> Neighbour {
+        let labels = container.labels.clone().unwrap_or_default();
+        let is_hidden = labels.get("traefik.enable").is_some_and(|value| value == "false");
+        let command = container.command.as_deref().unwrap_or_default();
+        let mut sources = container.mounts.iter().flatten().filter_map(|it| it.source.as_ref());
+        Neighbour {
+            name: name.into(),
+            project: labels.get(PROJECT).cloned(),
+            folder: labels.get(WORKING_DIR).map(|it| fs::canonicalize(it).unwrap_or(it.into())),
+            has_routes: !is_hidden && labels.keys().any(|label| is_route(label)),
+            is_proxy: is_proxy(&format!("{} {command}", container.image.as_deref().unwrap_or(""))),
+            uses_engine: sources.any(|source| is_engine_socket(Path::new(source)))
+                || command.contains("providers.docker"),
+        }
+    }
+}
+
+/// Whether a label configures a proxy.
+pub(crate) fn is_route(label: &str) -> bool {
+    label.split(['.', '_']).next().is_some_and(|first| PROXIES.contains(&first))
+}
+
+/// Whether an image or a command names such a proxy. The organisation `traefik` has other images, too.
+pub(crate) fn is_proxy(text: &str) -> bool {
+    let words = text.split([' ', '"', ':']).filter_map(|word| word.rsplit('/').next());
+    words.into_iter().any(|name| PROXIES.iter().any(|proxy| name.starts_with(proxy)))
+}
+
+/// Whether a path of the host is an engine's socket, or its usual folder.
+pub(crate) fn is_engine_socket(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    name.starts_with("docker.sock")
+        || name == "podman.sock"
+        || ["/run", "/var/run"].map(Path::new).contains(&path)
+}
+
+/// Whether a process of this machine that is in no container is Traefik.
+fn has_host_proxy() -> bool {
+    let is_proxy = |process: PathBuf| {
+        let read = |name| fs::read_to_string(process.join(name)).unwrap_or_default();
+        let is_in_container =
+            || ["docker", "libpod", "kubepods"].iter().any(|it| read("cgroup").contains(it));
+        read("comm").trim_end() == "traefik" && !is_in_container()
+    };
+    fs::read_dir("/proc").into_iter().flatten().flatten().map(|entry| entry.path()).any(is_proxy)
 }
 
 /// A running container that can write to a folder on the engine's machine.
@@ -58,8 +129,9 @@ impl UsedResources {
         let mut found =
             UsedResources { host: Host::discover(api, engine).await?, ..UsedResources::default() };
         for container in containers(api, None).await? {
-            let names = container.names.unwrap_or_default();
+            let names = container.names.clone().unwrap_or_default();
             let name = names.first().map_or("", |name| name.trim_start_matches('/')).to_string();
+            found.neighbours.push(Neighbour::of(&name, &container));
             let ports = container.ports.into_iter().flatten().filter_map(|port| port.public_port);
             found.ports.extend(ports.map(|port| (port, name.clone())));
             let project = container.labels.unwrap_or_default().remove(PROJECT);
@@ -90,6 +162,7 @@ impl UsedResources {
                 }));
             }
         }
+        found.has_host_proxy = is_local(engine) && has_host_proxy();
         found.ports.extend(ports_of_stopped_nodes(api).await?);
         for network in api.list_networks(None::<ListNetworksOptions>).await? {
             let name = network.name.unwrap_or_default();
@@ -121,6 +194,21 @@ impl UsedResources {
             };
             !local || writer.started_at.is_none_or(|started_at| is_modified(shared, started_at))
         })
+    }
+
+    /// Names a proxy that watches the engine, on the host or among these containers. Another container of its project
+    /// may pass the socket on to it.
+    pub fn proxy_among(&self, containers: &[&Neighbour]) -> Option<String> {
+        let watches = |proxy: &&&Neighbour| {
+            let is_helper =
+                |other: &&Neighbour| other.project.is_some() && other.project == proxy.project;
+            proxy.uses_engine
+                || containers.iter().any(|other| other.uses_engine && is_helper(other))
+        };
+        match containers.iter().filter(|container| container.is_proxy).find(watches) {
+            Some(proxy) => Some(format!("the running container {}", proxy.name)),
+            None => self.has_host_proxy.then(|| "the Traefik of this machine".into()),
+        }
     }
 
     /// Returns the network whose subnet overlaps with this one.
@@ -169,32 +257,6 @@ async fn ports_of_stopped_nodes(api: &Api) -> Result<Vec<(u16, String)>, Error> 
 pub(crate) fn tagged(name: &str) -> String {
     let last = name.rsplit('/').next().unwrap_or(name);
     if last.contains([':', '@']) { name.into() } else { format!("{name}:latest") }
-}
-
-/// The kind of a path.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Folder {
-    /// Not a folder: a file, a socket or a device.
-    None,
-    /// An empty folder.
-    Empty,
-    /// A folder that is not empty or cannot be read.
-    Data,
-    /// A path on another machine.
-    Remote,
-}
-
-impl Folder {
-    /// Determines the kind of a path on this machine.
-    pub fn inspect(path: &Path) -> Folder {
-        match fs::metadata(path) {
-            Ok(found) if !found.is_dir() => Folder::None,
-            _ => match fs::read_dir(path) {
-                Ok(mut entries) => entries.next().map_or(Folder::Empty, |_| Folder::Data),
-                Err(_) => Folder::Data,
-            },
-        }
-    }
 }
 
 /// Whether anything at or below a path was modified after `started_at`. An entry that cannot be read counts as

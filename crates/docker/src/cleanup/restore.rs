@@ -48,7 +48,7 @@ pub(crate) const PENDING_TIMEOUT: Duration = Duration::from_secs(2);
 /// steps are waiting.
 const RESPONSE_TIME_FACTOR: u32 = 50;
 const PENDING_TIMEOUT_MAX: Duration = Duration::from_secs(8);
-/// How many seconds the containers of the drill's own project have to end. Data that they wrote to a host folder
+/// How many seconds the containers of the drill's own project have to end. Data that they wrote to a shared folder
 /// remains, so they should end cleanly.
 const PROJECT_STOP_SECS: i32 = 2;
 /// The delay between two polls of the engine.
@@ -108,7 +108,7 @@ async fn revert_async(restore: &Restore) -> Result<Option<String>, Error> {
             remove_helpers(&api, run, timeout).await
         }
         What::Backups { folder, run } => {
-            data_helper::remove_backups(&api, run, folder).await.map(|()| None)
+            data_helper::empty_run_folder(&api, run, folder).await.map(|()| None)
         }
         What::Project { project, runner } => {
             remove_project(&api, project, pending_timeout(*runner)).await

@@ -8,9 +8,10 @@ pub(crate) mod container_copy;
 pub(crate) mod isolate;
 pub(crate) mod output;
 pub(crate) mod progress;
+mod secrets;
 pub(crate) mod steps;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{ErrorKind, Seek};
 use std::path::{Path, PathBuf};
@@ -23,7 +24,9 @@ use serde_json::Value;
 
 use crate::api::engine;
 use crate::api::used_resources::UsedResources;
-use crate::compose::address_changes::{AddressChanges, PinnedPorts};
+use crate::compose::address_changes::PinnedPorts;
+use crate::compose::isolate::folders::{Sharing, binds, host_path};
+use crate::compose::isolate::proxies::Identity;
 use crate::compose::isolate::{Isolated, isolate};
 use crate::compose::output::as_text;
 use crate::compose::progress::Progress;
@@ -42,6 +45,8 @@ pub struct Compose {
     pub profiles: Vec<String>,
     /// The host ports that the scenario relies on.
     pub pinned: PinnedPorts,
+    /// What the scenario says about the host's folders.
+    pub(crate) sharing: Sharing,
     engine: Option<String>,
     /// Whether the user named no services. Then every service is a node, except those that end by themselves.
     pub all_services: bool,
@@ -169,6 +174,7 @@ impl Compose {
             overrides,
             profiles,
             pinned,
+            sharing: Sharing::default(),
             engine,
             all_services,
             model,
@@ -216,6 +222,7 @@ impl Compose {
         let mut model = output::parse(&text).map_err(|e| self.project_error(e))?;
         let active = self.installation.is_legacy.then(|| self.active_profiles());
         select(&mut model, active.as_deref(), &self.profiles).map_err(|e| self.project_error(e))?;
+        secrets::remember_all(&model);
         Ok(self.model.get_or_init(|| model)) // another thread may have set the same model
     }
 
@@ -243,39 +250,57 @@ impl Compose {
         self.project_error(ProjectError::InvalidOutput(error.into()))
     }
 
-    /// Returns the project that the drill starts in place of the user's. It shares no volume, network, container
-    /// name, host port or image name with anything else. Fails if the project can only run on data that another
-    /// container is writing. If no engine answers, no container is running.
-    pub(super) async fn isolated(&self) -> Result<Isolated, Error> {
+    /// The folder to which the paths in its files are relative.
+    pub(crate) fn folder(&self) -> &Path {
+        self.file.parent().unwrap_or(Path::new("/"))
+    }
+
+    /// The paths of the host that its services mount.
+    pub(crate) fn mounted_paths(&self) -> Result<Vec<PathBuf>, Error> {
+        let is_local = engine::is_local(self.engine.as_deref());
+        let services =
+            self.model()?["services"].as_object().into_iter().flat_map(|all| all.values());
+        let paths: BTreeSet<_> =
+            services.flat_map(binds).map(|it| host_path(&it, is_local)).collect();
+        Ok(paths.into_iter().collect())
+    }
+
+    /// The value of the reference `{compose: SETTING}`.
+    pub(crate) fn setting(&self, setting: &str) -> Result<String, Error> {
+        secrets::setting(self.model()?, setting).map_err(|e| self.project_error(e))
+    }
+
+    /// Returns the project that the drill starts in place of the user's, under the name `project` if it has one yet.
+    /// Fails if that cannot be kept apart from the running containers. If no engine answers, none is running.
+    pub(super) async fn isolated(&self, project: Option<&str>) -> Result<Isolated, Error> {
         let engine = self.engine.as_deref();
         let used_resources = match engine::connect(engine).await {
             Ok(api) => UsedResources::read(&api, engine).await?,
             Err(_) => UsedResources::default(),
         };
-        isolate(self.model()?.clone(), &used_resources, &self.pinned, engine::is_local(engine))
-            .map_err(|e| self.project_error(e))
+        let identity = Identity { folder: self.folder(), project };
+        let model = self.model()?.clone();
+        isolate(
+            model,
+            &used_resources,
+            &self.pinned,
+            &self.sharing,
+            identity,
+            engine::is_local(engine),
+        )
+        .map_err(|e| self.project_error(e))
     }
 
-    /// Returns the ports and addresses that would differ from the file if the drill started now.
-    pub async fn address_changes(&self) -> Result<AddressChanges, Error> {
-        Ok(self.isolated().await?.changes)
-    }
-
-    /// A service that can write to a folder of the host, where its data outlives the drill, and that folder.
-    pub async fn host_folder(&self) -> Result<Option<(String, PathBuf)>, Error> {
-        Ok(self.isolated().await?.host_folder)
-    }
-
-    /// Returns notes for the user before the project starts: the folders that it writes to, and differences from the
-    /// file. Fails if the project cannot run without affecting other containers.
-    pub async fn notes(&self) -> Result<Vec<String>, Error> {
-        let mut notes = self.isolated().await?.notes;
+    /// Names the override files that the scenario has left out.
+    pub(crate) fn unused_overrides(&self) -> Vec<String> {
         let files = ["override.yaml", "override.yml"].map(|end| self.file.with_extension(end));
-        let unused = files.iter().filter_map(|file| std::fs::canonicalize(file).ok());
-        notes.extend(unused.filter(|file| !self.overrides.contains(file)).map(|file| {
-            format!("{} is not used; to merge it, list both files in `compose`", file.display())
-        }));
-        Ok(notes)
+        let existing = files.iter().filter_map(|file| std::fs::canonicalize(file).ok());
+        existing
+            .filter(|file| !self.overrides.contains(file))
+            .map(|file| {
+                format!("{} is not used; to merge it, list both files in `compose`", file.display())
+            })
+            .collect()
     }
 
     /// Creates and starts all containers, and returns before they are ready. `mode` has the options that limit this.
@@ -288,7 +313,7 @@ impl Compose {
         guard: &Path,
         progress: &Progress,
     ) -> Result<(), Error> {
-        let folder = self.file.parent().unwrap_or(Path::new("/")).to_string_lossy();
+        let folder = self.folder().to_string_lossy();
         // Pass the model on standard input: it contains the values of variables, which may be secret.
         let file = ["--file", "-", "--project-directory", &folder, "--project-name", project];
         let argv = self.argv(&[&file[..], &["up", "--no-color"], mode].concat());

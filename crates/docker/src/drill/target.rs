@@ -9,6 +9,7 @@ use bollard::Docker as Api;
 use futures::future::{BoxFuture, FutureExt, join, join_all};
 use tokio::sync::mpsc;
 
+use super::folder_copies;
 use super::trust::Trust;
 use crate::agents::agent_image;
 use crate::agents::resource_agents::process_faults;
@@ -140,7 +141,11 @@ impl Docker {
         else {
             return Ok(load_image.await?);
         };
-        let mut isolated = compose.isolated().await?;
+        let mut isolated = compose.isolated(Some(project)).await?;
+        if !isolated.folders.copied.is_empty() || !isolated.folders.created.is_empty() {
+            let image = agent_image::ensure(api, &options.binary, &options.run).await?;
+            folder_copies::create(api, options, &image, project, &mut isolated).await?;
+        }
         options.mount_backups(&mut isolated.model).map_err(TargetError::platform)?;
         disks::label(options, &mut isolated.model);
         let decryption = options.decryption.as_deref();
@@ -365,10 +370,11 @@ impl Target for Docker {
 
     fn restores_start(&self) -> Vec<Restore> {
         let mut restores = vec![Restore::from(self.helpers_restore())];
-        let backups = |folder| What::Backups { folder, run: self.options.run.clone() };
-        restores.extend(
-            self.options.shared_backups().map(|folder| self.restore(backups(folder)).into()),
-        );
+        for folder in self.options.shared_backups().into_iter().chain(self.options.visible_copies())
+        {
+            let run = self.options.run.clone();
+            restores.push(self.restore(What::Backups { folder, run }).into());
+        }
         if let Some((_, project)) = self.temporary_project() {
             restores.push(Restore::from(self.restore(self.project_change(project))));
         }

@@ -39,6 +39,34 @@ pub enum ProjectError {
     )]
     PathInUse { service: String, path: PathBuf, container: String, project: Option<String> },
     #[error(
+        "service {service} can write to all files of the host, of which there can be no copy; \
+         mount / with `:ro`, or add `share_folders: [/]` to the target"
+    )]
+    WritesRoot { service: String },
+    #[error(
+        "service {service} uses the Docker engine, where it would also find the containers of \
+         project {project}, which runs from the same folder; stop that project, or drill it \
+         (`project: {project}`)"
+    )]
+    OtherCopyRuns { service: String, project: String },
+    #[error(
+        "service {proxy} needs the labels of the drill's containers, so {other} would adopt them \
+         too, and send them its own requests; stop it, or use another engine (`context:`)"
+    )]
+    OtherProxyRuns { proxy: String, other: String },
+    #[error(
+        "service {proxy} would adopt the running container {container} by its labels, and could \
+         send it the drill's requests; stop that container, or use another engine (`context:`)"
+    )]
+    OtherRoutesExist { proxy: String, container: String },
+    #[error("it has no service `{service}`")]
+    UnknownService { service: String },
+    #[error(
+        "service {service} has no value for {setting}; set it as for `docker compose up`, or write \
+         {{env: NAME}} in the scenario"
+    )]
+    NoSetting { service: String, setting: String },
+    #[error(
         "services have fixed addresses in network {network} ({subnet}), which overlaps with \
          network {other} of the engine; stop the project that uses that network, or drill it \
          (`project:`)"

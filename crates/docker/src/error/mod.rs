@@ -152,6 +152,14 @@ pub enum Error {
     )]
     PortsBypassLinks,
 
+    #[error("cannot create the folder for the copies of the host's folders: {0}")]
+    CopiesFolder(io::Error),
+    #[error(
+        "cannot copy the project's folders: {source}; mount them with `:ro`, or let the drill \
+         change the originals with `share_folders: [{}]` in the target",
+        originals.iter().map(|path| path.display().to_string()).collect::<Vec<_>>().join(", ")
+    )]
+    NoCopy { originals: Vec<PathBuf>, source: Box<Error> },
     #[error("it exited with code {code}: {output}")]
     HelperExited { code: i64, output: String },
     #[error("the helper that kills processes: {0}")]

@@ -95,8 +95,9 @@ pub(crate) enum NodeError {
     Execute(bollard::errors::Error),
     /// `code` is `None` after a time-out.
     #[error(
-        "`{command}` {}: {output}",
-        code.map_or("did not end in time".into(), |code| format!("exited with code {code}"))
+        "`{command}` {}{}{output}",
+        code.map_or("did not end in time".into(), |code| format!("exited with code {code}")),
+        if .output.is_empty() { "" } else { ":\n" }
     )]
     CommandFailed { command: String, code: Option<i64>, output: String },
     #[error("it has no writable volume; keep its data in one")]
@@ -142,8 +143,10 @@ pub(crate) enum NotReady {
     #[error("its container {container} exits repeatedly")]
     CrashLoop { container: String },
     #[error(
-        "its container {container} is not healthy (last check: {})",
-        .output.as_deref().unwrap_or("none yet")
+        "its container {container} is not healthy{}",
+        .output.as_ref().map_or(", and has had no check yet".into(), |output| {
+            format!("; its last check printed:\n  {output}")
+        })
     )]
     Unhealthy { container: String, output: Option<String> },
     /// The node's process ended while its agent started.

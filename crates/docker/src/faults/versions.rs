@@ -32,6 +32,7 @@ use firedrill_core::condition::measurement::{Measurement, confirmed, refuted};
 use firedrill_core::condition::{Condition, Life, Version};
 use firedrill_record::inventory::NodeId;
 use firedrill_target::TargetError;
+use firedrill_target::node_log::NOT_QUOTED;
 use firedrill_target::versions::{RunningVersion, fingerprint, short_digest, without_secrets};
 
 /// The number of lines from the end of a log that a failure shows.
@@ -314,7 +315,11 @@ impl RunningTarget {
             .chain(engine_remarks(&container, is_unhealthy))
             .map(|line| format!("\n  {}", line.trim_end()))
             .collect();
-        let log = without_secrets(log, environment_variables(&container));
+        let log = if context.options.quotes_logs {
+            without_secrets(log, environment_variables(&container))
+        } else {
+            NOT_QUOTED.into()
+        };
         if is_unhealthy {
             return Some(NodeError::Unhealthy { log }.to_string());
         }

@@ -11,6 +11,7 @@ use crate::discovery::discover;
 use firedrill_core::wait;
 use firedrill_record::inventory::NodeId;
 use firedrill_target::TargetError;
+use firedrill_target::node_log::NOT_QUOTED;
 use firedrill_target::versions::without_secrets;
 
 /// A container of the drill's own project that the engine has restarted this often is in a loop, even if it runs just
@@ -42,7 +43,11 @@ pub(crate) async fn explain(api: &Api, options: &Options, error: TargetError) ->
         lines.dedup();
         let variables = details["Config"]["Env"].as_array().into_iter().flatten();
         let variables = variables.filter_map(|entry| entry.as_str()?.split_once('='));
-        let log = without_secrets(lines.concat(), variables);
+        let log = if options.quotes_logs {
+            without_secrets(lines.concat(), variables)
+        } else {
+            NOT_QUOTED.into()
+        };
         let text = wait::after_crash_loop(&found.node, &log, &error);
         return TargetError::platform(std::io::Error::other(text));
     }

@@ -9,10 +9,12 @@ use futures::future::join_all;
 use tokio::time::{Instant, timeout_at};
 
 use crate::Options;
+use crate::api::engine;
 use crate::discovery::discover;
 use crate::error::describe;
 use crate::nodes::member::Member;
 use crate::nodes::running::RunningTarget;
+use firedrill_core::secret::remember_variable;
 use firedrill_target::node_log::{self, LINES, NodeLog, READ_TIMEOUT};
 
 /// The maximum number of log chunks that are written at once.
@@ -33,7 +35,7 @@ pub(crate) async fn save(target: &RunningTarget) {
 
 /// Saves the logs of a project that Compose could not start.
 pub(crate) async fn save_unstarted(api: &Api, options: &Options) {
-    let Some(folder) = node_log::folder(&options.folder) else { return };
+    let Some(folder) = options.log_folder.as_deref().and_then(node_log::folder) else { return };
     let deadline = Instant::now() + READ_TIMEOUT;
     for found in discover::find(api, &options.selector, &options.zones).await.unwrap_or_default() {
         let saved = async {
@@ -59,7 +61,7 @@ async fn append(
     member: &Member,
     deadline: Instant,
 ) -> Option<(NodeLog, Option<String>)> {
-    let folder = node_log::folder(&target.context.options.folder)?;
+    let folder = node_log::folder(target.context.options.log_folder.as_ref()?)?;
     let earlier = member.log.lock().take();
     let appended = async {
         let mut log = earlier.map_or_else(|| NodeLog::create(&folder, member.id.as_str()), Ok)?;
@@ -80,6 +82,13 @@ async fn read(
     log: &mut NodeLog,
     deadline: Instant,
 ) -> io::Result<Option<String>> {
+    // A server may log its settings, and those of a running container are in no file that firedrill has read.
+    let details = engine::inspect(api, container).await.ok().flatten();
+    for entry in details.and_then(|found| found.config?.env).unwrap_or_default() {
+        if let Some((name, value)) = entry.split_once('=') {
+            remember_variable(name, value);
+        }
+    }
     let options = LogsOptionsBuilder::default()
         .stdout(true)
         .stderr(true)

@@ -124,7 +124,8 @@ fn target_of(
     };
     let options = Options {
         run: "drill-1".into(),
-        folder: "/nowhere".into(),
+        log_folder: None,
+        quotes_logs: true,
         cluster: Which::default(),
         pods: PodSelection {
             may_scale_to_zero: false,

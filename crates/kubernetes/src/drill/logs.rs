@@ -14,7 +14,8 @@ use firedrill_target::node_log::{self, LINES, NodeLog, READ_TIMEOUT};
 
 /// Saves the logs since the start of the drill.
 pub(crate) async fn save(target: &RunningTarget) {
-    let Some(folder) = node_log::folder(&target.context.options.folder) else { return };
+    let folder = target.context.options.log_folder.as_deref();
+    let Some(folder) = folder.and_then(node_log::folder) else { return };
     let deadline = Instant::now() + READ_TIMEOUT;
     let since = i64::try_from(target.started_at.elapsed().as_secs()).unwrap_or(i64::MAX - 1) + 1;
     let saved = target.context.members.values().map(|member| async {

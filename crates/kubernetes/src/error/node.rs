@@ -88,7 +88,7 @@ pub(crate) enum NodeError {
     #[error("pod {pod} does not end within {timeout:?}")]
     TerminationTimeout { pod: String, timeout: Duration },
 
-    #[error("`{command}` failed: {cause}{}{output}", if .output.is_empty() { "" } else { ": " })]
+    #[error("`{command}` failed: {cause}{}{output}", if .output.is_empty() { "" } else { ":\n" })]
     CommandFailed { command: String, cause: String, code: Option<i64>, output: String },
 
     #[error("the target names no `agent_image`")]

@@ -32,6 +32,7 @@ use firedrill_core::condition::measurement::{Measurement, confirmed, refuted};
 use firedrill_core::condition::{Condition, Controller, Release, Version};
 use firedrill_record::inventory::NodeId;
 use firedrill_target::TargetError;
+use firedrill_target::node_log::NOT_QUOTED;
 use firedrill_target::versions::{RolloutError, RunningVersion, short_digest, without_secrets};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -355,9 +356,26 @@ impl Rollouts<'_> {
             _ => &pod.container,
         };
         let name = &container.name;
+        let log = if self.context.options.quotes_logs {
+            self.log_end(pod, container).await
+        } else {
+            NOT_QUOTED.into()
+        };
+        let Container { running, restarts, last_exit, .. } = container;
+        let reason = match last_exit {
+            Some(exit) => format!("was started {} times, and {exit}", restarts + 1),
+            None if *running => "runs, but fails its readiness probe".into(),
+            None => reason.into(),
+        };
+        let announcement = if log.is_empty() { "" } else { "; the end of its log:" };
+        format!("its container {name} {}{announcement}{log}", reason.replace('\n', " "))
+    }
+
+    /// The last lines of a container's log, each after a line break.
+    async fn log_end(&self, pod: &PodState, container: &Container) -> String {
         let previous = container.running && container.restarts > 0;
         let params = LogParams {
-            container: Some(name.clone()),
+            container: Some(container.name.clone()),
             tail_lines: Some(LOG_LINES),
             previous,
             ..LogParams::default()
@@ -373,16 +391,7 @@ impl Rollouts<'_> {
         let variables = specs.flat_map(|spec| spec.env.as_array()).flatten();
         let variables =
             variables.filter_map(|entry| entry["name"].as_str().zip(entry["value"].as_str()));
-        let log =
-            without_secrets(log.lines().map(|line| format!("\n  {line}")).collect(), variables);
-        let Container { running, restarts, last_exit, .. } = container;
-        let reason = match last_exit {
-            Some(exit) => format!("was started {} times, and {exit}", restarts + 1),
-            None if *running => "runs, but fails its readiness probe".into(),
-            None => reason.into(),
-        };
-        let announcement = if log.is_empty() { "" } else { "; the end of its log:" };
-        format!("its container {name} {}{announcement}{log}", reason.replace('\n', " "))
+        without_secrets(log.lines().map(|line| format!("\n  {line}")).collect(), variables)
     }
 
     pub async fn version(&self, member: &Member) -> Option<RunningVersion> {

@@ -347,16 +347,15 @@ fn controller_permissions(facts: &DrillFacts) -> Vec<Permission> {
     permissions
 }
 
-/// The advised permissions for the stop switch, and for the entries of running drills.
+/// The permission for the stop switch, and the advised ones for the entries of running drills.
 fn lease_permissions() -> Vec<Permission> {
     let lease = |verb: &'static str, name: &str, purpose: &str| {
-        Permission::new(verb, "coordination.k8s.io", "leases", purpose)
-            .named(&[name.into()])
-            .advised()
+        Permission::new(verb, "coordination.k8s.io", "leases", purpose).named(&[name.into()])
     };
     let mut permissions = vec![lease("get", HALT_LEASE, "to obey `firedrill halt`")];
     for verb in ["get", "create", "patch", "delete"] {
-        permissions.push(lease(verb, DRILLS_LEASE, "to lock the nodes against other drills"));
+        permissions
+            .push(lease(verb, DRILLS_LEASE, "to lock the nodes against other drills").advised());
     }
     permissions
 }

@@ -3,6 +3,9 @@
 use super::*;
 use firedrill_core::condition::{Closed, Controller, Machine};
 
+const STOP_SWITCH: &str =
+    "get leases.coordination.k8s.io firedrill-halt in namespace db: to obey `firedrill halt`";
+
 fn life(life: Life) -> Condition {
     Condition { life, ..Condition::default() }
 }
@@ -38,18 +41,20 @@ fn faults_need_only_their_own_permissions() {
     let found = [
         "list pods in namespace db: to find the nodes",
         "watch pods in namespace db: to follow the nodes' pods",
+        STOP_SWITCH,
     ];
     assert_eq!(describe(&facts(&selector, &[])), found);
     let kills = [("kill (line 7)".to_string(), life(Life::Killed))];
     assert_eq!(
         describe(&facts(&selector, &kills))[2..],
-        ["delete pods in namespace db: for kill (line 7)"]
+        ["delete pods in namespace db: for kill (line 7)", STOP_SWITCH]
     );
     for life in [life(Life::Crashed), life(Life::Paused)] {
         let faults = [("pause (line 9)".to_string(), life)];
         let agent = [
             "patch pods/ephemeralcontainers in namespace db: for pause (line 9)",
             "get pods/attach in namespace db: for pause (line 9)",
+            STOP_SWITCH,
         ];
         assert_eq!(describe(&facts(&selector, &faults))[2..], agent);
     }
@@ -88,6 +93,7 @@ fn machine_and_controller_faults_need_patch() {
             "get nodes in the cluster: for drain (line 7)",
             "patch nodes in the cluster: for drain (line 7)",
             "patch statefulsets.apps etcd in namespace db: for scale (line 8)",
+            STOP_SWITCH,
         ]
     );
     let machine = Machine { closed: Closed::Zone, ..Machine::default() };
@@ -116,9 +122,8 @@ fn shared_permission_lists_its_faults() {
     let selector = PodSelector::Names(vec!["a".into()]);
     let faults: Vec<_> =
         (1..=5).map(|line| (format!("kill (line {line})"), life(Life::Killed))).collect();
-    let last = describe(&facts(&selector, &faults)).pop().unwrap();
     assert_eq!(
-        last,
+        describe(&facts(&selector, &faults))[2],
         "delete pods in namespace db: for kill (line 1), kill (line 2), kill (line 3) and others"
     );
 }
@@ -149,7 +154,7 @@ fn roles_group_verbs_and_list_pod_names() {
     - {apiGroups: [""], resources: [pods], resourceNames: [etcd-0, etcd-1], verbs: [delete]}
     # optional, to say at once why an agent's image cannot be had; to tell on the pods that they are drilled
     # - {apiGroups: [""], resources: [events], verbs: [list, watch, create]}
-    # optional, to obey `firedrill halt`
+    # to obey `firedrill halt`
     - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [firedrill-halt], verbs: [get]}
     # optional, to lock the nodes against other drills
     - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [firedrill-drills], verbs: [get, create, patch, delete]}

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use kube::api::{ListParams, PostParams};
 use serde_json::{Value, json};
-use tokio::io::{AsyncBufReadExt, BufReader};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
@@ -22,7 +22,7 @@ use crate::nodes::context::Context;
 use crate::objects::pod::{PodState, has_ended, pending_reason, read_state};
 use firedrill_agent::control::RUN_LABEL;
 use firedrill_agent::network::protocol::Connect;
-use firedrill_agent::relay::{CLIENT_PORT, CONTROL_PORT, Reach};
+use firedrill_agent::relay::{CLIENT_PORT, CONTROL_PORT, Key, Reach, digest};
 
 /// The label of a relay's pod, with the name of its Job.
 const RELAY_LABEL: &str = "firedrill.relay";
@@ -68,7 +68,8 @@ pub(crate) async fn start_relay(
         let routed = known.endpoints.iter().filter(|endpoint| endpoint.is_routed);
         routed.map(|endpoint| endpoint.address).take(TESTED_ENDPOINTS).collect()
     };
-    let manifest = relay_job(context, &job, neighbour, service, &endpoints);
+    let key: Key = rand::random();
+    let manifest = relay_job(context, &job, neighbour, &key, service, &endpoints);
     let manifest = serde_json::from_value(manifest).map_err(RelayError::Manifest)?;
     context
         .cluster
@@ -89,7 +90,7 @@ pub(crate) async fn start_relay(
     }
     let [address, control] =
         ["client", "control"].map(|port| addresses.get(port).cloned().unwrap_or_default());
-    let (control, reach) = greet(&control).await.ok_or(RelayError::Unreachable)?;
+    let (control, reach) = greet(&control, &key).await.ok_or(RelayError::Unreachable)?;
     // A Service that fails although its pods answer, or whose pods refuse everyone, is a result of the drill.
     let is_blocked = reach.service != Connect::Accepted
         && !reach.endpoints.is_empty()
@@ -106,12 +107,15 @@ fn relay_job(
     context: &Context,
     name: &str,
     neighbour: &PodState,
+    key: &Key,
     service: SocketAddr,
     endpoints: &[SocketAddr],
 ) -> Value {
     let options = &context.options;
     let lease = format!("--lease={}ms", relay_lease(context).as_millis());
     let mut command = vec!["/firedrill".into(), "agent-relay".into(), lease];
+    command.push(format!("--key-digest={}", digest(key)));
+    command.extend(options.other_clients.iter().map(|address| format!("--generator={address}")));
     command.extend([service].iter().chain(endpoints).map(SocketAddr::to_string));
     // A pod can use only the Secrets of its own namespace.
     let own = context
@@ -139,7 +143,14 @@ fn relay_job(
         },
         "terminationMessagePolicy": "FallbackToLogsOnError",
     });
-    let metadata = json!({"labels": {RUN_LABEL: name, RELAY_LABEL: name}});
+    // Behind the proxy of a mesh, all connections would have the same source.
+    let ports = format!("{CLIENT_PORT},{CONTROL_PORT}");
+    let annotations = json!({
+        "traffic.sidecar.istio.io/excludeInboundPorts": ports,
+        "config.linkerd.io/skip-inbound-ports": ports,
+    });
+    let metadata =
+        json!({"labels": {RUN_LABEL: name, RELAY_LABEL: name}, "annotations": annotations});
     json!({
         "apiVersion": "batch/v1",
         "kind": "Job",
@@ -187,11 +198,12 @@ async fn wait_for_relay(context: &Context, job: &str) -> Result<PodState, RelayE
 }
 
 /// Opens the control connection. Retries, because a container runs before its program listens.
-async fn greet(address: &str) -> Option<(BufReader<TcpStream>, Reach)> {
+async fn greet(address: &str, key: &Key) -> Option<(BufReader<TcpStream>, Reach)> {
     let attempt = || async {
         let stream = timeout(LISTEN_TIMEOUT, TcpStream::connect(address)).await.ok()?.ok()?;
         stream.set_nodelay(true).ok()?;
         let mut stream = BufReader::new(stream);
+        stream.write_all(key).await.ok()?;
         let mut line = String::new();
         timeout(GREETING_TIMEOUT, stream.read_line(&mut line)).await.ok()?.ok()?;
         Some((stream, serde_json::from_str::<Reach>(&line).ok()?))

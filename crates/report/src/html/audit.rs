@@ -13,7 +13,7 @@ pub(super) fn audit(page: Page, limit: usize) -> Value {
     let report = page.report;
     let steps = page.run.iter().flat_map(|run| &run.steps).map(|step| {
         let ended = if step.ended_at.is_some() { "succeeded" } else { "did not end" };
-        let result = step.error.as_deref().unwrap_or(ended);
+        let result = page.quoting(step.error.as_deref().unwrap_or(ended));
         json!([instant(step.started_at.as_secs_f64()), step.stage, step.command, result])
     });
     let printed = page.run.iter().flat_map(|run| &run.steps);

@@ -101,6 +101,13 @@ pub struct Page<'a> {
     pub warnings: &'a [String],
 }
 
+impl Page<'_> {
+    /// An error of the record, with the output that it quotes only if the page may have that.
+    fn quoting<'a>(&self, error: &'a str) -> &'a str {
+        if self.diagnosis.is_some() { error } else { crate::redaction::without_output(error) }
+    }
+}
+
 /// Renders the page of a run.
 pub fn page(page: Page) -> Result<String, ReportError> {
     let _clock = page.report.clock();
@@ -120,7 +127,7 @@ pub fn page(page: Page) -> Result<String, ReportError> {
             "responses": page.run.map(people::responses),
             "deploys": page.run.map(deploys::deploys),
             "restores": page.run.map(restores::restores),
-            "runbooks": page.run.map(runbooks::tables),
+            "runbooks": page.run.map(|run| runbooks::tables(page, run)),
             "regions": page.report.regions.iter().map(|one| (one, one.cells())).collect::<Vec<_>>(),
             "sides": crate::regions::describe_sides(&page.report.sides).collect::<Vec<_>>(),
         "audit": audit::audit(page, limit),

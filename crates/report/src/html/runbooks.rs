@@ -3,6 +3,7 @@
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
+use super::Page;
 use super::axis::Axis;
 use super::lane::{Bar, Lane};
 use crate::layout::{date, millis};
@@ -34,7 +35,7 @@ pub(super) fn lanes(axis: &Axis, run: &Run) -> impl Iterator<Item = Lane> {
 }
 
 /// An entry for each fault with steps.
-pub(super) fn tables(run: &Run) -> Vec<Value> {
+pub(super) fn tables(page: Page, run: &Run) -> Vec<Value> {
     let began = run.record.header.began.parse::<Timestamp>().ok();
     let utc =
         |at: Option<Time>| Some(date(&began?.checked_add(at?.since(Time::ZERO)).ok()?.to_string()));
@@ -46,6 +47,7 @@ pub(super) fn tables(run: &Run) -> Vec<Value> {
         };
         let from = utc(step.from);
         let result = describe_state(step);
+        let result = page.quoting(&result);
         json!({"step": step, "from": from, "status": status, "result": result})
     };
     let all = run.record.faults.iter().filter_map(|fault| {

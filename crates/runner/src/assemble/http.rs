@@ -234,6 +234,8 @@ impl Converter<'_> {
                 .into_iter()
                 .map(|capture| Capture { is_secret: false, ..capture })
                 .collect(),
+            spares_existing_data: false,
+            may_have_existing_data: false,
             sends_amount: client.sends_amount(),
             sends_offset: client.reads_from_offset(),
             visible_within: client.visible_within.map(|span| span.0).unwrap_or_default(),

@@ -107,10 +107,16 @@ fn workload_driver(
     if let Some(client) = workload.http().cloned() {
         let groups = http::groups(scenario);
         let has_traces = scenario.traces.is_some();
+        let spares_existing_data = scenario.spares_existing_data();
+        let may_have_existing_data = scenario.request_for_existing_data().is_some();
         return Box::new(move |book| {
             let (options, mut api) = http::options(&client, &workload, &groups)?;
             api.has_labels = has_labels;
             api.has_traces = has_traces;
+            if let Some(operations) = &mut api.operations {
+                operations.spares_existing_data = spares_existing_data;
+                operations.may_have_existing_data = may_have_existing_data;
+            }
             Ok(Arc::new(Http::with_api(book, options, api)?.with_renewal(renewal)))
         });
     }
@@ -266,7 +272,7 @@ pub(crate) fn options_with(
     let header = header(prepared, paths);
     let shared = Arc::new(prepared.clone());
     let all_groups = groups::options(prepared, &paths.run);
-    let probes = probes::create(scenario, plan, paths, &book, &all_groups)?;
+    let probes = probes::create(prepared, paths, &book, &all_groups)?;
     Ok(drill::Options {
         book,
         protection: Some(drill::protection::Options {
@@ -296,6 +302,7 @@ pub(crate) fn options_with(
             of_workload: workload.and_then(|workload| Some(workload.group.clone()?.value)),
             redundancy: groups::redundancy(scenario, None),
             regions: geography::regions(scenario, &plan.inventory),
+            folders: prepared.folder_copies(paths),
         },
         load: load_options(prepared),
         readiness: readiness_options(scenario),

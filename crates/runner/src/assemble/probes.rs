@@ -20,7 +20,7 @@ use firedrill_record::inventory::AddressBook;
 use firedrill_scenario::fault::At;
 use firedrill_scenario::plan::Plan;
 use firedrill_scenario::{NodeReference, OnNoData, ProbeSpec, Scenario};
-use firedrill_target::provider::RunPaths;
+use firedrill_target::provider::{Prepared, RunPaths};
 
 /// The default time between two samples.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -29,14 +29,15 @@ const INTERVAL_MIN: Duration = Duration::from_millis(100);
 
 /// Creates all probes. `Err`: one of them cannot work, for example because a certificate cannot be read.
 pub(super) fn create(
-    scenario: &Scenario,
-    plan: &Plan,
+    prepared @ Prepared { scenario, plan, .. }: &Prepared,
     paths: &RunPaths,
     book: &AddressBook,
     groups: &[Arc<Group>],
 ) -> Result<Vec<Probing>, Error> {
     let mut all = vec![];
+    let folders = prepared.folder_copies(paths);
     for spec in &scenario.probes {
+        let spec = &with_folders(spec, &folders);
         let name = spec.name.value.clone();
         let probe = if let Some(tls) = &spec.tls {
             super::tls_probe::create(scenario, plan, tls, book).map(Some)
@@ -54,6 +55,17 @@ pub(super) fn create(
         all.push(probing?);
     }
     Ok(all)
+}
+
+/// Replaces the placeholders of folders in the command of a probe.
+fn with_folders(spec: &At<ProbeSpec>, folders: &[(String, String)]) -> At<ProbeSpec> {
+    let mut spec = spec.clone();
+    if let Some(command) = &mut spec.value.command
+        && let Ok(argv) = firedrill_scenario::replace_placeholders(&command.run, folders).try_into()
+    {
+        command.value.run.value = argv;
+    }
+    spec
 }
 
 /// Whether the texts of a probe refer to nodes.

@@ -58,6 +58,8 @@ pub struct Options {
     pub regions: Vec<Region>,
     /// How long the members of the workload's system may take to recover after a heal, if a check requires it.
     pub redundancy: Option<Duration>,
+    /// The placeholders of the host's folders, each with the path of its copy.
+    pub folders: Vec<(String, String)>,
 }
 
 /// A group that the scenario uses.
@@ -406,6 +408,7 @@ impl Systems {
             inventory: inventory.clone(),
             book: book.clone(),
             groups: options.all.clone(),
+            folders: options.folders.clone(),
             target: target.clone(),
         };
         let mut groups = vec![];

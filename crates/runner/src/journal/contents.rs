@@ -1,11 +1,14 @@
 //! Reads a journal, and determines whether its runner is alive and whether its files are trusted.
 
 use std::collections::BTreeMap;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use super::{FILE, JournalError, Line, Undo, run_of_mark};
+use super::{FILE, JournalError, Line, PrivateChange, Undo, run_of_mark};
 use crate::journal::origin::{self, Origin};
+use crate::private_folder::PrivateFolder;
 use firedrill_agent::process;
+use firedrill_core::secret;
 
 /// The start time of a live process, in clock ticks since boot. Together with the PID, it identifies the process
 /// uniquely.
@@ -48,6 +51,8 @@ pub struct Contents {
     pub origin: Origin,
     /// The run's folder.
     folder: PathBuf,
+    /// `None`: the journal names none.
+    pub(crate) private: Option<PrivateFolder>,
     /// Offset of the end of the last complete line.
     pub(super) valid_length: u64,
     /// Whether the run was completed and reverted.
@@ -155,6 +160,7 @@ pub fn find(folder: &Path) -> Result<Contents, JournalError> {
     let path = folder.join(FILE);
     let fail = |why: String| JournalError { path: path.clone(), why };
     let bytes = std::fs::read(&path).map_err(|e| fail(e.to_string()))?;
+    let owner = std::fs::metadata(&path).map_err(|e| fail(e.to_string()))?.uid();
     let valid_length = bytes.iter().rposition(|b| *b == b'\n').map_or(0, |end| end + 1);
     let run = folder.file_name().unwrap_or_default().to_string_lossy().into_owned();
     let mut found = Contents {
@@ -165,6 +171,7 @@ pub fn find(folder: &Path) -> Result<Contents, JournalError> {
         host: None,
         origin: Origin::default(),
         folder: folder.to_path_buf(),
+        private: None,
         valid_length: valid_length as u64,
         closed: valid_length == 0,
         open: vec![],
@@ -174,13 +181,23 @@ pub fn find(folder: &Path) -> Result<Contents, JournalError> {
         let line =
             serde_json::from_slice(line).map_err(|e| fail(format!("line {}: {e}", at + 1)))?;
         match line {
-            Line::Began { run, pid, started, started_in, host, origin } => {
-                found = Contents { run, pid, started, started_in, host, origin, ..found };
+            Line::Began { run, pid, started, started_in, host, origin, private_in } => {
+                let private =
+                    private_in.map(|parent| PrivateFolder::owned_by(&parent, &run, owner));
+                found = Contents { run, pid, started, started_in, host, origin, private, ..found };
             }
             Line::Undo { how, .. } if deletes_volumes(&how) => {}
             Line::Undo { id, how } => drop(open.insert(id, how)),
             Line::Done { id } => drop(open.remove(&id)),
             Line::Closed => found.closed = true,
+        }
+    }
+    for (id, how) in open.iter_mut().filter(|(_, how)| matches!(how, Undo::Withheld(_))) {
+        let file = PrivateChange::file_name(*id);
+        let change = found.private.as_ref().and_then(|private| private.read(&file));
+        if let Some(PrivateChange { how: whole, secrets }) = change {
+            secrets.iter().for_each(|value| secret::remember_guess(value));
+            *how = whole;
         }
     }
     found.open = open.into_iter().rev().collect();

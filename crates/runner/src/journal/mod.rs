@@ -7,6 +7,8 @@
 //! - A truncated last line is ignored, because its change had not begun. It is removed before the next write.
 //! - If the journal cannot be written any more (full disk), its changes are still reverted.
 //!
+//! A change whose text has a secret is in the run's [`PrivateFolder`] until it is reverted. The journal only names it.
+//!
 //! The journal has three readers: the drill itself when it ends, the watchdog, and `firedrill heal`. A [`Mirror`]
 //! has its changes in case the run's folder is lost.
 
@@ -22,13 +24,15 @@ use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
 pub use crate::error::JournalError;
+use crate::private_folder::PrivateFolder;
 use firedrill_agent::command;
-use firedrill_core::secret::files;
+use firedrill_core::secret::{self, files, scrub};
 use firedrill_target::state_store::{Fenced, Scope};
 use firedrill_target::{PlatformChange, Restore};
 use origin::Origin;
 
 mod contents;
+pub mod log_redaction;
 pub(crate) mod origin;
 mod replay;
 
@@ -66,6 +70,8 @@ pub enum Undo {
     },
     /// Tell a person how far a runbook has come. Nothing reverts it, because a failback may destroy writes.
     Runbook(String),
+    /// Revert a change that has a secret. This is its redacted description, and the private folder has the change.
+    Withheld(String),
     /// Revert a change on the target's platform. Only the target knows which one; its entries have names of their own.
     #[serde(untagged)]
     Platform(PlatformChange),
@@ -100,7 +106,31 @@ impl Undo {
             Undo::RemoveFolder(path) => format!("delete the run's own data in {}", path.display()),
             Undo::Command(argv) | Undo::Teardown { argv, .. } => command::quote(argv),
             Undo::Platform(change) => change.by_hand(),
-            Undo::Runbook(progress) => progress.clone(),
+            Undo::Runbook(text) | Undo::Withheld(text) => text.clone(),
+        }
+    }
+
+    /// The secrets that it contains.
+    fn secrets(&self) -> Vec<String> {
+        // Quotes can split a secret, and only the whole line shows the options of a program.
+        let texts = match self {
+            Undo::Command(argv) | Undo::Teardown { argv, .. } => vec![argv.join(" ")],
+            Undo::Platform(change) => {
+                vec![change.by_hand(), serde_json::to_string(change).unwrap_or_default()]
+            }
+            _ => vec![],
+        };
+        let of_text = |text: &String| -> Vec<String> {
+            secret::spans(text).into_iter().map(|span| text[span].into()).collect()
+        };
+        texts.iter().flat_map(of_text).collect()
+    }
+
+    /// Like [`Undo::by_hand`], without secrets.
+    fn redacted(&self) -> String {
+        match self {
+            Undo::Command(argv) | Undo::Teardown { argv, .. } => crate::public_text::command(argv),
+            other => scrub(&other.by_hand()).into(),
         }
     }
 
@@ -112,6 +142,20 @@ impl Undo {
     /// Whether a later attempt may succeed without user action.
     fn is_worth_retrying(&self) -> bool {
         matches!(self, Undo::Platform(change) if change.is_worth_retrying())
+    }
+}
+
+/// A change in the private folder.
+#[derive(Serialize, Deserialize)]
+struct PrivateChange {
+    how: Undo,
+    /// The process that reverts it must redact these, too.
+    secrets: Vec<String>,
+}
+
+impl PrivateChange {
+    fn file_name(id: u32) -> String {
+        format!("change-{id}.json")
     }
 }
 
@@ -132,6 +176,9 @@ enum Line {
         /// The machine and namespace in which the PID is valid.
         #[serde(default)]
         origin: Origin,
+        /// The parent of the run's private folder.
+        #[serde(default)]
+        private_in: Option<PathBuf>,
     },
     /// A change that has to be reverted.
     Undo { id: u32, how: Undo },
@@ -164,6 +211,7 @@ pub struct Journal {
     path: PathBuf,
     state: Mutex<State>,
     mirror: Option<Arc<dyn Mirror>>,
+    private: PrivateFolder,
 }
 
 #[derive(Debug)]
@@ -204,11 +252,23 @@ impl Journal {
         let pid = std::process::id();
         let started = start_time(pid).unwrap_or(0);
         let started_in = std::env::current_dir().ok();
-        let run = run.to_string();
-        let host = host();
-        let first = Line::Began { run, pid, started, started_in, host, origin: Origin::here() };
+        let private_in = PrivateFolder::parent();
+        let private = PrivateFolder::new(&private_in, run);
+        let first = Line::Began {
+            run: run.into(),
+            pid,
+            started,
+            started_in,
+            host: host(),
+            origin: Origin::here(),
+            private_in: Some(private_in),
+        };
         state.put(&first).map_err(fail)?;
-        Ok(Journal { path, state: Mutex::new(state), mirror: None })
+        Ok(Journal { path, state: Mutex::new(state), mirror: None, private })
+    }
+
+    pub(crate) fn private_folder(&self) -> &PrivateFolder {
+        &self.private
     }
 
     pub(crate) fn with_mirror(self, mirror: Arc<dyn Mirror>) -> Journal {
@@ -261,11 +321,27 @@ impl Journal {
     pub fn before(&self, how: Undo) -> Result<u32, JournalError> {
         let mut state = self.state();
         let id = state.last_id + 1;
-        state.put(&Line::Undo { id, how: how.clone() }).map_err(|e| self.fail(e))?;
+        let written =
+            self.withhold_secrets(id, &how).and_then(|how| state.put(&Line::Undo { id, how }));
+        if let Err(error) = written {
+            self.private.remove_file(&PrivateChange::file_name(id));
+            return Err(self.fail(error));
+        }
         state.last_id = id;
         state.open.insert(id, how);
         self.update_mirror(&state);
         Ok(id)
+    }
+
+    /// Returns what the journal says about a change. Writes the change to the private folder if it has a secret.
+    fn withhold_secrets(&self, id: u32, how: &Undo) -> std::io::Result<Undo> {
+        let secrets = how.secrets();
+        if secrets.is_empty() {
+            return Ok(how.clone());
+        }
+        let change = PrivateChange { how: how.clone(), secrets };
+        self.private.write(&PrivateChange::file_name(id), &change)?;
+        Ok(Undo::Withheld(how.redacted()))
     }
 
     /// Records that the change was reverted.
@@ -273,7 +349,9 @@ impl Journal {
         let mut state = self.state();
         state.open.remove(&id);
         self.update_mirror(&state);
-        state.put(&Line::Done { id }).map_err(|e| self.fail(e))
+        let written = state.put(&Line::Done { id });
+        self.private.remove_file(&PrivateChange::file_name(id));
+        written.map_err(|e| self.fail(e))
     }
 
     /// Remembers that reverting the change failed. The entry stays open, but this runner does not try again.

@@ -6,10 +6,12 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use super::contents::{find, why_foreign};
+use super::contents::{Contents, find, why_foreign};
+use super::log_redaction::redact_remaining_logs;
 use super::origin::is_owned_by_user;
 use super::{FILE, Journal, JournalError, Line, Runner, State, Undo};
 use crate::error::RevertError;
+use crate::private_folder::PrivateFolder;
 use crate::providers::Providers;
 use firedrill_agent::command::{self, CommandEnv, CommandError};
 use firedrill_agent::disks::mounts;
@@ -133,14 +135,16 @@ impl Replayed {
     }
 }
 
-/// Reverts everything that a dead runner left behind, and records it in the journal. Continues after failures. Takes
-/// at most `limit` plus the timeout of one command.
+/// Reverts everything that a dead runner left behind, records it in the journal, and redacts the nodes' logs. Continues
+/// after failures. Reverting takes at most `limit` plus the timeout of one command.
 pub fn replay(
     providers: &Providers,
     folder: &Path,
     limit: Duration,
 ) -> Result<Replayed, JournalError> {
-    replay_with_retries(providers, folder, limit, Duration::ZERO)
+    let replayed = replay_with_retries(providers, folder, limit, Duration::ZERO);
+    redact_remaining_logs(folder);
+    replayed
 }
 
 /// Like [`replay`], but retries the changes of unavailable platforms until `retry_for` has passed. This is for the
@@ -153,7 +157,7 @@ pub fn replay_with_retries(
 ) -> Result<Replayed, JournalError> {
     let until = Instant::now() + retry_for;
     let found = find(folder)?;
-    let journal = reopen(folder, found.valid_length)?;
+    let journal = reopen(folder, &found)?;
     for (id, how) in &found.open {
         if let Some(why) = found.refuses(how) {
             journal.failed(*id, why);
@@ -183,12 +187,14 @@ pub fn replay_with_retries(
 }
 
 /// Opens the journal of a dead runner, and removes an incomplete last line.
-fn reopen(folder: &Path, valid_length: u64) -> Result<Journal, JournalError> {
+fn reopen(folder: &Path, found: &Contents) -> Result<Journal, JournalError> {
     let path = folder.join(FILE);
     let fail = |e: std::io::Error| JournalError { path: path.clone(), why: e.to_string() };
     let file = File::options().append(true).open(&path).map_err(fail)?;
-    file.set_len(valid_length).map_err(fail)?;
-    Ok(Journal { path, state: Mutex::new(State::of(file)), mirror: None })
+    file.set_len(found.valid_length).map_err(fail)?;
+    let usual = || PrivateFolder::new(&PrivateFolder::parent(), &found.run);
+    let private = found.private.clone().unwrap_or_else(usual);
+    Ok(Journal { path, state: Mutex::new(State::of(file)), mirror: None, private })
 }
 
 /// Closes the journal of a dead run of this user, if there is one, without reverting its changes.
@@ -199,7 +205,8 @@ pub fn forget(folder: &Path) {
             && is_owned_by_user(&folder.join(FILE))
     });
     let Some(found) = found else { return };
-    let closed = reopen(folder, found.valid_length).and_then(|journal| {
+    redact_remaining_logs(folder);
+    let closed = reopen(folder, &found).and_then(|journal| {
         found.open.iter().try_for_each(|(id, _)| journal.done(*id))?;
         journal.state().put(&Line::Closed).map_err(|e| journal.fail(e))
     });
@@ -213,6 +220,10 @@ pub(crate) fn revert_without_journal(
     how: &Undo,
 ) -> Result<Option<String>, String> {
     why_foreign(run, how).map_or(Ok(()), Err)?;
+    // Each entry ends with the run's data. Without the journal, nothing needs the private folder.
+    if matches!(how, Undo::RemoveFolder(_)) {
+        PrivateFolder::new(&PrivateFolder::parent(), run).remove();
+    }
     let is_command = || matches!(how, Undo::Command(_) | Undo::Teardown { .. });
     undo(providers, how, &CommandEnv::default(), Instant::now() + REPLAY_LIMIT, &is_command)
         .map_err(|why| why.to_string())
@@ -286,6 +297,10 @@ fn undo(
         }
         Undo::Platform(change) => providers.revert(&[change]).pop().unwrap_or(Ok(None)),
         Undo::Runbook(_) => Err(RevertError::NeedsPerson),
+        Undo::Withheld(_) => Err(RevertError::Reported(
+            "not run: it needs a secret, which only the drill's user on the drill's machine has"
+                .into(),
+        )),
         Undo::Command(argv) => run_command(argv, command::HEAL_LIMIT, env, give_up),
         Undo::Teardown { argv, limit, .. } => run_command(argv, *limit, env, give_up),
     }

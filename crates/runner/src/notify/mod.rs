@@ -168,7 +168,7 @@ impl Notifier {
         let publication = self.publishes().then(|| {
             let page = self.page.take();
             let recent = std::mem::take(&mut self.recent);
-            let report = report.clone().without_diagnosis().scrubbed();
+            let report = report.clone().for_receivers();
             let location = self.location.clone();
             Arc::new(Publication { report, page, location, recent })
         });
@@ -207,6 +207,7 @@ pub(crate) fn location(target: &Target) -> String {
 
 /// The notification about a result.
 pub(crate) fn finished(about: &About, report: &RunReport) -> Notice {
+    let report = &report.clone().for_receivers();
     let (of_run, last_pass) = metrics::for_pushgateway(report);
     let known = report.known_failure.as_ref().filter(|_| report.is_known_failure());
     Notice {

@@ -347,6 +347,7 @@ impl Change {
             Undo::RemoveFolder(path) => Change::Folder(path.clone()),
             Undo::Teardown { removes: Some(text), .. } | Undo::Runbook(text) => manual(text),
             Undo::Command(argv) | Undo::Teardown { argv, .. } => named(&public_text::command(argv)),
+            Undo::Withheld(command) => named(command),
             Undo::Platform(change) => named(&scrub(&change.by_hand())),
         }
     }

@@ -9,11 +9,10 @@ use std::path::PathBuf;
 
 use rustix::fs::{Mode, OFlags};
 
+use crate::machine_folder::{FOLDER_VARIABLE, machine_folder};
 use firedrill_agent::open_files::with_reserve;
 use firedrill_target::state_store::{Scope, StateStore, StoreError, Stored};
 
-const FOLDER: &str = "/var/tmp/firedrill";
-const FOLDER_VARIABLE: &str = "FIREDRILL_STATE_DIR";
 const HALT_FILE: &str = "halt.json";
 const ENTRY_PREFIX: &str = "drill-";
 const FILE_MAX: u64 = 1 << 20;
@@ -23,8 +22,7 @@ pub(super) struct MachineStore(PathBuf);
 
 impl MachineStore {
     pub fn new() -> MachineStore {
-        let named = std::env::var_os(FOLDER_VARIABLE).filter(|folder| !folder.is_empty());
-        MachineStore(named.map_or(FOLDER.into(), PathBuf::from))
+        MachineStore(machine_folder())
     }
 
     fn read(&self, name: &str) -> io::Result<Option<String>> {

@@ -199,21 +199,16 @@ impl Applicant {
         }
     }
 
-    /// Checks the switches and the calendar. An account that may not read a switch gets a warning.
+    /// Checks the switches and the calendar.
     async fn check_rules(&mut self, prepared: &Prepared, rules: Rules<'_>) -> Result<(), Refusal> {
-        for store in self.claims.iter().map(|claim| claim.store.clone()).collect::<Vec<_>>() {
+        for Claim { store, .. } in &self.claims {
             match store.halt().await {
                 Ok(None) => {}
                 Ok(Some(halt)) => {
                     return Err(Refusal::Halted { halt: halt.to_string(), option: store.option() });
                 }
                 Err(StoreError::Forbidden(why)) => {
-                    let scope = &store.scope;
-                    tracing::warn!(
-                        "this drill cannot read the stop switch of {scope}, and locks no node: \
-                         {why}"
-                    );
-                    self.claims.retain(|claim| claim.store.scope != *scope);
+                    return Err(Refusal::SwitchForbidden { scope: store.scope.to_string(), why });
                 }
                 Err(source) => {
                     return Err(Refusal::Store { scope: store.scope.to_string(), source });

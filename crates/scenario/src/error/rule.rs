@@ -57,8 +57,8 @@ pub enum RuleError {
     DuplicateTarget(String),
     #[error("the scenario has no `{0}` target to switch to")]
     MissingTarget(String),
-    #[error("`profiles` needs `compose`")]
-    ProfilesWithoutCompose,
+    #[error("`{0}` needs `compose`")]
+    NeedsCompose(&'static str),
     #[error("expected a selection of pods, found nothing")]
     EmptyPodSelection,
     #[error("expected either `zones` or `nodes`, found both")]

@@ -3,11 +3,13 @@
 use schemars::JsonSchema;
 use serde::Deserialize;
 
+use crate::HttpRequest;
 use crate::fault::command_step::LONG_TIMEOUT;
 use crate::fault::{Argv, At, Nodes, RunnableCommand, Spec};
 use crate::values::bounds;
 use crate::values::placeholders::Variable;
 use crate::{Scenario, Target};
+use firedrill_core::model::Model;
 use firedrill_judge::RunCheck;
 use firedrill_judge::protection::ProtectionCheck;
 use firedrill_record::history::protection::Place;
@@ -64,6 +66,26 @@ impl Target {
 }
 
 impl Scenario {
+    /// Whether the workload must leave the data alone that it finds in the system.
+    pub fn spares_existing_data(&self) -> bool {
+        let may_change = self.workload.as_ref().is_some_and(|load| load.change_existing_data);
+        !may_change && !self.target.is_created()
+    }
+
+    /// The request that reads a register, a counter or a queue, if that may have data which the workload must leave
+    /// alone. The other models only add values, and the other clients name their objects after the run.
+    pub fn request_for_existing_data(&self) -> Option<&At<HttpRequest>> {
+        let workload = self.workload.as_ref().filter(|_| self.spares_existing_data())?;
+        let name = match workload.model {
+            Model::Register => "read",
+            Model::Counter => "total",
+            Model::Queue => "dequeue",
+            _ => return None,
+        };
+        let client = workload.http()?;
+        client.operations.get(name).filter(|request| !client.addresses_own_object(request))
+    }
+
     /// Whether a fault destroys data.
     pub fn has_disaster(&self) -> bool {
         self.all_faults().any(|(_, fault)| matches!(fault.value, Spec::Disaster(_)))

@@ -97,7 +97,7 @@ fn lookup_of_file(parents: &[&str], key: &str, is_reference: bool) -> Option<Loo
         (_, "file") if is_reference => Some(Lookup::ScenarioFirst),
         _ if is_data => None,
         ("kubernetes", "kubeconfig") => Some(Lookup::ScenarioOnly),
-        ("docker", "compose") | ("regression", "baseline") | ("rate", "file") => {
+        ("docker", "compose" | "share_folders") | ("regression", "baseline") | ("rate", "file") => {
             Some(Lookup::ScenarioFirst)
         }
         (_, "ca" | "cert" | "key") => Some(Lookup::CurrentFirst),

@@ -9,7 +9,7 @@ use std::ops::Range;
 use crate::error::place::Place;
 use crate::yaml::tree::{Entry, Node, Value};
 use firedrill_core::secret::url::{self, Tokens};
-use firedrill_core::secret::{self, REDACTED, is_secret};
+use firedrill_core::secret::{self, REDACTED, forms, is_secret, is_setting};
 
 /// The secrets in one source text.
 #[derive(Debug, Default)]
@@ -36,10 +36,6 @@ pub struct ClearTextSecret {
 /// Values of HTTP requests that are no secrets, whatever their field is called.
 const PLACEHOLDERS: &[&str] = &["{id}", "{key}"];
 
-/// Words in the names of variables that are settings.
-const SETTINGS: &str = "mode type format policy strategy role profile env bug bugs host bind \
-    region zone tz lang log acks cache timeout interval delay max min size bytes limit";
-
 /// The fields with the URL or the path of a request that firedrill sends.
 const ADDRESSES: &[&str] = &["url", "proxy", "prometheus"];
 const HTTP_PATHS: &[&str] = &["path", "get", "head", "post", "put", "patch", "delete"];
@@ -52,6 +48,7 @@ pub fn find(root: &Node, text: &str, path: &str, is_override: bool) -> Redaction
     search.value(parents, name, root);
     secret::exempt(search.ordinary);
     search.values.iter().for_each(|value| secret::remember(value));
+    search.guesses.iter().for_each(|value| secret::remember_guess(value));
     let spans = with_copies(search.spans, text);
     let contains_secret = |bytes: &Range<usize>| {
         spans.iter().any(|span| span.start < bytes.end && bytes.start < span.end)
@@ -120,6 +117,8 @@ struct Search<'a> {
     clear_text: Vec<ClearTextSecret>,
     items: Vec<(Range<usize>, ClearTextSecret)>,
     values: Vec<String>,
+    /// Values that only their place marks as secrets.
+    guesses: Vec<String>,
     ordinary: BTreeSet<String>,
 }
 
@@ -192,6 +191,7 @@ impl<'a> Search<'a> {
     /// A list may be a command, in which a password follows `--password`.
     fn list(&mut self, path: &str, is_sensitive: bool, items: &'a [Node]) {
         let parents = path;
+        self.client_options(items);
         let mut expects_secret = false;
         for (i, item) in items.iter().enumerate() {
             let Value::Scalar { text, .. } = &item.value else {
@@ -211,6 +211,25 @@ impl<'a> Search<'a> {
                 self.frame(parents, text);
                 expects_secret = self.arguments(item);
             }
+        }
+    }
+
+    /// Hides the passwords in the options of common clients, such as `mysql -pX`.
+    fn client_options(&mut self, items: &[Node]) {
+        let arguments: Vec<&str> = items.iter().map(|item| item.text().unwrap_or("")).collect();
+        let passwords = forms::spans(&arguments.join(" "));
+        let mut offset = 0;
+        for (item, argument) in items.iter().zip(arguments) {
+            let own = offset..offset + argument.len();
+            for span in passwords.iter().filter(|span| own.contains(&span.start)) {
+                let start = span.start - offset;
+                // In an argument of its own, a password may have spaces and quotes.
+                let is_whole = !argument[..start].contains([' ', '/']);
+                let end = if is_whole { argument.len() } else { span.end - offset };
+                self.guesses.push(argument[start..end].into());
+                self.hide_part(item, argument, start..end);
+            }
+            offset = own.end + 1;
         }
     }
 
@@ -242,22 +261,27 @@ impl<'a> Search<'a> {
 
     /// Hides the credentials and tokens in the URLs of a text. Returns whether there are any.
     fn url(&mut self, node: &Node, text: &str, tokens: Tokens) -> bool {
-        let raw = self.text.get(node.bytes.clone()).unwrap_or_default();
         let spans = url::secrets(text, tokens);
         for span in &spans {
-            let value = &text[span.clone()];
-            self.values.extend(url::values(value));
-            let found: Vec<usize> = match raw.find(text) {
-                Some(start) => vec![start + span.start],
-                None => raw.match_indices(value).map(|(start, _)| start).collect(),
-            };
-            // If the secret contains escape sequences, its position is unknown, so all of the text is hidden.
-            if found.is_empty() {
-                self.hide(node, 0..raw.len());
-            }
-            found.into_iter().for_each(|start| self.hide(node, start..start + value.len()));
+            self.values.extend(url::values(&text[span.clone()]));
+            self.hide_part(node, text, span.clone());
         }
         !spans.is_empty()
+    }
+
+    /// Hides a part of a node's value `text`, which its source may have in quotes or with escape sequences.
+    fn hide_part(&mut self, node: &Node, text: &str, part: Range<usize>) {
+        let raw = self.text.get(node.bytes.clone()).unwrap_or_default();
+        let value = &text[part.clone()];
+        let found: Vec<usize> = match raw.find(text) {
+            Some(start) => vec![start + part.start],
+            None => raw.match_indices(value).map(|(start, _)| start).collect(),
+        };
+        // If the secret contains escape sequences, its position is unknown, so all of the text is hidden.
+        if found.is_empty() {
+            self.hide(node, 0..raw.len());
+        }
+        found.into_iter().for_each(|start| self.hide(node, start..start + value.len()));
     }
 
     /// Hides a part of a node's text.
@@ -286,24 +310,6 @@ fn names_http_value(parents: &str, node: &Node) -> bool {
     is_in_http_client(parents) && (is_selector || crate::workload::http::is_only_placeholder(text))
 }
 
-/// Whether a variable is too plain for a password: it has a short word or a short number with its unit, or a name such
-/// as `MODE`.
-fn is_setting(name: &str, text: &str) -> bool {
-    let is_word =
-        |text: &str| text.bytes().all(|byte| byte.is_ascii_alphabetic() || b"-%/".contains(&byte));
-    let unit = text.trim_start_matches(|c: char| c.is_ascii_digit() || "-.,".contains(c));
-    let is_short = match text.len() - unit.len() {
-        0 => text.len() < 8,
-        digits => digits < 8 && unit.len() <= 3,
-    };
-    let name = name.to_lowercase();
-    let is_named =
-        name.rsplit('_').next().is_some_and(|last| SETTINGS.split(' ').any(|word| word == last));
-    let may_be_secret =
-        ["pw", "pass", "cred", "salt", "seed"].iter().any(|part| name.contains(part));
-    !may_be_secret && (is_short && is_word(unit) || is_named && !text.contains(['@', ':']))
-}
-
 fn is_in_http_client(parents: &str) -> bool {
     parents.contains("client.http") || parents.contains("client.websocket")
 }
@@ -317,9 +323,9 @@ fn has_secret_field(text: &str) -> bool {
     })
 }
 
-/// Whether this is `{env: NAME}` or `{file: PATH}`.
+/// Whether this is a reference such as `{env: NAME}`.
 fn is_reference(entries: &[Entry]) -> bool {
-    matches!(entries, [only] if matches!(only.key.as_str(), "env" | "file"))
+    matches!(entries, [only] if matches!(only.key.as_str(), "env" | "file" | "compose"))
 }
 
 /// Whether an argument is a literal value, not an option, a variable or a placeholder.

@@ -253,7 +253,7 @@ fn override_errors_point_to_the_override() {
     1 | workload.rte=1/s
       |          ^^^
       |
-      = did you mean `rate`? known: client, group, reaches, model, workers, rate, retries, keys, backlog, conversations, subscribers, reconnect, offline, clients_in, regions, dns_cache, timeout, keep
+      = did you mean `rate`? known: client, group, reaches, model, workers, rate, retries, keys, backlog, conversations, subscribers, reconnect, offline, clients_in, regions, dns_cache, timeout, keep, change_existing_data
 
     --set:1:15: expected a whole number, found `many`
       |

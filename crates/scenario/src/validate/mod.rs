@@ -138,7 +138,10 @@ impl Rules<'_> {
             self.refuse(context.place, RuleError::BothEngineAndContext);
         }
         if docker.compose.is_none() && !docker.profiles.is_empty() {
-            self.refuse(docker.profiles.place, RuleError::ProfilesWithoutCompose);
+            self.refuse(docker.profiles.place, RuleError::NeedsCompose("profiles"));
+        }
+        if docker.compose.is_none() && !docker.share_folders.is_empty() {
+            self.refuse(docker.share_folders.place, RuleError::NeedsCompose("share_folders"));
         }
         self.ready_port(&docker.ready.port, &docker.ports);
     }

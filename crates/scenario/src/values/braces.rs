@@ -47,6 +47,13 @@ pub fn placeholders_in(texts: &[String]) -> Vec<Variable> {
     variables.filter(|variable| !matches!(variable, Variable::NodeAddress { .. })).collect()
 }
 
+/// The name of each `{folder:PATH}`, with its path.
+pub fn folders_in(texts: &[String]) -> impl Iterator<Item = (&str, &str)> {
+    let folders = names_in(texts).filter_map(|name| Some((name, name.strip_prefix("folder:")?)));
+    // An object of JavaScript or YAML has a space or a quote there.
+    folders.filter(|(_, path)| !path.is_empty() && !path.starts_with([' ', '"', '\'']))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -90,6 +90,10 @@ pub struct Workload {
     /// failed.
     #[serde(default)]
     pub keep: bool,
+    /// Let the HTTP operations of `register`, `counter` and `queue` overwrite, add to and discard data that no drill
+    /// has written, in a running system. Default: false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub change_existing_data: bool,
 }
 
 /// What the keys of the model `messages` are.

@@ -384,13 +384,17 @@ impl Platform for SitesPlatform {
         prepared: &Prepared,
         paths: &RunPaths,
     ) -> Result<Arc<dyn Target>, TargetError> {
+        // The sites use their folders only for logs.
+        let folder = prepared.log_folder(paths).unwrap_or_else(|| paths.data.clone());
+        let paths = &RunPaths { folder, ..paths.clone() };
         let mut sites = vec![];
         for ((name, own), part) in self.sites(prepared).into_iter().zip(&self.parts) {
             // An engine finds a site's helpers by the run's name, and may have two sites.
             let is_engine = own.scenario.target.kind() == TargetKind::Docker;
             let run = if is_engine { format!("{}-{name}", paths.run) } else { paths.run.clone() };
             let folder = super::site::folder(&paths.folder, &name);
-            let target = own.platform.create(&own, &RunPaths { run, folder, ..paths.clone() })?;
+            let own_paths = RunPaths { run, data: folder.clone(), folder, ..paths.clone() };
+            let target = own.platform.create(&own, &own_paths)?;
             let store = part.stores.first().map(|(_, store)| store.clone());
             sites.push(RunningSite::new(name, target, store, &own));
         }

@@ -170,6 +170,16 @@ pub enum MappingError {
          the request removes the element, and that the queue is only for this drill"
     )]
     QueueOfOthers(usize),
+    #[error(
+        "took an element that no drill has enqueued, and takes no further one; use a queue that \
+         only this drill has, or allow that with `change_existing_data: true` in the workload"
+    )]
+    ForeignElement,
+    #[error(
+        "key {0} already has data, which the drill would change; put {{run}} into the key's name, \
+         or allow that with `change_existing_data: true` in the workload"
+    )]
+    ExistingData(firedrill_record::history::Key),
     #[error("wrong mapping: the request returns an element, but does not remove it")]
     NotRemoved,
     #[error("wrong mapping: `dequeue` took several elements at once; ask for only one")]

@@ -30,7 +30,8 @@ impl Folder {
             report::suite_name(&ascii_name(scenario)),
             rand::random::<u16>()
         ));
-        let created = fs::create_dir_all(out).and_then(|()| files::create_folder(&path));
+        firedrill_runner::folder::create_out(out).map_err(CliError::invalid)?;
+        let created = files::create_folder(&path);
         created.map_err(|error| CliError::invalid(CliError::write(&path, error)))?;
         Folder::lock(path, vec![])
     }

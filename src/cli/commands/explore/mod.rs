@@ -30,6 +30,7 @@ use firedrill_scenario::plan::Plan;
 pub fn explore(args: &ExploreArgs, verbosity: Verbosity) -> Result<Exit, CliError> {
     let outputs = Outputs::new(args.junit.clone(), args.json.clone());
     outputs.check_distinct()?;
+    outputs.create_out(&args.out)?;
     let file = args.scenario.as_ref().map(|file| file.display().to_string()).unwrap_or_default();
     let not_run =
         |reason: &str, exit| outputs.write(&[RunReport::aborted("explore", &file, reason)], exit);
@@ -174,7 +175,7 @@ fn accept(base: &Prepared, plan: &Plan) -> Result<(), Exclusion> {
 fn check_options(args: &ExploreArgs, base: &Prepared, load: Span) -> Result<(), ExploreError> {
     let has_hooks = !base.scenario.setup.is_empty() || !base.scenario.teardown.is_empty();
     let is_parallel = args.jobs > 1;
-    if is_parallel && base.keeps_data {
+    if is_parallel && !base.may_run_side_by_side() {
         return Err(ExploreError::SharedSystem);
     }
     if is_parallel && has_hooks {
@@ -195,7 +196,7 @@ fn ask(
 ) -> Result<bool, ExploreError> {
     let asks = base.scenario.target.kind() != firedrill_scenario::TargetKind::Local
         && !args.yes
-        && terminal::is_attended();
+        && (terminal::is_attended() || base.keeps_data && terminal::can_ask());
     let guards =
         base.scenario.guards.iter().map(confirm::describe_guard).reduce(|a, b| format!("{a}; {b}"));
     let system = if base.keeps_data {
@@ -210,11 +211,12 @@ fn ask(
         &guards.map_or("none".into(), |all| format!("abort when {all}")),
     ));
     lines.extend(base.notes.iter().flat_map(|note| wrap("  note    ", note)));
-    if asks || !verbosity.quiet {
-        terminal::say(&format!("{preview}\n{}", plain(&lines.join("\n"))));
-    }
+    let description = format!("{preview}\n{}", plain(&lines.join("\n")));
     if asks {
-        return Ok(terminal::confirm("Start this search?"));
+        return Ok(terminal::confirm(&description, "Start this search?"));
+    }
+    if !verbosity.quiet {
+        terminal::say(&description);
     }
     if base.keeps_data && !args.yes {
         return Err(ExploreError::NotConfirmed);

@@ -21,6 +21,7 @@ use crate::cli::args::HealArgs;
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, UsageError, terminal};
 use firedrill_record::shell::shell_quote;
+use firedrill_runner::journal::log_redaction::redact_remaining_logs;
 use firedrill_runner::journal::{self, Contents, REPLAY_LIMIT, Runner};
 use firedrill_runner::reports;
 use firedrill_runner::shared::RunEntries;
@@ -161,7 +162,7 @@ fn is_store_optional(
 ) -> bool {
     let has_scenario = args.cluster_of.is_some();
     match scope {
-        // The roles of earlier releases do not allow reading the entries.
+        // A role need not allow reading the entries.
         Scope::Namespace(_) => has_scenario && matches!(error, StoreError::Forbidden(_)),
         // The journal of a named run has its engine.
         Scope::Engine(None) => args.scopes.engine.is_none() && (has_named_journal || has_scenario),
@@ -316,6 +317,10 @@ pub fn heal_one(folder: &Path, consent: Consent) -> Result<Option<Exit>, CliErro
         }
     };
     if found.is_restored() {
+        // The runner may have died after its heal.
+        if found.runner() == Runner::Dead {
+            redact_remaining_logs(folder);
+        }
         return Ok(None);
     }
     match found.runner() {

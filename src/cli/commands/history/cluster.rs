@@ -64,7 +64,7 @@ pub fn fetch(args: FetchArgs) -> Result<Exit, CliError> {
 
 /// The run's folder appears only when it is complete.
 fn unpack(archive: &[u8], out: &Path, folder: &Path) -> std::io::Result<()> {
-    fs::create_dir_all(out)?;
+    firedrill_runner::folder::create_out(out).map_err(std::io::Error::other)?;
     let temporary = tempfile(out)?;
     let partial = temporary.join("run");
     let moved = (tar::Archive::new(archive).unpack(&partial))

@@ -15,18 +15,47 @@ use firedrill_runner::{InvalidScenario, Overrides, Prepared, not_run};
 use firedrill_scenario::GuardSpec;
 use firedrill_scenario::plan::{self, PlannedFault};
 
-/// Whether to ask the user before a drill.
-fn asks(yes: bool) -> bool {
-    !yes && terminal::is_attended()
+const NO_TERMINAL: &str = "error: firedrill has not started this system, and has no terminal to \
+                           ask on; nothing was changed. To confirm, add --yes";
+
+/// Where the consent to a drill comes from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Consent {
+    /// It is given, or not needed.
+    Given,
+    /// The user has to answer.
+    Ask,
+    /// It is needed, but no user can answer.
+    Missing,
+}
+
+impl Consent {
+    /// For a drill of a system that firedrill has not started.
+    pub fn for_running_system(yes: bool) -> Consent {
+        if yes || terminal::in_ci() {
+            Consent::Given
+        } else if terminal::can_ask() {
+            Consent::Ask
+        } else {
+            Consent::Missing
+        }
+    }
+
+    /// For a drill of a system of its own, where the question is only a courtesy to a user who watches.
+    pub fn for_own_system(yes: bool) -> Consent {
+        if !yes && terminal::is_attended() { Consent::Ask } else { Consent::Given }
+    }
 }
 
 /// `run` runs the scenario's programs in any case. It asks about login programs only if it also asks before the drill.
 pub fn programs(yes: bool) -> Programs {
     let ask = |description: &str| {
-        terminal::say(&firedrill_report::plain(description));
-        terminal::confirm("Run this program?")
+        terminal::confirm(&firedrill_report::plain(description), "Run this program?")
     };
-    if asks(yes) { Programs::asking(ask) } else { Programs::allowed(true) }
+    match Consent::for_running_system(yes) {
+        Consent::Ask => Programs::asking(ask),
+        Consent::Given | Consent::Missing => Programs::allowed(true),
+    }
 }
 
 /// Brings back the scenario's nodes that dead drills have removed. Asks first if `run` asks before the drill.
@@ -37,14 +66,16 @@ pub fn restore_nodes(
     permit: &PermitArgs,
     yes: bool,
 ) -> Result<(), InvalidScenario> {
-    let ask = |description: &str| {
-        terminal::say(description);
-        terminal::confirm("Revert that first?")
+    let confirm: fn(&str) -> bool = match Consent::for_running_system(yes) {
+        Consent::Given => |_| true,
+        Consent::Ask => |description| terminal::confirm(description, "Revert that first?"),
+        // The refusal of the drill follows.
+        Consent::Missing => return Ok(()),
     };
     let rules = HandoverRules {
         ignores_calendar: permit.override_reason.is_some(),
         wait: permit.wait.unwrap_or_default(),
-        confirm: if asks(yes) { ask } else { |_| true },
+        confirm,
     };
     crate::cli::runner().restore_nodes(file, overrides, programs, rules)
 }
@@ -63,7 +94,8 @@ pub fn declined(prepared: &Prepared) -> RunReport {
 }
 
 /// Shows which faults will affect more than local nodes, and asks for confirmation if a user can answer. Calls
-/// `declined` before asking, so that the reports are correct even if the program is killed at the prompt.
+/// `declined` before asking, so that the reports are correct even if the program is killed at the prompt. False: the
+/// user has declined, or a running system needs a consent that no user can give.
 ///
 /// `until`: what ends the drills, if their plans do not.
 pub fn to_drill(
@@ -73,13 +105,17 @@ pub fn to_drill(
     verbosity: Verbosity,
     declined: impl FnOnce() -> Result<(), CliError>,
 ) -> Result<bool, CliError> {
-    let asks = asks(yes);
+    let consent = if drills.iter().all(|drill| drill.scenario.target.is_created()) {
+        Consent::for_own_system(yes)
+    } else {
+        Consent::for_running_system(yes)
+    };
     let is_shared = |Prepared { scenario, .. }: &Prepared| {
         scenario.target.kind() != firedrill_scenario::TargetKind::Local
             || !scenario.describe_outside_calls().is_empty()
     };
     let shared: Vec<&&Prepared> = drills.iter().filter(|drill| is_shared(drill)).collect();
-    if shared.is_empty() || !asks && verbosity.quiet {
+    if shared.is_empty() || consent == Consent::Given && verbosity.quiet {
         return Ok(true);
     }
     let mut all: Vec<Impact> = vec![];
@@ -94,13 +130,18 @@ pub fn to_drill(
             *all[at].faults.entry(fault.fault.clone()).or_default() += 1;
         }
     }
-    terminal::say(ask_text::render(&all).trim_end());
-    if !asks {
+    let description = ask_text::render(&all).trim_end().to_string();
+    if consent == Consent::Given {
+        terminal::say(&description);
         return Ok(true);
     }
     declined()?;
+    if consent == Consent::Missing {
+        terminal::say(&format!("{description}\n{NO_TERMINAL}"));
+        return Ok(false);
+    }
     let question = if drills.len() > 1 { "Run these drills?" } else { "Run this drill?" };
-    let agreed = terminal::confirm(question);
+    let agreed = terminal::confirm(&description, question);
     if !agreed {
         terminal::say("nothing was changed");
     }

@@ -59,6 +59,7 @@ fn run_job(
     refusal: &mut Option<InvalidScenario>,
 ) -> Result<Exit, CliError> {
     output::Outputs::of_run(args).check_distinct()?;
+    output::Outputs::of_run(args).create_out(&args.out)?;
     let file = match &super::select(args)?[..] {
         [] => return super::nothing_to_run(args),
         [file] => &file.clone(),
@@ -102,7 +103,7 @@ fn run_job(
     if !confirm::to_drill(&[&prepared], None, args.yes, verbosity, declined)? {
         return Ok(Exit::Invalid);
     }
-    fs::create_dir_all(&args.out).map_err(|e| CliError::write(&args.out, e))?;
+    firedrill_runner::folder::create_out(&args.out)?;
 
     let account = match &args.service_account {
         Some(account) => account.clone(),

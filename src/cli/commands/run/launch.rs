@@ -1,6 +1,7 @@
 //! Runs one drill with its terminal view, its log and its live page.
 
 use std::collections::BTreeMap;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use crate::cli::CliError;
@@ -12,6 +13,7 @@ use crate::cli::steering::keys::Keys;
 use crate::cli::steering::{Server, Session};
 use crate::cli::terminal::{self, Show};
 use firedrill_core::condition::Condition;
+use firedrill_core::secret::files;
 use firedrill_record::inventory::NodeId;
 use firedrill_report::RunReport;
 use firedrill_report::html::{self, Page};
@@ -96,15 +98,10 @@ impl<'a> Launch<'a> {
             Some(address) => Some(Server::start(address, session.clone()).await?),
             None => None,
         };
-        if let Some(server) = &server {
-            if self.prints_token && terminal::in_ci() {
-                tracing::warn!(
-                    "each reader of this job's log gets the control token; redirect standard \
-                     error to a file, or use `firedrill serve -- COMMAND`"
-                );
-            }
-            terminal::say(&server.links(self.prints_token));
-        }
+        let _link_file = match &server {
+            Some(server) => print_links(server, self.prints_token)?,
+            None => None,
+        };
         let keys = (self.show == Show::Live).then(|| Keys::new(session.clone()));
         commands.steering = if self.is_open_ended {
             Steering::OpenEnded
@@ -147,6 +144,35 @@ impl<'a> Launch<'a> {
             server.finish(page(&report)).await;
         }
         Ok((report, output))
+    }
+}
+
+/// Prints the links of the live page. Many can read the log of a CI job, so there the link with the control token goes
+/// to a file, which exists until the result is dropped.
+fn print_links(server: &Server, prints_token: bool) -> Result<Option<LinkFile>, CliError> {
+    let mut text = format!("watch    {}", server.watch_link());
+    let mut file = None;
+    if prints_token && terminal::in_ci() {
+        let path =
+            std::env::temp_dir().join(format!("firedrill-control-{:08x}", rand::random::<u32>()));
+        let created = files::options().write(true).create_new(true).open(&path);
+        let written = created.and_then(|mut file| writeln!(file, "{}", server.control_link()));
+        written.map_err(|source| CliError::write(&path, source))?;
+        text += &format!("\ncontrol  in the file {}", path.display());
+        file = Some(LinkFile(path));
+    } else if prints_token {
+        text += &format!("\ncontrol  {}", server.control_link());
+    }
+    terminal::say(&text);
+    Ok(file)
+}
+
+/// A file that is removed on drop.
+struct LinkFile(PathBuf);
+
+impl Drop for LinkFile {
+    fn drop(&mut self) {
+        let _ = std::fs::remove_file(&self.0); // its token ends with the drill anyway
     }
 }
 

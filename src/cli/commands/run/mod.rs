@@ -14,7 +14,6 @@ mod results;
 pub mod signals;
 mod suite;
 
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use self::results::Results;
@@ -31,6 +30,7 @@ use crate::cli::terminal::Show;
 use firedrill_core::runtime::Runtime;
 use firedrill_report::RunReport;
 use firedrill_runner::consent::Programs;
+use firedrill_runner::folder::create_out;
 use firedrill_runner::{InvalidScenario, Overrides, Prepared, missing_program, not_run, notify};
 
 /// Runs all scenarios. Rewrites the reports before and after each run; until a run ends, its report says that the
@@ -170,7 +170,7 @@ fn ask(
     if !confirm::to_drill(&possible, until, args.yes, verbosity, write_declined)? {
         return Ok(false);
     }
-    fs::create_dir_all(&args.out).map_err(|e| CliError::invalid(CliError::write(&args.out, e)))?;
+    create_out(&args.out).map_err(CliError::invalid)?;
     Ok(true)
 }
 

@@ -19,6 +19,7 @@ impl Results {
     pub fn create(args: &RunArgs) -> Result<Results, CliError> {
         let outputs = Outputs::of_run(args);
         outputs.check_distinct()?;
+        outputs.create_out(&args.out)?;
         outputs.write(&[], Exit::Inconclusive)?;
         Ok(Results { outputs, invalid: vec![], no_skip: args.no_skip })
     }

@@ -1,5 +1,6 @@
-//! Rewrites the Compose project that the drill creates, so that it shares no volumes, networks, container names,
-//! ports or images with anything else. The drill can then run next to the user's project without touching its data.
+//! Rewrites the Compose project that the drill creates, so that it shares no volumes, folders, networks, container
+//! names, ports, images or routes with anything else. The drill can then run next to the user's project without
+//! touching its data.
 //!
 //! The input is the resolved model of `docker compose config`, in which all paths are absolute and all variables are
 //! replaced.
@@ -8,20 +9,24 @@
 //! file, which cannot remove published ports, nor `external` in all versions of Compose.
 
 pub(crate) mod configuration;
+pub(crate) mod folders;
 pub(crate) mod mount;
+pub(crate) mod proxies;
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use serde_json::{Map, Value, json};
 
 use crate::api::host;
 use crate::api::subnet::subnet_of;
-use crate::api::used_resources::{Folder, UsedResources, tagged};
+use crate::api::used_resources::{UsedResources, tagged};
 use crate::compose::address_changes::{AddressChanges, PinnedPorts, Published};
 use crate::compose::output::as_text;
 use crate::error::ProjectError;
+use folders::{HostFolders, Sharing, host_path};
 use mount::Mount;
+use proxies::Identity;
 
 /// The keys of a service's fixed addresses in a network.
 const FIXED_ADDRESS_KEYS: [&str; 2] = ["ipv4_address", "ipv6_address"];
@@ -29,14 +34,16 @@ const FIXED_ADDRESS_KEYS: [&str; 2] = ["ipv4_address", "ipv6_address"];
 /// A rewritten project that shares nothing with other projects.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Isolated {
-    /// The rewritten model.
+    /// The rewritten model. Its mounts still name the originals of `folders`.
     pub model: Value,
     /// Notes for the user before the project starts: the folders that it writes to, and differences from the file.
     pub notes: Vec<String>,
     /// The ports and addresses that differ from those in the file.
     pub changes: AddressChanges,
-    /// A service that can write to a folder of the host, and that folder.
-    pub host_folder: Option<(String, PathBuf)>,
+    /// The writable folders of the host.
+    pub folders: HostFolders,
+    /// Whether a service uses the engine, so that no second copy of the project may run.
+    pub uses_engine: bool,
 }
 
 /// Rewrites a model. `local`: the engine runs on this machine, so the folders that it mounts can be inspected. Fails
@@ -46,20 +53,25 @@ pub(crate) fn isolate(
     mut model: Value,
     used_resources: &UsedResources,
     pinned: &PinnedPorts,
+    sharing: &Sharing,
+    identity: Identity,
     local: bool,
 ) -> Result<Isolated, ProjectError> {
     let host = used_resources.host.clone();
     let used = used_resources.ports.keys().copied().collect();
     let changes =
         AddressChanges { host, used, pinned: pinned.clone(), ..AddressChanges::default() };
-    let (notes, folders) = Default::default();
-    let mut rewriter =
-        Rewriter { used_resources, local, notes, folders, changes, host_folder: None };
     let Some(root) = model.as_object_mut() else { return Err(ProjectError::NotAMapping) };
     root.remove("name");
     let mut services = take_mapping(root, "services");
     let mut volumes = take_mapping(root, "volumes");
     let mut networks = take_mapping(root, "networks");
+    let folders = HostFolders::find(&services, sharing, used_resources, local)?;
+    let uses_engine = proxies::engine_user(&services).is_some();
+    proxies::keep_apart(&mut services, &networks, used_resources, identity)?;
+    let notes = folders.notes();
+    let mut rewriter =
+        Rewriter { used_resources, local, notes, new_volumes: BTreeMap::new(), changes };
     let containers = container_names(&services);
     let builds = missing_images(&services, used_resources);
     for (name, service) in &mut services {
@@ -67,7 +79,7 @@ pub(crate) fn isolate(
         join_drill_service(name, service, &containers)?;
         replace_name_with_alias(service);
         rewriter.ports(name, service);
-        rewriter.mounts(name, service)?;
+        rewriter.missing_folders(service, &folders);
         build_unnamed(service, &builds);
         service.remove("volume_driver");
     }
@@ -82,14 +94,14 @@ pub(crate) fn isolate(
         dropped.subnets.extend(drop_fixed_addresses(name, network, &mut services));
         rewriter.network(name, network, &services)?;
     }
-    for folder in rewriter.folders.values() {
-        volumes.insert(folder.clone(), json!({}));
+    for volume in rewriter.new_volumes.values() {
+        volumes.insert(volume.clone(), json!({}));
     }
     let names: Vec<String> = services.keys().cloned().collect();
     root.insert("services".into(), services.into());
     root.insert("volumes".into(), volumes.into());
     root.insert("networks".into(), networks.into());
-    let Rewriter { mut notes, mut changes, host_folder, .. } = rewriter;
+    let Rewriter { mut notes, mut changes, .. } = rewriter;
     changes.container_names = containers.into_keys().collect();
     for name in &names {
         configuration::check_ports(name, &model, &mut changes)?;
@@ -100,7 +112,7 @@ pub(crate) fn isolate(
     changes.subnets.append(&mut dropped.subnets);
     notes.sort();
     notes.dedup();
-    Ok(Isolated { model, notes, changes, host_folder })
+    Ok(Isolated { model, notes, changes, folders, uses_engine })
 }
 
 fn take_mapping(root: &mut Map<String, Value>, key: &str) -> Map<String, Value> {
@@ -240,8 +252,7 @@ struct Rewriter<'a> {
     local: bool,
     notes: Vec<String>,
     /// Host folders that do not exist, with the volumes that replace them.
-    folders: BTreeMap<PathBuf, String>,
-    host_folder: Option<(String, PathBuf)>,
+    new_volumes: BTreeMap<PathBuf, String>,
     changes: AddressChanges,
 }
 
@@ -295,48 +306,21 @@ impl Rewriter<'_> {
     }
 
     /// Replaces a missing host folder with a volume of the drill, because the engine would create the folder and
-    /// never remove it. An existing folder is used, unless another container writes to it.
-    fn mounts(&mut self, name: &str, service: &mut Map<String, Value>) -> Result<(), ProjectError> {
-        let Some(Value::Array(mounts)) = service.get_mut("volumes") else { return Ok(()) };
+    /// never remove it.
+    fn missing_folders(&mut self, service: &mut Map<String, Value>, folders: &HostFolders) {
+        let Some(Value::Array(mounts)) = service.get_mut("volumes") else { return };
         for value in mounts {
             let Some(mount) = Mount::parse(value).filter(|mount| mount.is_folder) else { continue };
-            let path = PathBuf::from(&mount.source);
-            if self.local && mount.creates && !path.exists() {
-                let next = format!("folder-{}", self.folders.len() + 1);
-                let volume = self.folders.entry(path).or_insert(next);
+            let path = host_path(&mount, self.local);
+            let is_missing = self.local && path.try_exists().is_ok_and(|exists| !exists);
+            if is_missing && mount.creates && !folders.has_copy(&path) && !folders.is_shared(&path)
+            {
+                let next = format!("folder-{}", self.new_volumes.len() + 1);
+                let volume = self.new_volumes.entry(path).or_insert(next);
                 let mode = if mount.writable { "nocopy" } else { "ro,nocopy" };
                 *value = format!("{volume}:{}:{mode}", mount.target).into();
-            } else if mount.writable {
-                self.check_writable(name, &path)?;
             }
         }
-        Ok(())
-    }
-
-    /// Checks a folder or file of the host that the drill will write to. Fails if a running container writes to it too.
-    fn check_writable(&mut self, service: &str, path: &Path) -> Result<(), ProjectError> {
-        let folder = if self.local { Folder::inspect(path) } else { Folder::Remote };
-        if folder == Folder::None && !path.is_file() {
-            return Ok(()); // a socket or device
-        }
-        if let Some(writer) = self.used_resources.writer(path, self.local) {
-            return Err(ProjectError::PathInUse {
-                service: service.into(),
-                path: path.into(),
-                container: writer.container.clone(),
-                project: writer.project.clone(),
-            });
-        }
-        if folder != Folder::None {
-            self.host_folder.get_or_insert((service.into(), path.into()));
-        }
-        if !matches!(folder, Folder::Empty | Folder::None) {
-            self.notes.push(format!(
-                "service {service} writes to {}, which contains data",
-                path.display()
-            ));
-        }
-        Ok(())
     }
 
     /// Makes a volume a new, empty one. A driver or its options may lead to existing storage, such as a share or a

@@ -1,4 +1,6 @@
-//! Parses the mounts of a service.
+//! Parses and changes the mounts of a service.
+
+use std::path::PathBuf;
 
 use serde_json::Value;
 
@@ -41,5 +43,19 @@ impl Mount {
             }
             _ => None,
         }
+    }
+}
+
+/// The path in the container of any mount, also of an anonymous volume.
+pub(super) fn target(value: &Value) -> Option<PathBuf> {
+    let Some(short) = value.as_str() else { return value["target"].as_str().map(PathBuf::from) };
+    Some(short.split(':').nth(1).unwrap_or(short).into())
+}
+
+/// Replaces the source of a mount that has one.
+pub(super) fn set_source(value: &mut Value, source: &str) {
+    match value.as_str().and_then(|short| short.split_once(':')) {
+        Some((_, rest)) => *value = format!("{source}:{rest}").into(),
+        None => value["source"] = source.into(),
     }
 }

@@ -1,12 +1,17 @@
 //! Tests with models as `docker compose config` prints them.
 
+use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use super::*;
-use crate::api::used_resources::Writer;
+use crate::api::used_resources::{Neighbour, Writer};
 
 fn isolated(model: Value, used_resources: &UsedResources) -> Result<Isolated, ProjectError> {
-    isolate(model, used_resources, &PinnedPorts::new(), true)
+    isolate(model, used_resources, &PinnedPorts::new(), &Sharing::default(), identity(), true)
+}
+
+fn identity() -> Identity<'static> {
+    Identity { folder: Path::new("/shop"), project: Some("firedrill-1") }
 }
 
 fn writer(path: &Path) -> UsedResources {
@@ -40,7 +45,10 @@ fn container_name_becomes_a_network_alias() {
         "web": {"container_name": "im-web", "networks": ["front"]},
         "log": {"network_mode": "container:im-db", "volumes_from": ["container:im-db:ro"]},
     }});
-    let services = isolated(model, &UsedResources::default()).unwrap().model["services"].clone();
+    let mut services = isolated(model, &UsedResources::default()).unwrap().model["services"].take();
+    for service in services.as_object_mut().unwrap().values_mut() {
+        service.as_object_mut().unwrap().remove("labels");
+    }
     assert_eq!(services["db"], json!({"networks": {"default": {"aliases": ["im-db"]}}}));
     assert_eq!(services["web"], json!({"networks": {"front": {"aliases": ["im-web"]}}}));
     let log = json!({"network_mode": "service:db", "volumes_from": ["db:ro"]});
@@ -103,7 +111,8 @@ fn missing_folder_becomes_a_volume() {
     }
     assert!(mounts[8].is_object(), "Compose reports the missing folder");
     assert_eq!(model["volumes"], json!({"folder-1": {}}));
-    assert_eq!(notes, [format!("service db writes to {}, which contains data", path("full"))]);
+    let copied = ["conf", "empty", "full"].map(path).join(", ");
+    assert_eq!(notes, [format!("the drill uses its own copy of {copied}")]);
 }
 
 #[test]
@@ -131,11 +140,6 @@ fn file_that_a_running_container_writes_is_refused() {
     std::fs::write(&file, "rows").unwrap();
     let model = |path: &Path| json!({"services": {"db": {"volumes": [format!("{}:/data", path.display())]}}});
     assert!(isolated(model(&file), &writer(&file)).unwrap_err().to_string().contains("im-db-1"));
-    let host_folder = |path| isolated(model(path), &UsedResources::default()).unwrap().host_folder;
-    assert_eq!(
-        [folder.path(), &file].map(host_folder),
-        [Some(("db".into(), folder.path().into())), None]
-    );
 }
 
 #[test]
@@ -153,7 +157,7 @@ fn volume_keeps_no_driver_that_could_write_to_existing_storage() {
     let Isolated { model, notes, .. } = isolated(model, &UsedResources::default()).unwrap();
     let expected = json!({"nfs": {}, "bind": {}, "plugin": {}, "memory": memory, "read": nfs});
     assert_eq!(model["volumes"], expected);
-    assert_eq!(model["services"]["db"], json!({"volumes": mounts}));
+    assert_eq!(model["services"]["db"]["volumes"], json!(mounts));
     assert_eq!(notes.len(), 3, "{notes:?}");
 }
 
@@ -167,7 +171,14 @@ fn pinned_port_is_published_even_if_it_is_taken() {
     let ports = json!(["10.9.0.1:6379:6379/tcp", "6379:1", {"published": 6379, "target": 2}]);
     let model = json!({"services": {"db": {"ports": ports}}});
     for port in [6379, 16000] {
-        let copy = isolate(model.clone(), &with_taken_port(), &[(6379, port)].into(), true);
+        let copy = isolate(
+            model.clone(),
+            &with_taken_port(),
+            &[(6379, port)].into(),
+            &Sharing::default(),
+            identity(),
+            true,
+        );
         let long = json!({"published": port.to_string(), "target": 2});
         let ports = json!([format!("10.9.0.1:{port}:6379/tcp"), format!("{port}:1"), long]);
         assert_eq!(copy.unwrap().model["services"]["db"]["ports"], ports);
@@ -240,9 +251,118 @@ fn built_image_is_named_after_the_project() {
     let service = json!({"build": {"context": "."}, "image": "im/app"});
     let model = json!({"services": {"app": service, "worker": {"image": "im/app:latest"}}});
     let built = isolated(model.clone(), &UsedResources::default()).unwrap().model;
-    assert_eq!(built["services"]["app"], json!({"build": {"context": "."}}));
+    let app = &built["services"]["app"];
+    assert_eq!((&app["build"], app.get("image")), (&json!({"context": "."}), None));
     assert_eq!(built["services"]["worker"], built["services"]["app"]);
     let used_resources =
         UsedResources { images: ["im/app:latest".into()].into(), ..UsedResources::default() };
-    assert_eq!(isolated(model, &used_resources).unwrap().model["services"]["app"], service);
+    assert_eq!(
+        isolated(model, &used_resources).unwrap().model["services"]["app"]["image"],
+        "im/app"
+    );
+}
+
+#[test]
+fn mounts_that_overlap_on_the_host_overlap_in_the_copies() {
+    let folder = tempfile::tempdir().unwrap();
+    let root = folder.path().canonicalize().unwrap();
+    for name in ["app/data", "app/results", "settings"] {
+        std::fs::create_dir_all(root.join(name)).unwrap();
+    }
+    let _socket = std::os::unix::net::UnixListener::bind(root.join("socket")).unwrap();
+    let at = |mounts: &[&str]| -> Vec<String> {
+        mounts.iter().map(|mount| mount.replace('@', &root.display().to_string())).collect()
+    };
+    let model = json!({"services": {
+        "app": {"volumes": at(&["@/app:/app", "@/app/logs:/logs", "@/socket:/socket", "/dev:/dev"])},
+        "db": {"volumes": at(&["@/app/data:/data", "@/settings:/settings:ro"])},
+        "web": {"volumes": at(&["@/app/data:/static:ro", "@:/all:ro"])},
+    }});
+    let sharing = Sharing { shared: vec![root.join("app/results")], needs_paths: false };
+    let used = UsedResources::default();
+    let Isolated { mut model, folders, .. } =
+        isolate(model, &used, &PinnedPorts::new(), &sharing, identity(), true).unwrap();
+    assert_eq!(folders.copied, [root.join("app")].into());
+    assert!(folders.empty().eq(&["app/logs", "app/results"].map(|name| root.join(name))));
+
+    folders.redirect(&mut model, Path::new("/copy"));
+    let mounts = |service: &str| model["services"][service]["volumes"].clone();
+    let app = [
+        "/copy@/app:/app",
+        "/copy@/app/logs:/logs",
+        "@/socket:/socket",
+        "/dev:/dev",
+        "@/app/results:/app/results:rw",
+    ];
+    assert_eq!(mounts("app"), json!(at(&app)));
+    assert_eq!(mounts("db"), json!(at(&["/copy@/app/data:/data", "@/settings:/settings:ro"])));
+    let web = [
+        "/copy@/app/data:/static:ro",
+        "@:/all:ro",
+        "/copy@/app:/all/app:ro",
+        "@/app/results:/all/app/results:ro",
+    ];
+    assert_eq!(mounts("web"), json!(at(&web)));
+}
+
+#[test]
+fn writable_root_of_the_host_is_refused() {
+    let model = json!({"services": {"agent": {"volumes": ["/:/host"]}}});
+    let message = isolated(model, &UsedResources::default()).unwrap_err().to_string();
+    assert!(message.contains("`share_folders: [/]`"), "{message}");
+}
+
+/// A project whose service has routes, and with `has_proxy` its own Traefik.
+fn routed(has_proxy: bool) -> Value {
+    let labels = json!({"traefik.http.routers.web.rule": "Host(`a`)", "traefik.docker.network": "edge", "dc": "1"});
+    let mut model = json!({
+        "services": {"web": {"labels": labels}},
+        "networks": {"front": {"name": "edge", "external": true}},
+    });
+    if has_proxy {
+        model["services"]["lb"] = json!({
+            "image": "traefik:3",
+            "command": ["--providers.docker.network=shop_default"],
+            "volumes": ["/var/run/docker.sock:/var/run/docker.sock:ro"],
+        });
+    }
+    model
+}
+
+fn next_to(neighbour: Neighbour) -> UsedResources {
+    let neighbour = Neighbour { name: "other-1".into(), ..neighbour };
+    UsedResources { neighbours: vec![neighbour], ..UsedResources::default() }
+}
+
+#[test]
+fn routes_are_hidden_from_the_proxies_of_others() {
+    let proxy = next_to(Neighbour { is_proxy: true, uses_engine: true, ..Neighbour::default() });
+    let Isolated { model, uses_engine, .. } = isolated(routed(false), &proxy).unwrap();
+    assert_eq!(model["services"]["web"]["labels"], json!({"dc": "1", "traefik.enable": "false"}));
+    assert!(!uses_engine);
+}
+
+#[test]
+fn own_proxy_gets_the_networks_of_the_drill_and_runs_only_alone() {
+    let Isolated { model, uses_engine, .. } =
+        isolated(routed(true), &next_to(Neighbour::default())).unwrap();
+    assert_eq!(model["services"]["web"]["labels"]["traefik.docker.network"], "firedrill-1_front");
+    assert_eq!(
+        model["services"]["lb"]["command"][0],
+        "--providers.docker.network=firedrill-1_default"
+    );
+    assert!(uses_engine);
+
+    let none = Neighbour::default;
+    for (neighbour, expected) in [
+        (Neighbour { is_proxy: true, uses_engine: true, ..none() }, "other-1 would adopt them"),
+        (Neighbour { has_routes: true, ..none() }, "adopt the running container other-1"),
+        (
+            Neighbour { project: Some("shop".into()), folder: Some("/shop".into()), ..none() },
+            "`project: shop`",
+        ),
+    ] {
+        let message = isolated(routed(true), &next_to(neighbour)).unwrap_err().to_string();
+        assert!(message.contains(expected), "{message}");
+    }
 }

@@ -35,16 +35,18 @@ pub(super) async fn check_architecture(engine: Option<&str>, binary: &Path) -> R
     })
 }
 
-/// The engine mounts `{backups}` by its path, which is another folder if firedrill runs in a container.
-pub(super) async fn check_backups(
+/// The engine mounts `{backups}` and the copies for `{folder:PATH}` by their paths, which are other folders if
+/// firedrill runs in a container.
+pub(super) async fn check_temporary_folder(
     engine: Option<&str>,
     binary: &Path,
     (scenario, compose): (&Scenario, &Compose),
 ) -> Result<(), Refused> {
-    let is_needed = scenario.has_backups()
-        && engine::is_local(engine)
-        && CONTAINER_MARKS.iter().any(|mark| Path::new(mark).exists())
+    let shares_backups = scenario.has_backups()
         && (scenario.has_backups_in_nodes() || compose.model()?.to_string().contains(BACKUPS));
+    let is_needed = (shares_backups || compose.sharing.needs_paths)
+        && engine::is_local(engine)
+        && CONTAINER_MARKS.iter().any(|mark| Path::new(mark).exists());
     let run = leftover::planning_name();
     let parent = std::env::temp_dir();
     let folder = parent.join(format!("firedrill-{run}"));
@@ -55,7 +57,8 @@ pub(super) async fn check_backups(
     let _ = std::fs::remove_dir(&folder);
     match result {
         Err(error) if error.to_string().contains(&*folder.to_string_lossy()) => Err(Refused {
-            why: "firedrill runs in a container, so its `{backups}` is not that of the nodes"
+            why: "firedrill runs in a container, so its `{backups}` and `{folder:PATH}` are not \
+                  those of the nodes"
                 .into(),
             help: Some(format!("start that container with `--volume {0}:{0}`", parent.display())),
         }),

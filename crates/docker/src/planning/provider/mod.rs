@@ -2,6 +2,7 @@
 
 mod client_ports;
 mod engine_machine;
+mod host_folders;
 mod moved_ports;
 
 use std::any::Any;
@@ -15,6 +16,7 @@ use crate::api::engine_info;
 use crate::cleanup::state_store::EngineStore;
 use crate::clients::groups;
 use crate::compose::address_changes::AddressChanges;
+use crate::compose::isolate::Isolated;
 use crate::drill::spared;
 use crate::planning::supported_faults;
 use crate::planning::survey::{self, Survey};
@@ -112,7 +114,7 @@ async fn inspect(
     file: &Path,
     binary: &Path,
 ) -> Result<Inspection, Refused> {
-    let compose = compose(spec, file)?;
+    let compose = compose_with_folders(scenario, spec, file)?;
     let selector = selector(spec, compose.as_ref(), "")?;
     let zones = zones(spec, scenario.names_in_runbooks());
     let engine = spec.address();
@@ -120,28 +122,19 @@ async fn inspect(
     let (nodes, mut notes) = discovery.await?;
     // These notes may explain why a service with a port is not a node.
     let help = Some(notes.join("; ")).filter(|help| !help.is_empty());
-    let mut keeps_data = true;
     engine_machine::check_architecture(spec.address().as_deref(), binary).await?;
-    if let Some(compose) = &compose {
-        engine_machine::check_backups(spec.address().as_deref(), binary, (scenario, compose))
+    let mut project = None;
+    if let Some(compose) = compose.clone() {
+        engine_machine::check_temporary_folder(engine.as_deref(), binary, (scenario, &compose))
             .await?;
-        notes.extend(compose.notes().await?);
-        let folder = compose.host_folder().await?;
-        keeps_data = folder.is_some();
-        if let Some((service, folder)) = folder
-            && (scenario.has_disaster() || scenario.has_disk_faults())
-        {
-            let why = format!(
-                "firedrill destroys only data that this run created, and service {service} can \
-                 write to a folder of the host, {}",
-                folder.display()
-            );
-            return Err(Refused::for_want(
-                why,
-                "use a volume instead, or mount the folder with `:ro`",
-            ));
-        }
+        host_folders::Paths::new(&compose, file)?.check_shared(spec)?;
+        let isolated = compose.isolated(None).await?;
+        check_folders(scenario, spec, &compose, &isolated)?;
+        notes.extend(isolated.notes.iter().cloned().chain(compose.unused_overrides()));
+        project = Some((compose, isolated));
     }
+    let keeps_data =
+        project.as_ref().is_none_or(|(_, isolated)| !isolated.folders.shared.is_empty());
     let groups = groups::members(spec, &nodes)?;
     let names =
         nodes.iter().filter_map(|node| Some((node.id.clone(), node.container.clone()?))).collect();
@@ -167,35 +160,49 @@ async fn inspect(
         names,
         services,
         service_of,
+        project,
     });
     Ok(Inspection { inventory, groups, platform, notes, keeps_data })
+}
+
+/// Fails if a scenario needs more of the host's folders than the drill can do with them.
+fn check_folders(
+    scenario: &scenario::Scenario,
+    spec: &scenario::Docker,
+    compose: &Compose,
+    Isolated { folders, .. }: &Isolated,
+) -> Result<(), Refused> {
+    let mounted = folders.replaced.iter().filter(|(path, _)| folders.has_copy(path));
+    if let Some((folder, service)) =
+        mounted.chain(&folders.shared).find(|(path, _)| !path.is_file())
+        && (scenario.has_disaster() || scenario.has_disk_faults())
+    {
+        let why = format!(
+            "firedrill destroys data only in volumes that this run created, and service {service} \
+             can write to a folder of the host, {}",
+            folder.display()
+        );
+        return Err(Refused::for_want(why, "use a volume instead, or mount the folder with `:ro`"));
+    }
+    let is_remote = !crate::api::engine::is_local(spec.address().as_deref());
+    if compose.sharing.needs_paths && (is_remote || spec.keep) {
+        let why = "`{folder:PATH}` needs an engine on this machine, and a target without `keep`";
+        return Err(Refused::for_want(why, "run the command in a container, with `in: SERVICE`"));
+    }
+    Ok(())
 }
 
 /// Makes the addresses of a scenario lead to the drill's copy of its Compose project, if that gets other ports than the
 /// file has. The secrets must be resolved. `known` keeps the changes.
 fn follow_moved_ports(
     prepared: &mut Prepared,
+    isolated: &Isolated,
     known: &Mutex<Option<AddressChanges>>,
 ) -> Result<(), Vec<Diagnostic>> {
-    let scenario::Target::Docker(spec) = prepared.scenario.target.value.clone() else {
-        return Ok(());
-    };
-    if spec.compose.is_none() || !moved_ports::has_addresses(prepared) {
+    if !moved_ports::has_addresses(prepared) {
         return Ok(());
     }
-    let mut known = known.lock();
-    let changes = match known.take() {
-        Some(changes) => changes,
-        None => find_address_changes(&spec, Path::new(&prepared.file))
-            .map_err(|e| Refused::from(e).diagnose(&prepared.scenario))?,
-    };
-    moved_ports::follow(prepared, known.insert(changes))
-}
-
-/// Asks Compose which addresses differ in the drill's copy of the project. `file` is the path of the scenario.
-fn find_address_changes(spec: &scenario::Docker, file: &Path) -> Result<AddressChanges, Error> {
-    let Some(compose) = compose(spec, file)? else { return Ok(AddressChanges::default()) };
-    block_on(|| compose.address_changes())?
+    moved_ports::follow(prepared, known.lock().get_or_insert_with(|| isolated.changes.clone()))
 }
 
 /// Queries the engine for the containers that the scenario names.
@@ -211,12 +218,13 @@ fn target(
     prepared: &Prepared,
     paths: &RunPaths,
 ) -> Result<Arc<dyn Target>, TargetError> {
-    let compose = compose(spec, Path::new(&prepared.file))?;
+    let compose = compose_with_folders(&prepared.scenario, spec, Path::new(&prepared.file))?;
     let selector = selector(spec, compose.as_ref(), &paths.run)?;
     let nodes = prepared.plan.inventory.nodes().iter().map(|n| (n.id.clone(), n.zone.clone()));
     Ok(Arc::new(Docker::new(docker::Options {
         run: paths.run.clone(),
-        folder: paths.folder.clone(),
+        log_folder: prepared.log_folder(paths),
+        quotes_logs: prepared.scenario.keeps_logs(),
         data: paths.data.clone(),
         has_backups: prepared.scenario.has_backups(),
         searches_links: prepared
@@ -263,6 +271,17 @@ fn compose(spec: &scenario::Docker, file: &Path) -> Result<Option<Compose>, Erro
     let mut compose = Compose::new(&files, spec.address(), spec.services.is_empty())?;
     compose.profiles = spec.profiles.value.clone();
     compose.pinned = spec.pinned_ports.clone();
+    Ok(Some(compose))
+}
+
+/// Like [`compose`], with what the scenario says about the host's folders.
+fn compose_with_folders(
+    scenario: &scenario::Scenario,
+    spec: &scenario::Docker,
+    file: &Path,
+) -> Result<Option<Compose>, Error> {
+    let Some(mut compose) = compose(spec, file)? else { return Ok(None) };
+    compose.sharing = host_folders::Paths::new(&compose, file)?.sharing(spec, scenario);
     Ok(Some(compose))
 }
 
@@ -327,6 +346,8 @@ struct DockerPlatform {
     /// The services of the drill's own project, and the name of each node's one.
     services: Vec<crate::compose::Service>,
     service_of: BTreeMap<NodeId, String>,
+    /// That project, and how it would differ from the user's if the drill started now.
+    project: Option<(Compose, Isolated)>,
 }
 
 impl DockerPlatform {
@@ -483,7 +504,23 @@ impl Platform for DockerPlatform {
 
     fn accept(&self, prepared: &mut Prepared, _: bool) -> Result<(), Vec<Diagnostic>> {
         client_ports::check(&self.spec, prepared)?;
-        follow_moved_ports(prepared, &self.address_changes)
+        let Some((compose, isolated)) = &self.project else { return Ok(()) };
+        let paths = host_folders::Paths::new(compose, &self.file)
+            .map_err(|e| Refused::from(e).diagnose(&prepared.scenario))?;
+        prepared.folders = paths.placeholders(&prepared.scenario, &isolated.folders)?;
+        follow_moved_ports(prepared, isolated, &self.address_changes)
+    }
+
+    fn compose_setting(&self, setting: &str) -> Result<String, Refused> {
+        let (compose, _) = self.project.as_ref().ok_or(Error::NoComposeFile)?;
+        Ok(compose.setting(setting)?)
+    }
+
+    fn machine_locks(&self) -> BTreeSet<String> {
+        let exclusive = self.project.iter().filter(|(_, isolated)| isolated.uses_engine);
+        exclusive
+            .map(|(compose, _)| format!("the project in {}", compose.folder().display()))
+            .collect()
     }
 
     fn continue_from(&self, running: &dyn Platform) {

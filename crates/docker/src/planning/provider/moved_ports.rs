@@ -19,7 +19,7 @@ fn at(place: Place, subject: &str) -> impl Fn(AddressError) -> Located {
     move |source| (place, ScenarioConflict::Address { subject: subject.into(), source }.into())
 }
 
-/// Whether a scenario can name addresses. If not, Compose need not read the project again.
+/// Whether a scenario can name addresses.
 pub(super) fn has_addresses(prepared: &Prepared) -> bool {
     let scenario = &prepared.scenario;
     let client = scenario.client().and_then(|client| client.http());

@@ -111,6 +111,6 @@ pub(crate) mod tests {
     fn only_an_exit_code_is_a_violation() {
         let codes: Vec<_> = all().iter().map(|finding| finding.code).collect();
         assert_eq!(codes, [Code::Ok, Code::InvariantViolated, Code::CheckProgramFailed]);
-        assert_eq!(all()[1].evidence, ["output: 2 charges"]);
+        assert_eq!(all()[1].evidence, ["| 2 charges"]);
     }
 }

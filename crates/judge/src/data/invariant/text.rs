@@ -1,6 +1,7 @@
 //! The sentences about invariants.
 
 use crate::describe::{count, millis};
+use firedrill_consistency::quote_output;
 use firedrill_record::history::invariant::InvariantResult;
 
 /// How many lines of a command's output a result has.
@@ -34,8 +35,5 @@ pub fn cannot_run(why: &str) -> String {
 /// The last lines of an output.
 pub fn output(text: &str) -> Vec<String> {
     let lines: Vec<_> = text.lines().filter(|line| !line.trim().is_empty()).collect();
-    lines[lines.len().saturating_sub(LINES_MAX)..]
-        .iter()
-        .map(|line| format!("output: {line}"))
-        .collect()
+    lines[lines.len().saturating_sub(LINES_MAX)..].iter().map(quote_output).collect()
 }

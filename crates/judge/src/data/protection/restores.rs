@@ -54,7 +54,7 @@ pub(crate) fn cases(run: &Run) -> Vec<Case> {
         (Some((from, to, error)), _) => {
             let fault = describe::overlapping(&run.record, from, to);
             let finding = Finding::new(Code::BackupFailed, text::backup_failed(from, fault, error));
-            Some(finding.during(fault).with_evidence(error.lines().skip(1).map(String::from)))
+            Some(finding.during(fault).with_output(error.lines().skip(1)))
         }
         (None, 0) => None,
         (None, count) => Some(Finding::pass(text::backups(count))),
@@ -65,7 +65,7 @@ pub(crate) fn cases(run: &Run) -> Vec<Case> {
         let finding = match steps.iter().find_map(|step| Some((step.name, step.error?))) {
             Some((name, error)) => {
                 Finding::new(Code::RestoreFailed, text::step_failed(name, error))
-                    .with_evidence(error.lines().skip(1).map(String::from))
+                    .with_output(error.lines().skip(1))
             }
             None => Finding::pass(text::steps(steps.first().map(|_| &steps)?)),
         };

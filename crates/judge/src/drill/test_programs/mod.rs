@@ -56,7 +56,7 @@ fn judge_case(run: &Run, case: &SuiteCase) -> Finding {
         SuiteResult::Passed => Finding::pass(text::case_passed(faults.as_deref())),
         SuiteResult::Skipped => Finding::new(Code::NotApplicable, text::CASE_SKIPPED),
         _ => Finding::new(Code::TestFailed, text::case_failed(case, faults.as_deref()))
-            .with_evidence(case.details.iter().map(|line| format!("| {line}"))),
+            .with_output(&case.details),
     }
 }
 
@@ -119,7 +119,7 @@ fn judge_exit(run: &Run, program: &TestProgram) -> Finding {
     if program.cases.iter().any(|case| case.result == SuiteResult::Failed) {
         return finding;
     }
-    finding.with_evidence(text::output(program))
+    finding.with_output(&program.output)
 }
 
 /// The fault that has ended a program together with the node in which it ran.

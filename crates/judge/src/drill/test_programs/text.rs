@@ -55,10 +55,6 @@ pub(super) fn ended_by(program: &TestProgram, fault: &FaultSpan) -> String {
     format!("its own node was hit by {} ({})", describe::fault(fault), describe(program))
 }
 
-pub(super) fn output(program: &TestProgram) -> impl Iterator<Item = String> {
-    program.output.iter().map(|line| format!("| {line}"))
-}
-
 pub(super) fn no_fault(last_end: Time) -> String {
     format!("the tests had ended at {last_end:#}, before any fault was in effect")
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::{Deploy, Phase, Requirement, phases};
 use crate::describe::{self, count, millis};
 use crate::times::window::Window;
+use firedrill_consistency::quote_output;
 use firedrill_record::history::Outcome::{Fail, Unknown};
 use firedrill_record::history::deploys::{DeployFact, DeployStep};
 use firedrill_record::history::{FaultSpan, Operation};
@@ -162,7 +163,7 @@ pub fn log(step: &DeployStep) -> Vec<String> {
     else {
         return vec![];
     };
-    cause.lines().skip(1).map(|line| format!("{node}: {}", line.trim())).collect()
+    cause.lines().skip(1).map(|line| quote_output(format!("{node}: {}", line.trim()))).collect()
 }
 
 /// Describes a step, and says whether it has failed. `None`: it is only a wait.

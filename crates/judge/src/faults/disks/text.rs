@@ -3,6 +3,7 @@
 use super::Facts;
 use crate::describe::count;
 use crate::traffic::text::{bytes, names};
+use firedrill_consistency::quote_output;
 use firedrill_record::history::Key;
 use firedrill_record::history::disks::{DamageKind, DiskFact};
 use firedrill_record::inventory::NodeId;
@@ -104,7 +105,12 @@ pub fn evidence(node: &NodeId, fact: &DiskFact) -> Vec<String> {
             listed.chain(rest).collect()
         }
         DiskFact::Syncs { count: number, .. } => vec![count(*number as usize, "sync")],
-        DiskFact::Down { log } => log.lines().map(|line| line.trim().into()).collect(),
+        DiskFact::Down { log } => {
+            return log
+                .lines()
+                .map(|line| quote_output(format!("{node}: {}", line.trim())))
+                .collect();
+        }
         DiskFact::Traced { cost, .. } => {
             vec![format!("lost about {} ms in all to the tracing of its calls", cost.as_millis())]
         }

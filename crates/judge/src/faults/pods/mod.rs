@@ -54,7 +54,7 @@ fn judge(run: &Run, window: Window, node: &NodeId, fact: &ClusterFact) -> Option
         ClusterFact::CrashLoop(state) => {
             let mut lines = state.lines();
             let summary = text::crash_loop(node, lines.next().unwrap_or_default());
-            Finding::new(Code::CrashLoop, summary).with_evidence(lines.map(String::from))
+            Finding::new(Code::CrashLoop, summary).with_output(lines)
         }
         ClusterFact::TiedToLostMachine { machine, claim } => {
             Finding::new(Code::LossTooMild, text::tied_to_lost_machine(node, machine, claim))

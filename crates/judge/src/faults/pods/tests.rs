@@ -65,7 +65,7 @@ fn defects_name_the_pod_and_the_reason() {
     let [drain, crash, tied] = &all()[..] else { panic!() };
     insta::assert_snapshot!(drain.summary, @"the cluster still refused to evict n1 after `ready.timeout`: the budget db allows no disruption");
     insta::assert_snapshot!(crash.summary, @"n1 still crashes `ready.timeout` after the last heal: it ended with exit code 7");
-    assert_eq!(crash.evidence, ["no config"]);
+    assert_eq!(crash.evidence, ["| no config"]);
     assert_eq!(
         tied.summary,
         "the replacement of n1 ran on m1, which was meant to be lost; the local volume of its \
@@ -163,7 +163,7 @@ fn blocked_drain_fails_unless_another_fault_keeps_pods_down() {
 fn crash_loop_fails_with_its_log() {
     let run = run(0, &[lost(3, None), ClusterFact::CrashLoop("it ended:\n  bad".into())]);
     let finding = cases(&run).remove(0).finding;
-    assert_eq!((finding.code, finding.evidence), (Code::CrashLoop, vec!["  bad".to_string()]));
+    assert_eq!((finding.code, finding.evidence), (Code::CrashLoop, vec!["|   bad".to_string()]));
 }
 
 #[test]

@@ -324,7 +324,8 @@ fn target(
     let nodes = prepared.plan.inventory.nodes().iter().map(|n| (n.id.clone(), n.zone.clone()));
     Ok(Arc::new(Kubernetes::new(kubernetes::Options {
         run: paths.run.clone(),
-        folder: paths.folder.clone(),
+        log_folder: prepared.log_folder(paths),
+        quotes_logs: prepared.scenario.keeps_logs(),
         cluster: which(spec, Path::new(&prepared.file)),
         pods: settings::pods(&prepared.scenario, spec, ports),
         nodes: nodes.collect(),
@@ -382,6 +383,7 @@ impl Platform for KubernetesPlatform {
                 }
                 Some(UnsupportedFault::ScaledDaemonSet.to_string())
             })
+            .or_else(|| self.survey.scale_blocker(node, condition))
             .or_else(|| self.survey.limit_blocker(node, condition))
             .or_else(|| firedrill_target::disks::conflict(condition))
             .or_else(|| Some(ports::ambiguous(&self.ports, condition)?.to_string()))
@@ -425,18 +427,7 @@ impl Platform for KubernetesPlatform {
             .upcoming()
             .into_iter()
             .flat_map(|(node, c)| self.survey.describe_versions(&node, &c.version));
-        let volumes = plan.upcoming().into_iter().filter_map(|(node, condition)| {
-            let claims = self.survey.deleted_claims(&node, condition.controller.replicas?);
-            let controller = self.survey.controller_of(&node)?;
-            (!claims.is_empty()).then(|| {
-                format!(
-                    "`scale` deletes the volumes {} with their data, because {controller} has \
-                     `whenScaled: Delete`",
-                    claims.join(", ")
-                )
-            })
-        });
-        let notes: BTreeSet<String> = notes.cloned().chain(versions).chain(volumes).collect();
+        let notes: BTreeSet<String> = notes.cloned().chain(versions).collect();
         let has_commands = self.spec.node_commands.off.is_some();
         outside::of_plan(plan, &self.survey, has_commands).into_iter().chain(notes).collect()
     }

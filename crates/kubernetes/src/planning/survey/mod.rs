@@ -311,6 +311,19 @@ impl Survey {
         removed.flat_map(|pod| templates.iter().map(move |name| format!("{name}-{pod}"))).collect()
     }
 
+    /// Why a node's controller must not get the condition's number of pods, with the remedy.
+    pub(crate) fn scale_blocker(&self, node: &NodeId, condition: &Condition) -> Option<String> {
+        let claims = self.deleted_claims(node, condition.controller.replicas?);
+        let controller = self.controller_of(node)?;
+        (!claims.is_empty()).then(|| {
+            format!(
+                "with fewer pods of {controller}, the cluster would delete its volumes: {}; set \
+                 its `persistentVolumeClaimRetentionPolicy.whenScaled` to `Retain`",
+                claims.join(", ")
+            )
+        })
+    }
+
     /// Where the nodes' pods run.
     pub(crate) fn placements(&self) -> Placements {
         let of = |found: &FoundNode| {

@@ -15,6 +15,8 @@ pub(in crate::drill) struct Placeholders {
     pub inventory: Inventory,
     pub book: AddressBook,
     pub groups: Vec<Arc<Group>>,
+    /// Those of the host's folders.
+    pub folders: Vec<(String, String)>,
     pub target: Arc<dyn Target>,
 }
 
@@ -47,7 +49,7 @@ impl Placeholders {
         leaders: &Leaders,
         find: impl Fn(&NodeId, &str) -> Option<String>,
     ) -> Result<Vec<String>, GroupError> {
-        let mut values = vec![];
+        let mut values = self.folders.clone();
         for (name, reference) in self.references(argv) {
             values.push((name, self.value(reference, leaders, &find)?));
         }

@@ -39,7 +39,9 @@ pub(in crate::drill) struct Search {
 
 impl Search {
     pub fn new(context: Context, target: Arc<dyn Target>, options: Option<Options>) -> Search {
-        let logs = Logs::new(context.folder.join("nodes"));
+        let folder =
+            options.as_ref().and_then(|options| options.prepared.log_folder(&options.paths));
+        let logs = Logs::new(folder.unwrap_or_default().join("nodes"));
         let (marks, scans, removed) = Default::default();
         Search { context, target, options, marks, scans, logs, removed }
     }

@@ -49,14 +49,14 @@ impl Draft {
         self.text += &format!("    ports: {{client: {{{ports}}}}}\n");
     }
 
-    pub(super) fn broker_workload(&mut self, layout: &Layout, broker: Broker, stem: &str) {
+    pub(super) fn broker_workload(&mut self, layout: &Layout, broker: Broker) {
         let (client, first_field, advice) = match broker {
             Broker::Mqtt => ("mqtt", Some("qos: 0"), "use `qos: 1`"),
             Broker::Nats => ("nats", None, "add `jetstream: {}`"),
             Broker::JetStream => ("nats", Some("jetstream: {}"), ""),
         };
         let mut fields: Vec<String> = first_field.into_iter().map(String::from).collect();
-        fields.extend(self.broker_login(layout.entry, stem));
+        fields.extend(self.broker_login(layout.entry));
         self.text += &doubts::of_group(layout.entry, layout.groups);
         self.text += "  model: messages\n";
         if !advice.is_empty() {
@@ -68,15 +68,17 @@ impl Draft {
     }
 
     /// The client's fields for the login in the command of a NATS server.
-    fn broker_login(&mut self, group: &DraftGroup, stem: &str) -> Vec<String> {
+    fn broker_login(&mut self, group: &DraftGroup) -> Vec<String> {
         let mut fields = vec![];
         let Some(server) = group.components.first() else { return fields };
         if let Some(user) = server.option("--user") {
             fields.push(format!("username: {}", quote(user)));
         }
-        let secrets = [("password", server.option("--pass")), ("token", server.option("--auth"))];
-        if let Some((field, Some(text))) = secrets.into_iter().find(|(_, text)| text.is_some()) {
-            let reference = self.reference(Password::Text(text.into()), stem, &group.name);
+        let secrets = [("password", "--pass"), ("token", "--auth")];
+        if let Some((field, setting)) =
+            secrets.into_iter().find(|(_, it)| server.option(it).is_some())
+        {
+            let reference = self.reference(Password { component: server.name.clone(), setting });
             fields.push(format!("{field}: {reference}"));
         }
         fields

@@ -13,11 +13,12 @@ pub(super) struct Database {
     pub password: Option<Password>,
 }
 
+/// Where a component has its password.
 #[derive(Debug, Clone)]
-pub(super) enum Password {
-    Text(String),
-    /// The name of the variable that has it in the container.
-    Elsewhere(&'static str),
+pub(super) struct Password {
+    pub component: String,
+    /// A variable, or an option of its command.
+    pub setting: &'static str,
 }
 
 /// The signs of one kind of database.
@@ -199,14 +200,13 @@ impl Component {
 
     /// The password in one of these variables, or in its command.
     pub(super) fn password(&self, passwords: &[&'static str]) -> Option<Password> {
-        match (self.variable(passwords), self.option("--requirepass")) {
-            (_, Some(text)) if !text.starts_with('$') => Some(Password::Text(text.into())),
-            (Some((_, Some(text))), _) => (!text.is_empty()).then_some(Password::Text(text)),
-            (Some((name, None)), _) => Some(Password::Elsewhere(name)),
-            (None, _) => {
-                let is_in_file = |name: &&str| self.env.contains_key(&format!("{name}_FILE"));
-                passwords.iter().copied().find(is_in_file).map(Password::Elsewhere)
-            }
-        }
+        let is_in_file = |name: &&str| self.env.contains_key(&format!("{name}_FILE"));
+        let setting = match (self.variable(passwords), self.option("--requirepass")) {
+            (_, Some(text)) if !text.starts_with('$') => "--requirepass",
+            (Some((_, Some(text))), _) if text.is_empty() => return None,
+            (Some((name, _)), _) => name,
+            (None, _) => passwords.iter().copied().find(is_in_file)?,
+        };
+        Some(Password { component: self.name.clone(), setting })
     }
 }

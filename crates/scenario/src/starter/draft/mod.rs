@@ -26,6 +26,7 @@ use super::api::ApiWorkload;
 use super::{name_of, quote};
 use brokers::Broker;
 use database::Password;
+use firedrill_core::secret::variable;
 use recognize::DraftGroup;
 
 pub use doubts::CHECK;
@@ -105,8 +106,8 @@ pub struct Draft {
     pub text: String,
     /// The drills that extend it, each with its path from the scenario's folder. Empty unless it is a suite's base.
     pub drills: Vec<(String, String)>,
-    /// The files next to the scenario from which it reads passwords, each with its content.
-    pub password_files: Vec<(String, String)>,
+    /// Whether its target has Compose files, from which it reads passwords.
+    has_compose: bool,
     /// The environment variables from which it reads passwords.
     pub variables: Vec<String>,
     /// The other files next to the scenario, each with its content.
@@ -267,7 +268,7 @@ impl Draft {
             Form::Drill => format!("{}name: {}\n\n", first_drill::HEAD, name_of(stem)),
             Form::Suite => suite::HEAD.into(),
         };
-        let mut draft = Draft { text, ..Draft::default() };
+        let mut draft = Draft { text, has_compose: is_compose, ..Draft::default() };
         if matches!(layout.load, Load::Program) {
             draft.program_workload(file, layout.entry, &groups);
         }
@@ -279,17 +280,17 @@ impl Draft {
         match layout.load {
             Load::Http(port) => {
                 draft.http_port(&layout, port);
-                draft.groups_and_rate(&groups, stem);
+                draft.groups_and_rate(&groups);
                 draft.http_workload(&layout, port, form, api);
             }
             Load::Database => {
-                let clients = draft.groups_and_rate(&groups, stem);
+                let clients = draft.groups_and_rate(&groups);
                 draft.database_workload(&layout, &clients);
             }
             Load::Broker(broker) => {
                 draft.broker_port(layout.entry, broker);
-                draft.groups_and_rate(&groups, stem);
-                draft.broker_workload(&layout, broker, stem);
+                draft.groups_and_rate(&groups);
+                draft.broker_workload(&layout, broker);
             }
             Load::Program => draft.program_ports(layout.entry),
         }
@@ -309,12 +310,8 @@ impl Draft {
     }
 
     /// Writes the section `groups`, and begins the workload. Returns the clients of the databases.
-    fn groups_and_rate<'a>(
-        &mut self,
-        groups: &'a [DraftGroup],
-        stem: &str,
-    ) -> Vec<GroupClient<'a>> {
-        let clients: Vec<_> = groups.iter().filter_map(|group| self.client(group, stem)).collect();
+    fn groups_and_rate<'a>(&mut self, groups: &'a [DraftGroup]) -> Vec<GroupClient<'a>> {
+        let clients: Vec<_> = groups.iter().filter_map(|group| self.client(group)).collect();
         self.group_settings(groups, &clients);
         self.text += &dependencies::suggest(groups);
         self.text += "\n# The load. See `firedrill list clients`.\nworkload:\n  rate: 20/s\n";
@@ -472,19 +469,17 @@ impl Draft {
         self.text += &format!("{mark}groups:\n{lines}{comments}");
     }
 
-    /// Returns the reference to a group's password, and remembers where that must be.
-    fn reference(&mut self, password: Password, stem: &str, group: &str) -> String {
-        match password {
-            Password::Text(text) => {
-                let file = format!("{stem}-{group}.password");
-                self.password_files.push((file.clone(), text));
-                format!("{{file: {}}}", quote(&file))
-            }
-            Password::Elsewhere(variable) => {
-                self.variables.push(variable.into());
-                format!("{{env: {variable}}}")
-            }
+    /// Returns the reference to a password. For a cluster, that is a variable, which the user has to set.
+    fn reference(&mut self, Password { component, setting }: Password) -> String {
+        if self.has_compose {
+            return format!("{{compose: {}}}", quote(&format!("{component}/{setting}")));
         }
+        // Several servers may have different passwords in variables of the same name.
+        let is_usable = !setting.starts_with('-') && !self.variables.iter().any(|it| it == setting);
+        let variable =
+            if is_usable { setting.into() } else { variable(&format!("{component}.password")) };
+        self.variables.push(variable.clone());
+        format!("{{env: {variable}}}")
     }
 
     /// Requires that the load uses the databases of the application.
@@ -497,7 +492,7 @@ impl Draft {
     }
 
     /// `None`: the group is no database.
-    fn client<'a>(&mut self, group: &'a DraftGroup, stem: &str) -> Option<GroupClient<'a>> {
+    fn client<'a>(&mut self, group: &'a DraftGroup) -> Option<GroupClient<'a>> {
         let database = group.database.as_ref()?;
         let mut fields: Vec<String> = database
             .fields
@@ -505,7 +500,7 @@ impl Draft {
             .map(|(name, value)| format!("{name}: {}", quote(value)))
             .collect();
         if let Some(password) = database.password.clone() {
-            fields.push(format!("password: {}", self.reference(password, stem, &group.name)));
+            fields.push(format!("password: {}", self.reference(password)));
         }
         let name = database.client;
         let client = if fields.is_empty() {

@@ -80,7 +80,7 @@ impl Draft {
             beside(file, &client)
         );
         if let Some(product) = product {
-            self.program_settings(&stem, group, product);
+            self.program_settings(group, product);
         }
         self.text += match product {
             Some(Product::Kafka) => "  model: log\n  keys: 1                       # partitions\n",
@@ -109,7 +109,7 @@ impl Draft {
         self.package = PACKAGE;
     }
 
-    fn program_settings(&mut self, stem: &str, group: &DraftGroup, product: Product) {
+    fn program_settings(&mut self, group: &DraftGroup, product: Product) {
         let profile = product.profile();
         let prefix = profile.name.to_uppercase();
         // Often only the first member has the variables for the login.
@@ -123,7 +123,7 @@ impl Draft {
             self.text += &format!("        {setting:<33} # {comment}\n");
         }
         let (mark, password) = match server.password(profile.passwords) {
-            Some(password) => ("", self.reference(password, stem, &group.name)),
+            Some(password) => ("", self.reference(password)),
             None => ("# ", format!("{{env: {prefix}_PASSWORD}}")),
         };
         let user = server.variable(profile.users).and_then(|(_, value)| value);

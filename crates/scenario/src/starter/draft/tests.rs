@@ -46,7 +46,7 @@ fn application_gets_groups_clients_zones_and_faults() {
         "      db: [db-primary, db-replica1]\n",
         "zones: {db-primary: a, db-replica1: b}\n",
         "ports: {client: {edge: 80}}\n",
-        "db: {port: 5432, client: {postgres: {user: chat, password: {file: \"my drill-db.password\"}}}}",
+        "db: {port: 5432, client: {postgres: {user: chat, password: {compose: db-replica1/POSTG",
         "sessions: {port: 6379, client: redis}",
         "{nodes: api/one}",
         "{nodes: db/leader}",
@@ -56,7 +56,7 @@ fn application_gets_groups_clients_zones_and_faults() {
         assert!(draft.text.contains(line), "{line}\n{}", draft.text);
     }
     assert!(!draft.text.contains("s3cret") && !draft.text.contains("metrics: {port"));
-    assert_eq!(draft.password_files, [("my drill-db.password".into(), "s3cret".into())]);
+    assert!(draft.files.is_empty() && !draft.text.contains("s3cret"));
 }
 
 #[test]
@@ -76,7 +76,7 @@ fn port_and_login_come_from_the_variables() {
     };
     let text = with("postgres", 5433, &[("PGPORT", "5433"), ("POSTGRES_PASSWORD_FILE", "/s")]);
     assert!(
-        text.contains("5433, client: {postgres: {password: {env: POSTGRES_PASSWORD}}}"),
+        text.contains("5433, client: {postgres: {password: {compose: db/POSTGRES_PASSWORD}}}"),
         "{text}"
     );
     let text =
@@ -338,8 +338,7 @@ fn kafka_is_drilled_at_its_inner_listeners_and_not_through_its_tools() {
 fn product_is_known_by_its_port_and_gets_its_login() {
     let login = [("MONGO_INITDB_ROOT_USERNAME", "chat"), ("MONGO_INITDB_ROOT_PASSWORD", "s3cret")];
     let all = [with_env(service("db", "", &[27017]), &login)];
-    assert_has(&all, &["  MONGODB_USER: chat", "  MONGODB_PASSWORD: {file: ", "{nodes: db/one"]);
-    assert_eq!(draft(&all).password_files, [("my drill-db.password".into(), "s3cret".into())]);
+    assert_has(&all, &["  MONGODB_USER: chat", "  MONGODB_PASSWORD: {compose: ", "{nodes: db/one"]);
     let command = "sh -c mongod & ./initiate; sleep infinity".into();
     assert_has(&[Component { command, ..service("db", "mongo", &[27017]) }], &["MONGODB_"]);
 }
@@ -495,7 +494,7 @@ fn brokers_get_their_built_in_clients() {
     let nats = || service("bus", "nats:2", &[4222, 8222]);
     for (broker, client, guarantee) in [
         (service("bus", "eclipse-mosquitto:2", &[]), "{mqtt: {qos: 0}}", "AtMostOnce"),
-        (nats().running("--user a --pass b"), "username: a, password: {file", "AtMostOnce"),
+        (nats().running("--user a --pass b"), "username: a, password: {compose", "AtMostOnce"),
         (nats().running("-js -m 8222"), "{nats: {jetstream: {}}}", "AtLeastOnce"),
     ] {
         assert_eq!(draft(std::slice::from_ref(&broker)).skeleton, None);
@@ -516,11 +515,11 @@ fn bitnami_redis() -> Component {
 
 #[test]
 fn logins_of_charts_and_operators_are_found_or_asked_for() {
-    assert_has(&[bitnami_redis()], &["{redis: {password: {env: REDIS_PASSWORD}}}"]);
+    assert_has(&[bitnami_redis()], &["password: {compose: cache-redis-node/REDIS_PASSWORD}"]);
     let mut spilo = Component { replicas: 2, ..service("pg", "spilo-17", &[8008, 5432]) };
     assert_has(std::slice::from_ref(&spilo), &["# CHECK: found no password"]);
     spilo.env.insert("PGPASSWORD_SUPERUSER".into(), None);
-    assert_has(&[spilo], &["password: {env: PGPASSWORD_SUPERUSER}"]);
+    assert_has(&[spilo], &["password: {compose: pg/PGPASSWORD_SUPERUSER}"]);
 }
 
 /// The drills of a suite by their files. Each is valid together with the base.

@@ -244,6 +244,9 @@ pub struct Docker {
     pub compose: Option<At<ComposeFiles>>,
     /// The profiles of `compose` whose services start too. Default: those in COMPOSE_PROFILES.
     pub profiles: At<Vec<String>>,
+    /// The folders and files of the host that the services of `compose` may change, such as [./results]. Default: none,
+    /// so the drill uses its own copy of each one that is mounted writable.
+    pub share_folders: At<Vec<String>>,
     /// Keep the project of `compose` after the drill. Default: false.
     pub keep: bool,
     /// The name of a running Compose project.
@@ -363,6 +366,7 @@ impl Default for Docker {
         Docker {
             compose: None,
             profiles: At::without_place(vec![]),
+            share_folders: At::without_place(vec![]),
             keep: false,
             project: None,
             selector: None,

@@ -6,6 +6,7 @@ use crate::error::place::{At, Place};
 use crate::error::{MessageError, OperationError as Invalid, RuleError};
 use crate::values::json::Json;
 use firedrill_core::model::Model;
+use firedrill_core::secret::is_secret;
 use firedrill_judge::Spec;
 
 /// The placeholders that firedrill fills in itself.
@@ -307,6 +308,23 @@ impl HttpClient {
         let own = self.all_requests().flat_map(|(_, request)| request.headers.values());
         let texts = self.headers.values().chain(own).filter_map(|text| literal_text(text));
         texts.flat_map(placeholders).any(|other| other == name)
+    }
+
+    /// Whether a request addresses an object of this run: it has `{run}`, or a value from a request of `prepare` that
+    /// creates something.
+    pub(crate) fn addresses_own_object(&self, request: &HttpRequest) -> bool {
+        let creating = self.prepare.iter().filter(|step| step.get.is_none() && step.head.is_none());
+        let captured = creating.flat_map(|step| step.capture.keys().map(String::as_str));
+        // A token names the user, and not the object.
+        let captured = captured.filter(|name| !is_secret(name) && !self.is_in_header(name));
+        let own: Vec<&str> = captured.chain(["run"]).collect();
+
+        let paths = request.paths().map(|(_, path)| path.as_str());
+        let urls = self.url.iter().chain(&request.url).filter_map(|url| literal_text(url));
+        let bodies = request.body_texts().into_iter().map(|text| text.value);
+        let headers = request.header_texts().map(|text| text.value);
+        let mut names = paths.chain(urls).chain(bodies).chain(headers).flat_map(placeholders);
+        names.any(|name| own.contains(&name))
     }
 
     /// Whether the client's own `url` or `headers` contain this placeholder.

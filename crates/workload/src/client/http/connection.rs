@@ -68,6 +68,13 @@ impl RequestError {
     pub(super) fn status(&self) -> Option<u16> {
         self.answer.as_ref().map(|answer| answer.status)
     }
+    /// Whether the answer has nothing where the scenario expects a value.
+    pub(super) fn is_without_match(&self) -> bool {
+        matches!(
+            self.error.without_context(),
+            Error::Http(HttpError::Answer(crate::error::AnswerError::NoMatch { .. }))
+        )
+    }
     /// What it shows about its server. `is_strict`: any unexpected status counts as the server's error.
     pub(super) fn response(&self, is_strict: bool) -> health::Response {
         match self.status() {

@@ -89,7 +89,12 @@ impl User {
         let learns = !data.is_tested.load(Ordering::Relaxed);
         let found =
             values.iter().filter_map(|value| data.values.find(value.as_str()?, key, learns));
-        Ok(Listing { found: found.collect(), count: values.len(), answer: Some(answer) })
+        Ok(Listing {
+            found: found.collect(),
+            count: values.len(),
+            answer: Some(answer),
+            has_foreign: false,
+        })
     }
 
     /// Reads the set with this key.

@@ -18,7 +18,7 @@ use super::connection::RequestError;
 use super::next_page::{NextPage, Page};
 use super::request::Request;
 use super::session::Session;
-use super::values::{Found, Item, Values};
+use super::values::{Found, Item, Values, is_foreign};
 use crate::Model;
 use crate::error::{AnswerError, Error, HttpError, MappingError};
 use firedrill_core::exchange::note_value;
@@ -57,6 +57,10 @@ pub struct Operations {
     pub sends_offset: bool,
     /// How long reads may miss an acknowledged write.
     pub visible_within: Duration,
+    /// Whether data that no drill has written must stay as it is.
+    pub spares_existing_data: bool,
+    /// Whether the registers or counters may have such data, so that they are read before the first write.
+    pub may_have_existing_data: bool,
 }
 
 impl Operations {
@@ -92,6 +96,8 @@ pub(super) struct Data {
     pub(super) acknowledged: Mutex<HashMap<Key, Vec<Item>>>,
     /// Whether the load is running, as opposed to the trial before it and the final reads.
     pub(super) is_measuring: AtomicBool,
+    /// Whether all keys have been found without data of others.
+    pub(super) is_unused: AtomicBool,
     /// Whether the trial is over, so that the texts around values are known.
     pub(super) is_tested: AtomicBool,
     /// Whether any read has had a second page.
@@ -117,6 +123,8 @@ pub(super) struct Listing {
     pub(super) found: Vec<Found>,
     /// The number of all values, including those of others.
     pub(super) count: usize,
+    /// Whether it has a value that no drill has written.
+    pub(super) has_foreign: bool,
     /// The answer to the first request.
     pub(super) answer: Option<Answer>,
 }
@@ -169,6 +177,7 @@ impl Data {
             start_totals: Mutex::default(),
             acknowledged: Mutex::default(),
             is_measuring: false.into(),
+            is_unused: false.into(),
             is_tested: false.into(),
             has_pages: false.into(),
             flaw: OnceLock::new(),
@@ -229,6 +238,9 @@ impl Data {
             listing.found.push(found);
         }
         listing.count += values.len();
+        listing.has_foreign |= self.operations.spares_existing_data
+            && !self.operations.has_lists()
+            && values.iter().any(is_foreign);
     }
 }
 
@@ -365,8 +377,12 @@ impl User {
         let read = async {
             loop {
                 let listing = self.read(data, key, from).await;
-                let Listing { mut found, count, .. } =
+                let Listing { mut found, count, has_foreign, .. } =
                     listing.inspect_err(|e| data.note_batch(e))?;
+                if has_foreign && data.operations.model == Model::Queue {
+                    let flaw = data.flaw.get_or_init(|| MappingError::ForeignElement.into());
+                    return Err(RequestError::unsent(flaw.clone()));
+                }
                 found.retain(|found| !found.is_trial());
                 if !self.service.has_had_fault.load(Ordering::Relaxed)
                     && due.is_some_and(|(item, _)| !found.contains(&Found::Own(item)))

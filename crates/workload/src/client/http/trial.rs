@@ -155,10 +155,12 @@ impl Trial<'_> {
             if is_queue && is_taken {
                 return Ok((is_found, listing));
             } else if !is_found && is_queue && listing.count > 0 {
-                skipped += 1;
-                if skipped == 1 && listing.found.is_empty() {
-                    tracing::warn!("discarding elements of others from queue {}", self.key);
+                if listing.has_foreign {
+                    // The answer lets the user restore the element.
+                    let error = MappingError::ForeignElement;
+                    return Err(self.read_error(error, listing.answer.as_ref()));
                 }
+                skipped += 1;
                 if skipped >= MAX_SKIPPED {
                     let error = MappingError::QueueOfOthers(skipped);
                     return Err(self.read_error(error, listing.answer.as_ref()));
@@ -169,6 +171,31 @@ impl Trial<'_> {
                 sleep(POLL_PAUSE).await;
             }
         }
+    }
+
+    /// Fails if the register or the counter has data that no drill has written. Changes nothing.
+    async fn require_unused(&mut self) -> Result<(), Error> {
+        let data = self.data;
+        let mut attempts = attempts(&data.operations.read);
+        let (is_used, answer) = loop {
+            let read = if data.operations.model == Model::Counter {
+                let total = self.user.total(data, self.key).await;
+                total.map(|(total, answer)| (total != 0, Some(answer)))
+            } else {
+                let listing = self.user.read(data, self.key, 0).await;
+                listing.map(|listing| (listing.has_foreign, listing.answer))
+            };
+            match read {
+                Ok(read) => break read,
+                // A service may answer for a key that was never written without the field of its value.
+                Err(failure) if failure.is_without_match() => return Ok(()),
+                Err(failure) => attempts.pause(&self.user, failure).await?,
+            }
+        };
+        if is_used {
+            return Err(self.read_error(MappingError::ExistingData(self.key), answer.as_ref()));
+        }
+        Ok(())
     }
 
     /// Writes a value and reads it back. Returns it, with its offset.
@@ -414,6 +441,15 @@ impl Http {
 
     /// Writes to each key and reads it back.
     pub(super) async fn test_mapping(&self, data: &Data) -> Result<(), Error> {
+        // A second attempt would find the first one's additions.
+        if data.operations.may_have_existing_data && !data.is_unused.load(Ordering::Relaxed) {
+            let require = |key| async move { self.trial(data, key).require_unused().await };
+            stream::iter(0..self.keys)
+                .map(Ok)
+                .try_for_each_concurrent(CONCURRENCY, require)
+                .await?;
+            data.is_unused.store(true, Ordering::Relaxed);
+        }
         self.steps.has_begun.store(true, Ordering::Relaxed);
         // All replicas must have the totals from which the trial and the load start.
         let is_counter = data.operations.model == Model::Counter;

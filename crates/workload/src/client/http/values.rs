@@ -6,8 +6,10 @@
 use std::collections::HashSet;
 
 use parking_lot::RwLock;
+use serde_json::Value;
 
 use super::base64_text;
+use crate::client::subscriber::Texts;
 use firedrill_record::history::{Key, Message};
 
 /// A value of this run.
@@ -100,6 +102,19 @@ impl Values {
         }
         Some(if written_to == key { Found::Own(item) } else { Found::Misplaced(written_to, item) })
     }
+}
+
+/// Whether a value in an answer is data that no drill has written. An empty one is no data.
+pub(super) fn is_foreign(value: &Value) -> bool {
+    let text = match value {
+        Value::Null => return false,
+        Value::String(text) if text.trim().is_empty() => return false,
+        Value::String(text) => text.clone(),
+        other => other.to_string(),
+    };
+    // The name of each run starts with these letters.
+    let decoded = base64_text::decode(&text, "fd").unwrap_or_default();
+    !Texts::has_run_name(&text) && !Texts::has_run_name(&decoded)
 }
 
 fn parse(text: &str) -> Option<(Key, Item)> {
