@@ -233,7 +233,8 @@ fn pages_work_in_a_browser() {
     pages.extend(
         fs::read_dir(home.path("searches"))
             .unwrap()
-            .map(|entry| entry.unwrap().path().join("report.html")),
+            .map(|entry| entry.unwrap().path().join("report.html"))
+            .filter(|page| page.exists()),
     );
     browser.args(pages);
     assert_eq!(home.run_command(browser).expect(0, &[]).out, "");

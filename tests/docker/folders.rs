@@ -167,7 +167,7 @@ fn copies_are_removed_after_sigkill() {
          tests: [{in: app, run: [sh, -c, 'grep drill /app/data/rows && sleep 100']}]\n",
     );
     let mut drill = home.start("run app/s.yaml");
-    drill.wait_for("load begins");
+    drill.wait_for("sh in app | drill");
     assert!(volumes_of_run(&home).ends_with("firedrill-folders"));
     drill.signal(Signal::KILL);
     drill.end();

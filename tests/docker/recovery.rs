@@ -96,7 +96,7 @@ fn volumes_of_the_user_outlast_a_disaster_and_a_killed_runner() {
     );
     std::fs::create_dir(home.path("mine")).unwrap();
     compose("./mine");
-    home.run("plan s.yaml").expect(2, &["destroys only data that this run created"]);
+    home.run("plan s.yaml").expect(2, &["destroys data only in volumes that this run created"]);
     compose("data");
     home.start_command(command(&home, "s.yaml", &[]))
         .wait_for("restore: sleep")

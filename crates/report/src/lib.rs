@@ -51,7 +51,7 @@ mod operations;
 mod outcome;
 mod plain;
 pub mod plan_text;
-mod redaction;
+pub mod redaction;
 mod regions;
 mod run;
 pub mod runs;

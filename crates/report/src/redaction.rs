@@ -15,7 +15,7 @@ const INTRODUCTIONS: [&str; 3] =
     ["; the end of its log", "; its last check printed", "; the answer ("];
 
 /// A text without the output that it quotes.
-pub(crate) fn without_output(text: &str) -> &str {
+pub fn without_output(text: &str) -> &str {
     let line = text.split_once('\n').map_or(text, |(first, _)| first.trim_end_matches(':'));
     let end = INTRODUCTIONS.iter().filter_map(|words| line.find(words)).min();
     &line[..end.unwrap_or(line.len())]
@@ -31,6 +31,9 @@ impl RunReport {
             }
         };
         clean(&mut self.description);
+        self.labels.values_mut().chain(&mut self.set).for_each(clean);
+        self.known_failure.iter_mut().for_each(|mark| clean(&mut mark.reason));
+        self.faults.iter_mut().for_each(|fault| clean(&mut fault.what));
         self.edit_texts(clean);
         self
     }
@@ -59,21 +62,18 @@ impl RunReport {
         report
     }
 
-    /// Changes each text that can quote an error or a command.
+    /// Changes each text that can quote an error or an output.
     fn edit_texts(&mut self, clean: impl Fn(&mut String) + Copy) {
         self.notes.iter_mut().for_each(clean);
-        self.labels.values_mut().chain(&mut self.set).for_each(clean);
         self.aborted.iter_mut().chain(&mut self.left_behind).for_each(clean);
         self.undelivered.iter_mut().for_each(clean);
         self.published.iter_mut().for_each(|link| clean(&mut link.url));
         self.origin.iter_mut().for_each(|origin| clean(&mut origin.system));
         self.coverage.iter_mut().for_each(|coverage| clean(&mut coverage.system));
-        self.known_failure.iter_mut().for_each(|mark| clean(&mut mark.reason));
         self.log_lines.iter_mut().chain(&mut self.last_log_lines).for_each(clean);
         self.events.iter_mut().for_each(|event| clean(&mut event.what));
         self.not_tested.iter_mut().for_each(|entry| clean(&mut entry.summary));
         for fault in &mut self.faults {
-            clean(&mut fault.what);
             fault.noticed.iter_mut().for_each(clean);
             for applied in fault.injected.iter_mut().chain(&mut fault.healed) {
                 applied.proof.iter_mut().chain(&mut applied.unproven).for_each(clean);

@@ -19,6 +19,7 @@ use firedrill_core::runtime::Runtime;
 use firedrill_record::history::runbook::is_only_unfinished;
 use firedrill_record::shell::quote_path;
 use firedrill_report::notify::{Fault, Kind, Notice, Publication};
+use firedrill_report::redaction::without_output;
 use firedrill_report::{RunReport, Status};
 
 /// How long to retry a cluster that is unavailable. After that, the user has to heal.
@@ -179,14 +180,15 @@ impl Run {
 
     /// Reports the heal of the changes that the runner reported as not restored. Its verdict and metrics stay.
     fn report_retry(&self, left: &[String]) {
-        let text = match left {
+        let left: Vec<String> = left.iter().map(|error| without_output(error).into()).collect();
+        let text = match left[..] {
             [] => "the watchdog has restored the target".to_string(),
             _ => format!("NOT RESTORED: {}. The watchdog has given up", left.join("; ")),
         };
         let now = Timestamp::now().as_millisecond();
         let notice = Notice::new(Kind::Finished, now, text, &self.info.about);
         let verdict = Some(self.verdict.name());
-        self.send(vec![Notice { verdict, left_behind: left.to_vec(), ..notice }]);
+        self.send(vec![Notice { verdict, left_behind: left, ..notice }]);
     }
 
     /// Writes an inconclusive result to the metrics file, and returns its notification.

@@ -82,14 +82,19 @@ pub(crate) async fn empty_run_folder(api: &Api, run: &str, folder: &Path) -> Res
     }
     if tree::remove_contents(folder).is_err_and(|left| left.mounts.is_empty()) {
         let image = agent_image::ensure(api, Path::new(agent_image::SELF), run).await?;
-        let host = HostConfig {
-            binds: Some(vec![format!("{}:/data", folder.display())]),
-            cap_add: Some(vec!["DAC_OVERRIDE".into(), "FOWNER".into()]),
-            network_mode: Some("none".into()),
-            ..AgentSpec::bare()
-        };
-        let command = vec!["agent-empty".into(), "/data".into()];
-        Helper { run, image: &image, name: "data", command, host }.run(api).await?;
+        empty(api, run, &image, &folder.to_string_lossy()).await?;
     }
     Ok(())
+}
+
+/// Empties a volume or a folder of the engine's machine, which the run has created.
+pub(crate) async fn empty(api: &Api, run: &str, image: &str, source: &str) -> Result<(), Error> {
+    let host = HostConfig {
+        binds: Some(vec![format!("{source}:/data")]),
+        cap_add: Some(vec!["DAC_OVERRIDE".into(), "FOWNER".into()]),
+        network_mode: Some("none".into()),
+        ..AgentSpec::bare()
+    };
+    let command = vec!["agent-empty".into(), "/data".into()];
+    Helper { run, image, name: "data", command, host }.run(api).await.map(drop)
 }

@@ -80,6 +80,15 @@ pub(super) async fn create(
     Ok(())
 }
 
+/// The volume with the copies of a project, if it has one.
+pub(super) async fn find_volume(api: &Api, project: &str) -> Option<String> {
+    api.inspect_volume(&volume_name(project)).await.ok().map(|volume| volume.name)
+}
+
+fn volume_name(project: &str) -> String {
+    format!("{project}_{VOLUME}")
+}
+
 /// Creates a folder in the run's temporary one, and keeps other users out, whom the originals' parents may keep out
 /// too.
 fn create_private(data: &Path, folder: &Path) -> std::io::Result<()> {
@@ -91,7 +100,7 @@ fn create_private(data: &Path, folder: &Path) -> std::io::Result<()> {
 async fn create_volume(api: &Api, project: &str) -> Result<(String, PathBuf), Error> {
     let labels = [(PROJECT, project), ("com.docker.compose.volume", VOLUME)];
     let request = VolumeCreateRequest {
-        name: Some(format!("{project}_{VOLUME}")),
+        name: Some(volume_name(project)),
         labels: Some(HashMap::from(labels.map(|(key, value)| (key.into(), value.into())))),
         ..VolumeCreateRequest::default()
     };

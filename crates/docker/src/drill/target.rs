@@ -12,6 +12,7 @@ use tokio::sync::mpsc;
 use super::folder_copies;
 use super::trust::Trust;
 use crate::agents::agent_image;
+use crate::agents::data_helper;
 use crate::agents::resource_agents::process_faults;
 use crate::api::engine;
 use crate::api::engine::Pin;
@@ -242,18 +243,30 @@ impl Docker {
             restore::PENDING_TIMEOUT
         };
         let removal = remove_helpers(api, &self.options.run, pending_timeout);
-        let removed = if self.options.drives.is_empty() {
-            let stop_nodes = async {
-                logs::save(target).await;
-                if let Some((_, project)) = self.temporary_project() {
-                    restore::stop_project(api, project).await;
-                }
-            };
-            join(removal, stop_nodes).await.0
-        } else {
+        let project = self.temporary_project().map(|(_, project)| project);
+        let stop_nodes = async {
+            logs::save(target).await;
+            if let Some(project) = project {
+                restore::stop_project(api, project).await;
+            }
+        };
+        let removed = if !self.options.drives.is_empty() {
             // The end of the disk agent would add errors to the logs.
             logs::save(target).await;
             removal.await
+        } else if let Some(project) = project
+            && let Some(volume) = folder_copies::find_volume(api, project).await
+        {
+            // While the engine deletes the files of a volume, it answers no request about any volume. That would stall
+            // the drills next to this one.
+            stop_nodes.await;
+            let image = &target.context.image;
+            if let Err(error) = data_helper::empty(api, &self.options.run, image, &volume).await {
+                tracing::debug!("the engine must delete the copies: {error}");
+            }
+            removal.await
+        } else {
+            join(removal, stop_nodes).await.0
         };
         let error = removed.err()?;
         Some(format!("{} ({error})", self.helpers_restore().by_hand()))

@@ -169,14 +169,14 @@ impl Notice {
         }
     }
 
-    /// Redacts all secrets, and removes the output that its texts quote.
+    /// Redacts all secrets.
     #[must_use]
     pub fn scrubbed(mut self) -> Notice {
         let texts = [&mut self.text].into_iter().chain(self.about.labels.values_mut());
         let fault = self.fault.iter_mut().map(|fault| &mut fault.what);
         let lists = self.left_behind.iter_mut().chain(&mut self.got_worse);
         for text in texts.chain(fault).chain(&mut self.known_failure).chain(lists) {
-            *text = crate::redaction::without_output(&scrub(text)).into();
+            *text = scrub(text).into_owned();
         }
         self
     }

@@ -23,6 +23,7 @@ use firedrill_core::secret::{Snapshot, scrub};
 use firedrill_judge::Code;
 use firedrill_record::history::{FaultSpan, Time};
 use firedrill_report::notify::{About, Fault, Kind, Notice, Outbox, Publication};
+use firedrill_report::redaction::without_output;
 use firedrill_report::{Link, RunReport, Status, metrics, plural};
 use firedrill_scenario::Target;
 use firedrill_target::provider::Prepared;
@@ -287,7 +288,8 @@ impl Translator {
             EventKind::Injected { fault, .. } => self.handle_fault(Kind::Injected, at, &fault),
             EventKind::Healed(fault) => self.handle_fault(Kind::Healed, at, &fault),
             EventKind::Aborting(why) => {
-                Some(self.notice(Kind::Aborted, at, format!("the drill ends early: {why}")))
+                let text = format!("the drill ends early: {}", without_output(&why));
+                Some(self.notice(Kind::Aborted, at, text))
             }
             EventKind::Ended(end) => {
                 self.send_note(&Note::Ended(end.left_behind));
@@ -311,7 +313,7 @@ impl Translator {
         let mut text = format!("fault {} {}: {}", fault.number, kind.name(), fault.what);
         let last_change = span.healed.as_ref().unwrap_or(injected);
         if let Some(why) = &last_change.unproven {
-            text += &format!(" (not proven: {why})");
+            text += &format!(" (not proven: {})", without_output(why));
         }
         Some(Notice { fault: Some(fault), ..self.notice(kind, at, text) })
     }
