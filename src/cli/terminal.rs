@@ -98,9 +98,10 @@ fn is_yes(answer: &str) -> bool {
     matches!(answer.trim().to_lowercase().as_str(), "y" | "yes")
 }
 
-/// Whether an environment variable is set to a value other than an empty one or `false`.
+/// Whether an environment variable is set to a value other than an empty one, `0` or `false`.
 fn is_set(name: &str) -> bool {
-    std::env::var_os(name).is_some_and(|value| !value.is_empty() && value != "false")
+    std::env::var_os(name)
+        .is_some_and(|value| !value.is_empty() && value != "0" && value != "false")
 }
 
 fn write_all(out: &mut impl Write, text: &str) -> io::Result<()> {

@@ -141,7 +141,7 @@ fn running_copy_of_the_project_is_not_disturbed() {
     let refused = before
         .home
         .run("run s.yaml")
-        .expect(2, &["s.yaml:2:", "so does the running container", "`project: "]);
+        .expect(2, &["s.yaml:2:", "while the running container", "`project: "]);
     assert!(refused.out.is_empty());
     compose("down --timeout 0");
 }

@@ -59,6 +59,19 @@ fn register_with_a_value_of_others_is_overwritten_only_if_the_scenario_allows_it
 }
 
 #[test]
+fn wrong_path_or_a_label_with_the_run_overwrites_nothing() {
+    let (server, _) = service("/1", &["mine".into()]);
+    for (old, new, error) in [
+        ("$.value", "$.text", "key 1 has no $.text, but other data"),
+        ("/{key}", "/{key}?trace={run}", "key 1 already has data"),
+        ("'/{key}'", "'/{key}', headers: {X-Request-Id: '{run}'}", "key 1 already has data"),
+    ] {
+        try_out(&server, "model: register", &REGISTER.replace(old, new)).expect(3, &[error]);
+    }
+    assert!(server.requests().iter().all(|request| request.method != "PUT"));
+}
+
+#[test]
 fn counter_with_a_total_gets_no_addition() {
     let (server, _) = service("/0", &[7.into()]);
     let operations =

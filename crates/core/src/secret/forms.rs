@@ -31,12 +31,12 @@ impl Program {
         };
         if is_tool_of("mysql") || is_tool_of("mariadb") {
             Some(Program::Mysql)
-        } else if is_tool_of("mongo") || matches!(name, "sshpass" | "login") {
+        } else if is_tool_of("mongo") || matches!(name, "sshpass" | "login" | "cqlsh") {
             Some(Program::OptionP)
         } else if is_tool_of("redis-") || is_tool_of("valkey-") {
             Some(Program::Redis)
         } else {
-            (name == "curl").then_some(Program::Curl)
+            matches!(name, "curl" | "etcdctl").then_some(Program::Curl)
         }
     }
 
@@ -146,6 +146,7 @@ mod tests {
             "curl -H X-Auth-Token:abc",
             "curl -fsu admin:abc http://a",
             "curl --user=admin:abc http://a",
+            "etcdctl --user root:abc get k",
             "/usr/bin/mysqldump -uroot -pabc; true",
             "mysql -e 'select 1;' -pabc",
             "kubectl exec db -- mongosh -u root -p abc",

@@ -103,7 +103,7 @@ fn decoded(text: &str) -> String {
 }
 
 /// Whether a text looks generated: letters and digits alternate often, or a long word has digits or many capitals.
-fn looks_random(text: &str) -> bool {
+pub(super) fn looks_random(text: &str) -> bool {
     let text = decoded(text);
     if !text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.~+/=:@".contains(&byte)) {
         return false;

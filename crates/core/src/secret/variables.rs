@@ -13,9 +13,11 @@ use super::{is_secret, remember};
 const SETTINGS: &str = "mode type format policy strategy role profile env bug bugs host bind \
     region zone tz lang log acks cache timeout interval delay max min size bytes limit";
 /// The same for names that say where a secret is used, such as `TOKEN_URL`.
-const PLACES: &str = "url uri endpoint addr address issuer header backend provider algorithm user";
-/// Values that switch something.
-const SWITCHES: [&str; 4] = ["disabled", "required", "optional", "external"];
+const PLACES: &str = "url uri endpoint addr address issuer header backend provider algorithm user \
+    encryption";
+/// Values that switch something, and passwords that are the name of their product or of their field.
+const COMMON_WORDS: &str =
+    "disabled required optional external password postgres postgresql rabbitmq cassandra keycloak";
 /// The minimum length of a value that has only letters, and of any other one.
 const WORD_LENGTH_MIN: usize = 8;
 const MIXED_LENGTH_MIN: usize = 6;
@@ -29,15 +31,31 @@ pub fn remember_environment() {
     }
 }
 
-/// Adds the secrets in a variable to the known ones: its value if it has a secret's name, and the passwords of URLs.
+/// Adds the secrets in a variable to the known ones: its value if it has a secret's name, and the passwords in URLs and
+/// connection strings.
 pub fn remember_variable(name: &str, value: &str) {
     for span in url::secrets(value, Tokens::Named) {
-        // Credentials without a colon are the name of a user.
-        let is_user = value[span.end..].starts_with('@') && !value[span.clone()].contains(':');
-        if !is_user {
-            url::values(&value[span]).for_each(|password| remember_guess(&password));
+        // Credentials without a colon are the name of a user, or a token.
+        let part = &value[span.clone()];
+        let is_user = value[span.end..].starts_with('@') && !part.contains(':');
+        if !is_user || url::looks_random(part) {
+            url::values(part).for_each(|password| remember_guess(&password));
         }
     }
+    // Go's driver for MySQL has `user:password@tcp(host)/database`.
+    if let Some((_, password)) = value.split_once("@tcp(").and_then(|it| it.0.split_once(':')) {
+        remember_guess(password);
+    }
+    // `Host=db;Password=…`, `host=db password=…` and `-Ddb.password=…`.
+    let fields = value.split([';', ' ']).filter(|field| !field.contains("://"));
+    for (name, value) in fields.filter_map(|field| field.split_once('=')) {
+        remember_named(name, value.trim_matches(['"', '\'']));
+    }
+    remember_named(name, value);
+}
+
+/// Adds a value to the known secrets if it has a secret's name.
+fn remember_named(name: &str, value: &str) {
     // The shell's `PWD` has a secret's name, and so do many variables with the path of a key.
     let is_path = || value.starts_with('/') && Path::new(value).exists();
     if is_secret(name) && !ends_with_any(name, PLACES) && !is_setting(name, value) && !is_path() {
@@ -54,7 +72,8 @@ pub fn remember_guess(value: &str) {
     let is_word = value.chars().all(char::is_alphabetic);
     let length_min = if is_word { WORD_LENGTH_MIN } else { MIXED_LENGTH_MIN };
     let is_number = value.parse::<f64>().is_ok();
-    if value.len() >= length_min && !is_number && !SWITCHES.contains(&value) {
+    let is_common = COMMON_WORDS.split(' ').any(|word| word == value);
+    if value.len() >= length_min && !is_number && !is_common {
         remember(value);
     }
 }
@@ -94,6 +113,10 @@ mod tests {
             ("PGPASSWORD", "hunter2", "hunter2"),
             ("DATABASE_URL", "postgres://app:p%40ss-w0rd@db/shop", "p@ss-w0rd"),
             ("CACHE", "redis://:marmalade@cache", "marmalade"),
+            ("CONNECTION", "Server=db;User Id=sa;Password=Quince-71;", "Quince-71"),
+            ("JAVA_OPTS", "-Xmx1g -Ddb.password=Medlar-72", "Medlar-72"),
+            ("DSN", "root:Damson-73@tcp(db:3306)/shop", "Damson-73"),
+            ("SENTRY_DSN", "https://4f9a1c7e2b8d4e6f@sentry/1", "4f9a1c7e2b8d4e6f"),
         ] {
             remember_variable(name, value);
             assert_eq!(scrub(&format!("it is {secret}.")), format!("it is {REDACTED}."));
@@ -106,6 +129,8 @@ mod tests {
             ("PWD", "/usr/bin"),
             ("DB_PASSWORD", "chat"),
             ("AUTH", "disabled"),
+            ("POSTGRES_PASSWORD", "postgres"),
+            ("PASSWORD_ENCRYPTION", "scram-sha-256"),
             ("TOKEN_EXPIRY", "1000000000"),
             ("TOKEN_LIFETIME", "30000ms"),
             ("TOKEN_URL", "https://login.example/oauth2/token"),

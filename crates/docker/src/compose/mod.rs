@@ -231,15 +231,19 @@ impl Compose {
         if !self.profiles.is_empty() {
             return self.profiles.clone();
         }
-        let from_env_file = || {
-            let text = std::fs::read_to_string(self.file.with_file_name(".env")).ok()?;
-            let mut lines = text.lines().rev().map(|line| line.trim_start_matches("export "));
-            let value = lines.find_map(|line| line.strip_prefix("COMPOSE_PROFILES="))?;
-            Some(value.trim().trim_matches(['"', '\'']).to_string())
-        };
+        let from_env_file = || self.env_file().remove("COMPOSE_PROFILES");
         let list =
             std::env::var("COMPOSE_PROFILES").ok().or_else(from_env_file).unwrap_or_default();
         list.split(',').map(String::from).collect()
+    }
+
+    /// The variables in the project's `.env`, as they are written there.
+    pub(crate) fn env_file(&self) -> BTreeMap<String, String> {
+        let text = std::fs::read_to_string(self.file.with_file_name(".env")).unwrap_or_default();
+        let lines = text.lines().filter(|line| !line.starts_with('#'));
+        let fields = lines.filter_map(|line| line.trim_start_matches("export ").split_once('='));
+        let unquoted = |value: &str| value.trim().trim_matches(['"', '\'']).to_string();
+        fields.map(|(name, value)| (name.to_string(), unquoted(value))).collect()
     }
 
     fn project_error(&self, error: ProjectError) -> Error {

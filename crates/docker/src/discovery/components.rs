@@ -12,13 +12,36 @@ use crate::compose::{Compose, Service};
 use crate::error::Error;
 use firedrill_scenario::draft::Component;
 
+/// Shorter values are often a part of a path by chance.
+const TOKEN_LENGTH_MIN: usize = 6;
+
 /// Returns the services that would be nodes.
 pub fn components(files: &[PathBuf]) -> Result<Vec<Component>, Error> {
     let compose = Compose::new(files, None, true)?;
     let mut all = all_services(&compose)?;
     let nodes = compose.node_services()?;
     all.retain(|service| nodes.contains(&service.name));
+    let variables = compose.env_file();
+    for service in &mut all {
+        service.health_check = without_private_paths(&service.health_check, &variables);
+    }
     Ok(all)
+}
+
+/// Removes the path from each URL in a command that has a value of `.env`. It may be a token, and users commit the
+/// scenario that would request it.
+fn without_private_paths(command: &str, variables: &BTreeMap<String, String>) -> String {
+    let is_private = |path: &str| {
+        variables.values().any(|value| value.len() >= TOKEN_LENGTH_MIN && path.contains(value))
+    };
+    let shortened = command.split(' ').map(|word| {
+        let address = word.split_once("://").map_or(word, |(_, rest)| rest);
+        match address.find('/').map(|start| &address[start..]) {
+            Some(path) if word.contains(':') && is_private(path) => word.trim_end_matches(path),
+            _ => word,
+        }
+    });
+    shortened.collect::<Vec<_>>().join(" ")
 }
 
 /// Returns the services that have containers.
@@ -135,6 +158,16 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn paths_with_a_value_of_the_env_file_are_left_out() {
+        let variables = [("HT", "Quince71"), ("HOST", "localhost"), ("APP", "api")];
+        let variables = variables.map(|(name, value)| (name.into(), value.into())).into();
+        let check = |path: &str| format!("curl -f http://localhost:8000{path}");
+        for (path, kept) in [("/health?k=Quince71", ""), ("/api/health", "/api/health")] {
+            assert_eq!(without_private_paths(&check(path), &variables), check(kept));
+        }
+    }
 
     #[test]
     fn ports_are_read_in_each_notation() {

@@ -89,8 +89,7 @@ fn volume_name(project: &str) -> String {
     format!("{project}_{VOLUME}")
 }
 
-/// Creates a folder in the run's temporary one, and keeps other users out, whom the originals' parents may keep out
-/// too.
+/// Creates a folder in the run's temporary one. It keeps other users out, as the originals' parents may do.
 fn create_private(data: &Path, folder: &Path) -> std::io::Result<()> {
     files::create_folder(folder)?;
     fs::set_permissions(data, Permissions::from_mode(0o700))

@@ -33,8 +33,9 @@ pub enum ProjectError {
     )]
     WritesExternalVolumes { service: String, container: String },
     #[error(
-        "service {service} would write to {path}, and so does the running container {container}; \
-         stop that container, mount it with `:ro`, or drill the running containers (`{}`)",
+        "service {service} mounts {path}, which cannot be copied or shared while the running \
+         container {container} writes to it; stop that container, mount it with `:ro`, or drill \
+         the running containers (`{}`)",
         selecting_key(container, project.as_deref())
     )]
     PathInUse { service: String, path: PathBuf, container: String, project: Option<String> },

@@ -83,7 +83,8 @@ impl Scenario {
             _ => return None,
         };
         let client = workload.http()?;
-        client.operations.get(name).filter(|request| !client.addresses_own_object(request))
+        let can_read = workload.model != Model::Queue;
+        client.operations.get(name).filter(|one| !client.addresses_own_object(one, can_read))
     }
 
     /// Whether a fault destroys data.

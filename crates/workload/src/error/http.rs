@@ -180,6 +180,11 @@ pub enum MappingError {
          or allow that with `change_existing_data: true` in the workload"
     )]
     ExistingData(firedrill_record::history::Key),
+    #[error(
+        "key {key} has no {selector}, but other data, which the drill would change; correct the \
+         path, put {{run}} into the key's name, or add `change_existing_data: true` to the workload"
+    )]
+    OtherData { key: firedrill_record::history::Key, selector: String },
     #[error("wrong mapping: the request returns an element, but does not remove it")]
     NotRemoved,
     #[error("wrong mapping: `dequeue` took several elements at once; ask for only one")]

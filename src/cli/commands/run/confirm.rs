@@ -41,7 +41,7 @@ impl Consent {
         }
     }
 
-    /// For a drill of a system of its own, where the question is only a courtesy to a user who watches.
+    /// For a drill of a system of its own, where the question is only a courtesy to a user at the terminal.
     pub fn for_own_system(yes: bool) -> Consent {
         if !yes && terminal::is_attended() { Consent::Ask } else { Consent::Given }
     }

@@ -67,7 +67,7 @@ pub(crate) fn binds(service: &Value) -> impl Iterator<Item = Mount> {
     mounts.filter_map(Mount::parse).filter(|mount| mount.is_folder)
 }
 
-/// Whether a path is or holds sockets or devices, of which there can be no copy.
+/// Whether a path is or holds sockets or devices, which cannot be copied.
 fn is_special(path: &Path, is_local: bool) -> bool {
     let is_data = DATA_IN_SYSTEM_FOLDERS.iter().any(|it| path.to_string_lossy().starts_with(it));
     SYSTEM_FOLDERS.iter().any(|folder| path.starts_with(folder)) && !is_data

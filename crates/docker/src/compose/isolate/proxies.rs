@@ -75,7 +75,11 @@ pub(super) fn keep_apart(
         return Err(ProjectError::OtherRoutesExist { proxy, container: other.name.clone() });
     }
     let names = network_names(networks, identity.project.unwrap_or_default());
-    services.values_mut().for_each(|service| rename_network(service, &names));
+    let of_proxy = networks_of(&services[&proxy]);
+    for service in services.values_mut() {
+        choose_network(service, &of_proxy);
+        rename_network(service, &names);
+    }
     Ok(())
 }
 
@@ -101,6 +105,27 @@ fn network_names(networks: &Map<String, Value>, project: &str) -> BTreeMap<Strin
         names.extend(old.map(|name| (name.to_string(), format!("{project}_{key}"))));
     }
     names
+}
+
+/// The keys of a service's networks.
+fn networks_of(service: &Value) -> Vec<String> {
+    match &service["networks"] {
+        Value::Object(networks) => networks.keys().cloned().collect(),
+        Value::Array(networks) => networks.iter().map(as_text).collect(),
+        _ => vec!["default".into()],
+    }
+}
+
+/// Labels a service that has several networks with one of the proxy. A file of the proxy may name that network, and
+/// then has its name in the user's project.
+fn choose_network(service: &mut Value, of_proxy: &[String]) {
+    let own = networks_of(service);
+    if own.len() > 1
+        && service["labels"][NETWORK_LABEL].is_null()
+        && let Some(shared) = own.into_iter().find(|network| of_proxy.contains(network))
+    {
+        service["labels"][NETWORK_LABEL] = shared.into();
+    }
 }
 
 /// Replaces the name of the network in which Traefik reaches a container.

@@ -343,6 +343,15 @@ fn routes_are_hidden_from_the_proxies_of_others() {
 }
 
 #[test]
+fn service_with_several_networks_is_reached_in_that_of_the_proxy() {
+    let mut model = routed(true);
+    model["services"]["web"] = json!({"networks": {"default": null, "front": null}});
+    model["services"]["lb"]["networks"] = json!({"front": null});
+    let model = isolated(model, &UsedResources::default()).unwrap().model;
+    assert_eq!(model["services"]["web"]["labels"]["traefik.docker.network"], "firedrill-1_front");
+}
+
+#[test]
 fn own_proxy_gets_the_networks_of_the_drill_and_runs_only_alone() {
     let Isolated { model, uses_engine, .. } =
         isolated(routed(true), &next_to(Neighbour::default())).unwrap();

@@ -1,6 +1,7 @@
 //! What the settings of a component show: its program, its ports, and the components that it calls.
 
 use super::Component;
+use firedrill_core::secret::scrub;
 
 /// The usual ports of HTTP, the most likely first.
 pub(super) const HTTP_PORTS: [u16; 5] = [80, 8080, 8000, 3000, 5000];
@@ -114,10 +115,11 @@ impl Component {
         })
     }
 
-    /// The path that its health check requests at this port.
+    /// The path that its health check requests at this port, unless that has a variable or a secret.
     pub(super) fn health_path(&self, port: u16) -> Option<&str> {
         let (own, path) = self.health_request()?;
-        (own == port && !path.is_empty() && !path.contains(['$', '{'])).then_some(path)
+        let is_plain = !path.contains(['$', '{']) && scrub(path) == path;
+        (own == port && !path.is_empty() && is_plain).then_some(path)
     }
 
     fn listening_port(&self) -> Option<u16> {

@@ -312,19 +312,26 @@ impl HttpClient {
 
     /// Whether a request addresses an object of this run: it has `{run}`, or a value from a request of `prepare` that
     /// creates something.
-    pub(crate) fn addresses_own_object(&self, request: &HttpRequest) -> bool {
-        let creating = self.prepare.iter().filter(|step| step.get.is_none() && step.head.is_none());
-        let captured = creating.flat_map(|step| step.capture.keys().map(String::as_str));
+    ///
+    /// In a query or a body, `{run}` may only label the request. So if reading can show whose the object is, it counts
+    /// there only if `prepare` creates something, whose first value would look like data of others.
+    pub(crate) fn addresses_own_object(&self, request: &HttpRequest, can_read: bool) -> bool {
+        let is_creating = |step: &&At<HttpRequest>| step.get.is_none() && step.head.is_none();
+        let creating: Vec<_> = self.prepare.iter().filter(is_creating).collect();
+        let captured = creating.iter().flat_map(|step| step.capture.keys().map(String::as_str));
         // A token names the user, and not the object.
         let captured = captured.filter(|name| !is_secret(name) && !self.is_in_header(name));
         let own: Vec<&str> = captured.chain(["run"]).collect();
 
         let paths = request.paths().map(|(_, path)| path.as_str());
         let urls = self.url.iter().chain(&request.url).filter_map(|url| literal_text(url));
-        let bodies = request.body_texts().into_iter().map(|text| text.value);
-        let headers = request.header_texts().map(|text| text.value);
-        let mut names = paths.chain(urls).chain(bodies).chain(headers).flat_map(placeholders);
-        names.any(|name| own.contains(&name))
+        let mut texts: Vec<&str> = paths.chain(urls).collect();
+        if can_read && creating.is_empty() {
+            texts = texts.iter().filter_map(|url| url.split('?').next()).collect();
+        } else {
+            texts.extend(request.body_texts().into_iter().map(|text| text.value));
+        }
+        texts.into_iter().flat_map(placeholders).any(|name| own.contains(&name))
     }
 
     /// Whether the client's own `url` or `headers` contain this placeholder.

@@ -17,6 +17,7 @@ use reqwest::header::{CONTENT_ENCODING, CONTENT_TYPE, HeaderMap, HeaderValue, SE
 use serde_json::Value;
 
 use super::transport::Response;
+use super::values::has_foreign_part;
 use super::{paths, root_cause};
 use crate::error::{AnswerError, Error, HttpError};
 use firedrill_core::secret::{REDACTED, is_secret};
@@ -390,6 +391,15 @@ impl Selector {
             (source, _) => matches!(source, Source::Body | Source::Regex(_)),
         };
         if is_present { Ok(found) } else { Err(self.no_match(answer, true)) }
+    }
+
+    /// Whether an answer lacks this value, and has others, as it does if the path is wrong.
+    pub(super) fn misses_data(&self, answer: &Answer) -> bool {
+        let is_missing = match (&self.source, answer.json()) {
+            (Source::Json(query, _), Some(json)) => query_json(query, json).is_empty(),
+            _ => self.find(answer).is_ok_and(|found| found.is_empty()),
+        };
+        is_missing && answer.json().map_or(!answer.body.trim_ascii().is_empty(), has_foreign_part)
     }
 
     /// The length of the list that the path begins with. It includes items that the rest of the path does not match.

@@ -188,12 +188,22 @@ impl Trial<'_> {
             match read {
                 Ok(read) => break read,
                 // A service may answer for a key that was never written without the field of its value.
-                Err(failure) if failure.is_without_match() => return Ok(()),
+                Err(failure) if failure.is_without_match() => {
+                    break (false, failure.answer.map(|answer| *answer));
+                }
                 Err(failure) => attempts.pause(&self.user, failure).await?,
             }
         };
         if is_used {
             return Err(self.read_error(MappingError::ExistingData(self.key), answer.as_ref()));
+        }
+        let read = &data.operations.read;
+        if let Some((selector, answer)) = read.result.as_ref().zip(answer.as_ref())
+            && !read.request.is_negative(answer.status)
+            && selector.misses_data(answer)
+        {
+            let error = MappingError::OtherData { key: self.key, selector: selector.text() };
+            return Err(self.read_error(error, Some(answer)));
         }
         Ok(())
     }

@@ -104,7 +104,7 @@ impl Values {
     }
 }
 
-/// Whether a value in an answer is data that no drill has written. An empty one is no data.
+/// Whether a value in an answer is data that no drill has written. An empty one does not count.
 pub(super) fn is_foreign(value: &Value) -> bool {
     let text = match value {
         Value::Null => return false,
@@ -115,6 +115,18 @@ pub(super) fn is_foreign(value: &Value) -> bool {
     // The name of each run starts with these letters.
     let decoded = base64_text::decode(&text, "fd").unwrap_or_default();
     !Texts::has_run_name(&text) && !Texts::has_run_name(&decoded)
+}
+
+/// Whether a document has such data anywhere. Zeros and flags do not count, and neither do numbers in quotes, in which
+/// services such as etcd add their revision to each answer.
+pub(super) fn has_foreign_part(value: &Value) -> bool {
+    match value {
+        Value::Array(items) => items.iter().any(has_foreign_part),
+        Value::Object(fields) => fields.values().any(has_foreign_part),
+        Value::String(text) => text.parse::<u64>().is_err() && is_foreign(value),
+        Value::Number(number) => number.as_f64() != Some(0.0),
+        Value::Bool(_) | Value::Null => false,
+    }
 }
 
 fn parse(text: &str) -> Option<(Key, Item)> {
