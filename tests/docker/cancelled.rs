@@ -219,7 +219,7 @@ mod long {
         let plain = engine.firedrill(&nodes.home, "run s.yaml");
         let mut command = engine.inside("unshare");
         command.args(["--pid", "--kill-child", "--mount-proc"]).arg(firedrill_testkit::binary());
-        command.args(["run", "s.yaml"]);
+        command.args(["run", "s.yaml", "--yes"]);
         command.envs(plain.get_envs().filter_map(|(name, value)| Some((name, value?))));
         command.current_dir(nodes.home.path(""));
         let mut drill = nodes.home.start_command(command);

@@ -227,6 +227,7 @@ mod long {
         {
             let mut firedrill = engine.inside(binary);
             firedrill.args([command, "s.yaml"]).current_dir(single_node.home.path("."));
+            firedrill.args((command == "run").then_some("--yes"));
             firedrill
                 .env("DOCKER_HOST", format!("unix://{}", engine.path("docker.sock").display()));
             single_node.home.run_command(firedrill).expect(0, &[]);

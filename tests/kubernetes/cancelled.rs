@@ -74,7 +74,7 @@ fn scaled_deployment_is_healed_without_the_folder() {
 
     // Without pods, the next drill could not even be planned.
     cancel_after_scaling(&members, 0);
-    let next = ["inject", "scale: {to: 2}", "--deployment=web", "--for=100ms"];
+    let next = ["inject", "scale: {to: 2}", "--deployment=web", "--for=100ms", "--yes"];
     in_next_job(&members, &next)
         .expect(0, &["healing the dead drill web-", "web-3", "fault 1: healed"]);
     members.await_ready("deployments/web");

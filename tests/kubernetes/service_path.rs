@@ -90,10 +90,11 @@ fn relays_serve_no_other_pod_and_disappear_after_sigkill() {
     let relay = text_at(&items(&pods)[0], "/status/podIP");
     let request = |address: &str| {
         let namespace = &members.namespace;
-        let wget = format!("exec -n {namespace} deploy/web -- wget -q -T 5 -O - http://{address}/");
-        members.cluster.try_kubectl(&wget)
+        let wget = format!("/busybox timeout 20 /busybox wget -q -O - http://{address}/");
+        members.cluster.try_kubectl(&format!("exec -n {namespace} deploy/web -- {wget}"))
     };
-    assert!(request("127.0.0.1:8080").status.success());
+    let direct = request("127.0.0.1:8080");
+    assert!(direct.status.success(), "{}", String::from_utf8_lossy(&direct.stderr));
     let refused = request(&format!("{relay}:8470"));
     let error = String::from_utf8_lossy(&refused.stderr);
     assert!(error.contains("reset by peer") || error.contains("error getting response"), "{error}");

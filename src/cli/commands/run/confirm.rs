@@ -69,8 +69,10 @@ pub fn restore_nodes(
     let confirm: fn(&str) -> bool = match Consent::for_running_system(yes) {
         Consent::Given => |_| true,
         Consent::Ask => |description| terminal::confirm(description, "Revert that first?"),
-        // The refusal of the drill follows.
-        Consent::Missing => return Ok(()),
+        Consent::Missing => |description| {
+            terminal::say(&format!("{description}\n{NO_TERMINAL}"));
+            false
+        },
     };
     let rules = HandoverRules {
         ignores_calendar: permit.override_reason.is_some(),
