@@ -181,7 +181,7 @@ fn replacement_that_keeps_crashing_fails_the_drill() {
         members.home.read("s.yaml").replace("    ports:", "    ready: {timeout: 15s}\n    ports:");
     members.home.write("s.yaml", &text);
     // The scenario's own role may not read logs.
-    let result = members.home.run_command(members.as_admin("run s.yaml"));
+    let result = members.home.run_command(members.as_admin("run s.yaml --set show_logs=true"));
     result.expect(1, &["crash-loop", "db-0 still crashes", "exit code 7", "no config"]);
 }
 

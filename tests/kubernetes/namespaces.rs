@@ -92,7 +92,7 @@ fn each_namespace_has_a_lock_and_a_switch_and_leads_to_the_others() {
 
     let mut drill = own.home.start_command(own.command("run s.yaml"));
     drill.wait_for("fault 1: injected").wait_for("fault 2: injected");
-    in_other("inject|stop: {nodes: one}|--deployment=web|--for=1s")
+    in_other("inject|stop: {nodes: one}|--deployment=web|--for=1s|--yes")
         .expect(3, &["another drill holds deployments/web"]);
     own.home.cancel_job(drill);
     let replicas = || {

@@ -29,6 +29,7 @@ fn pods_are_steered_and_restored_after_a_kill() {
         "inject",
         "kill: {nodes: etcd-2}",
         "--for=1s",
+        "--yes",
         "--statefulset=etcd",
         "-n",
         &members.namespace,
