@@ -76,6 +76,7 @@ impl Sink for ToFile {
 async fn load(rate: f64, sink: Arc<dyn Sink>) -> Option<engine::Summary> {
     let clock = Clock::start();
     let options = engine::Options {
+        regular_workers: None,
         model: Model::Register,
         mix: Mix::for_model(Model::Register),
         keys: 50,

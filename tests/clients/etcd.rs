@@ -377,6 +377,7 @@ async fn all_members_return_the_same_data_after_the_load() {
         let book = Arc::new(Recorder::default());
         let clock = Clock::start();
         let options = engine::Options {
+            regular_workers: None,
             model,
             mix: Mix::for_model(model),
             keys: 5,

@@ -41,6 +41,8 @@ codes! {
         Ok "ok",
         /// The requirement does not apply, because the plan has no fault.
         NotApplicable "not-applicable",
+        /// A default check saw no damage, but lacked the evidence for a pass.
+        NotJudged "not-judged",
     }
     Fail {
         /// An operation read a write that had been reported as failed.
@@ -129,7 +131,7 @@ codes! {
         NodeNotStarted "node-not-started",
         /// A node still crashes `ready.timeout` after the last heal.
         CrashLoop "crash-loop",
-        /// Two groups exchanged data in each second before the faults, and do not after a heal.
+        /// After a heal, two groups no longer exchange data, or a node stays dead or no longer serves.
         NotBackToNormal "not-back-to-normal",
         /// The faults have logged more users out than allowed.
         ForcedLogins "too-many-forced-logins",
@@ -141,7 +143,7 @@ codes! {
         RollbackFailed "rollback-failed",
         /// A step of a failover, a switchover or a failback failed.
         RunbookFailed "runbook-failed",
-        /// A system that began with one primary has several after its runbook.
+        /// A system that began with one primary ends with several.
         TwoPrimaries "two-primaries",
         /// Writes are lost that the surviving side acknowledged while the other side was away.
         LostInFailback "lost-in-failback",
@@ -353,7 +355,7 @@ codes! {
         NotReadAtEnd "not-read-at-end",
         /// Something could not be restored.
         NotRestored "not-restored",
-        /// With `--strict`: the drill has not tested something that its scenario does not accept.
+        /// The drill has not tested what it is for, or with `--strict`, something else that `accept` does not list.
         NotTested "not-tested",
         /// All acknowledged writes were overwritten before a read.
         OverwrittenUnread "overwritten-unread",

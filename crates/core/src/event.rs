@@ -17,6 +17,7 @@ use firedrill_record::history::crash_loop::CrashLoop;
 use firedrill_record::history::deliveries;
 use firedrill_record::history::deploys::DeployStep;
 use firedrill_record::history::disks::DiskObservation;
+use firedrill_record::history::failing_node::FailingNode;
 use firedrill_record::history::file::Invocation;
 use firedrill_record::history::geography::GeographyFact;
 use firedrill_record::history::invariant::InvariantResult;
@@ -202,6 +203,8 @@ pub enum EventKind {
     },
     /// A node keeps dying after the last heal.
     CrashLoop(CrashLoop),
+    /// A node no longer serves at the end of the load.
+    FailingNode(FailingNode),
     /// A fault is milder at a node than the real event.
     MildFault(MildFault),
     /// The logins and logouts of the whole load.

@@ -164,10 +164,10 @@ fn parse(entry: &Value, names: &[String]) -> Result<Vec<Kind>, SettingError> {
         return Err(SettingError::NotExplorable(name));
     }
     if name == "datacenter-loss" && parameters.is_none() {
-        // The default also works without agents.
+        // `kill` also works without agents.
         return Ok(vec![
             Kind::new(1, &name, json!({"how": "dark"})),
-            Kind::new(1, &name, json!({})),
+            Kind::new(1, &name, json!({"how": "kill"})),
         ]);
     }
     // A listed `kill` stays the plain one, which needs no agent.

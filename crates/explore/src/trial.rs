@@ -236,7 +236,7 @@ impl Outcome {
             return Outcome::Failed(failures.collect());
         }
         let is_checked = cases_with(report, Status::Pass)
-            .any(|case| case.kind == CaseKind::Check && case.code != Code::NotApplicable);
+            .any(|case| case.is_own_check() && case.code != Code::NotApplicable);
         let worst = worst_doubt(report, is_checked);
 
         let last_recovery = report.recoveries.iter().max_by(|a, b| a.from_s.total_cmp(&b.from_s));

@@ -70,6 +70,7 @@ pub use judgement::key_figures;
 pub use judgement::recoveries::analyzed_recoveries;
 pub use judgement::regions::analyze;
 pub use judgement::{not_tested, regions};
+pub use monitoring::alert::AlertUntil;
 pub use regression::statistics;
 pub use scope::{Scope, ScopedCheck};
 pub use service_levels::latency::Timeouts;

@@ -145,12 +145,15 @@ impl RunReport {
         report.repairs = firedrill_judge::actions::describe_repairs(run);
         report.faults_as_scenario = crate::actions::faults_as_scenario(run);
         if report.verdict == Status::Pass {
-            let has_check = checks.iter().any(|check| matches!(check, RunCheck::BackToNormal(..)));
+            let has_check =
+                checks.iter().any(|check| matches!(check.inner(), RunCheck::BackToNormal(..)));
             report.not_back = normal::not_returned(run, has_check);
         }
         let mut checks = checks.iter();
         for (case, judged) in report.cases.iter_mut().zip(&judgement.cases) {
             let check = (case.kind == CaseKind::Check).then(|| checks.next()).flatten();
+            case.is_default = check.is_some_and(RunCheck::is_default);
+            let check = check.map(RunCheck::inner);
             if case.status == Status::Fail {
                 let found =
                     Blame::of(run, analysis, check.and_then(RunCheck::as_record), &judged.finding);
@@ -369,6 +372,7 @@ fn case(case: &Case) -> CaseReport {
         name: case.name.clone(),
         kind: case.kind,
         line: case.line,
+        is_default: false,
         status: case.finding.verdict.into(),
         code: case.finding.code,
         object: case.finding.object.clone(),

@@ -77,7 +77,7 @@ fn limit(case: &Case, mut text: String, usual_name: &str, figure: Option<String>
         text = format!("{}: {text}", case.name);
     }
     text.extend(figure.map(|figure| format!("; measured {figure}")));
-    let is_skipped = case.finding.code == Code::NotApplicable;
+    let is_skipped = matches!(case.finding.code, Code::NotApplicable | Code::NotJudged);
     let status = if is_skipped { Status::Skipped } else { case.finding.verdict.into() };
     Limit { status, text, case: Some(case.name.clone()) }
 }
@@ -279,6 +279,7 @@ fn loss_limit(check: &RunCheck) -> Option<Option<u64>> {
 
 /// The limit that a check sets on lost data, with its result. `None`: the check does not count losses.
 fn describe_loss_limit(record: &Record, check: &RunCheck, case: &Case) -> Option<Limit> {
+    let check = check.inner();
     if let RunCheck::Protection(ProtectionCheck::DataLoss(check), _) = check {
         let measured =
             case.finding.figures.get("data_loss_ms").map(|ms| Metric::Recovery.format(*ms));

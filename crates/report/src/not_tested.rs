@@ -1,4 +1,4 @@
-//! What a run that passed has not tested, and the verdict of `run --strict`.
+//! What a run that passed has not tested, and the verdicts that follow from it.
 
 use super::run::{CaseReport, NotTestedReport, RunReport, Status};
 use firedrill_judge::Code;
@@ -33,8 +33,24 @@ impl RunReport {
             code: entry.code.name().into(),
             accepted: accepted.contains(&entry.code),
             summary: entry.summary,
+            objection: entry.objection,
         });
         self.not_tested = all.collect();
+        self
+    }
+
+    /// Adds a case for each gap that prevents a pass, unless the scenario accepts it.
+    #[must_use]
+    pub fn with_objections(mut self) -> RunReport {
+        for entry in self.not_tested.clone() {
+            let Some(code) = entry.objection.filter(|_| !entry.accepted) else { continue };
+            let summary = format!(
+                "{}; if you mean it, add to the scenario: accept: [{}]",
+                entry.summary, entry.code
+            );
+            let case = CaseReport::new(entry.code, code.verdict().into(), summary);
+            self = self.with_case(case.with_code(code));
+        }
         self
     }
 
@@ -43,7 +59,7 @@ impl RunReport {
     pub fn judged_strictly(self) -> RunReport {
         let open = self.not_tested.iter().filter(|entry| !entry.accepted);
         let codes = open.map(|entry| entry.code.as_str()).collect::<Vec<_>>().join(", ");
-        if codes.is_empty() {
+        if codes.is_empty() || self.verdict != Status::Pass {
             return self;
         }
         let summary = format!(
@@ -65,7 +81,7 @@ mod tests {
     fn passed(accepted: bool) -> RunReport {
         let code = "unsynced-writes".into();
         let summary = "a loss of power".into();
-        let not_tested = vec![NotTestedReport { code, summary, accepted }];
+        let not_tested = vec![NotTestedReport { code, summary, accepted, objection: None }];
         RunReport { not_tested, ..fixtures::passed() }
     }
 

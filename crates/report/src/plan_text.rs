@@ -34,6 +34,8 @@ pub struct Head {
     pub probes: Vec<String>,
     /// The names of the checks.
     pub checks: Vec<String>,
+    /// Those of the default checks.
+    pub default_checks: Vec<String>,
 }
 
 /// A planned fault.
@@ -92,7 +94,11 @@ pub fn render(head: &Head, rows: &[Row], colour: Colour) -> String {
         lines.extend(table(rows));
         lines.extend(bars(head.load, rows, colour));
     }
-    let lists = [("checks: ", &head.checks), ("probes: ", &head.probes)];
+    let lists = [
+        ("checks: ", &head.checks),
+        ("default checks: ", &head.default_checks),
+        ("probes: ", &head.probes),
+    ];
     let lists = lists.into_iter().filter(|(_, names)| !names.is_empty());
     for (i, (title, names)) in lists.enumerate() {
         let names: Vec<String> = names.iter().map(|name| one_line(name)).collect();
@@ -168,6 +174,7 @@ mod tests {
             real_traffic: false,
             probes: vec![],
             checks: vec!["linearizable".into(), "recovery within 5s".into()],
+            default_checks: vec![],
         }
     }
 

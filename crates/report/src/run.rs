@@ -206,6 +206,9 @@ pub struct NotTestedReport {
     /// Whether the scenario lists the code under `accept`.
     #[serde(default)]
     pub accepted: bool,
+    /// See [`firedrill_judge::not_tested::NotTested::objection`].
+    #[serde(skip)]
+    pub objection: Option<Code>,
 }
 
 /// A node.
@@ -373,6 +376,9 @@ pub struct CaseReport {
     /// Its line in the scenario, from 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub line: Option<u32>,
+    /// Whether it is a check that the scenario has not asked for.
+    #[serde(default, rename = "default", skip_serializing_if = "std::ops::Not::not")]
+    pub is_default: bool,
     /// The result.
     pub status: Status,
     /// The kind of the result.
@@ -413,6 +419,11 @@ pub struct CaseReport {
 }
 
 impl CaseReport {
+    /// Whether it is a check, a test or a hypothesis of the scenario itself.
+    pub fn is_own_check(&self) -> bool {
+        self.kind == CaseKind::Check && !self.is_default
+    }
+
     /// Whether it is a case from the JUnit files of a program of `tests`.
     pub(crate) fn is_of_suite(&self) -> bool {
         self.name.starts_with("test ") && self.name.contains(CASE_SEPARATOR)
@@ -429,6 +440,7 @@ impl CaseReport {
             name: name.into(),
             kind: CaseKind::Drill,
             line: None,
+            is_default: false,
             status,
             code,
             object: None,

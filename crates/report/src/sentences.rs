@@ -44,7 +44,7 @@ pub(super) fn describe_verdict(run: &RunReport) -> String {
         parts.push(format!("{following} more without a result"));
     }
     if parts.is_empty() {
-        let checked = run.cases.iter().any(|c| c.kind == CaseKind::Check);
+        let checked = run.cases.iter().any(CaseReport::is_own_check);
         parts.push(match (run.verdict, checked) {
             (Status::Inconclusive, false) => "nothing was checked".to_string(),
             _ => format!("all of {} passed", plural(run.cases.len(), "case")),

@@ -2,7 +2,7 @@
 //! commands to continue with. What matters most comes last, because readers look at the end of the output first.
 
 use firedrill_judge::deploys::VERSIONS_CASE_SUFFIX;
-use firedrill_judge::{CaseKind, DISKS_CASE_SUFFIX};
+use firedrill_judge::{CaseKind, Code, DISKS_CASE_SUFFIX};
 use firedrill_record::history::runbook::UNFINISHED;
 
 use super::cases;
@@ -85,11 +85,14 @@ fn shown_cases(run: &RunReport) -> Vec<&CaseReport> {
 fn summary(run: &RunReport, name: &str, detail: Detail, colour: Colour) -> String {
     let is_full = detail == Detail::Figures;
     let all = if is_full { run.cases.iter().collect::<Vec<_>>() } else { shown_cases(run) };
-    let (mut problems, passed): (Vec<_>, Vec<_>) =
+    let (mut problems, mut passed): (Vec<_>, Vec<_>) =
         all.into_iter().partition(|case| case.status != Status::Pass);
     problems.sort_by_key(|case| std::cmp::Reverse(case.status));
     let following = problems.extract_if(.., |case| !is_full && run.follows_from_early_end(case));
     let following = following.count();
+    let defaults = passed.extract_if(.., |case| case.is_default && !is_full);
+    let defaults: Vec<&str> =
+        defaults.filter(|case| case.code == Code::Ok).map(|case| case.name.as_str()).collect();
     let (listed, counted): (Vec<_>, Vec<_>) = passed.into_iter().partition(|case| {
         let has_results =
             [DISKS_CASE_SUFFIX, VERSIONS_CASE_SUFFIX].iter().any(|end| case.name.ends_with(end));
@@ -106,6 +109,10 @@ fn summary(run: &RunReport, name: &str, detail: Detail, colour: Colour) -> Strin
         problems.push(format!("{}  {text}", colour.paint(WARNING, "??  ")));
     }
     let mut passed = cases::render(run, listed, None, colour);
+    if !defaults.is_empty() {
+        let names = defaults.join(", ");
+        passed.push(format!("{}  by default: {names}", colour.paint(GOOD, "ok  ")));
+    }
     if !counted.is_empty() {
         let text =
             format!("{} about the drill itself (-v lists all)", plural(counted.len(), "case"));

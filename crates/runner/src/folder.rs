@@ -32,7 +32,7 @@ const LINKS_MAX: usize = 40;
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct OriginFile {
     #[serde(flatten)]
-    origin: Origin,
+    pub origin: Origin,
     /// The environment that the copy of the scenario already includes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub environment: Option<String>,
@@ -42,6 +42,9 @@ pub(crate) struct OriginFile {
     /// Whether the run is a trial of `explore`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_trial: bool,
+    /// Whether the drill knew default checks, and waited for their evidence. Runs up to 0.1.5 did not.
+    #[serde(default)]
+    pub has_defaults: bool,
 }
 
 impl OriginFile {
@@ -75,6 +78,7 @@ pub(crate) fn create(prepared: &Prepared, out: &Path, binary: &Path) -> Result<R
         environment: prepared.scenario.environment.clone(),
         is_merged: prepared.scenario.sources.is_merged(),
         is_trial: prepared.is_trial,
+        has_defaults: true,
     };
     write(ORIGIN_FILE, &serde_json::to_string_pretty(&origin).map_err(not_json)?)?;
     let baselines = baseline::copies(&prepared.scenario);

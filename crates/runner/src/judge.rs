@@ -16,7 +16,7 @@ use firedrill_record::history::test_programs::CASE_SEPARATOR;
 use firedrill_record::history::{End, encoding};
 use firedrill_report::diagnosis::shown_operations;
 use firedrill_report::{CaseReport, RunReport, Status};
-use firedrill_scenario::Scenario;
+use firedrill_scenario::{Input, Scenario};
 use firedrill_target::provider::{Prepared, RunPaths, display_path};
 
 /// What a drill leaves for its report, next to its folder.
@@ -84,6 +84,7 @@ fn judge_drill(
     let report = RunReport::judged(run, &checks, accepted, folder, |analysis| {
         check::judge_analyzed(run, analysis, &checks, Budget::default(), &|_| None, early_cases)
     });
+    let report = with_objections(report, &prepared.scenario, prepared.is_trial);
     // If the disk was full, the record does not say how the drill ended.
     if run.record.end.is_none()
         && let Some(reason) = &end.aborted
@@ -92,6 +93,11 @@ fn judge_drill(
         return report.with_case(case.with_code(Code::Aborted));
     }
     report
+}
+
+/// Applies the objections to a pass. `explore`, `inject` and `serve` do not assume that their faults meet traffic.
+fn with_objections(report: RunReport, scenario: &Scenario, is_trial: bool) -> RunReport {
+    if is_trial || scenario.inject_only { report } else { report.with_objections() }
 }
 
 /// Writes an HTML page to `folder` for each check with diagrams, and adds the page's path to the check's evidence.
@@ -194,6 +200,9 @@ pub(crate) fn judge(
     if origin.is_merged && options.scenario.is_none() {
         restore_lines(&mut report, checks.len(), folder);
     }
+    if let Some(scenario) = checked.filter(|_| origin.has_defaults) {
+        report = with_objections(report, scenario, origin.is_trial);
+    }
     let report = report.with_set(&folder::overrides(folder).unwrap_or_default());
     match checked {
         Some(scenario) if !origin.is_trial => apply_known_failure(report, scenario),
@@ -234,7 +243,7 @@ pub(crate) fn apply_known_failure(report: RunReport, scenario: &Scenario) -> Run
     }
     let mut names = vec![];
     // The cases of the scenario's checks are first, and in their order.
-    let mut kinds = scenario.checks.iter().map(|check| check.name());
+    let mut kinds = scenario.all_checks().map(RunCheck::name);
     for case in report.cases.iter().filter(|case| case.kind == CaseKind::Check) {
         let is_marked = match kinds.next() {
             Some(kind) => mark.has_name(kind) || mark.has_name(&case.name),
@@ -278,17 +287,26 @@ pub(crate) fn scenario(
         config => config,
     };
     let config = config.map_err(|e| InvalidScenario::new(record, e))?;
-    let environment = OriginFile::read(folder).environment;
+    let OriginFile { environment, has_defaults, .. } = OriginFile::read(folder);
     if named.is_some() {
         let mut scenario = parse_named(&path, &text, config.as_ref(), environment.as_deref())
             .map_err(|invalid| InvalidScenario { file: record.display().to_string(), ..invalid })?;
         scenario.environment = environment;
+        if !has_defaults {
+            scenario.default_checks.clear();
+        }
         baseline::load(&mut scenario, &path)?;
         return Ok(scenario);
     }
-    let mut scenario =
-        Scenario::configured(&path.display().to_string(), &text, config.as_ref(), &set)
-            .map_err(|errors| InvalidScenario::from_diagnostics(record, &errors))?;
+    let file = path.display().to_string();
+    let input = Input {
+        config: config.as_ref(),
+        overrides: &set,
+        predates_defaults: !has_defaults,
+        ..Input::new(&file, &text)
+    };
+    let mut scenario = Scenario::read(&input)
+        .map_err(|errors| InvalidScenario::from_diagnostics(record, &errors))?;
     baseline::load_copies(&mut scenario, folder, environment.as_deref());
     Ok(scenario)
 }

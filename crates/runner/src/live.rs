@@ -91,7 +91,7 @@ fn warnings(run: &Run, checks: &[RunCheck], now: Time) -> BTreeMap<u32, String> 
 /// Reads the record in a run's folder, and judges it as if it ended `now`. Blocks.
 pub fn snapshot(folder: &Path, scenario: &Scenario, now: Time) -> Option<Snapshot> {
     let mut run = read(folder, now)?;
-    let all = assemble::checks(scenario);
+    let all = RunCheck::written(&assemble::checks(scenario)).to_vec();
     let _clock = firedrill_record::history::LoadClock::set(run.record.load.map(|load| load.began));
     let heal_warnings = warnings(&run, &all, now);
     let quick: Vec<RunCheck> = all.iter().filter(|check| is_quick(check)).cloned().collect();

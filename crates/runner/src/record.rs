@@ -85,6 +85,7 @@ impl Recorder {
             EventKind::Size { sample, .. } => self.append(Entry::Size(sample)),
             EventKind::Action(action) => self.append(Entry::Action(action)),
             EventKind::Series(faults) => self.append(Entry::Series(faults)),
+            EventKind::FailingNode(fact) => self.append(Entry::FailingNode(fact)),
             EventKind::CrashLoop(fact) => self.append(Entry::CrashLoop(fact)),
             EventKind::MildFault(fact) => self.append(Entry::MildFault(fact)),
             EventKind::Logins(logins) => self.append(Entry::Logins(logins)),

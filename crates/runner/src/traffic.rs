@@ -36,9 +36,6 @@ const FINDS_PRIMARY: &str = "firedrill acts as the load balancer: clients use an
 const SPREADS_SUBSCRIBERS: &str = "subscribers are spread over the nodes, and try another one \
      after each disconnection, as behind a load balancer";
 
-const NO_DELIVERY_CHECK: &str =
-    "no check says whether the messages arrive; to find lost messages, add `delivery`";
-
 const PING_ACKNOWLEDGES: &str = "the broker does not acknowledge messages, so each counts as \
      acknowledged when the broker has answered a ping after it";
 
@@ -178,9 +175,6 @@ fn client_notes(prepared: &Prepared, workload: &Workload, has_regions: bool) -> 
         notes.push(connections(workload, has_frames, has_choice));
         if has_choice && http.is_none_or(|http| http.node_access().is_some()) {
             notes.push(SPREADS_SUBSCRIBERS.into());
-        }
-        if !prepared.scenario.message_checks().any(|check| check.name() == "delivery") {
-            notes.push(NO_DELIVERY_CHECK.into());
         }
     }
     if let Some(client) = http

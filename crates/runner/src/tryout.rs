@@ -203,6 +203,7 @@ fn shorten(options: &mut drill::Options, prepared: &Prepared) {
     scenario.tests.iter_mut().for_each(|test| test.value.repeat = false);
     // Only this check makes clients send `remove`.
     scenario.checks.retain(|check| check.name() == "erasure");
+    scenario.default_checks.clear();
     // Each request is sent once before any is repeated.
     let seconds = (options.record.requests.len() + 1) as f64
         / options.record.header.workload.rate.per_second();

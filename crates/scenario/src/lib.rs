@@ -69,7 +69,7 @@ pub use sections::protection::Backup;
 pub use sections::secrets::SecretField;
 pub use sections::steering::{After, FaultRequest, OnDemand, Preflight, PreflightWebhook, Repair};
 pub use sections::step::{Step, When};
-pub use sections::tls_probe::{TlsProbe, TlsProtocol, TlsVersion};
+pub use sections::tls_probe::{TlsProbe, TlsProtocol, TlsVerify, TlsVersion};
 pub use sections::traces::Traces;
 pub use source::diagnostic::{ConfigFile, Diagnostic, Sources};
 pub use source::input::{Files, Input};
@@ -213,12 +213,17 @@ pub struct Scenario {
     /// Probes and webhooks that must allow the drill before it starts. Those of `firedrill.yaml` are added.
     #[serde(default)]
     pub preflight: Vec<At<Preflight>>,
-    /// The requirements to check after the drill.
+    /// The requirements to check after the drill, in addition to the default checks. `NAME: null` removes a default
+    /// or an inherited check.
     #[serde(default)]
     pub checks: Vec<At<RunCheck>>,
-    /// Add the check that finds lost data in the workload's model, unless `checks` has one of its kind: `lost-writes`,
-    /// `bank` or `delivery`. Default: false.
+    /// Check for lost data with `lost-writes`, `bank` or `delivery`, unless `checks` says what may be lost. If you
+    /// write `true`, a pass needs the evidence for it. Default: true, as a default check.
     pub check_data: Option<At<bool>>,
+    /// The checks that it gets without asking for them.
+    #[serde(skip)]
+    #[schemars(skip)]
+    pub default_checks: Vec<RunCheck>,
     /// Where each check has its `group` or `of`.
     #[serde(skip)]
     pub scope_places: Vec<fault::Place>,
@@ -226,7 +231,8 @@ pub struct Scenario {
     #[serde(skip)]
     #[schemars(skip)]
     pub invariants: Vec<Invariant>,
-    /// What the drill may leave untested with `run --strict`: codes of the report's `not_tested`.
+    /// What the drill may leave untested: codes of the report's `not_tested`. Some of them prevent a pass, and with
+    /// `run --strict` all do.
     #[serde(default)]
     pub accept: Vec<NotTestedCode>,
     /// Checks that are known to fail. If only they do, the drill exits with 0. Not inherited.
@@ -355,13 +361,22 @@ impl Scenario {
         if let yaml::tree::Value::Map(entries) = &mut root.value {
             entries.retain(|entry| is_kept(&entry.key));
         }
+        // The positions in overrides count only the checks that remain.
+        let take_removals = |root: &mut yaml::tree::Node| {
+            if input.predates_defaults { vec![] } else { inheritance::take_removals(root) }
+        };
+        let mut removed = take_removals(&mut root);
         for (path, value) in overrides.iter().filter(|(path, _)| is_kept(path)) {
+            if path == "checks" {
+                removed.clear();
+            }
             if let Err(diagnostic) =
                 source::overrides::apply(&mut root, path, value, &mut sources, &mut ids)
             {
                 input_errors.push(diagnostic);
             }
         }
+        removed.extend(take_removals(&mut root));
         let mut invalid = vec![];
         let options = sections::check::take_options(&mut root, &mut invalid);
         input_errors.extend(invalid.into_iter().map(|(at, why)| sources.diagnose(at, &why, None)));
@@ -383,10 +398,15 @@ impl Scenario {
         scenario.calendar = calendar.unwrap_or_default();
         scenario.set_check_options(options);
         scenario.set_invariants(invariants)?;
-        scenario.add_data_check();
         scenario.workload.iter_mut().for_each(Workload::apply_conversations);
         documents::config::rebase(&mut scenario);
         scenario.inherit_group_settings();
+        if input.predates_defaults {
+            scenario.keep_earlier_meaning();
+        } else {
+            scenario.add_default_checks(&removed);
+        }
+        scenario.limit_wait_at_entries();
         Ok(scenario)
     }
 

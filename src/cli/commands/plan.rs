@@ -112,6 +112,7 @@ fn head(prepared: &Prepared) -> Head {
         shaping: prepared.shaping.clone(),
         notes: [
             groups(prepared),
+            omitted(prepared).into_iter().collect(),
             super::run::confirm::on_demand(prepared),
             prepared.notes.clone(),
             traffic::notes(prepared),
@@ -122,6 +123,7 @@ fn head(prepared: &Prepared) -> Head {
         real_traffic: scenario.workload.is_none() && scenario.tests.is_empty(),
         probes: scenario.probes.iter().map(|probe| probe.name.to_string()).collect(),
         checks: scenario.checks.iter().map(|c| c.scope().qualify(c.name())).collect(),
+        default_checks: scenario.default_checks.iter().map(|check| check.name().into()).collect(),
     }
 }
 
@@ -134,6 +136,17 @@ fn rows(prepared: &Prepared) -> Vec<Row> {
         line: fault.line,
     };
     prepared.plan.faults.iter().map(row).collect()
+}
+
+/// Says how many random faults the plan has left out, and why it left out the first.
+fn omitted(Prepared { plan, .. }: &Prepared) -> Option<String> {
+    let first = plan.omitted.first()?;
+    let all = plan.omitted.len() + plan.faults.len();
+    Some(format!(
+        "{} of {all} faults left out, the first because {}",
+        plan.omitted.len(),
+        first.why
+    ))
 }
 
 /// A line for each group, except for those that consist of a node with the same name.

@@ -108,6 +108,7 @@ fn drill_controlled(
     let folder = tempfile::tempdir().unwrap();
     let rate = Rate::per_second_of(load.rate).unwrap();
     let workload = engine::Options {
+        regular_workers: None,
         model: Model::Set,
         mix: Mix::for_model(Model::Set),
         keys: 5,

@@ -68,6 +68,7 @@ impl Cluster {
         driver.prepare().await.unwrap();
         let clock = Clock::start();
         let options = engine::Options {
+            regular_workers: None,
             model: Model::Counter,
             mix: Mix {
                 reads: Ratio::new(0.0),

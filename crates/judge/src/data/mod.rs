@@ -3,6 +3,7 @@
 //! May use `spec`, `times`, `claims` and `service_levels`.
 
 pub(crate) mod api_reads;
+pub(crate) mod duplicates;
 pub(crate) mod entries;
 pub(crate) mod evidence;
 pub(crate) mod exec;

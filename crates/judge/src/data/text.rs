@@ -27,3 +27,9 @@ pub fn short_wait(missing: usize, reason: &ShortWait) -> String {
         count(missing, "acknowledged write")
     )
 }
+
+pub const NO_LIST: &str = "only the lists of the model `set` show duplicates";
+
+pub fn duplicates(count: usize, limit: usize) -> String {
+    format!("{} stored more than once, allowed {limit}", crate::describe::count(count, "write"))
+}

@@ -37,6 +37,8 @@ pub enum Kind {
     Unstored,
     /// The message is missing within a gap, and the history lacked it, too.
     Unfilled,
+    /// The message is missing within a gap, and there is no history to fetch it from.
+    Unfetched,
     /// Other subscribers received the message.
     Missed,
     /// An offline subscriber did not receive the message.
@@ -298,6 +300,8 @@ impl Inspection<'_> {
                 } else {
                     Kind::Pending
                 }
+            } else if self.has_no_way_to_fetch() {
+                Kind::Unfetched
             } else if self.counts_gaps() {
                 Kind::InGap
             } else {
@@ -326,6 +330,15 @@ impl Inspection<'_> {
             .iter()
             .any(|one| one.key == self.subscriber.key && matches!(one.stored, Stored::Cut(_)));
         !self.connections.is_newcomer && !listings.is_empty() && !is_cut
+    }
+
+    /// Whether a gap loses messages for this subscriber: the client has no history, and the check allows no gap.
+    fn has_no_way_to_fetch(&self) -> bool {
+        let subscriptions = self.facts.subscriptions;
+        subscriptions.drained.is_some()
+            && subscriptions.stored.is_empty()
+            && self.spec.announced_gaps.is_none()
+            && self.spec.guarantee != DeliveryGuarantee::AtMostOnce
     }
 
     /// Whether the subscriber has read the history after its last gap, which fills all of its gaps.

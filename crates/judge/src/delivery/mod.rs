@@ -92,7 +92,8 @@ pub struct DeliveryCheck {
     /// datacenters. Default: faults excuse no delay.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub from: Option<Since>,
-    /// The maximum number of gaps that servers announce, to all subscribers together. Default: any number.
+    /// The maximum number of gaps that servers announce, to all subscribers together. Their messages need not arrive.
+    /// Default: any number, if the client's `history` has their messages.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub announced_gaps: Option<u64>,
     /// With `conversations: direct`: whether a message must reach `any-device` or `every-device` of its recipient.

@@ -212,7 +212,7 @@ pub fn problem(facts: &Facts, spec: &DeliveryCheck, problem: &Problem) -> String
                 cursor.map(|cursor| cursor.text.escape_debug().to_string()).unwrap_or_default();
             format!("received {name} with the cursor {text}, which had named {other}")
         }
-        Kind::InGap => format!("missed {name} in an announced gap"),
+        Kind::InGap | Kind::Unfetched => format!("missed {name} in an announced gap"),
         Kind::Pending => {
             format!("had not received {name} at the end, but its {} were not over", spec.within)
         }
@@ -272,6 +272,9 @@ fn tally(facts: &Facts, spec: &DeliveryCheck, kind: Kind, tally: &Tally) -> Opti
         }
         Kind::Unstored => format!("{messages} missing from the server's history"),
         Kind::Unfilled => format!("{messages} in gaps that the history did not fill"),
+        Kind::Unfetched => format!(
+            "{messages} missing in gaps that no `history` fills (`announced_gaps` allows that)"
+        ),
         Kind::MissedOffline => {
             format!("{messages} missed by {}", count(tally.subscribers, &format!("offline {noun}")))
         }

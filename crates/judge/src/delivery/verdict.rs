@@ -162,7 +162,7 @@ fn code(kind: Kind) -> Code {
         Kind::WrongChannel => Code::WrongChannel,
         Kind::Refused => Code::AbortedRead,
         Kind::Disconnected | Kind::Silent | Kind::LockedOut => Code::NotReconnected,
-        Kind::Lost | Kind::Unstored | Kind::Unfilled => Code::LostMessage,
+        Kind::Lost | Kind::Unstored | Kind::Unfilled | Kind::Unfetched => Code::LostMessage,
         Kind::Missed | Kind::MissedOffline => Code::MissedMessage,
         Kind::CursorReused => Code::CursorReused,
         Kind::Partial => Code::OrdersDiffer,

@@ -13,7 +13,7 @@ use crate::data::protection::restores;
 use crate::data::short_wait;
 use crate::drill::node_deaths;
 use crate::faults::deploys;
-use crate::monitoring::alert;
+use crate::monitoring::alert::{self, AlertUntil};
 use crate::monitoring::probe;
 use crate::service_levels::availability::Availability;
 use crate::service_levels::latency::{Latency, Timeouts};
@@ -86,7 +86,9 @@ impl Spec {
                 Latency(spec, Timeouts::Count).measure(&analysis, analysis.phases())
             }
             Spec::Probe(spec) => probe::Probe(spec).measure(&Analysis::new(record)),
-            Spec::Alert(spec) => alert::Alert(spec).measure(record, false),
+            Spec::Alert(spec) => {
+                alert::Alert(spec).measure(&Analysis::new(record), AlertUntil::Any)
+            }
             Spec::NodeDeaths(spec) => node_deaths::NodeDeaths(spec).measure(record),
         }
     }
@@ -150,7 +152,7 @@ impl Requirement for ScopedCheck {
                 restores::add_times(run, &spec, measured)
             }
             Spec::Redundancy(spec) => redundancy::Redundancy(spec).measure(record, &Heals::of(run)),
-            Spec::Alert(spec) => alert::Alert(spec).measure(record, self.until_heal),
+            Spec::Alert(spec) => alert::Alert(spec).measure(analysis, self.until),
             Spec::Set => measure_with_lookups(&self.spec, run, record, budget),
             Spec::LostWrites(spec) => {
                 let measure = |one: &Record| measure_with_lookups(&self.spec, run, one, budget);

@@ -26,6 +26,7 @@ pub(crate) fn ended_early(run: &Run, fault: &FaultSpan, checks: &[RunCheck]) -> 
 
 /// Says which verdict a drill loses if a person heals a fault at this time. `None`: the drill loses no verdict.
 pub fn loss_by_heal(run: &Run, fault: &FaultSpan, checks: &[RunCheck], at: Time) -> Option<String> {
+    let checks = RunCheck::written(checks);
     let has_verdicts = !checks.is_empty() || !run.hypotheses.is_empty();
     if !has_verdicts || cut_short(fault, at).is_none() {
         return None;

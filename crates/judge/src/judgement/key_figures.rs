@@ -303,6 +303,10 @@ fn probe_return((check, case): (&RunCheck, &Case)) -> Option<Option<Figure>> {
 
 /// How many acknowledged writes or messages a check found lost. `None`: it does not count them, or had no evidence.
 pub fn lost(check: &RunCheck, case: &Case) -> Option<f64> {
+    if case.finding.code == Code::NotJudged {
+        return None;
+    }
+    let check = check.inner();
     let names: &[&str] = match (check, check.as_record().map(|check| &check.spec)) {
         (RunCheck::Messages(MessageCheck::Delivery(_), _), _) => {
             &["lost_messages", "missed_messages"]

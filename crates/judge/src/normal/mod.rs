@@ -1,5 +1,5 @@
-//! Whether the groups of nodes work with each other again after the faults. The clients see only one path, so a deaf
-//! worker or a dead consumer can hide behind a healthy API.
+//! Whether the whole system is back after the faults. The clients see only one path, so a deaf worker or a dead
+//! consumer can hide behind a healthy API, and a broken server behind a balancer.
 //!
 //! The check judges each time without a fault, and not only the last one: a later fault that restarts a deaf worker
 //! would cure it.
@@ -39,8 +39,26 @@ const NOTABLE_ABSENCE: Duration = Duration::from_secs(5);
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct BackToNormalCheck {
-    /// How long after the start of a heal two groups may need to exchange data again, and a dead node to run.
+    /// How long after the start of a heal two groups may need to exchange data again, and a node to run and to serve.
     pub within: Span,
+    /// Whether only what is missing at the end of a time without a fault counts, and only since the end of the heal.
+    /// A limit that the user has not chosen must not fail a slow restore.
+    #[serde(skip)]
+    pub is_lenient: bool,
+}
+
+impl BackToNormalCheck {
+    /// The time from which its limit counts.
+    pub fn origin(&self, heal: &Change) -> Time {
+        if self.is_lenient { heal.effective } else { heal.issued }
+    }
+
+    /// For how long a link counts as missing after a heal. `None`: it is not missing.
+    pub fn absence(&self, state: LinkState, heal: &Change) -> Option<Duration> {
+        let LinkState::Missing(from, to) = state else { return None };
+        let absence = to.since(from.max(self.origin(heal)));
+        if self.is_lenient && absence.is_zero() { None } else { Some(absence) }
+    }
 }
 
 /// A time without a fault.
@@ -144,17 +162,22 @@ impl Observation<'_> {
     }
 
     /// `None`: it shows nothing, because it is not measured, or the next fault came before the limit.
-    fn evaluate(&self, limit: Duration) -> Option<Evaluation> {
+    fn evaluate(&self, check: &BackToNormalCheck) -> Option<Evaluation> {
+        let limit = check.within.0;
         let claim = match self.state {
             _ if !self.is_required => return None,
+            LinkState::Back(..) if check.is_lenient => Claim::exact(Duration::ZERO, limit),
             LinkState::Back(from, to) => {
                 let origin = self.calm.heal.issued;
                 Claim::new(from.since(origin), Some(to.since(origin)), limit)
             }
-            LinkState::Missing(from, to) if self.calm.is_last || to.since(from) > limit => {
-                Claim::at_least(to.since(from), limit, Code::TooShort)
+            state => {
+                let absence = check.absence(state, self.calm.heal)?;
+                if !self.calm.is_last && absence <= limit {
+                    return None;
+                }
+                Claim::at_least(absence, limit, Code::TooShort)
             }
-            LinkState::Missing(..) | LinkState::Unmeasured => return None,
         };
         Some(claim.judge(Code::NotBackToNormal))
     }
@@ -162,13 +185,13 @@ impl Observation<'_> {
 
 /// The nodes that have crashed and are still dead at `end`, each with the time since which they should have run. A
 /// restart that soon ends in the next crash does not reset that time.
-pub fn dead_nodes(events: &[NodeEvent], heal: &Change, end: Time) -> Vec<(NodeId, Time)> {
+pub fn dead_nodes(events: &[NodeEvent], origin: Time, end: Time) -> Vec<(NodeId, Time)> {
     let until_end: Vec<NodeEvent> =
         events.iter().filter(|event| event.at <= end).cloned().collect();
     let mut all = vec![];
     for (node, crashes) in Crashes::since(&until_end, Time::ZERO) {
         if let Some(first_crash) = crashes.down_since() {
-            all.push((node.clone(), first_crash.max(heal.issued)));
+            all.push((node.clone(), first_crash.max(origin)));
         }
     }
     all
@@ -176,15 +199,27 @@ pub fn dead_nodes(events: &[NodeEvent], heal: &Change, end: Time) -> Vec<(NodeId
 
 /// The failure for the first node that stayed dead for longer than the limit. It needs no link, so it also finds a
 /// worker that only polls now and then.
-fn measure_dead_node(run: &Run, limit: Span) -> Option<Measurement> {
+fn measure_dead_node(run: &Run, check: &BackToNormalCheck) -> Option<Measurement> {
+    let limit = check.within;
     calm_times(run).into_iter().find_map(|calm| {
-        let (node, since) = dead_nodes(&run.record.nodes, calm.heal, calm.end)
+        let (node, since) = dead_nodes(&run.record.nodes, check.origin(calm.heal), calm.end)
             .into_iter()
             .find(|(_, since)| calm.end.since(*since) > limit.0)?;
         let summary = text::stayed_dead(&node, calm.end.since(since), calm.fault, limit);
         let failure = Measurement::new(Code::NotBackToNormal, summary);
         Some(failure.about(node.to_string()).during(Some(calm.fault)))
     })
+}
+
+/// The result for the node that has not served for the longest time at the end. `None`: all serve.
+fn measure_failing_node(run: &Run, check: &BackToNormalCheck) -> Option<Measurement> {
+    let calm = calm_times(run).into_iter().find(|calm| calm.is_last)?;
+    let failing = run.failing_nodes.iter().min_by_key(|failing| failing.since)?;
+    let time = failing.until.since(failing.since.max(check.origin(calm.heal)));
+    let claim = Claim::at_least(time, check.within.0, Code::TooShort);
+    let summary = text::not_serving(&failing.node, time, calm.fault, check.within);
+    let measured = Measurement::new(claim.judge(Code::NotBackToNormal), summary);
+    Some(measured.about(failing.node.to_string()).during(Some(calm.fault)))
 }
 
 impl Requirement for BackToNormalCheck {
@@ -200,29 +235,42 @@ impl Requirement for BackToNormalCheck {
         if calm_times(run).is_empty() {
             return Measurement::new(Code::FaultNotHealed, text::NO_HEAL);
         }
-        if let Some(failure) = measure_dead_node(run, self.within) {
+        if let Some(failure) = measure_dead_node(run, self) {
             return failure;
         }
-        let normal = learn(run);
-        let observations = observe(run, &normal);
-        let judged: Vec<(&Observation, Evaluation)> = observations
-            .iter()
-            .filter_map(|one| Some((one, one.evaluate(self.within.0)?)))
-            .collect();
-        let (evaluation, worst) = combine(&judged, |(_, evaluation)| *evaluation);
-        let Some((worst, _)) = worst else {
-            let returns: Vec<&Observation> = judged.iter().map(|(one, _)| *one).collect();
-            return Measurement::new(evaluation, text::all_back(&returns, self.within));
-        };
-        let others = judged
-            .iter()
-            .filter(|(one, evaluation)| evaluation.is_violation() && one.link != worst.link)
-            .map(|(one, _)| text::not_back(one, self.within));
-        Measurement::new(evaluation, text::not_back(worst, self.within))
-            .about(worst.link.caller.clone())
-            .during(Some(worst.calm.fault))
-            .with_evidence(others)
+        let links = measure_links(run, self);
+        match measure_failing_node(run, self) {
+            Some(node) if node.evaluation.rank() >= links.evaluation.rank() => node,
+            _ => links,
+        }
     }
+}
+
+fn measure_links(run: &Run, check: &BackToNormalCheck) -> Measurement {
+    let normal = learn(run);
+    let observations = observe(run, &normal);
+    let judged: Vec<(&Observation, Evaluation)> =
+        observations.iter().filter_map(|one| Some((one, one.evaluate(check)?))).collect();
+    let (evaluation, worst) = combine(&judged, |(_, evaluation)| *evaluation);
+    let Some((worst, _)) = worst else {
+        let returns: Vec<&Observation> = judged.iter().map(|(one, _)| *one).collect();
+        return Measurement::new(evaluation, text::all_back(&returns, check.within));
+    };
+    let others = judged
+        .iter()
+        .filter(|(one, evaluation)| evaluation.is_violation() && one.link != worst.link)
+        .map(|(one, _)| text::not_back(one, check.within));
+    Measurement::new(evaluation, text::not_back(worst, check.within))
+        .about(worst.link.caller.clone())
+        .during(Some(worst.calm.fault))
+        .with_evidence(others)
+}
+
+/// Whether the traffic of all nodes was measured before the first fault, and no two groups had a steady link.
+pub(crate) fn has_no_links(run: &Run) -> bool {
+    let before = crate::traffic::steady(run);
+    run.record.header.inventory.ids().all(|node| before.measures(node))
+        && !learn(run).links.iter().any(|link| link.is_steady)
 }
 
 /// What the check `back-to-normal` could not see in a run that has passed it.

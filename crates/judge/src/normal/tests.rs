@@ -7,6 +7,7 @@ use crate::drill::doubts::decide;
 use crate::fixtures::{kill, ms, record, whole};
 use crate::{Analysis, Finding};
 use firedrill_record::history::NodeEventKind;
+use firedrill_record::history::failing_node::FailingNode;
 use firedrill_record::history::run::NodeChange;
 use firedrill_record::history::traffic::{Party, Quiet, Reading, Route, TrafficSample, Volume};
 use firedrill_record::inventory::{Inventory, Node};
@@ -47,7 +48,7 @@ fn add_kill(run: &mut Run, node: &str, time: Range<u32>) {
 }
 
 fn judge(run: &Run, within: u64) -> Finding {
-    let check = BackToNormalCheck { within: Span::secs(within) };
+    let check = BackToNormalCheck { within: Span::secs(within), is_lenient: false };
     decide(&check, Drill::of(run, &Analysis::new(&run.record)))
 }
 
@@ -183,4 +184,26 @@ fn only_a_restart_that_lasts_ends_the_time_of_a_dead_node() {
     };
     assert_eq!(code_with_restart_at(29), Code::NotBackToNormal);
     assert_eq!(code_with_restart_at(12), Code::Ok);
+}
+
+#[test]
+fn default_fails_only_for_what_stays_missing_after_the_end_of_the_heal() {
+    let check = BackToNormalCheck { within: Span::secs(10), is_lenient: true };
+    let code = |run: &Run| decide(&check, Drill::of(run, &Analysis::new(&run.record))).code;
+    assert_eq!(code(&run(&[("worker", "db-1", 0..5), ("worker", "db-1", 25..40)])), Code::Ok);
+    assert_eq!(code(&deaf()), Code::NotBackToNormal);
+    let mut slow_heal = deaf();
+    slow_heal.record.faults[0].healed.as_mut().unwrap().effective = at(35);
+    assert_eq!(code(&slow_heal), Code::TooShort);
+}
+
+#[test]
+fn node_has_to_serve_again_within_the_limit() {
+    let mut run = run(&[("worker", "db-1", 0..40)]);
+    run.failing_nodes.push(FailingNode::new("db-2".into(), at(6), at(40)));
+    assert_eq!(
+        [29, 31].map(|within| judge(&run, within).code),
+        [Code::NotBackToNormal, Code::TooShort]
+    );
+    assert_eq!(judge(&run, 29).object.as_deref(), Some("db-2"));
 }

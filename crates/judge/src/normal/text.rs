@@ -71,6 +71,15 @@ pub(super) fn stayed_dead(node: &NodeId, time: Duration, fault: &FaultSpan, limi
     )
 }
 
+pub(super) fn not_serving(node: &NodeId, time: Duration, fault: &FaultSpan, limit: Span) -> String {
+    format!(
+        "{node} served before the faults, but failed all requests in the last {} after the heal \
+         of {}, while firedrill's balancer avoided it; limit {limit}",
+        seconds(time),
+        describe::fault(fault)
+    )
+}
+
 pub(super) fn unmeasured(one: &Observation) -> String {
     format!(
         "the return of the link between {}: it was not measured after fault {}; that needs a \

@@ -1,10 +1,11 @@
 //! Limits a check to one group of nodes or to one kind of operation, by giving it only that part of the record.
 //!
-//! May use `spec`, `times`, `service_levels`, `traffic` and `data`.
+//! May use `spec`, `times`, `service_levels`, `traffic`, `data` and `monitoring`.
 
 use std::time::Duration;
 
 use crate::data::api_reads;
+use crate::monitoring::alert::AlertUntil;
 use crate::times::window::first_injection;
 use crate::traffic::{self, Share};
 use crate::{Spec, Timeouts};
@@ -49,8 +50,8 @@ pub struct ScopedCheck {
     pub timeouts: Timeouts,
     /// How long after the last heal `lost-writes` waits for missing writes. `None`: the client's default.
     pub wait: Option<Duration>,
-    /// Whether an `alert` must keep firing until the heal.
-    pub until_heal: bool,
+    /// Until when an `alert` must keep firing.
+    pub until: AlertUntil,
     /// The only region that it judges. `None`: each.
     pub region: Option<String>,
 }
@@ -64,7 +65,7 @@ impl ScopedCheck {
             line,
             timeouts: Timeouts::Count,
             wait: None,
-            until_heal: false,
+            until: AlertUntil::default(),
             region: None,
         }
     }

@@ -425,3 +425,29 @@ fn baseline_tells_a_silent_fault_from_a_plain_one() {
     let [[name, here, there]] = silent.differences(&plain)[..] else { panic!() };
     assert_eq!((name, here.strip_prefix("silent ")), ("faults", Some(there)));
 }
+
+/// Whether a gap prevents the pass of a run.
+fn has_objection(run: &Run) -> bool {
+    let rule = spec::Availability { at_least: Ratio::new(0.5), when: spec::When::All };
+    let checks = [RunCheck::Record(ScopedCheck::new(Spec::Availability(rule), Scope::All, None))];
+    let judgement = judge_all(run, &checks, Budget::default(), &|_| None);
+    assert_eq!(judgement.verdict, crate::Verdict::Pass);
+    let gaps = not_tested::list(run, &crate::Analysis::new(&run.record), &checks, &judgement);
+    gaps.iter().any(|gap| gap.objection.is_some())
+}
+
+#[test]
+fn kill_of_an_unused_node_is_no_pass_unless_it_is_a_standby_or_has_own_traffic() {
+    let killed = |flows: &[(Route, u64)]| {
+        let mut run = run(&[], flows);
+        run.traffic.faults.clear();
+        run.changes[0].state = Some(NodeState::Down);
+        run
+    };
+    let load = (route("clients", "n2"), 200);
+    let mut unused = killed(std::slice::from_ref(&load));
+    assert!(has_objection(&unused));
+    assert!(!has_objection(&killed(&[load, (route("n1", "n3"), 1)])));
+    unused.groups[1].nodes.push("n1".into());
+    assert!(!has_objection(&unused));
+}

@@ -29,6 +29,12 @@ pub(crate) enum UnsupportedFault {
          `firedrill image`, and name it in `agent_image`"
     )]
     NoAgentImage,
+    #[error(
+        "a datacenter that goes dark needs an agent in each pod, and `agent_image` is not set: \
+         build an image with `firedrill image` and name it there, or set `how: kill`, which \
+         closes the connections"
+    )]
+    DarkWithoutAgent,
     #[error("a controller has one deploy at a time; let them follow each other, or combine them")]
     OverlappingDeploys,
     #[error("{0}")]

@@ -34,6 +34,8 @@ pub(super) struct NodeState {
     pub broken_handshakes: AtomicI32,
     /// Whether it has refused old versions since the last heal.
     pub refuses_old_versions: AtomicBool,
+    /// Whether its certificate has its name, and not its address.
+    pub has_own_name: AtomicBool,
     /// Whether it sends the greeting of NATS before TLS begins.
     pub greets_first: AtomicBool,
     /// The protocols that it speaks with TLS.
@@ -46,6 +48,7 @@ pub(super) struct NodeState {
 pub(super) struct NodeTest<'a> {
     pub options: &'a Options,
     pub state: &'a Arc<NodeState>,
+    pub node: &'a str,
     pub address: &'a str,
 }
 
@@ -140,15 +143,36 @@ impl NodeTest<'_> {
         .await
     }
 
+    /// Without a `server_name`, the certificate may have the node's address or its name.
     async fn connect_with(
         &self,
-        change: impl FnOnce(&mut ClientConfig),
+        change: impl Fn(&mut ClientConfig),
     ) -> Result<TlsStream<TcpStream>, TlsFlaw> {
+        if let Some(name) = &self.options.server_name {
+            return self.connect_as(name, &change).await;
+        }
+        if self.state.has_own_name.load(Relaxed) {
+            return self.connect_as(self.node, &change).await;
+        }
         let address = self.address;
         let host =
             address.rsplit_once(':').map_or(address, |(host, _)| host.trim_matches(['[', ']']));
-        let name =
-            ServerName::try_from(self.options.server_name.as_deref().unwrap_or(host).to_string());
+        let by_address = self.connect_as(host, &change).await;
+        if matches!(by_address, Err(TlsFlaw::Certificate(_)))
+            && let Ok(stream) = self.connect_as(self.node, &change).await
+        {
+            self.state.has_own_name.store(true, Relaxed);
+            return Ok(stream);
+        }
+        by_address
+    }
+
+    async fn connect_as(
+        &self,
+        name: &str,
+        change: &impl Fn(&mut ClientConfig),
+    ) -> Result<TlsStream<TcpStream>, TlsFlaw> {
+        let name = ServerName::try_from(name.to_string());
         let name = name.map_err(io::Error::other)?;
         let mut config = ClientConfig::clone(&self.options.config);
         change(&mut config);

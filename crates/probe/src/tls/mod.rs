@@ -116,7 +116,7 @@ impl Encryption {
 
     async fn test(&self, node: &NodeId, state: &Arc<NodeState>) -> Tested {
         let address = &self.options.book.endpoint(node, "client").ok_or(TlsFlaw::NoAddress)?;
-        NodeTest { options: &self.options, state, address }.run().await
+        NodeTest { options: &self.options, state, node: node.as_str(), address }.run().await
     }
 }
 

@@ -70,7 +70,9 @@ async fn probe(acceptor: TlsAcceptor, secure: Option<Script>, plain: Script) -> 
         refuses_plaintext: true,
         timeout: Duration::from_secs(20),
     };
-    match (NodeTest { options: &options, state: &Arc::default(), address: &address }).run().await {
+    let test =
+        NodeTest { options: &options, state: &Arc::default(), node: "n1", address: &address };
+    match test.run().await {
         Ok(limit) => format!("passes {limit:?}"),
         Err(flaw) => format!("{} {flaw}", if flaw.is_violation() { "fails:" } else { "unknown:" }),
     }

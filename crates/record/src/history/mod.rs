@@ -15,6 +15,7 @@ pub mod encoding;
 mod entries;
 mod error;
 mod events;
+pub mod failing_node;
 mod fault_kind;
 pub mod file;
 pub mod foreign;

@@ -21,6 +21,7 @@ use super::crash_loop::CrashLoop;
 use super::deliveries::Subscriptions;
 use super::deploys::DeployStep;
 use super::disks::{DiskFact, DiskObservation};
+use super::failing_node::FailingNode;
 use super::file::{self, Beginning, Filter, HistoryError};
 use super::geography::{Geography, GeographyFact};
 use super::invariant::InvariantResult;
@@ -102,6 +103,8 @@ pub struct Run {
     pub series: Vec<Vec<u32>>,
     /// The nodes that kept dying after the last heal. Runs up to 0.1.4 do not have this.
     pub crash_loops: Vec<CrashLoop>,
+    /// The nodes that no longer served at the end of the load. Runs up to 0.1.5 do not have this.
+    pub failing_nodes: Vec<FailingNode>,
     /// The faults that the target made milder than the real event. Runs up to 0.1.4 do not have this.
     pub mild_faults: Vec<MildFault>,
     /// `None`: the users do not log in, or the run is from 0.1.4 or earlier.
@@ -344,6 +347,8 @@ pub enum Entry {
     Series(Vec<u32>),
     /// A node keeps dying.
     CrashLoop(CrashLoop),
+    /// A node no longer serves.
+    FailingNode(FailingNode),
     /// A fault is milder than the real event.
     MildFault(MildFault),
     /// See [`Run::logins`].
@@ -382,6 +387,7 @@ impl From<Record> for Run {
             cluster: vec![],
             series: vec![],
             crash_loops: vec![],
+            failing_nodes: vec![],
             mild_faults: vec![],
             logins: None,
             fault_texts: BTreeMap::new(),
@@ -459,6 +465,7 @@ impl Run {
             Entry::Cluster(observation) => self.cluster.push(observation),
             Entry::Series(faults) => self.series.push(faults),
             Entry::CrashLoop(fact) => self.crash_loops.push(fact),
+            Entry::FailingNode(fact) => self.failing_nodes.push(fact),
             Entry::MildFault(fact) => self.mild_faults.push(fact),
             Entry::FaultText(fault, text) => drop(self.fault_texts.insert(fault, text)),
             Entry::Logins(logins) => self.logins = Some(logins),

@@ -295,6 +295,7 @@ pub struct Traffic {
     /// The groups that the load must reach.
     pub required: RequiredGroups,
     /// The positions in the plan of the losses of zones that closed their connections because they name no `how`.
+    /// Only runs up to 0.1.5 have them.
     pub killed_by_default: BTreeSet<u32>,
     /// Those of the silent faults after which a Docker host may have reset the connections from other sites.
     pub reset_by_host: BTreeSet<u32>,

@@ -31,8 +31,7 @@ fn is_probe(case: &CaseReport) -> bool {
 
 /// The verdict in one sentence.
 pub(crate) fn sentence(report: &RunReport) -> String {
-    let checks =
-        || report.cases.iter().filter(|case| case.kind == CaseKind::Check && !case.is_of_suite());
+    let checks = || report.cases.iter().filter(|case| case.is_own_check() && !case.is_of_suite());
     let Some(case) = report.cause() else {
         let applied = checks().filter(|case| case.code != Code::NotApplicable).count();
         let faults = match report.faults.len() {

@@ -34,7 +34,7 @@ pub(super) fn entries(scenario: &Scenario) -> Option<entries::Options> {
     if !can_read {
         return None;
     }
-    let checks = || scenario.checks.iter().filter_map(|check| check.as_record());
+    let checks = || scenario.all_checks().filter_map(|check| check.as_record());
     let wait_for_losses = checks()
         .filter(|check| matches!(check.spec, Spec::LostWrites(_)))
         .map(|check| check.wait.unwrap_or(LATE_WRITES))

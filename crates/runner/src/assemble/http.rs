@@ -92,7 +92,7 @@ impl Converter<'_> {
         if tls.is_none() && self.has_tls_url(workload) {
             tls = Some(Default::default());
         }
-        Ok(Options { routing, requests, login, timeout: workload.timeout.0, tls })
+        Ok(Options { routing, requests, login, timeout: workload.timeout().0, tls })
     }
 
     /// Where requests go that name no URL or group of their own.

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::drill::subscribers::Messaging;
+use firedrill_judge::RunCheck;
 use firedrill_judge::delivery::{DeliveryCheck, MessageCheck};
 use firedrill_scenario::{self as scenario, Scenario};
 use firedrill_workload::client::{Recipients, Users};
@@ -28,12 +29,18 @@ pub(super) fn options(scenario: &Scenario, seed: u64) -> Option<Messaging> {
         offline: offline(workload),
         is_direct: workload.is_direct(),
     };
+    let default_check = scenario.default_checks.iter().find_map(|check| match check {
+        RunCheck::Messages(check, _) => Some(check.clone()),
+        _ => None,
+    });
+    let extension = longest(|_| true).max(default_check.as_ref().map(MessageCheck::within));
     let is_direct = matches!(workload.client.value, scenario::ClientSpec::Exec(_))
         || workload.http().is_some_and(|client| client.node_access().is_none());
     Some(Messaging {
         within: within.unwrap_or(DeliveryCheck::default().within.0),
         // An explicit `duration` is not extended.
-        extension: if scenario.duration.is_none() { longest(|_| true) } else { None },
+        extension: if scenario.duration.is_none() { extension } else { None },
+        default_check,
         is_proxied: !scenario.target.abilities().has_containers && !is_direct,
         subscribers,
     })

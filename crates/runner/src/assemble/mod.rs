@@ -81,7 +81,7 @@ pub fn scenario_driver(
     let name =
         if is_marked { format!("{run}-{}", drill::protection::mark(run)) } else { run.into() };
     let model = workload.model;
-    let timeout = workload.timeout.0;
+    let timeout = workload.timeout().0;
     let run = run.to_string();
     let inner = workload_driver(scenario, workload, renewal, &name, has_labels);
     match model {
@@ -102,7 +102,7 @@ fn workload_driver(
 ) -> MakeDriver {
     let model = workload.model;
     let keys = workload.keys.value;
-    let timeout = workload.timeout.0;
+    let timeout = workload.timeout().0;
     #[cfg(feature = "http")]
     if let Some(client) = workload.http().cloned() {
         let groups = http::groups(scenario);
@@ -348,7 +348,7 @@ fn header(prepared: &Prepared, paths: &RunPaths) -> Header {
             workers: workload.workers(highest_surge(scenario).unwrap_or(1.0)),
             rate: workload.rate.first(),
             keys: workload.keys.value,
-            timeout: workload.timeout,
+            timeout: workload.timeout(),
         }),
     }
 }
@@ -371,7 +371,8 @@ fn load_options(prepared: &Prepared) -> drill::load::Options {
             seed: plan.seed,
             rate: workload.rate.first(),
             workers: workload.workers(surge.unwrap_or(1.0)),
-            timeout: workload.timeout.0,
+            regular_workers: workload.regular_workers(),
+            timeout: workload.timeout().0,
             from: Default::default(),
             until: Default::default(),
         }),
@@ -486,7 +487,7 @@ fn late_writes(scenario: &Scenario) -> Option<(Duration, Vec<RunCheck>)> {
     let may_have_queue =
         workload.http().is_some() || matches!(workload.client.value, ClientSpec::Exec(_));
     let default = if may_have_queue { LATE_WRITES } else { Duration::ZERO };
-    let mut all = checks(scenario);
+    let mut all: Vec<_> = checks(scenario).iter().map(|check| check.inner().clone()).collect();
     // `data-loss` takes the losses of disasters away from `lost-writes`.
     all.retain(|check| ["lost-writes", "data-loss"].contains(&check.name()));
     let wait =
@@ -496,7 +497,7 @@ fn late_writes(scenario: &Scenario) -> Option<(Duration, Vec<RunCheck>)> {
 
 /// The checks whose failure shortens that wait. There are none if a late write would also fail another check of data.
 fn checks_of_load(scenario: &Scenario) -> Vec<RunCheck> {
-    let mut all = checks(scenario);
+    let mut all = RunCheck::written(&checks(scenario)).to_vec();
     let counts_losses =
         ["data-loss", "convergence", "delivery", "set", "log", "queue", "counter", "list-append"];
     let may_shorten = all.iter().all(|check| !counts_losses.contains(&check.name()));
@@ -511,42 +512,49 @@ fn recovery(scenario: &Scenario) -> Vec<spec::Recovery> {
     if scenario.duration.is_some() {
         return vec![];
     }
-    let recovery = scenario.record_checks().filter_map(|check| match &check.value {
+    let recovery = scenario.all_checks().filter_map(|check| match check.spec()? {
         Spec::Recovery(spec) => Some(spec.clone()),
         _ => None,
     });
     recovery.collect()
 }
 
-/// The scenario's checks, each with its line.
+/// The scenario's checks, each with its line, and then its defaults.
 pub fn checks(scenario: &Scenario) -> Vec<RunCheck> {
-    let api = scenario.workload.as_ref().filter(|workload| workload.http().is_some());
-    let checks = scenario.checks.iter().map(|written| {
-        let mut check = written.value.clone();
+    let written = scenario.checks.iter().map(|written| {
+        let mut check = complete_check(scenario, written.value.clone());
         check.set_line(written.place.file_line());
-        match (&mut check, api) {
-            (RunCheck::Protection(ProtectionCheck::DataLoss(loss), _), _) => {
-                loss.backup_interval = scenario.backup.as_ref().and_then(|backup| backup.every);
-            }
-            (
-                RunCheck::Record(ScopedCheck {
-                    spec:
-                        Spec::LostWrites(_)
-                        | Spec::Set
-                        | Spec::Log
-                        | Spec::Counter
-                        | Spec::QueueOf(_)
-                        | Spec::Linearizable,
-                    scope,
-                    ..
-                }),
-                Some(workload),
-            ) => *scope = Scope::VisibleWithin(workload.visible_within().0),
-            _ => {}
-        }
         check
     });
-    checks.collect()
+    let defaults = scenario.default_checks.iter().cloned();
+    let defaults = defaults.map(|check| RunCheck::Default(complete_check(scenario, check).into()));
+    written.chain(defaults).collect()
+}
+
+/// Gives a check the settings that it needs from other parts of the scenario.
+fn complete_check(scenario: &Scenario, mut check: RunCheck) -> RunCheck {
+    let api = scenario.workload.as_ref().filter(|workload| workload.http().is_some());
+    match (&mut check, api) {
+        (RunCheck::Protection(ProtectionCheck::DataLoss(loss), _), _) => {
+            loss.backup_interval = scenario.backup.as_ref().and_then(|backup| backup.every);
+        }
+        (
+            RunCheck::Record(ScopedCheck {
+                spec:
+                    Spec::LostWrites(_)
+                    | Spec::Set
+                    | Spec::Log
+                    | Spec::Counter
+                    | Spec::QueueOf(_)
+                    | Spec::Linearizable,
+                scope,
+                ..
+            }),
+            Some(workload),
+        ) => *scope = Scope::VisibleWithin(workload.visible_within().0),
+        _ => {}
+    }
+    check
 }
 
 /// Whether this build of firedrill contains the client.

@@ -11,7 +11,9 @@ use firedrill_probe::tls::{AtAddress, Encryption, Options, Protocol, Rules};
 use firedrill_record::inventory::AddressBook;
 use firedrill_scenario::fault::{Leaders, SeededRng, Selector};
 use firedrill_scenario::plan::Plan;
-use firedrill_scenario::{ClientSpec, PostgresClient, Scenario, TlsProbe, TlsProtocol, TlsVersion};
+use firedrill_scenario::{
+    ClientSpec, PostgresClient, Scenario, TlsProbe, TlsProtocol, TlsVerify, TlsVersion,
+};
 
 /// How many paths a port that redirects to HTTPS is asked for.
 const PATHS_MAX: usize = 10;
@@ -42,10 +44,10 @@ pub(super) fn create(
     let protocol = protocol(scenario, spec);
     let paths = request_paths(scenario, spec);
     let tls = tls_settings(scenario, spec);
-    let trust = match (&tls.ca, &tls.server_name) {
-        (None, _) => Trust::Anything,
-        (_, None) => Trust::Authority,
-        _ => Trust::Name,
+    let trust = match spec.verify {
+        TlsVerify::Name => Trust::Name,
+        TlsVerify::Authority => Trust::Authority,
+        TlsVerify::None => Trust::Anything,
     };
     let mut config = tls.config_for(trust)?;
     // A resumed session would hide a new certificate.
@@ -107,17 +109,28 @@ fn request_paths(scenario: &Scenario, spec: &TlsProbe) -> Vec<String> {
     paths.into_iter().take(PATHS_MAX).collect()
 }
 
-/// The probe's TLS options, with the client's certificate unless it has its own.
+/// The probe's TLS options. The client's fill in those that it lacks.
 fn tls_settings(scenario: &Scenario, spec: &TlsProbe) -> Tls {
     let mut options = spec.options();
-    // A server that demands a certificate answers no request without one.
-    if options.cert.is_none()
-        && let Some(client) = spec.client(scenario).and_then(ClientSpec::tls)
-    {
-        options.cert = client.cert.clone();
-        options.key = client.key.clone();
+    let client = spec.client(scenario);
+    if let Some(of_client) = client.and_then(ClientSpec::tls).cloned() {
+        // A server that demands a certificate answers no request without one.
+        if options.cert.is_none() {
+            options.cert = of_client.cert;
+            options.key = of_client.key;
+        }
+        options.ca = options.ca.or(of_client.ca);
+        options.server_name = options.server_name.or(of_client.server_name);
     }
+    options.server_name = options.server_name.or_else(|| host_of_url(client?));
     super::tls_config(options)
+}
+
+/// The host name in the `url` of a client.
+fn host_of_url(client: &ClientSpec) -> Option<String> {
+    let http = client.http().filter(|http| http.node_access().is_none())?;
+    let url = reqwest::Url::parse(http.url.as_ref()?.reveal()?).ok()?;
+    url.domain().map(String::from)
 }
 
 /// Reads the rules of PostgreSQL as the client, or else as this user, without a password.

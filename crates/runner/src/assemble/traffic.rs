@@ -11,6 +11,7 @@ use firedrill_core::model::Model;
 use firedrill_core::secret::Secret;
 use firedrill_http::client::Access;
 use firedrill_judge::RunCheck;
+use firedrill_judge::normal::BackToNormalCheck;
 use firedrill_record::history::traffic::RequiredGroups;
 use firedrill_record::history::{Call, Step};
 use firedrill_scenario::{ClientSpec, HttpClient, Scenario, split_url};
@@ -46,7 +47,7 @@ pub(super) fn options(prepared: &Prepared) -> Options {
         has_node_fault,
         is_trial: prepared.is_trial,
         required: required_groups(prepared),
-        limit_of_links: limit_of_links(&prepared.scenario),
+        back_to_normal: back_to_normal(&prepared.scenario),
         ..Options::default()
     }
 }
@@ -73,17 +74,17 @@ fn acts_on_node(condition: Condition) -> bool {
     !Condition { commands: Default::default(), ..condition }.is_healthy()
 }
 
-/// The longest limit of a check `back-to-normal`. The traffic that tests cause ends with them, so a drill with tests
-/// does not wait for it.
-fn limit_of_links(scenario: &Scenario) -> Option<Duration> {
+/// The check `back-to-normal` with the longest limit. The traffic that tests cause ends with them, so a drill with
+/// tests does not wait for it.
+fn back_to_normal(scenario: &Scenario) -> Option<BackToNormalCheck> {
     if !scenario.tests.is_empty() {
         return None;
     }
-    let limits = scenario.checks.iter().filter_map(|check| match &check.value {
-        RunCheck::BackToNormal(check, _) => Some(check.within.0),
+    let checks = scenario.all_checks().filter_map(|check| match check {
+        RunCheck::BackToNormal(check, _) => Some(check),
         _ => None,
     });
-    limits.max()
+    checks.max_by_key(|check| check.within).cloned()
 }
 
 /// The groups of `reaches` that a fault may affect.

@@ -151,9 +151,6 @@ impl Faults<'_> {
         if effect.conditions.values().any(|condition| condition.is_out_of_memory) {
             self.context.emit(EventKind::Sample(Sample::of_filled_memory(id, self.context.now())));
         }
-        if fault.has_default_how {
-            self.observers.traffic.record_default_loss(id, &effect.conditions);
-        }
         self.context.emit(EventKind::Injecting { id, what: effect.what.clone() });
         self.observers.probes.all().for_each(|probe| probe.mark_fault(true));
     }

@@ -101,6 +101,7 @@ pub(super) async fn run(
         let whole_system = stage.whole_system(inventory);
         let waits = (&readiness, &whole_system);
         let result = stage.follow_plan(&mut timeline, &faults, waits, commands).await;
+        whole_system.record_failing_nodes();
         stage.end_load(&timeline, &readiness);
         *healed = timeline.last_heal();
         stage.review_faults(&timeline, &faults, &whole_system, result).await
@@ -226,12 +227,14 @@ impl<'a> LoadStage<'a> {
     }
 
     fn whole_system(&'a self, inventory: &'a Inventory) -> WholeSystem<'a> {
-        let DrillParts { context, options, nodes, .. } = *self.drill;
+        let DrillParts { context, options, nodes, monitor, .. } = *self.drill;
         let scenario = options.admission.as_ref().map(|prepared| &prepared.scenario);
         WholeSystem {
             context,
             nodes,
             traffic: &self.traffic,
+            systems: self.clients.systems,
+            monitor,
             groups: options.groups.all.iter().map(|group| group.record()).collect(),
             inventory,
             ready_timeout: scenario.map_or(Ready::default().timeout.0, Scenario::ready_timeout),
@@ -323,7 +326,9 @@ impl<'a> LoadStage<'a> {
             context.stop.soft.run_until_cancelled(Box::pin(reviews)).await;
         }
         if result.is_ok() && timeline.last_heal().is_some() {
-            context.unless_stopped(self.primaries.count_at_end(&faults.runbooks)).await?;
+            let scenario = self.drill.options.admission.as_ref().map(|prepared| &prepared.scenario);
+            let within = scenario.map(Scenario::time_to_step_down).unwrap_or_default();
+            context.unless_stopped(self.primaries.count_at_end(&faults.runbooks, within)).await?;
         }
         result
     }

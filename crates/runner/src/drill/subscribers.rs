@@ -14,8 +14,10 @@ use super::timeline::Timeline;
 use crate::error::Abort;
 use firedrill_agent::open_files;
 use firedrill_core::event::EventKind;
+use firedrill_judge::Code;
+use firedrill_judge::delivery::MessageCheck;
 use firedrill_record::history::Time;
-use firedrill_record::history::run::Stage;
+use firedrill_record::history::run::{Run, Stage};
 use firedrill_record::inventory::NodeId;
 use firedrill_workload::client::Driver;
 use firedrill_workload::messages::{self, NEWCOMERS_PER_SERVER, Subscribers};
@@ -23,6 +25,9 @@ use firedrill_workload::remote::RemoteLoad;
 
 /// The files that a drill needs in addition to those of its clients.
 const OTHER_FILES: u64 = 256;
+
+/// How often the record is judged while messages are missing.
+const PENDING_PERIOD: Duration = Duration::from_secs(2);
 
 /// The options for the model `messages`.
 #[derive(Debug, Clone)]
@@ -33,6 +38,8 @@ pub struct Messaging {
     pub within: Duration,
     /// The longest limit of a check, for which the load may continue after the last heal. `None`: it does not.
     pub extension: Option<Duration>,
+    /// The default check `delivery`. The drain lasts beyond `within` only while it misses messages.
+    pub default_check: Option<MessageCheck>,
     /// Whether the connections pass through a proxy in this process, which needs two more files for each.
     pub is_proxied: bool,
 }
@@ -153,6 +160,39 @@ impl<'a> Audience<'a> {
         let within = messaging.within;
         self.context.emit(EventKind::Stage(Stage::Drain));
         self.context.emit(EventKind::Draining { within, limit: subscribers.drain_limit(within) });
-        self.context.unless_stopped(subscribers.drain(within)).await?.map_err(Abort::failed)
+        let drain = async {
+            subscribers.listen(within).await;
+            if let Some(check) = &messaging.default_check {
+                self.await_missing_messages(check).await;
+            }
+            subscribers.finish().await
+        };
+        self.context.unless_stopped(drain).await?.map_err(Abort::failed)
+    }
+
+    /// Waits while a check misses messages whose time is not over.
+    async fn await_missing_messages(&self, check: &MessageCheck) {
+        // The time of a message pauses while its subscriber is disconnected.
+        let deadline = self.context.now() + check.within() * 2;
+        if self.has_pending_messages(check).await {
+            let what = "acknowledged messages are missing".into();
+            self.context.emit(EventKind::NotBackYet { what, remaining: check.within() });
+            while self.context.now() < deadline && self.has_pending_messages(check).await {
+                tokio::time::sleep(PENDING_PERIOD).await;
+            }
+        }
+    }
+
+    /// Whether a check would lack its verdict if the drain ended now, because messages may still arrive.
+    async fn has_pending_messages(&self, check: &MessageCheck) -> bool {
+        let history = self.context.history();
+        let check = check.clone();
+        let now = self.context.now();
+        let judge = move || {
+            let mut run = Run::read(&history).ok()?;
+            run.subscriptions.as_mut()?.drained = Some(now);
+            Some(check.check(&run).code)
+        };
+        tokio::task::spawn_blocking(judge).await.ok().flatten() == Some(Code::NotDrained)
     }
 }

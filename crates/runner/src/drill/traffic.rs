@@ -10,8 +10,9 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::context::Context;
-use firedrill_core::condition::{Condition, Life, Links, Peer, Port};
+use firedrill_core::condition::{Condition, Links, Peer, Port};
 use firedrill_core::event::EventKind;
+use firedrill_judge::normal::BackToNormalCheck;
 use firedrill_judge::traffic::{Share, unreached_warnings};
 use firedrill_record::history::mildness::MildFault;
 use firedrill_record::history::run::Run;
@@ -56,8 +57,8 @@ pub struct Options {
     pub required: Option<RequiredGroups>,
     /// The nodes for whose return to the load a check waits, each with its limit after the last heal.
     pub awaited: Vec<(NodeId, Duration)>,
-    /// The limit of the check `back-to-normal`, if the load waits for the links between groups.
-    pub limit_of_links: Option<Duration>,
+    /// The check `back-to-normal`, if the load waits for it.
+    pub back_to_normal: Option<BackToNormalCheck>,
     /// See [`crate::RunOptions::agents_for`].
     pub agents_for: BTreeMap<NodeId, Condition>,
 }
@@ -118,13 +119,6 @@ impl<'a> TrafficRecorder<'a> {
         let called = &self.called_addresses();
         for spared in containers.spared(ZoneLoss { zone, conditions, called }).await {
             self.context.emit(EventKind::Spared(spared));
-        }
-    }
-
-    /// Records whether the loss of a zone that names no `how` kills nodes.
-    pub fn record_default_loss(&self, fault: u32, conditions: &BTreeMap<NodeId, Condition>) {
-        if conditions.values().any(|condition| condition.life == Life::Killed) {
-            self.record(TrafficObservation::KilledByDefault(fault));
         }
     }
 
@@ -244,15 +238,15 @@ impl<'a> TrafficRecorder<'a> {
     }
 
     fn record(&self, observation: TrafficObservation) {
-        if !self.options.awaited.is_empty() || self.options.limit_of_links.is_some() {
+        if !self.options.awaited.is_empty() || self.options.back_to_normal.is_some() {
             self.so_far.lock().add(observation.clone());
         }
         self.context.emit(EventKind::Traffic(observation));
     }
 
-    /// See [`Options::limit_of_links`].
-    pub fn limit_of_links(&self) -> Option<Duration> {
-        self.options.limit_of_links
+    /// See [`Options::back_to_normal`].
+    pub fn back_to_normal(&self) -> Option<&BackToNormalCheck> {
+        self.options.back_to_normal.as_ref()
     }
 
     /// The traffic so far. It is empty unless a check waits for it.

@@ -1,5 +1,5 @@
 //! Waits for the parts of the system that the clients do not see: for nodes that have died since the last heal, and for
-//! the links of the check `back-to-normal`. The judge has both rules.
+//! the links and the nodes of the check `back-to-normal`. The judge has both rules.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -8,19 +8,25 @@ use parking_lot::Mutex;
 use tokio::time::sleep;
 
 use super::context::Context;
+use super::groups::Systems;
+use super::monitor::Monitor;
 use super::nodes::NodeStates;
 use super::timeline::{TICK, Timeline};
 use super::traffic::TrafficRecorder;
 use firedrill_core::event::EventKind;
 use firedrill_judge::crashes::{Crashes, Stability};
-use firedrill_judge::normal::{self, GroupLink, LinkState, NormalTraffic};
+use firedrill_judge::normal::{self, BackToNormalCheck, GroupLink, LinkState, NormalTraffic};
 use firedrill_record::history::Change;
 use firedrill_record::history::crash_loop::CrashLoop;
+use firedrill_record::history::failing_node::FailingNode;
 use firedrill_record::history::run::GroupRecord;
 use firedrill_record::inventory::{Inventory, NodeId};
 
 /// How long after its limit a link is given up, if no further samples of the traffic arrive.
 const SAMPLE_MARGIN: Duration = Duration::from_secs(10);
+
+/// The operations of this time show whether the service is down.
+const RECENT: Duration = Duration::from_secs(2);
 
 /// Something that is not back.
 pub(super) struct Missing {
@@ -34,6 +40,8 @@ pub(super) struct WholeSystem<'a> {
     pub context: &'a Context,
     pub nodes: &'a NodeStates,
     pub traffic: &'a TrafficRecorder<'a>,
+    pub systems: &'a Systems,
+    pub monitor: &'a Monitor,
     pub groups: Vec<GroupRecord>,
     pub inventory: &'a Inventory,
     /// How long a node may crash before it has to stay up.
@@ -50,23 +58,72 @@ impl WholeSystem<'_> {
 
     /// A node or a link that the check `back-to-normal` still waits for.
     pub fn missing_for_check(&self, timeline: &Timeline) -> Option<Missing> {
-        // A little longer than the limit, so that the record shows that it was missed.
-        let wait = self.traffic.limit_of_links()? + TICK;
+        let check = self.traffic.back_to_normal()?;
+        // A default adds nothing to a service that is still down, and must not make that failure take longer.
+        if check.is_lenient && self.is_service_down() {
+            return None;
+        }
+        let origin = check.origin(last_heal(timeline)?);
         let now = self.context.now();
-        let dead_nodes = normal::dead_nodes(&self.nodes.events.lock(), last_heal(timeline)?, now);
-        let Some((node, since)) = dead_nodes.into_iter().min_by_key(|(_, since)| *since) else {
-            return self.missing_link(timeline);
+        let dead_nodes = normal::dead_nodes(&self.nodes.events.lock(), origin, now);
+        let dead = dead_nodes.into_iter().map(|(node, since)| (since, format!("{node} is dead")));
+        let failing =
+            self.failing_nodes().into_iter().map(|FailingNode { node, since, .. }| {
+                (since.max(origin), format!("{node} does not serve"))
+            });
+        let Some((since, what)) = dead.chain(failing).min() else {
+            return self.missing_link(check, timeline);
         };
-        if now >= since + wait {
+        // A little longer than the limit, so that the record shows that it was missed.
+        let deadline = since + check.within.0 + TICK;
+        if now >= deadline {
             // The check has failed. Each restart of that node would begin a new wait for its links.
             return None;
         }
-        Some(Missing { what: format!("{node} is dead"), remaining: (since + wait).since(now) })
+        Some(Missing { what, remaining: deadline.since(now) })
+    }
+
+    /// Whether operations have ended lately, and hardly any has succeeded.
+    fn is_service_down(&self) -> bool {
+        let recent = self.monitor.over_last(self.context.now(), RECENT);
+        recent.ok * 10 < recent.all()
+    }
+
+    /// The nodes that no longer serve the workload, although nothing has given them a reason.
+    fn failing_nodes(&self) -> Vec<FailingNode> {
+        // A runbook may leave a zone out of service.
+        if !self.nodes.runbook_commands.lock().is_empty() {
+            return vec![];
+        }
+        let now = self.context.now();
+        let down = self.nodes.down();
+        let excused = self.nodes.excused.lock();
+        // A member of a group with a leader may have returned as a standby.
+        let may_be_standby = |node: &NodeId| {
+            self.systems.groups.iter().any(|system| {
+                system.watched_leader().is_some_and(|leader| leader != *node)
+                    && system.group.as_ref().is_some_and(|group| group.nodes.contains(node))
+            })
+        };
+        let mut all = self.systems.workload.driver.failing_nodes();
+        all.retain(|(node, _)| {
+            !down.contains(node)
+                && !excused.iter().any(|(other, _)| other == node)
+                && !may_be_standby(node)
+        });
+        all.into_iter().map(|(node, time)| FailingNode::new(node, now - time, now)).collect()
+    }
+
+    /// Records the nodes that do not serve at the end of the load.
+    pub fn record_failing_nodes(&self) {
+        for node in self.failing_nodes() {
+            self.context.emit(EventKind::FailingNode(node));
+        }
     }
 
     /// A link that has not returned since the last heal, and still has time for that.
-    fn missing_link(&self, timeline: &Timeline) -> Option<Missing> {
-        let limit = self.traffic.limit_of_links()?;
+    fn missing_link(&self, check: &BackToNormalCheck, timeline: &Timeline) -> Option<Missing> {
+        let limit = check.within.0;
         let faults = timeline.spans_to_recover();
         let first_fault =
             faults.iter().filter_map(|fault| Some(fault.injected.as_ref()?.issued)).min()?;
@@ -82,11 +139,14 @@ impl WholeSystem<'_> {
             if lost_links.contains(link) || !normal.has_both_ends(link, &retired) {
                 continue;
             }
-            let LinkState::Missing(from, to) = normal.state(link, &traffic, heal, now) else {
+            let state = normal.state(link, &traffic, heal, now);
+            let (LinkState::Missing(from, _), Some(absence)) = (state, check.absence(state, heal))
+            else {
                 continue;
             };
+            let from = from.max(check.origin(heal));
             let is_overdue = now > (from + limit).max(heal.effective) + SAMPLE_MARGIN;
-            if to.since(from) <= limit && !is_overdue {
+            if absence <= limit && !is_overdue {
                 let remaining = (from + limit).since(now);
                 return Some(Missing { what: normal::describe_missing(link), remaining });
             }

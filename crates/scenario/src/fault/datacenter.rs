@@ -20,7 +20,7 @@ use firedrill_record::inventory::NodeId;
 pub struct DatacenterLoss {
     /// The datacenter.
     pub zone: Zone,
-    /// How it fails. Default: kill, but cut for a site on Kubernetes. External nodes are always cut off from their
+    /// How it fails. Default: dark, but cut for a site on Kubernetes. External nodes are always cut off from their
     /// callers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub how: Option<Loss>,
@@ -32,10 +32,10 @@ pub struct DatacenterLoss {
 pub enum Loss {
     /// Let its nodes fall silent at one instant and die, as in a real outage. On Kubernetes, their pods go through what
     /// they would on machines that have died.
+    #[default]
     Dark,
     /// Kill its nodes, which closes their connections, and prevent restarts in the datacenter until the heal. On
     /// Kubernetes, this taints all Kubernetes nodes of the datacenter.
-    #[default]
     Kill,
     /// Cut the network uplink: the nodes keep running, but can reach neither other datacenters nor the clients. On
     /// Kubernetes, they reach only each other and their Kubernetes nodes.
@@ -93,10 +93,12 @@ impl DatacenterLoss {
                 }
             }
         };
-        let mut what = self.describe(&describe_zone(&zone, &victims));
-        if how != Loss::Cut && ended.is_empty() {
-            what += ", by a cut";
-        }
+        let zone = describe_zone(&zone, &victims);
+        let what = if how != Loss::Cut && ended.is_empty() {
+            format!("lose {zone}, by a cut")
+        } else {
+            self.describe(&zone)
+        };
         conditions.extend(ended.into_iter().map(|node| (node, end.clone())));
         Ok(Effect { what, victims, conditions })
     }

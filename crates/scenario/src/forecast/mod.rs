@@ -197,8 +197,8 @@ fn timeout_before_limit(name: &str, limits: &Latency, workload: &Workload) -> Op
     let all = [("p50", p50), ("p90", p90), ("p99", p99), ("p999", p999), ("max", max)];
     let all = all.into_iter().filter_map(|(field, limit)| Some((field, limit?)));
     let (field, limit): (_, Span) = all.max_by_key(|(_, limit)| limit.0)?;
-    (limit.0 > workload.timeout.0)
-        .then(|| text::timeout_before_limit(name, field, limit, workload.timeout))
+    (limit.0 > workload.timeout().0)
+        .then(|| text::timeout_before_limit(name, field, limit, workload.timeout()))
 }
 
 fn hidden_loss(workload: &Workload) -> Option<String> {

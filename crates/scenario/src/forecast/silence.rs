@@ -3,6 +3,7 @@
 use super::{judged, text};
 use crate::Scenario;
 use crate::plan::{Plan, PlannedFault};
+use crate::workload::SHORT_TIMEOUT;
 use firedrill_core::condition::{Condition, Delivery, Life, Peer};
 use firedrill_judge::spec::{Recovery, Since};
 
@@ -13,8 +14,11 @@ pub fn late_timeout(
     scenario: &Scenario,
     plan: &Plan,
 ) -> Option<String> {
-    let timeout = scenario.workload.as_ref()?.timeout;
-    if timeout.0 < rule.within.0 {
+    let workload = scenario.workload.as_ref()?;
+    let timeout = workload.timeout();
+    // Clients get the long default only if their balancer does not depend on it.
+    let is_long_default = workload.written_timeout.is_none() && timeout > SHORT_TIMEOUT;
+    if timeout.0 < rule.within.0 || is_long_default {
         return None;
     }
     let fault = silent_fault(rule, scenario, plan)?;

@@ -51,7 +51,7 @@ fn merge_at(path: &[&str], inherited: &mut Node, mut own: Node) {
 }
 
 fn merge_fields(path: &[&str], inherited: &mut Vec<Entry>, own: Vec<Entry>) {
-    for mut entry in own {
+    for entry in own {
         if entry.value.is_written_null() {
             inherited.retain(|old| old.key != entry.key);
             continue;
@@ -62,19 +62,38 @@ fn merge_fields(path: &[&str], inherited: &mut Vec<Entry>, own: Vec<Entry>) {
             merge_at(&path, &mut old.value, entry.value);
             continue;
         }
-        if let (["checks"], Value::List(checks)) = (&path[..], &mut entry.value.value) {
-            checks.retain(|check| !is_removal(check));
-        }
         inherited.push(entry);
     }
 }
 
-/// Each check replaces the inherited ones of its kind.
+/// An entry `KIND: null` stays in the list, because it also removes a default check.
 fn merge_checks(inherited: &mut Vec<Node>, own: Vec<Node>) {
-    for kind in own.iter().filter_map(Node::variant) {
-        inherited.retain(|old| !old.variant().is_some_and(|old| old.eq_ignore_ascii_case(kind)));
-    }
-    inherited.extend(own.into_iter().filter(|check| !is_removal(check)));
+    inherited.retain(|old| !own.iter().any(|new| replaces(new, old)));
+    inherited.extend(own);
+}
+
+/// Whether a check replaces an inherited one: that has its kind, and its `name` and `group` if it has any.
+fn replaces(new: &Node, old: &Node) -> bool {
+    let is_same_kind =
+        new.variant().zip(old.variant()).is_some_and(|(a, b)| a.eq_ignore_ascii_case(b));
+    is_same_kind
+        && ["name", "group"].into_iter().all(|field| {
+            parameter(new, field).is_none_or(|value| parameter(old, field) == Some(value))
+        })
+}
+
+fn parameter<'a>(check: &'a Node, name: &str) -> Option<&'a str> {
+    let parameters = check.entries().first()?.value.entries();
+    parameters.iter().find(|entry| entry.key.eq_ignore_ascii_case(name))?.value.text()
+}
+
+/// Takes the entries `KIND: null` out of a scenario's checks, and returns their kinds.
+pub fn take_removals(root: &mut Node) -> Vec<String> {
+    let Some(Node { value: Value::List(checks), .. }) = root.field_mut("checks") else {
+        return vec![];
+    };
+    let removals = checks.extract_if(.., |check| is_removal(check));
+    removals.filter_map(|check| check.variant().map(str::to_lowercase)).collect()
 }
 
 /// Whether an entry of `checks` is `KIND: null`. One with an unknown kind is not, so that decoding reports it.

@@ -15,6 +15,7 @@ mod tests;
 use std::path::Path;
 
 use self::layers::Layer;
+pub(crate) use self::merge::take_removals;
 use crate::error::InheritanceError;
 use crate::error::place::Place;
 use crate::source::diagnostic::{Diagnostic, Sources};

@@ -278,6 +278,8 @@ impl<'a> Builder<'a> {
         }
         // The user has not asked for a number of endless faults, so they stop at their share of the limit.
         let share_end = FAULTS_MAX.min(self.count() + FAULTS_MAX / self.scenario.faults.len());
+        let planned_before = self.planned.len();
+        let omitted_before = self.omitted.len();
         for (turn, (at, length)) in times.into_iter().enumerate() {
             if step.is_endless() && self.count() >= share_end {
                 break;
@@ -298,6 +300,11 @@ impl<'a> Builder<'a> {
                 planned.fault.text = Some(crate::flow_yaml(&spec.to_value()));
             }
             step.runbook.assign(self.planned[first..].iter_mut().map(|planned| &mut planned.fault));
+        }
+        if self.planned.len() == planned_before
+            && let Some(Omitted { why, .. }) = self.omitted.get(omitted_before)
+        {
+            self.refuse(step.place, PlanError::AllOmitted(why.clone()));
         }
         let of_step = self.planned.iter_mut().filter(|planned| planned.order.0 == index);
         for (turn, Planned { fault, .. }) in of_step.enumerate() {

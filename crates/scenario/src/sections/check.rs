@@ -1,22 +1,23 @@
 //! The fields `group`, `of`, `region`, `timeouts`, `wait` and `until` of checks. The released parameters of checks
 //! can get no new field, so these are taken out of the tree before it is decoded.
 
-use serde_json::json;
-
 use crate::Scenario;
 use crate::fault::{At, Place};
-use crate::workload::Workload;
+use crate::workload::SHORT_TIMEOUT;
 use crate::yaml::tree::{Entry, Node, Value};
-use firedrill_core::model::Model;
-use firedrill_judge::{REGIONAL, RunCheck, SCOPED, Scope, Timeouts};
+use firedrill_judge::spec::Since;
+use firedrill_judge::{AlertUntil, REGIONAL, RunCheck, SCOPED, Scope, Spec, Timeouts};
 use firedrill_record::quantity::Span;
+
+/// A healthy entry may need this long for an answer.
+const WAIT_MIN: Span = Span::millis(300);
 
 /// These fields of one check.
 pub(crate) struct Options {
     scope: At<Scope>,
     timeouts: Timeouts,
     wait: Option<Span>,
-    until_heal: bool,
+    until: AlertUntil,
     region: Option<String>,
 }
 
@@ -25,6 +26,20 @@ impl Scenario {
     pub(crate) fn scopes(&self) -> impl Iterator<Item = (&At<RunCheck>, At<&Scope>)> {
         let all = self.checks.iter().zip(&self.scope_places);
         all.map(|(check, place)| (check, At { value: check.scope(), place: *place }))
+    }
+
+    /// Shortens the default `timeout` of users with regions to a third of the limit of `recovery`. They leave a silent
+    /// entry only after that time, which must not fail the limit.
+    pub(crate) fn limit_wait_at_entries(&mut self) {
+        let limits = self.record_checks().filter_map(|check| match check.value {
+            Spec::Recovery(rule) if rule.from == Since::Injection => Some(rule.within.0),
+            _ => None,
+        });
+        let Some(limit) = limits.min() else { return };
+        if let Some(workload) = self.workload.as_mut().filter(|load| !load.regions.is_empty()) {
+            let wait = Span::millis((limit / 3).as_millis() as u64);
+            workload.wait_at_entries = Some(wait.clamp(WAIT_MIN, SHORT_TIMEOUT));
+        }
     }
 
     /// Gives the checks the fields that [`take_options`] has returned.
@@ -36,37 +51,10 @@ impl Scenario {
                 check.scope = options.scope.value;
                 check.timeouts = options.timeouts;
                 check.wait = options.wait.map(|wait| wait.0);
-                check.until_heal = options.until_heal;
+                check.until = options.until;
             }
         }
     }
-
-    /// Applies `check_data`.
-    pub(crate) fn add_data_check(&mut self) {
-        let Some(At { value: true, place }) = self.check_data else { return };
-        let Some(value) = self.workload.as_ref().and_then(data_check) else {
-            return;
-        };
-        if self.checks.iter().all(|check| check.name() != value.name()) {
-            self.checks.push(At { value, place });
-            self.scope_places.push(place);
-        }
-    }
-}
-
-/// The mildest check that finds lost data. `None`: the model has no data.
-fn data_check(workload: &Workload) -> Option<RunCheck> {
-    let guarantee =
-        if workload.client.may_drop_messages() { "at-most-once" } else { "at-least-once" };
-    let check = match workload.model {
-        Model::Requests | Model::Access => return None,
-        Model::Bank => json!("bank"),
-        Model::Messages => json!({"delivery": {
-            "guarantee": guarantee, "order": "none", "within": "60s", "from": "heal"
-        }}),
-        _ => json!({"lost-writes": {}}),
-    };
-    serde_json::from_value(check).ok()
 }
 
 /// Removes these fields from the checks in a scenario's tree, and returns them for each check. Adds the place of each
@@ -92,7 +80,11 @@ pub(crate) fn take_options(root: &mut Node, invalid: &mut Vec<(Place, String)>) 
             Some("ignore") => Timeouts::Ignore,
             _ => Timeouts::Count,
         };
-        let until_heal = word("alert", "until", &["heal"]).is_some();
+        let until = match word("alert", "until", &["recovery", "heal", "any"]) {
+            Some("heal") => AlertUntil::Heal,
+            Some("any") => AlertUntil::Any,
+            _ => AlertUntil::Recovery,
+        };
         let wait = take_field(check, "lost-writes", "wait").and_then(|At { value, place }| {
             value
                 .parse()
@@ -101,7 +93,7 @@ pub(crate) fn take_options(root: &mut Node, invalid: &mut Vec<(Place, String)>) 
         });
         let region =
             REGIONAL.iter().find_map(|name| Some(take_field(check, name, "region")?.value));
-        Options { region, scope: scope.unwrap_or_default(), timeouts, wait, until_heal }
+        Options { region, scope: scope.unwrap_or_default(), timeouts, wait, until }
     };
     let Value::Map(fields) = &mut root.value else { return vec![] };
     match fields.iter_mut().find(|entry| is_named(entry, "checks")).map(|e| &mut e.value.value) {

@@ -6,6 +6,7 @@ pub mod calendar;
 pub(crate) mod calls;
 pub(crate) mod check;
 pub(crate) mod commands;
+pub(crate) mod default_checks;
 pub(crate) mod explore;
 pub(crate) mod group;
 pub(crate) mod improvise;

@@ -39,13 +39,19 @@ pub struct TlsProbe {
     pub user: Option<String>,
     /// The database for which PostgreSQL is asked. Default: that of the nodes' client, or else postgres.
     pub database: Option<String>,
-    /// A PEM file with the authorities that must have signed their certificates. Default: any.
+    /// What their certificates must have: the right `name` and authority, only the `authority`, or with `none`, neither.
+    /// Default: `name`.
+    #[serde(default)]
+    pub verify: TlsVerify,
+    /// A PEM file with the authorities that must have signed their certificates. Default: that of the nodes' client, or
+    /// else the authorities that this machine trusts.
     ca: Option<std::path::PathBuf>,
     /// A PEM file with the probe's own certificate. Needs `key`. Default: that of the nodes' client.
     cert: Option<std::path::PathBuf>,
     /// A PEM file with the key of `cert`.
     key: Option<std::path::PathBuf>,
-    /// The name to ask for, and with `ca`, to expect in their certificates.
+    /// The name to ask for, and to expect in their certificates. Default: that of the nodes' client, or the host of its
+    /// `url`. Otherwise a certificate may have the name or the address of its node.
     server_name: Option<String>,
     /// How long to wait for a node. Default: 2s.
     #[serde(default = "timeout", deserialize_with = "bounds::positive_duration")]
@@ -74,6 +80,19 @@ pub enum TlsVersion {
     /// TLS 1.3.
     #[serde(rename = "1.3")]
     V13,
+}
+
+/// What the probe verifies of a certificate.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum TlsVerify {
+    /// Its name and its authority.
+    #[default]
+    Name,
+    /// Only its authority.
+    Authority,
+    /// Neither.
+    None,
 }
 
 /// Whether clients without TLS are accepted.

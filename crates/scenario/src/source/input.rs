@@ -19,12 +19,22 @@ pub struct Input<'a> {
     pub config: Option<&'a ConfigFile>,
     /// Pairs of path and value that replace parts of the scenario, such as `("workload.rate", "100/s")`.
     pub overrides: &'a [(String, String)],
+    /// Whether the text is that of a run which was stored before drills had default checks.
+    pub predates_defaults: bool,
 }
 
 impl<'a> Input<'a> {
     /// A text that nothing changes, and that cannot extend a file.
     pub fn new(file: &'a str, text: &'a str) -> Input<'a> {
-        Input { file, text, files: &NoFiles, environment: None, config: None, overrides: &[] }
+        Input {
+            file,
+            text,
+            files: &NoFiles,
+            environment: None,
+            config: None,
+            overrides: &[],
+            predates_defaults: false,
+        }
     }
 }
 

@@ -104,8 +104,13 @@ fn flow(node: &Node) -> String {
         _ if node.is_null() => "null".into(),
         Value::Scalar { text, plain } => scalar(text, *plain),
         Value::List(items) => list(items.iter().map(flow)),
-        Value::Map(entries) => mapping(entries.iter().map(|e| (&e.key, flow(&e.value)))),
+        Value::Map(entries) => mapping(entries.iter().map(|e| (&e.key, flow_field(&e.value)))),
     }
+}
+
+/// A key without a value must not get a written `null`, which would remove a check.
+fn flow_field(value: &Node) -> String {
+    if value.is_null() && !value.is_written_null() { String::new() } else { flow(value) }
 }
 
 /// Writes each entry of a list or a mapping on its own lines.

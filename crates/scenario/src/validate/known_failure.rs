@@ -22,7 +22,7 @@ impl Rules<'_> {
             return;
         }
         let mut known: BTreeSet<String> = case_names(&scenario.checks).into_iter().collect();
-        known.extend(scenario.checks.iter().map(|check| check.name().to_string()));
+        known.extend(scenario.all_checks().map(|check| check.name().to_string()));
         known.extend(scenario.tests.iter().map(|test| format!("test {}", test.name())));
         for name in mark.check.iter().filter(|name| !known.contains(&name.value)) {
             let known = known.iter().cloned().collect();

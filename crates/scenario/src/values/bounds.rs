@@ -76,6 +76,11 @@ pub fn timeout<'de, D: Deserializer<'de>>(d: D) -> Result<Span, D::Error> {
     }
 }
 
+/// Like [`timeout`], for a field that may be missing.
+pub fn optional_timeout<'de, D: Deserializer<'de>>(d: D) -> Result<Option<Span>, D::Error> {
+    timeout(d).map(Some)
+}
+
 /// The URL of a service.
 pub fn url<'de, D: Deserializer<'de>>(d: D) -> Result<Option<At<Secret>>, D::Error> {
     let url = At::<Secret>::deserialize(d)?;

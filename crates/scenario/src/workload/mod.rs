@@ -83,9 +83,13 @@ pub struct Workload {
     /// spread
     /// evenly. Default: each connection resolves the name.
     pub dns_cache: Option<At<Span>>,
-    /// Timeout of an operation, after which its outcome is unknown. 1ms to 10m. Default: 1s.
-    #[serde(default = "timeout_default", deserialize_with = "bounds::timeout")]
-    pub timeout: Span,
+    /// Timeout of an operation, after which its outcome is unknown. 1ms to 10m. Default: up to 10s with the client
+    /// `http`, and otherwise 1s.
+    #[serde(default, rename = "timeout", deserialize_with = "bounds::optional_timeout")]
+    pub written_timeout: Option<Span>,
+    /// The default of `timeout` with `regions`, if a limit needs a shorter one than usual.
+    #[serde(skip)]
+    pub(crate) wait_at_entries: Option<Span>,
     /// Keep the clients' data in running containers and pods after the drill. Default: remove it, unless the drill
     /// failed.
     #[serde(default)]
@@ -153,11 +157,37 @@ impl Reconnect {
 fn keys_default() -> At<u32> {
     At::without_place(10)
 }
-fn timeout_default() -> Span {
-    Span::secs(1)
-}
+
+/// How long users wait for an answer. A proxy needs some seconds to leave a silent server.
+const USERS_TIMEOUT_SECONDS: f64 = 10.0;
+/// The operations that may hang at once because of that wait. Many servers have only 1024 files.
+const HANGING_MAX: u32 = 1000;
+/// The timeout of clients that have to find another server themselves.
+pub(crate) const SHORT_TIMEOUT: Span = Span::secs(1);
 
 impl Workload {
+    /// The value of `timeout`, or its default. Clients that leave a silent server only after a timeout get a short one.
+    /// The others wait as users do, so that their hanging up does not hide a failover.
+    pub fn timeout(&self) -> Span {
+        if let Some(timeout) = self.written_timeout.or(self.wait_at_entries) {
+            return timeout;
+        }
+        if self.http().is_none() || self.model == Model::Messages || !self.regions.is_empty() {
+            return SHORT_TIMEOUT;
+        }
+        let seconds = f64::from(self.workers.unwrap_or(HANGING_MAX)) / self.rate.peak();
+        Span::secs(seconds.clamp(1.0, USERS_TIMEOUT_SECONDS) as u64)
+    }
+
+    /// How many workers take turns while the service answers. The others are only for the operations that wait for the
+    /// long default of `timeout`, and must not fill the server with idle connections. `None`: all do.
+    pub fn regular_workers(&self) -> Option<u32> {
+        let has_spares = self.workers.is_none()
+            && self.written_timeout.is_none()
+            && self.timeout() > SHORT_TIMEOUT;
+        has_spares.then(|| self.rate.peak().ceil() as u32)
+    }
+
     /// The number of elements that wait in its queues.
     pub fn backlog(&self) -> u32 {
         let default = if self.model == Model::Queue { 50 } else { 0 };
@@ -247,9 +277,10 @@ impl Workload {
     /// does not look like a lack of clients. `surge` multiplies the highest rate, and retries add their time.
     pub fn workers(&self, surge: f64) -> u32 {
         let retrying = self.retries.map_or(0.0, |retries| {
-            f64::from(retries.max) * (self.timeout.0 + retries.backoff.0).as_secs_f64()
+            f64::from(retries.max) * (self.timeout().0 + retries.backoff.0).as_secs_f64()
         });
-        let enough = (self.rate.peak() * surge * (self.timeout.0.as_secs_f64() + retrying)).ceil();
+        let enough =
+            (self.rate.peak() * surge * (self.timeout().0.as_secs_f64() + retrying)).ceil();
         self.workers.unwrap_or(enough.clamp(1.0, 10_000.0) as u32)
     }
 

@@ -33,6 +33,10 @@ const HIDDEN_ERRORS_MIN: u64 = 10;
 /// A node sheds load if it has both served and refused a client within this time before a refusal.
 const SHEDDING_WINDOW: Duration = Duration::from_secs(2);
 
+/// A node counts as failing only if a request or a probe has failed within this time.
+#[cfg(feature = "http")]
+const RECENT_FAILURE: Duration = Duration::from_secs(3);
+
 /// What the result of a request shows about its node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Response {
@@ -85,6 +89,22 @@ struct Node {
     /// Until when a client's last success and last refusal count as recent, in the same unit.
     served_until: AtomicU64,
     refused_until: AtomicU64,
+    /// When a client's request first and last failed since the node last served one, in the same unit. Failed probes
+    /// move the second time. 0: it has served the last request.
+    failing_since: AtomicU64,
+    last_failure_at: AtomicU64,
+    /// Whether it has served a client before the first fault.
+    #[cfg(feature = "http")]
+    is_regular: AtomicBool,
+}
+
+impl Node {
+    /// Whether it has served the last request of a client.
+    #[cfg(feature = "http")]
+    fn is_serving(&self) -> bool {
+        self.served_until.load(Ordering::Relaxed) > 0
+            && self.failing_since.load(Ordering::Relaxed) == 0
+    }
 }
 
 impl Health {
@@ -135,8 +155,14 @@ impl Health {
         node.has_failed.store(result != Response::Served, Ordering::Relaxed);
         node.has_error
             .store(matches!(result, Response::Refused | Response::Error), Ordering::Relaxed);
+        if result != Response::Served {
+            let _ =
+                node.failing_since.compare_exchange(0, now, Ordering::Relaxed, Ordering::Relaxed);
+            node.last_failure_at.store(now, Ordering::Relaxed);
+        }
         match result {
             Response::Served => {
+                node.failing_since.store(0, Ordering::Relaxed);
                 node.last_response_at.store(now, Ordering::Relaxed);
                 node.served_until.store(until, Ordering::Relaxed);
                 let usual_latency = self.usual_latency.load(Ordering::Relaxed);
@@ -159,6 +185,34 @@ impl Health {
     pub(super) fn avoided_for_errors(&self) -> impl Iterator<Item = usize> {
         (0..self.nodes.len())
             .filter(|at| self.nodes[*at].hidden_errors.load(Ordering::Relaxed) >= HIDDEN_ERRORS_MIN)
+    }
+
+    /// Notes which nodes have served before the first fault.
+    #[cfg(feature = "http")]
+    pub(super) fn end_steady_state(&self) {
+        for node in &self.nodes {
+            node.is_regular.store(node.is_serving(), Ordering::Relaxed);
+        }
+    }
+
+    /// The nodes that served before the first fault and now only fail, each with the length of that time. There are
+    /// none if no node serves, or if a standby has taken over.
+    #[cfg(feature = "http")]
+    pub(super) fn failing(&self) -> Vec<(usize, Duration)> {
+        let mut serving = self.nodes.iter().filter(|node| node.is_serving()).peekable();
+        if serving.peek().is_none() || serving.any(|node| !node.is_regular.load(Ordering::Relaxed))
+        {
+            return vec![];
+        }
+        let age = |time: &AtomicU64| {
+            Duration::from_micros(self.now().saturating_sub(time.load(Ordering::Relaxed)))
+        };
+        let regular = self.nodes.iter().enumerate().filter(|(_, node)| {
+            node.is_regular.load(Ordering::Relaxed)
+                && !node.is_serving()
+                && age(&node.last_failure_at) <= RECENT_FAILURE
+        });
+        regular.map(|(index, node)| (index, age(&node.failing_since))).collect()
     }
 
     fn now(&self) -> u64 {
@@ -186,6 +240,7 @@ async fn probe(health: Weak<Health>, index: usize) {
             node.is_avoided.store(false, Ordering::Relaxed);
             return;
         }
+        node.last_failure_at.store(health.now(), Ordering::Relaxed);
         let is_hidden = health.nodes.iter().any(|other| !other.is_avoided.load(Ordering::Relaxed));
         node.hidden_errors.fetch_add(
             (is_hidden && node.has_error.load(Ordering::Relaxed)).into(),
@@ -245,6 +300,27 @@ mod tests {
             respond(Response::Refused).await;
         }
         assert_eq!(respond(Response::Refused).await, 1);
+    }
+
+    #[cfg(feature = "http")]
+    #[tokio::test(start_paused = true)]
+    async fn node_that_served_is_failing_unless_a_standby_has_taken_over() {
+        for (regulars, expected) in [(2, vec![(0, Duration::from_secs(5))]), (1, vec![])] {
+            let health = nodes(&Arc::new(AtomicBool::new(false)));
+            let send =
+                async |node, is_ok: bool| health.observe(node, async { is_ok }, |ok| *ok).await;
+            sleep(PROBE_INTERVAL).await;
+            for node in 0..regulars {
+                send(node, true).await;
+            }
+            health.end_steady_state();
+            send(0, false).await;
+            send(1, true).await;
+            sleep(Duration::from_secs(5)).await;
+            assert_eq!(health.failing(), expected);
+            send(0, true).await;
+            assert_eq!(health.failing(), []);
+        }
     }
 
     #[tokio::test(start_paused = true)]

@@ -575,7 +575,17 @@ impl Driver for Http {
     }
 
     fn note_fault(&self) {
-        self.service.has_had_fault.store(true, Ordering::Relaxed);
+        if !self.service.has_had_fault.swap(true, Ordering::Relaxed)
+            && let Some(balancer) = self.balancer.get()
+        {
+            balancer.health.end_steady_state();
+        }
+    }
+
+    fn failing_nodes(&self) -> Vec<(NodeId, Duration)> {
+        let failing = self.balancer.get().map(|balancer| balancer.health.failing());
+        let failing = failing.into_iter().flatten();
+        failing.map(|(index, time)| (self.service.nodes[index].clone(), time)).collect()
     }
 
     fn avoided_nodes(&self) -> Vec<NodeId> {

@@ -32,21 +32,30 @@ pub(super) fn may_expire_now(idle: Duration) -> bool {
 pub(crate) struct Turns<T> {
     idle: BTreeMap<(Time, u64), T>,
     count: u64,
+    /// How many clients take turns.
+    regular: usize,
+    /// The others, which are used only while all of those are busy.
+    spares: Vec<T>,
 }
 
 impl<T> Turns<T> {
-    pub fn new() -> Turns<T> {
-        Turns { idle: BTreeMap::new(), count: 0 }
+    /// `regular`: how many clients take turns. `None`: all do.
+    pub fn new(regular: Option<usize>) -> Turns<T> {
+        let regular = regular.unwrap_or(usize::MAX);
+        Turns { idle: BTreeMap::new(), count: 0, regular, spares: vec![] }
     }
 
     pub fn push(&mut self, client: T, now: Time) {
+        if self.idle.len() >= self.regular {
+            return self.spares.push(client);
+        }
         self.count += 1;
         self.idle.insert((now, self.count), client);
     }
 
     /// Takes the client that has waited longest, unless its connection may be closing and another one's is not.
     pub fn pop(&mut self, now: Time) -> Option<T> {
-        let oldest = *self.idle.first_key_value()?.0;
+        let Some((&oldest, _)) = self.idle.first_key_value() else { return self.spares.pop() };
         let mut next = Some(oldest);
         while let Some(limit) = next.and_then(|(used_at, _)| near_limit(now.since(used_at), MARGIN))
         {
@@ -61,9 +70,23 @@ mod tests {
     use super::*;
 
     #[test]
+    fn spares_are_used_only_while_all_others_are_busy() {
+        let mut turns = Turns::new(Some(2));
+        (1..=4).for_each(|client| turns.push(client, Time::ZERO));
+        for expected in [1, 2, 1, 2] {
+            assert_eq!(turns.pop(Time::ZERO), Some(expected));
+            turns.push(expected, Time::ZERO);
+        }
+        assert_eq!(
+            [(); 5].map(|()| turns.pop(Time::ZERO)),
+            [Some(1), Some(2), Some(4), Some(3), None]
+        );
+    }
+
+    #[test]
     fn all_clients_get_turns_but_none_after_whole_seconds() {
         for (rate, timeout) in [(2, 5), (10, 1), (50, 5), (1000, 2)] {
-            let mut turns = Turns::new();
+            let mut turns = Turns::new(None);
             let count = rate * timeout;
             (0..count).for_each(|number| turns.push((number, None), Time::ZERO));
             let mut uses = vec![0; count];

@@ -152,6 +152,12 @@ pub trait Driver: Send + Sync {
         vec![]
     }
 
+    /// The nodes that served before the first fault, and whose requests now all fail while others take their clients.
+    /// Each has the length of that time.
+    fn failing_nodes(&self) -> Vec<(NodeId, std::time::Duration)> {
+        vec![]
+    }
+
     /// The logins of its users, and the sessions that the system has ended. `now` is the drill's current time. `None`:
     /// its users do not log in.
     fn logins(&self, _now: Time) -> Option<Logins> {

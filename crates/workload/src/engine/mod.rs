@@ -75,6 +75,8 @@ pub struct Options {
     pub rate: Rate,
     /// The maximum number of operations in flight. 0 means 1.
     pub workers: u32,
+    /// How many of them take turns while none has to wait, if they share their clients. `None`: all do.
+    pub regular_workers: Option<u32>,
     /// How long a client waits for an answer. After another 250 ms, the engine abandons the call.
     pub timeout: Duration,
     /// The intended time of the first start. Starts that are more than 250 ms in the past are dropped.
@@ -245,8 +247,9 @@ impl Shared {
         clock: Clock,
     ) -> Self {
         let Options { model, mix, keys, seed, rate, workers, from, until, .. } = *options;
+        let regular = options.regular_workers.map(|count| share.of(count).max(1) as usize);
         Shared {
-            turns: sessions.driver().has_idle_timeouts().then(|| Mutex::new(Turns::new())),
+            turns: sessions.driver().has_idle_timeouts().then(|| Mutex::new(Turns::new(regular))),
             sessions,
             sink,
             clock,

@@ -122,6 +122,7 @@ fn options(rate: &str, workers: u32, until: Time) -> Options {
         seed: 1,
         rate: rate.parse().unwrap(),
         workers,
+        regular_workers: None,
         timeout: Duration::from_secs(1),
         from: Time::ZERO,
         until,

@@ -110,6 +110,8 @@ pub enum AnswerError {
     NextIsNoUrl(String),
     #[error("the next page was not found")]
     PageGone,
+    #[error("status 404, although the key was there before the fault")]
+    KeyGone,
     #[error(
         "a later page has the status {0}; if that means the end of the list, set `not_found: {0}`"
     )]

@@ -339,9 +339,8 @@ impl Subscribers {
     }
 
     /// Waits until each subscriber has had `within` for the last messages, both after now and after its reconnection.
-    /// Waits longer for those that lack the last message, to tell a late message from a lost one. Then reads the
-    /// stored messages.
-    pub async fn drain(mut self, within: Duration) -> Result<(), GeneratorError> {
+    /// Waits longer for those that lack the last message, to tell a late message from a lost one.
+    pub async fn listen(&self, within: Duration) {
         let clock = self.recording.clock;
         let limit = clock.now() + self.drain_limit(within);
         self.absences.send_modify(|absence| *absence = absence.cancel());
@@ -349,8 +348,11 @@ impl Subscribers {
         while clock.now() < limit && (!self.are_drained(within) || self.is_newcomer_waiting()) {
             sleep(POLL).await;
         }
+    }
 
-        let at = clock.now();
+    /// Ends the drain, and reads the stored messages.
+    pub async fn finish(mut self) -> Result<(), GeneratorError> {
+        let at = self.recording.clock.now();
         self.disconnect().await?;
         self.record_driver_findings();
         record_stored(&*self.driver, self.options.keys, &self.recording).await;

@@ -170,7 +170,8 @@ async fn jitter_spreads_the_attempts() {
 async fn drain_lasts_for_the_limit_after_the_last_reconnection() {
     for (script, seconds) in [(&[][..], 5), (&[Step::Refuse; 2], 8), (&[Step::Refuse; 99], 20)] {
         let (server, subscribers) = Server::start(script, 1, 0.0);
-        subscribers.drain(5 * SECOND).await.unwrap();
+        subscribers.listen(5 * SECOND).await;
+        subscribers.finish().await.unwrap();
         assert_eq!(server.drained_after(), seconds, "{script:?}");
     }
 }

@@ -1,17 +1,69 @@
-//! The cases of runbooks: one for each step, and one for the primaries at the end.
+//! The cases of runbooks, one for each step, and the count of the primaries at the end.
 
 #[cfg(test)]
 pub(crate) mod tests;
 mod text;
 
-use crate::{Case, CaseKind, Code, Finding};
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+use crate::claims::claim::{Claim, combine};
+use crate::claims::requirement::{Drill, Requirement};
+use crate::{Case, CaseKind, Code, Finding, Measurement};
 use firedrill_record::history::run::Run;
 use firedrill_record::history::runbook::{Phase, Primaries, StepRecord, StepState};
+use firedrill_record::quantity::Span;
 pub use text::{describe_primaries, describe_state, describe_step};
+
+/// The parameters of `one-primary`.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct OnePrimaryCheck {
+    /// How long after the load an old primary may need to step down. Default: 60s.
+    #[serde(default = "within_default")]
+    pub within: Span,
+}
+
+fn within_default() -> Span {
+    Span::secs(60)
+}
+
+impl Requirement for OnePrimaryCheck {
+    fn name(&self) -> &'static str {
+        "one-primary"
+    }
+
+    fn needs_fault(&self) -> bool {
+        true
+    }
+
+    fn why_not_applicable(&self, run: &Run) -> Option<&'static str> {
+        if run.runbooks.primaries.is_empty() { Some(text::NO_PRIMARY) } else { None }
+    }
+
+    fn measure(&self, Drill { run, .. }: Drill) -> Measurement {
+        let all = &run.runbooks.primaries;
+        let evaluate = |primaries: &Primaries| {
+            let count = primaries.nodes.len();
+            let claim = if primaries.silent.is_empty() {
+                Claim::exact(count, 1)
+            } else {
+                Claim::at_least(count, 1, Code::MemberStateUnknown)
+            };
+            claim.judge(Code::TwoPrimaries)
+        };
+        let (evaluation, worst) = combine(all, evaluate);
+        match worst.or(all.first()) {
+            Some(primaries) => Measurement::new(evaluation, describe_primaries(primaries)),
+            None => Measurement::new(Code::MemberStateUnknown, text::NO_PRIMARY),
+        }
+    }
+}
 
 pub(crate) fn cases(run: &Run) -> impl Iterator<Item = Case> {
     let steps = &run.runbooks.steps;
-    // A failover alone need not take care of the old primary.
+    // A runbook that leads back must leave one primary at once, and does not need the check `one-primary`.
     let is_led_back =
         steps.iter().any(|step| step.phase != Phase::Failover && step.state == StepState::Done);
     let primaries = run.runbooks.primaries.iter().filter(move |_| is_led_back);

@@ -4,6 +4,8 @@ use crate::describe;
 use firedrill_record::history::runbook::{Primaries, StepRecord, StepState};
 use firedrill_record::inventory::NodeId;
 
+pub(super) const NO_PRIMARY: &str = "no system was seen to begin with one primary";
+
 /// Names a step, and says how far it has come.
 pub fn describe_step(step: &StepRecord) -> String {
     let by = step.by.as_ref().map(|name| format!(", confirmed by {name}")).unwrap_or_default();

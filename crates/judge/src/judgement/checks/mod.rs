@@ -6,10 +6,12 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 use crate::claims::requirement::Requirement;
+use crate::data::duplicates::DuplicatesCheck;
 use crate::data::invariant::InvariantCheck;
 use crate::data::protection::ProtectionCheck;
 use crate::delivery::MessageCheck;
 use crate::faults::calls::CallsCheck;
+use crate::faults::runbooks::OnePrimaryCheck;
 use crate::faults::scaling::ScalingCheck;
 use crate::logins::ForcedLoginsCheck;
 use crate::normal::BackToNormalCheck;
@@ -33,6 +35,9 @@ macro_rules! checks {
             /// A check of the protection of data.
             Protection(ProtectionCheck, Option<u32>),
             $($(#[$doc])* $name($check, Option<u32>),)*
+            /// A check that the scenario has not asked for. It fails on what it has seen, and needs no evidence. In a
+            /// list of checks, these come last.
+            Default(Box<RunCheck>),
         }
 
         /// The listed checks, as scenarios contain them.
@@ -57,6 +62,7 @@ macro_rules! checks {
                     RunCheck::Messages(check, line) => (check, *line),
                     RunCheck::Protection(check, line) => (check, *line),
                     $(RunCheck::$name(check, line) => (check, *line),)*
+                    RunCheck::Default(check) => check.requirement_and_line(),
                 }
             }
 
@@ -67,6 +73,7 @@ macro_rules! checks {
                     | RunCheck::Messages(_, line)
                     | RunCheck::Protection(_, line)
                     $(| RunCheck::$name(_, line))* => *line = new,
+                    RunCheck::Default(_) => {}
                 }
             }
         }
@@ -82,10 +89,14 @@ checks! {
     Calls(CallsCheck),
     /// Your own command succeeds before the load, and again after the load and all heals.
     Invariant(InvariantCheck),
-    /// Groups that exchanged data in each second before the faults do so again after a heal.
+    /// After a heal, groups exchange data as before, and each node runs and serves again.
     BackToNormal(BackToNormalCheck),
     /// The faults log no more users out than this.
     ForcedLogins(ForcedLoginsCheck),
+    /// No more writes than this are in the final reads of a set more than once.
+    Duplicates(DuplicatesCheck),
+    /// Each system or group that began with one primary ends with at most one.
+    OnePrimary(OnePrimaryCheck),
 }
 
 impl RunCheck {
@@ -94,12 +105,30 @@ impl RunCheck {
         self.requirement_and_line().0.name()
     }
 
+    /// Whether the scenario has not asked for it.
+    pub fn is_default(&self) -> bool {
+        matches!(self, RunCheck::Default(_))
+    }
+
+    /// The check itself, also if it is a default.
+    pub fn inner(&self) -> &RunCheck {
+        match self {
+            RunCheck::Default(check) => check,
+            check => check,
+        }
+    }
+
+    /// The checks of a list without its defaults.
+    pub fn written(all: &[RunCheck]) -> &[RunCheck] {
+        &all[..all.partition_point(|check| !check.is_default())]
+    }
+
     /// The part of the run that it judges.
     pub fn scope(&self) -> &Scope {
         self.as_record().map_or(&Scope::All, |check| &check.scope)
     }
 
-    /// The check of the record. `None`: it is another kind of check.
+    /// The check of the record. `None`: it is another kind of check, or a default.
     pub fn as_record(&self) -> Option<&ScopedCheck> {
         match self {
             RunCheck::Record(check) => Some(check),

@@ -27,8 +27,9 @@ const TIMEOUTS: &str =
 const WAIT: &str = "How long after the last heal missing writes are awaited, because a queue may \
                     still hold them. Default: 90s with the clients `http` and `exec`, else 0s.";
 
-const UNTIL: &str = "Fail if the alert is resolved before the heal, unless the platform has \
-                     brought the nodes back.";
+const UNTIL: &str = "Until when the alert must keep firing, unless the platform has brought the \
+                     nodes back: the `recovery` of the clients, or the `heal`. With `any`, it may \
+                     clear at any time. Default: `recovery`, and without an outage, the heal.";
 
 const REGION: &str = "Check only the users of this region. Default: each region by itself.";
 /// The checks that hold for each region.
@@ -149,7 +150,7 @@ impl JsonSchema for RunCheck {
             json!({"enum": ["count", "ignore"], "default": "count", "description": TIMEOUTS});
         let mut wait = generator.subschema_for::<Span>().to_value();
         wait["description"] = WAIT.into();
-        let until = json!({"enum": ["heal"], "description": UNTIL});
+        let until = json!({"enum": ["recovery", "heal", "any"], "description": UNTIL});
         add_field::<spec::Latency>(generator, "timeouts", timeouts);
         add_field::<spec::LostWrites>(generator, "wait", wait);
         add_field::<spec::Alert>(generator, "until", until);

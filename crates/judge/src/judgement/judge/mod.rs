@@ -5,7 +5,7 @@ mod text;
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use super::regions;
+use super::{defaults, regions};
 use crate::claims::requirement::{Drill, Subject};
 use crate::data::protection::{ProtectionCheck, restores};
 use crate::drill::actions;
@@ -61,9 +61,9 @@ pub fn judge_analyzed(
 /// Whether the result of a check is final once the last operation has returned.
 fn judges_only_operations(check: &RunCheck) -> bool {
     let subject = check.requirement_and_line().0.subject();
-    match check {
+    match check.inner() {
         RunCheck::Record(_) => matches!(subject, Subject::Data(_) | Subject::Service),
-        _ => matches!(check, RunCheck::Messages(..)),
+        other => matches!(other, RunCheck::Messages(..)),
     }
 }
 
@@ -78,13 +78,15 @@ fn judge(
 ) -> Judgement {
     let record = &run.record;
     let hypotheses = actions::hypothesis_cases(run);
-    let has_checks = !checks.is_empty() || !hypotheses.is_empty() || !run.tests.is_empty();
-    let mut cases = cases_of_drill(run, analysis, checks, has_checks);
+    let own = RunCheck::written(checks);
+    let has_checks = !own.is_empty() || !hypotheses.is_empty() || !run.tests.is_empty();
+    let mut cases = cases_of_drill(run, analysis, own, has_checks);
     let first_check = cases.len();
     let requirements = || checks.iter().map(RunCheck::requirement_and_line);
     // A drill without faults passes if its other checks do.
     let skips_fault_checks = record.faults.is_empty()
-        && (!run.tests.is_empty() || requirements().any(|(check, _)| !check.needs_fault()));
+        && (!run.tests.is_empty()
+            || requirements().take(own.len()).any(|(check, _)| !check.needs_fault()));
     let has_peak = Demand::find(record.planned_rate().as_ref(), [].iter()).is_some();
     let mut name_counts: BTreeMap<String, usize> = BTreeMap::new();
     for ((check, line), written) in requirements().zip(checks) {
@@ -100,14 +102,16 @@ fn judge(
             continue;
         }
         let started_at = Instant::now();
-        let finding = if skips_fault_checks && check.needs_fault() {
+        let finding = if let RunCheck::Default(default) = written {
+            defaults::decide(default, drill)
+        } else if skips_fault_checks && check.needs_fault() {
             if has_peak {
                 Finding::new(Code::NoFault, text::ONLY_STAGES)
             } else {
                 Finding::new(Code::NotApplicable, text::NO_FAULT)
             }
         } else if let Some(reason) = check.why_not_applicable(run)
-            && checks.len() > 1
+            && own.len() > 1
         {
             Finding::new(Code::NotApplicable, reason)
         } else if let Some(reason) = written.spec().and_then(refuse) {
@@ -134,7 +138,13 @@ fn judge(
             cases[index].finding = decide(check, Drill { figures: Some(&figures), ..drill });
         }
     }
-    Judgement::of(cases)
+    let judgement = Judgement::of(cases);
+    if has_checks {
+        judgement
+    } else {
+        // The defaults do not say what a drill is for.
+        Judgement { verdict: judgement.verdict.max(Verdict::Inconclusive), ..judgement }
+    }
 }
 
 /// The cases about the drill itself, its faults and its restores.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::caches;
-use super::pass::Pass;
+use super::pass::{Pass, needs_durability};
 use super::text::{self, Shortfall};
 use crate::data::entries;
 use crate::data::protection::ProtectionCheck;
@@ -11,7 +11,7 @@ use crate::drill::test_programs;
 use crate::faults::{deploys, disks, pods};
 use crate::spec::{self, When};
 use crate::times::analysis::Analysis;
-use crate::{RunCheck, ScopedCheck, Spec, normal};
+use crate::{Code, RunCheck, ScopedCheck, Spec, normal};
 use firedrill_record::history::protection::Observation;
 use firedrill_record::history::run::{NodeState, Run};
 use firedrill_record::history::traffic::Traffic;
@@ -46,7 +46,8 @@ pub(super) fn no_list(Pass { run, checks_durability, .. }: &Pass) -> Option<Stri
 }
 
 pub(super) fn cached_reads(pass: &Pass) -> Option<String> {
-    if !pass.checks_durability {
+    let has_default = pass.defaults.iter().any(|(check, _)| needs_durability(check.inner()));
+    if !pass.checks_durability && !has_default {
         return None;
     }
     caches::cached_reads(pass.run, pass.analysis)
@@ -252,9 +253,16 @@ fn backups(run: &Run) -> impl Iterator<Item = (Time, u64)> {
     })
 }
 
-pub(super) fn forced_logins(Pass { run, passed, .. }: &Pass) -> Option<String> {
-    if passed.iter().any(|(check, _)| matches!(check, RunCheck::ForcedLogins(..))) {
+pub(super) fn forced_logins(Pass { run, passed, defaults, .. }: &Pass) -> Option<String> {
+    let mut checks = passed.iter().chain(defaults);
+    if checks.any(|(check, _)| matches!(check.inner(), RunCheck::ForcedLogins(..))) {
         return None;
     }
     crate::logins::not_tested(run)
+}
+
+pub(super) fn default_check(Pass { defaults, .. }: &Pass) -> Option<String> {
+    let open = defaults.iter().filter(|(_, case)| case.finding.code == Code::NotJudged);
+    open.map(|(_, case)| text::default_check(&case.name, &case.finding.summary))
+        .reduce(|first, second| format!("{first}; {second}"))
 }

@@ -1,11 +1,13 @@
 //! Lists what a drill that passed could not have seen by its nature, such as errors that are rarer than its operations.
 //!
 //! Invariant: an entry never replaces a verdict. If the record would look the same for a system that misses a
-//! requirement, the check is inconclusive instead.
+//! requirement, the check is inconclusive instead. Where only the user knows whether that matters, the entry has an
+//! [`NotTested::objection`], which the scenario can `accept`.
 
 pub(crate) mod caches;
 mod entries;
 mod failover;
+mod idle_faults;
 mod messages;
 mod mild_faults;
 mod pass;
@@ -18,7 +20,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 use crate::times::analysis::Analysis;
-use crate::{Judgement, RunCheck, Verdict};
+use crate::{Code, Judgement, RunCheck, Verdict, normal};
 use firedrill_record::history::run::Run;
 use pass::Pass;
 
@@ -130,6 +132,8 @@ codes! {
     ForcedLogins "forced-logins" => entries::forced_logins,
     /// The drill did not show that messages for offline users survive the fault.
     OfflineUsers "offline-users" => messages::offline_users,
+    /// A default check lacked the evidence for a pass.
+    DefaultCheck "default-check" => entries::default_check,
     /// The drill did not show that browsers reconnect as its subscribers did.
     EventSource "event-source" => messages::event_source,
 }
@@ -142,6 +146,9 @@ pub struct NotTested {
     pub code: NotTestedCode,
     /// One sentence with the facts of this run.
     pub summary: String,
+    /// The result that the drill gets instead of a pass, unless its scenario accepts the code. `None`: this is only a
+    /// limit of the drill.
+    pub objection: Option<Code>,
 }
 
 /// Lists what a run has not tested, with at most one entry for each code. `judgement` is the result of these `checks`.
@@ -156,8 +163,26 @@ pub fn list(
         return vec![];
     }
     let pass = Pass::new(run, analysis, checks, judgement);
-    NotTestedCode::ALL
-        .iter()
-        .filter_map(|code| Some(NotTested { code: *code, summary: code.find(&pass)? }))
-        .collect()
+    let mut all = vec![];
+    for &code in NotTestedCode::ALL {
+        if let Some(summary) = code.find(&pass) {
+            all.push(NotTested { code, summary, objection: objection(code, &pass) });
+        }
+    }
+    all
+}
+
+/// See [`NotTested::objection`].
+fn objection(code: NotTestedCode, pass: &Pass) -> Option<Code> {
+    use NotTestedCode::*;
+    let is_decisive = match code {
+        // Browsers would have stopped, so this is damage that the drill has seen.
+        EventSource => return Some(Code::NotReconnected),
+        IdleLink | NoDnsQueries | UnusedNode => idle_faults::are_all_idle(pass.run, pass.analysis),
+        UnmovedLeader => true,
+        CachedReads => pass.checks_durability,
+        UnseenLink => !normal::has_no_links(pass.run),
+        _ => false,
+    };
+    is_decisive.then_some(Code::NotTested)
 }

@@ -10,9 +10,11 @@ use firedrill_record::history::run::Run;
 pub(super) struct Pass<'a> {
     pub run: &'a Run,
     pub analysis: &'a Analysis<'a>,
-    /// The checks that applied, each with its result.
+    /// The scenario's own checks that applied, each with its result.
     pub passed: Vec<(&'a RunCheck, &'a Case)>,
-    /// Whether one of them fails if the system forgets an acknowledged write.
+    /// The same for its default checks.
+    pub defaults: Vec<(&'a RunCheck, &'a Case)>,
+    /// Whether one of its own fails if the system forgets an acknowledged write.
     pub checks_durability: bool,
 }
 
@@ -25,18 +27,18 @@ impl<'a> Pass<'a> {
         judgement: &'a Judgement,
     ) -> Pass<'a> {
         let cases = judgement.cases.iter().filter(|case| case.kind == CaseKind::Check);
-        let passed: Vec<_> = checks
+        let (defaults, passed): (Vec<_>, Vec<_>) = checks
             .iter()
             .zip(cases)
             .filter(|(_, case)| case.finding.code != Code::NotApplicable)
-            .collect();
+            .partition(|(check, _)| check.is_default());
         let checks_durability = passed.iter().any(|(check, _)| needs_durability(check));
-        Pass { run, analysis, passed, checks_durability }
+        Pass { run, analysis, passed, defaults, checks_durability }
     }
 }
 
 /// Whether a check fails if the system forgets an acknowledged write.
-fn needs_durability(check: &RunCheck) -> bool {
+pub(super) fn needs_durability(check: &RunCheck) -> bool {
     match check {
         RunCheck::Record(check) => matches!(
             check.spec,

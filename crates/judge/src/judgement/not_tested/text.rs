@@ -31,6 +31,10 @@ pub struct Shortfall<'a> {
     pub required: u64,
 }
 
+pub fn default_check(name: &str, reason: &str) -> String {
+    format!("the default check `{name}`: {reason}")
+}
+
 pub fn no_backlog(all: &[&FaultSpan]) -> String {
     format!("no message waited for one at the start of {}", faults(all))
 }

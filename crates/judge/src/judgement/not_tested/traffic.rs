@@ -53,7 +53,7 @@ pub fn was_felt(run: &Run, fault: &FaultSpan, node: &NodeId) -> bool {
 }
 
 /// Whether an operation of the load in this time went to this node, and succeeded.
-fn answered(run: &Run, node: &NodeId, time: Range<Time>) -> bool {
+pub(super) fn answered(run: &Run, node: &NodeId, time: Range<Time>) -> bool {
     let mut all = run.record.operations.iter().filter(|o| time.contains(&o.invoked));
     all.any(|o| o.stage == Stage::Load && o.outcome.is_ok() && o.node.as_ref() == Some(node))
 }
@@ -111,7 +111,7 @@ fn unused_while_degraded(run: &Run) -> Option<String> {
 }
 
 /// Whether a node feels a fault only in the work that it does. Faults of links and of syncs have their own witnesses.
-fn acts_within_node(kind: FaultKind) -> bool {
+pub(super) fn acts_within_node(kind: FaultKind) -> bool {
     matches!(
         kind,
         FaultKind::ClockSkew
@@ -217,7 +217,7 @@ pub(super) fn follows_leader(run: &Run) -> bool {
 }
 
 /// Whether its group has a leader. The traffic then does not tell a standby from a replica that has lost its readers.
-fn may_be_standby(run: &Run, node: &NodeId) -> bool {
+pub(super) fn may_be_standby(run: &Run, node: &NodeId) -> bool {
     run.groups.iter().filter(|group| group.nodes.contains(node)).any(|group| {
         let mut events = run.record.nodes.iter().chain(&group.events);
         events.any(|one| one.kind == NodeEventKind::Leads && group.nodes.contains(&one.node))

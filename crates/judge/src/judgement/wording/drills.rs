@@ -330,7 +330,9 @@ fn alert_findings() -> Vec<Finding> {
                 }
             }
         });
-        crate::monitoring::alert::Alert(spec).measure(&record, to == 4000.0).into_finding()
+        let until = if to == 4000.0 { crate::AlertUntil::Heal } else { crate::AlertUntil::Any };
+        let analysis = crate::Analysis::new(&record);
+        crate::monitoring::alert::Alert(spec).measure(&analysis, until).into_finding()
     };
     let none = SampleValue::Holds;
     let silent = spec(9);

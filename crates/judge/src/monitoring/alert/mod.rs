@@ -12,14 +12,28 @@ use std::time::Duration;
 use crate::claims::claim;
 use crate::claims::claim::Evaluation;
 use crate::spec;
+use crate::times::analysis::Analysis;
+use crate::times::outages::Rule;
 use crate::times::window::Window;
 use crate::{Code, Measurement};
 use firedrill_record::history::{Detail, FaultSpan, Record, Sample, SampleValue};
-use step::{Outcome, States, Step};
+use step::{EarlyEnd, Outcome, States, Step};
 
 /// Compares the times of an alert with their limits.
 #[derive(Debug)]
 pub struct Alert(pub spec::Alert);
+
+/// Until when an alert must keep firing.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum AlertUntil {
+    /// Until the clients' outage has ended, and without such an outage, until the heal.
+    #[default]
+    Recovery,
+    /// Until the heal.
+    Heal,
+    /// It may clear at any time.
+    Any,
+}
 
 /// The result of one step after a fault.
 struct StepResult<'a> {
@@ -48,8 +62,9 @@ impl spec::Alert {
 }
 
 impl Alert {
-    /// Measures a record. `until_heal`: whether an early all-clear is a violation, or only a remark.
-    pub fn measure(&self, record: &Record, until_heal: bool) -> Measurement {
+    /// Measures the record of an analysis.
+    pub fn measure(&self, analysis: &Analysis, until: AlertUntil) -> Measurement {
+        let record = analysis.record;
         if record.faults.is_empty() {
             return Measurement::new(Code::NoFault, text::NO_FAULT);
         }
@@ -83,13 +98,17 @@ impl Alert {
         let mut measured = self.summarize(&results, record, &Detail::Diagnosis.of(&state));
         let early = Window::all(record)
             .flat_map(|window| [&polled, &notified].map(|all| all.early_end(record, window)));
-        let early = early.flatten().filter(|early| until_heal || early.doubt.is_none());
+        let early = early.flatten().filter(|early| match until {
+            AlertUntil::Heal => true,
+            AlertUntil::Recovery => early.doubt.is_none() && !follows_recovery(analysis, early),
+            AlertUntil::Any => false,
+        });
         if let Some(early) = early.min_by_key(|early| early.doubt.is_some()) {
-            measured.summary += &text::early_end(&early, until_heal);
+            measured.summary += &text::early_end(&early);
             let evaluation = Evaluation::from(
                 early.doubt.map_or(Code::AlertClearedEarly, |_| Code::AlertUnknown),
             );
-            if until_heal && evaluation.rank() > measured.evaluation.rank() {
+            if evaluation.rank() > measured.evaluation.rank() {
                 measured = Measurement { evaluation, ..measured }.during(Some(early.fault));
             }
         }
@@ -154,6 +173,19 @@ impl Alert {
             }
         }
     }
+}
+
+/// Whether the fault caused an outage that was over when the alert cleared. An alert about errors, or about a missing
+/// leader, is right to end with the failover.
+fn follows_recovery(analysis: &Analysis, early: &EarlyEnd) -> bool {
+    let Some(outages) = analysis.outages(Rule::default()) else { return false };
+    let Some(window) = Window::of(analysis.record, early.fault) else { return false };
+    let during = window.injected.issued..early.at;
+    let mut own = outages
+        .noticeable()
+        .filter(|outage| outage.start.at < during.end && during.start < outage.end.at)
+        .peekable();
+    own.peek().is_some() && own.all(|outage| outage.end.earliest <= during.end)
 }
 
 /// Returns the last diagnosis during the fault, if the alert did not fire or arrive.

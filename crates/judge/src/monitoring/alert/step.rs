@@ -48,6 +48,8 @@ pub enum Outcome {
 /// An alert that was not seen to fire until the heal of its fault.
 pub struct EarlyEnd<'a> {
     pub fault: &'a FaultSpan,
+    /// When it was first seen not to fire.
+    pub at: Time,
     /// The time from then until the heal.
     pub lead: Duration,
     /// Why its state is unknown. `None`: it was resolved.
@@ -144,7 +146,7 @@ impl<'a> States<'a> {
             None => self.gap(first_not_firing.at, stopped_at),
             Some(_) => None,
         };
-        Some(EarlyEnd { fault, lead: healed.since(stopped_at), doubt })
+        Some(EarlyEnd { fault, at: stopped_at, lead: healed.since(stopped_at), doubt })
     }
 
     /// Returns why Prometheus did not answer at some time in this interval.

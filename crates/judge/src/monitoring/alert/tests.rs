@@ -1,8 +1,8 @@
 //! Tests of the check `alert`, with a fault from 3 s to 5 s, and the alert's state each 100 ms until 9 s.
 
 use super::*;
-use crate::fixtures::{kill, ms, record};
-use firedrill_record::history::{LoadSpan, NodeEvent, NodeEventKind};
+use crate::fixtures::{add, done, kill, ms, record, unknown, whole};
+use firedrill_record::history::{Call, LoadSpan, NodeEvent, NodeEventKind};
 use firedrill_record::quantity::Span;
 
 /// The alert fires from `from` to `to`, in ms.
@@ -30,8 +30,9 @@ fn alert() -> spec::Alert {
 fn code(fires: u64, resolves: u64, record: &Record) -> Code {
     let fires = Some(Span::millis(fires));
     let resolves = Some(Span::millis(resolves));
-    let finding =
-        Alert(spec::Alert { fires, resolves, ..alert() }).measure(record, false).into_finding();
+    let finding = Alert(spec::Alert { fires, resolves, ..alert() })
+        .measure(&Analysis::new(record), AlertUntil::Any)
+        .into_finding();
     assert_eq!(finding.verdict, finding.code.verdict(), "{finding:?}");
     finding.code
 }
@@ -73,9 +74,12 @@ fn other_alerts_are_errors_only_if_they_are_new() {
         for sample in record.samples.iter_mut().filter(|s| s.value == SampleValue::Holds) {
             sample.value = SampleValue::Fails(names(at(sample)).into());
         }
-        only().measure(&record, false).evaluation.code()
+        only().measure(&Analysis::new(&record), AlertUntil::Any).evaluation.code()
     };
-    assert_eq!(only().measure(&drill(3500, 5500), false).evaluation.code(), Code::Ok);
+    assert_eq!(
+        only().measure(&Analysis::new(&drill(3500, 5500)), AlertUntil::Any).evaluation.code(),
+        Code::Ok
+    );
     assert_eq!(code_with(|_| "Watchdog"), Code::Ok, "it fires all the time");
     assert_eq!(
         code_with(|at| if at < 4000 { "Watchdog" } else { "DiskFull, Watchdog" }),
@@ -96,7 +100,7 @@ fn notification_must_arrive_in_time() {
         let spec =
             spec::Alert { delivered: Some(Span::millis(limit)), prometheus, receiver, ..alert() };
         assert_eq!(spec.conflict(), None);
-        Alert(spec).measure(&record, false).evaluation.code()
+        Alert(spec).measure(&Analysis::new(&record), AlertUntil::Any).evaluation.code()
     };
     assert_eq!(delivered(Some(3700), 800), Code::Ok);
     assert_eq!(delivered(Some(3700), 600), Code::AlertTooSlow);
@@ -136,7 +140,7 @@ fn notification_of_an_earlier_alert_is_no_pass() {
         let delivered = Some(Span::secs(1));
         let receiver = Some("0.0.0.0:9099".into());
         Alert(spec::Alert { delivered, receiver, prometheus: None, ..alert() })
-            .measure(&record, false)
+            .measure(&Analysis::new(&record), AlertUntil::Any)
             .evaluation
             .code()
     };
@@ -157,7 +161,8 @@ fn prometheus_that_is_down_does_not_fail_or_resolve_the_alert() {
     assert_eq!(code(1000, 1000, &down(drill(3500, 5500), 5200.0, 5600.0)), Code::AlertUnknown);
     let only = Alert(spec::Alert { no_other_alerts: true, ..alert() });
     assert_eq!(
-        only.measure(&down(drill(0, 0), 3200.0, 9000.0), false).evaluation,
+        only.measure(&Analysis::new(&down(drill(0, 0), 3200.0, 9000.0)), AlertUntil::Any)
+            .evaluation,
         Code::AlertUnknown
     );
 }
@@ -165,8 +170,14 @@ fn prometheus_that_is_down_does_not_fail_or_resolve_the_alert() {
 #[test]
 fn alert_that_never_fired_is_not_resolved() {
     let resolves = Alert(spec::Alert { resolves: Some(Span::secs(1)), ..alert() });
-    assert_eq!(resolves.measure(&drill(0, 0), false).evaluation.code(), Code::AlertUnknown);
-    assert_eq!(resolves.measure(&drill(3500, 4500), false).evaluation.code(), Code::Ok);
+    assert_eq!(
+        resolves.measure(&Analysis::new(&drill(0, 0)), AlertUntil::Any).evaluation.code(),
+        Code::AlertUnknown
+    );
+    assert_eq!(
+        resolves.measure(&Analysis::new(&drill(3500, 4500)), AlertUntil::Any).evaluation.code(),
+        Code::Ok
+    );
 }
 
 #[test]
@@ -175,7 +186,7 @@ fn alert_is_too_slow_only_after_the_last_of_overlapping_faults() {
         let mut record = drill(3500, resolved);
         record.faults.push(kill(1, ms(4000.0), ms(7000.0)));
         Alert(spec::Alert { resolves: Some(Span::secs(1)), ..alert() })
-            .measure(&record, false)
+            .measure(&Analysis::new(&record), AlertUntil::Any)
             .evaluation
             .code()
     };
@@ -183,15 +194,31 @@ fn alert_is_too_slow_only_after_the_last_of_overlapping_faults() {
 }
 
 #[test]
-fn all_clear_during_the_fault_is_named_and_fails_until_heal() {
+fn all_clear_during_the_fault_fails_unless_the_clients_have_recovered() {
     let alert = Alert(spec::Alert { fires: Some(Span::secs(1)), ..alert() });
+    let codes = |record: &Record| {
+        [AlertUntil::Recovery, AlertUntil::Heal, AlertUntil::Any]
+            .map(|until| alert.measure(&Analysis::new(record), until).evaluation.code())
+    };
+    let too_early = [Code::AlertClearedEarly, Code::AlertClearedEarly, Code::Ok];
     let mut early = drill(3500, 4000);
-    let whole = drill(3500, 5500);
-    let named = alert.measure(&early, false);
-    assert!(named.evaluation.is_met() && named.summary.contains("gave the all-clear"), "{named:?}");
-    let code = |record: &Record| alert.measure(record, true).evaluation.code();
-    assert_eq!([code(&early), code(&whole)], [Code::AlertClearedEarly, Code::Ok]);
+    assert_eq!(codes(&drill(3500, 5500)), [Code::Ok; 3]);
+    assert_eq!(codes(&early), too_early);
+
+    let with_outage = |until: u32| {
+        let mut record = early.clone();
+        whole(&mut record, 9e3);
+        for at in (0..9000).step_by(10) {
+            let outcome = if (3000..until).contains(&at) { unknown() } else { done() };
+            let at = f64::from(at);
+            add(&mut record, 0, Call::Write { key: 0, value: 1 }, ms(at), ms(at + 1.0), outcome);
+        }
+        record
+    };
+    assert_eq!(codes(&with_outage(3800)), [Code::Ok, Code::AlertClearedEarly, Code::Ok]);
+    assert_eq!(codes(&with_outage(5000)), too_early);
+
     let node = early.faults[0].nodes[0].clone();
     early.nodes.push(NodeEvent { at: ms(3900.0), node, kind: NodeEventKind::Started });
-    assert_eq!(code(&early), Code::Ok, "the platform has brought the node back");
+    assert_eq!(codes(&early), [Code::Ok; 3], "the platform has brought the node back");
 }

@@ -52,19 +52,14 @@ pub fn describe_step(spec: &Alert, result: &StepResult) -> String {
 }
 
 /// Follows the summary. `is_required`: the check has `until: heal`.
-pub fn early_end(EarlyEnd { fault, lead, doubt }: &EarlyEnd, is_required: bool) -> String {
+pub fn early_end(EarlyEnd { fault, lead, doubt, .. }: &EarlyEnd) -> String {
     let lead = describe::millis(lead.as_secs_f64() * 1e3);
     let fault = describe::fault(fault);
     match doubt {
         Some(reason) => {
             format!("; but its state was unknown {lead} before the heal of {fault}: {reason}")
         }
-        None if is_required => {
-            format!("; but it gave the all-clear {lead} before the heal of {fault}")
-        }
-        None => format!(
-            "; it gave the all-clear {lead} before the heal of {fault}, too early for `until: heal`"
-        ),
+        None => format!("; but it gave the all-clear {lead} before the heal of {fault}"),
     }
 }
 

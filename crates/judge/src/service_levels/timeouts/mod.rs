@@ -10,7 +10,7 @@ use crate::times::analysis::Analysis;
 use crate::times::load::is_unanswered;
 use crate::{Code, Finding};
 
-/// The default of the workload's `timeout`.
+/// The shortest default of the workload's `timeout`, which it has with regions, messages or a high rate.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Adds the field `timeout` to a failure of an HTTP service, if nine in ten errors are the default time-out.

@@ -1,4 +1,4 @@
-//! Finds the limits of `recovery` that the cluster's own delays leave no chance.
+//! Finds the limits of `recovery` and the faults that the cluster's own delays leave no chance.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,7 +10,8 @@ use firedrill_record::quantity::Span;
 use firedrill_scenario::Scenario;
 use firedrill_scenario::fault::Effect;
 use firedrill_scenario::forecast::recovery_limits;
-use firedrill_scenario::plan::Plan;
+use firedrill_scenario::plan::{Plan, PlannedFault};
+use firedrill_target::Refused;
 
 /// One warning for each check that a lost machine fails, whatever the system does. `has_commands`: Kubernetes nodes can
 /// be switched off.
@@ -52,6 +53,30 @@ pub(super) fn warnings(
         }
     }
     warnings
+}
+
+/// Refuses a `datacenter-loss` that goes dark only by default, and is healed before the cluster notices it.
+pub(super) fn check_dark_zones(plan: &Plan, survey: &Survey) -> Result<(), Refused> {
+    let grace_period = survey.grace_period();
+    let is_dark = |fault: &PlannedFault| {
+        let mut effects = fault.possible_effects(&plan.inventory).into_iter();
+        effects.any(|effect| effect.conditions.values().any(|condition| condition.is_silent))
+    };
+    let mut short = plan.faults.iter().filter(|fault| fault.length <= grace_period.0);
+    let Some(fault) = short.find(|fault| fault.has_default_how && is_dark(fault)) else {
+        return Ok(());
+    };
+    Err(Refused {
+        why: format!(
+            "the `datacenter-loss` of line {} lasts {}, but the cluster notices a zone that goes \
+             dark only after {grace_period}",
+            fault.line,
+            Span(fault.length)
+        ),
+        help: Some(format!(
+            "raise `for` above {grace_period}, or set `how: kill`, which ends the pods at once"
+        )),
+    })
 }
 
 /// The nodes to which a Service sends the workload's requests, without trying another one. Empty if they are unknown.

@@ -129,6 +129,7 @@ fn check_plan(
 ) -> Result<(), Refused> {
     let KubernetesPlatform { spec, survey, ports, .. } = platform;
     survey.unsupported_fault(&prepared.plan.upcoming()).map_or(Ok(()), Err)?;
+    delays::check_dark_zones(&prepared.plan, survey)?;
     match &survey.entry_point {
         Some(entry_point) => clients::adapt(&mut prepared.scenario, entry_point),
         None => ports::check_workload(&prepared.scenario, ports, &prepared.plan.inventory)?,
@@ -349,7 +350,11 @@ fn target(
             cut: spec.node_commands.cut.as_ref().map(pair),
         },
         other_clients: prepared.generators.clone(),
-        client_timeout: prepared.scenario.workload.as_ref().map_or(Duration::ZERO, |w| w.timeout.0),
+        client_timeout: prepared
+            .scenario
+            .workload
+            .as_ref()
+            .map_or(Duration::ZERO, |w| w.timeout().0),
         scaled_groups: prepared
             .scenario
             .scaling_checks()
@@ -555,7 +560,12 @@ fn unsupported_fault(
     } else if condition.version.releases().count() > 1 {
         Some(UnsupportedFault::OverlappingDeploys)
     } else if spec.agent_image.is_none() && kubernetes::needs_agent(condition) {
-        Some(UnsupportedFault::NoAgentImage)
+        let is_dark = condition.is_silent && condition.machine.closed == Closed::Zone;
+        Some(if is_dark {
+            UnsupportedFault::DarkWithoutAgent
+        } else {
+            UnsupportedFault::NoAgentImage
+        })
     } else {
         None
     }

@@ -17,6 +17,7 @@ use firedrill_judge::runbooks::describe_primaries;
 use firedrill_record::abilities::TargetKind;
 use firedrill_record::history::runbook::{Primaries, RunbookFact};
 use firedrill_record::inventory::NodeId;
+use firedrill_record::shorten;
 
 const PAUSE: Duration = Duration::from_millis(500);
 /// How often to ask a member that does not answer, before its role counts as unknown.
@@ -54,16 +55,20 @@ impl<'a> PrimaryCount<'a> {
         self.has_faults.run_until_cancelled(join_all(self.systems.all().map(count))).await;
     }
 
-    pub async fn count_at_end(&self, runbooks: &Runbooks<'_>) {
+    /// `within`: how long a second primary may need to step down.
+    pub async fn count_at_end(&self, runbooks: &Runbooks<'_>, within: Duration) {
+        let deadline = self.context.now() + within;
         let single = self.single.lock().clone();
         for system in single {
-            let mut primaries = Primaries::new(system.name().map(String::from), BTreeSet::new());
-            for _ in 0..ATTEMPTS {
-                primaries.nodes = system.primaries().await.unwrap_or_default();
-                primaries.silent = &runbooks.unexplained_silence(&system).await - &primaries.nodes;
-                if primaries.silent.is_empty() {
-                    break;
-                }
+            let mut primaries = count(&system, runbooks).await;
+            if primaries.nodes.len() > 1 && !within.is_zero() {
+                let what = format!("{} are primaries", shorten::list(&primaries.nodes, 5));
+                let remaining = deadline.since(self.context.now());
+                self.context.emit(EventKind::NotBackYet { what, remaining });
+            }
+            while primaries.nodes.len() > 1 && self.context.now() < deadline {
+                sleep(PAUSE).await;
+                primaries = count(&system, runbooks).await;
             }
             if primaries.nodes.len() > 1 {
                 self.context.emit(EventKind::Note(describe_primaries(&primaries)));
@@ -73,6 +78,18 @@ impl<'a> PrimaryCount<'a> {
             }
         }
     }
+}
+
+async fn count(system: &System, runbooks: &Runbooks<'_>) -> Primaries {
+    let mut primaries = Primaries::new(system.name().map(String::from), BTreeSet::new());
+    for _ in 0..ATTEMPTS {
+        primaries.nodes = system.primaries().await.unwrap_or_default();
+        primaries.silent = &runbooks.unexplained_silence(system).await - &primaries.nodes;
+        if primaries.silent.is_empty() {
+            break;
+        }
+    }
+    primaries
 }
 
 impl Runbooks<'_> {

@@ -69,7 +69,6 @@ impl Draft {
         } else if has_api || matches!(layout.load, Load::Database) {
             self.text += "  - lost-writes\n";
         }
-        self.text += &layout.back_to_normal("60s");
         if layout.has_restart_policy() {
             self.allow_deaths(10 * count);
         }

@@ -214,16 +214,6 @@ impl<'a> Layout<'a> {
         let restarts = |one: &Component| !["", "no"].contains(&one.restart.as_str());
         self.groups.iter().any(|group| group.has(restarts))
     }
-
-    /// The line of the check `back-to-normal`. Empty unless the traffic of two groups is measured.
-    fn back_to_normal(&self, within: &str) -> String {
-        if self.groups.iter().filter(|group| group.accepts_agents()).count() < 2 {
-            return String::new();
-        }
-        format!(
-            "  - back-to-normal: {{within: {within}}}         # workers and consumers are back\n"
-        )
-    }
 }
 
 const HTTP_WORKLOAD: &str = r#"  model: requests

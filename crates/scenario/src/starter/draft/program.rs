@@ -189,7 +189,6 @@ impl Draft {
             blast_radius: {nodes: 1}\n\n# See `firedrill list checks`.\nchecks:\n  \
             - recovery: {within: 90s, from: heal}   # without `from`: during the fault\n  \
             - lost-writes\n";
-        self.text += &layout.back_to_normal("2m");
         if has_leader {
             self.text += "  - redundancy: {within: 2m}\n";
         }

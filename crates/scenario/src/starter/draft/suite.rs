@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::recognize::{DraftGroup, Importance};
+use super::recognize::{DraftGroup, Importance, used_databases};
 use super::spares::Failover;
 use super::{Draft, Layout, Load};
 use crate::starter::{name_of, quote};
@@ -20,9 +20,6 @@ blast_radius: {nodes: 1}
 
 # Once the workload has a model of data, such as `set`, each drill checks for lost data.
 check_data: true
-
-# Each drill adds its own checks to these. See `firedrill list checks`.
-checks:
 ";
 
 /// The folder of the drills that need an agent which the base does not have yet.
@@ -81,12 +78,14 @@ impl Draft {
     /// `base` is the path of this scenario.
     pub(super) fn suite(&mut self, layout: &Layout, base: &Path) {
         self.text += SHARED_CHECKS;
-        if matches!(layout.load, Load::Broker(_)) {
+        let is_broker = matches!(layout.load, Load::Broker(_));
+        if is_broker || layout.has_restart_policy() {
+            self.text += "\n# Each drill adds its own checks to these. See `firedrill list \
+                          checks`.\nchecks:\n";
+        }
+        if is_broker {
             self.text += "  - reconnect: {within: 30s, from: heal}\n";
         }
-        self.text += &layout.back_to_normal("2m");
-        self.text +=
-            "  - forced-logins: {at_most: 0}          # users with a `login` stay logged in\n";
         if layout.has_restart_policy() {
             self.allow_deaths(20);
         }
@@ -122,12 +121,24 @@ impl GroupDrill<'_> {
         let description = format!("{}. {outcome}.", self.event.describe(&self.member()));
         format!(
             "extends: {}\ndescription: {}\nfaults: [{{at: 5s, for: {seconds}s, inject: {}}}]\n\
-             checks:\n{checks}{}",
+             checks:\n{checks}{}{}",
             quote(base),
             quote(&description),
             self.fault(),
-            self.redundancy()
+            self.redundancy(),
+            self.accept()
         )
+    }
+
+    /// Lets the drill of a group pass that the load need not reach.
+    fn accept(&self) -> &'static str {
+        let Layout { groups, entry, .. } = self.layout;
+        let required = used_databases(groups, entry).into_iter().chain([*entry]);
+        if required.map(|group| &group.name).any(|name| *name == self.group.name) {
+            return "";
+        }
+        "# The workload may not use this group. Remove this line if it must.\n\
+         accept: [unused-node]\n"
     }
 
     fn member(&self) -> String {

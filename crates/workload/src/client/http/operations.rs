@@ -3,7 +3,7 @@
 //! Invariant: a call sends its write at most once, and fails only if it was not sent or its status is listed as a
 //! failure. A read succeeds only with all of its pages.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -106,6 +106,8 @@ pub(super) struct Data {
     pub(super) flaw: OnceLock<Error>,
     /// The first write of the load to each list, and when it must be visible.
     first_writes: Mutex<HashMap<Key, (Item, Instant)>>,
+    /// The keys that a read has found.
+    present: Mutex<HashSet<Key>>,
     /// Whether a read before the first fault has lacked such a write.
     pub(super) is_always_late: AtomicBool,
     has_warned: AtomicBool,
@@ -183,6 +185,7 @@ impl Data {
             flaw: OnceLock::new(),
             has_warned: false.into(),
             first_writes: Mutex::default(),
+            present: Mutex::default(),
             is_always_late: false.into(),
             written,
             keys,
@@ -333,6 +336,7 @@ impl User {
         let read = &data.operations.read;
         let answer = self.request(data, read, key, &[]).await?;
         let (total, answer) = read.result(answer, Selector::integer)?;
+        let answer = self.refuse_missing(data, key, answer)?;
         Ok((total.unwrap_or(0), answer))
     }
 
@@ -349,12 +353,34 @@ impl User {
         let limit = data.request_limit(self.service.timeout);
         let Pages { values, answer } =
             self.read_pages(Query { read, key, arguments: &arguments, is_list, limit }).await?;
+        // An empty queue and the end of a log are missing by nature.
+        let may_be_missing = data.operations.model == Model::Queue || from > 0;
+        let answer = if may_be_missing { answer } else { self.refuse_missing(data, key, answer)? };
         let mut listing = Listing { answer: Some(answer), ..Listing::default() };
         values.iter().for_each(|page| data.collect(page, key, &mut listing));
         if values.iter().filter(|page| !page.is_empty()).count() > 1 {
             data.has_pages.store(true, Ordering::Relaxed);
         }
         Ok(listing)
+    }
+
+    /// Fails a read of the load that gets the status 404 after the first fault, although its key was there before. A
+    /// proxy without a backend answers so. If the key is really gone, the final reads show that.
+    fn refuse_missing(
+        &self,
+        data: &Data,
+        key: Key,
+        answer: Answer,
+    ) -> Result<Answer, RequestError> {
+        if answer.status != 404 {
+            data.present.lock().insert(key);
+            return Ok(answer);
+        }
+        let is_after_fault = self.service.has_had_fault.load(Ordering::Relaxed);
+        if is_after_fault && data.is_measuring() && data.present.lock().contains(&key) {
+            return Err(data.operations.read.malformed(answer, AnswerError::KeyGone));
+        }
+        Ok(answer)
     }
 
     /// Reads the values of the load. From a queue, takes elements until one is of the load or the queue is empty.

@@ -1,0 +1,96 @@
+//! Judges the checks that a scenario has not asked for.
+//!
+//! Invariant: such a check fails only on damage that it has seen, and never costs a drill its verdict.
+
+use super::regions;
+use crate::claims::requirement::Drill;
+use crate::{Code, Finding, RunCheck, Verdict};
+
+/// Judges a drill by a default check.
+pub(super) fn decide(check: &RunCheck, drill: Drill) -> Finding {
+    let (requirement, _) = check.requirement_and_line();
+    if requirement.needs_fault() && drill.run.record.faults.is_empty() {
+        return Finding::new(Code::NotApplicable, "the drill had no fault");
+    }
+    if let Some(reason) = requirement.why_not_applicable(drill.run) {
+        return Finding::new(Code::NotApplicable, reason);
+    }
+    let finding = regions::decide(check, drill);
+    match finding.verdict {
+        Verdict::Pass => finding,
+        Verdict::Fail if !is_only_slow(finding.code) => {
+            let name = check.name();
+            let remedy = format!("if the system is meant to do so, add to `checks`: {name}: null");
+            let evidence = [vec![remedy], finding.evidence].concat();
+            Finding { summary: finding.summary + "; this is a default check", evidence, ..finding }
+        }
+        _ => Finding::new(Code::NotJudged, finding.summary),
+    }
+}
+
+/// Whether a failure is that of a limit of time. The scenario has none, and nothing is missing at the end.
+fn is_only_slow(code: Code) -> bool {
+    matches!(code, Code::RecoveryTooSlow | Code::LateMessage)
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::fixtures::{add, done, ms, put, value};
+    use crate::judgement::judge_tests::passing_record;
+    use crate::judgement::not_tested::{self, NotTestedCode};
+    use crate::{Analysis, Budget, Code, Judgement, RunCheck, Verdict, judge_all};
+    use firedrill_record::history::run::Run;
+    use firedrill_record::history::{Call, Stage};
+
+    fn checks(own: &[&str]) -> Vec<RunCheck> {
+        let parse = |json: &str| serde_json::from_str::<RunCheck>(json).unwrap();
+        let default = RunCheck::Default(parse(r#"{"lost-writes": {}}"#).into());
+        own.iter().copied().map(parse).chain([default]).collect()
+    }
+
+    const OWN: [&str; 1] = [r#"{"availability": {"at_least": "50%"}}"#];
+
+    /// A drill that has written 7 to a further register, whose final read finds this value. `None`: it has no such read.
+    fn run(found: Option<Option<i64>>) -> Run {
+        let mut record = passing_record();
+        add(&mut record, 0, Call::Write { key: 1, value: 7 }, ms(1.0), ms(2.0), done());
+        let reads = [(0, Some(Some(998))), (1, found)];
+        for (key, found) in reads.into_iter().filter_map(|(key, found)| Some((key, found?))) {
+            let end = Some(ms(11_001.0));
+            put(&mut record, 1, Stage::Final, Call::Read { key }, ms(11e3), end, value(found));
+        }
+        Run::from(record)
+    }
+
+    fn judge(run: &Run, own: &[&str]) -> Judgement {
+        judge_all(run, &checks(own), Budget::default(), &|_| None)
+    }
+
+    #[test]
+    fn damage_fails_and_names_the_line_that_allows_it() {
+        for own in [&OWN[..], &[]] {
+            let judgement = judge(&run(Some(None)), own);
+            let finding = &judgement.cases.last().unwrap().finding;
+            assert_eq!((judgement.verdict, finding.code), (Verdict::Fail, Code::LostWrite));
+            assert!(finding.summary.ends_with("this is a default check"), "{finding:?}");
+            assert!(finding.evidence[0].ends_with("lost-writes: null"), "{finding:?}");
+        }
+    }
+
+    #[test]
+    fn missing_evidence_is_listed_and_keeps_the_verdict() {
+        let run = run(None);
+        let judgement = judge(&run, &OWN);
+        assert_eq!(judgement.verdict, Verdict::Pass);
+        let gaps = not_tested::list(&run, &Analysis::new(&run.record), &checks(&OWN), &judgement);
+        let gaps: Vec<_> = gaps.iter().map(|gap| (gap.code, gap.objection)).collect();
+        assert_eq!(gaps, [(NotTestedCode::DefaultCheck, None)]);
+    }
+
+    #[test]
+    fn defaults_alone_are_no_pass() {
+        let run = run(Some(Some(7)));
+        assert_eq!(judge(&run, &OWN).verdict, Verdict::Pass);
+        assert_eq!(judge(&run, &[]).verdict, Verdict::Inconclusive);
+    }
+}
