@@ -71,5 +71,6 @@ faults:
 checks:
   - recovery: {within: 5s}
   - availability: {at_least: 90%}
+  - forced-logins: null         # this service keeps its sessions in memory
 
 blast_radius: {nodes: 1}

@@ -23,7 +23,8 @@ workload: {client: postgres, model: set, rate: 50/s, keys: 5}
 
 probes:
   - name: tls
-    tls: {nodes: all, port: client, min_version: "1.2", valid_for: 14d, plaintext: refused}
+    # These servers sign their own certificates. With a real authority, give its `ca` in place of `verify`.
+    tls: {nodes: all, port: client, min_version: "1.2", valid_for: 14d, plaintext: refused, verify: none}
 
 faults:
   - {at: 6s, for: 10s, inject: {kill: {nodes: primary}}}

@@ -114,7 +114,7 @@ mod long {
             (
                 "bad-gateway",
                 EVENTS,
-                0,
+                1,
                 "6 of 6 subscribers tried again after an answer such as status 502",
             ),
         ];

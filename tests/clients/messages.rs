@@ -106,12 +106,24 @@ mod long {
     }
 
     #[test]
+    fn default_check_waits_only_for_missing_messages() {
+        map_parallel(2, &[("correct", 0), ("forget", 1)], |(behaviour, code)| {
+            let text = scenario(behaviour, EVENTS, "{availability: {at_least: 1%}}");
+            let (output, _) = drill(&Home::new(), &text);
+            let output = output.expect(*code, &[]);
+            assert_eq!(output.err.contains("messages are missing"), *code == 1, "{}", output.err);
+            assert_eq!(output.out.contains("by default: delivery"), *code == 0, "{}", output.out);
+        });
+    }
+
+    #[test]
     fn gap_is_silent_unless_the_client_names_its_signal() {
         let unnamed = POLL.replace("gap: $.limited,", "");
         let rows = [
             (WEBSOCKET, "announced_gaps: 0", "too-many-gaps"),
             (EVENTS, "announced_gaps: 0", "too-many-gaps"),
-            (POLL, "order: total", "ok"),
+            (POLL, "announced_gaps: 100", "ok"),
+            (POLL, "order: total", "lost-message"),
             (&unnamed, "order: total", "lost-message"),
         ];
         map_parallel(3, &rows, |(client, option, code)| {

@@ -5,6 +5,7 @@ mod apis;
 mod cancelled;
 mod client_programs;
 mod decryption;
+mod defaults;
 mod dependencies;
 mod deploys;
 mod disks;

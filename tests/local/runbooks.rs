@@ -155,7 +155,7 @@ checks: [{checks}]
 }
 
 #[test]
-fn second_primary_is_noted_and_fails_after_a_failback() {
+fn second_primary_fails_the_drill() {
     let Some(home) = crate::recovery::home("redis-server") else { return };
     let scenario = "name: split
 target:
@@ -176,7 +176,9 @@ faults:
     failover: [{in: follower, run: [redis-cli, -u, 'redis://{listen.client}', replicaof, 'no', one]}]
 ";
     home.write("s.yaml", scenario);
-    home.run("run s.yaml").expect(0, &["ends with 2 primaries"]);
+    let mut failover = home.command("run s.yaml --set");
+    failover.arg("checks.+={one-primary: {within: 1s}}");
+    home.run_command(failover).expect(1, &["FAIL  one-primary", "ends with 2 primaries"]);
     home.run("run s.yaml --set faults.0.failback=[ls]").expect(1, &["two-primaries"]);
     let mut silent = home.command("run s.yaml --set");
     silent.arg(
@@ -220,11 +222,11 @@ fn failover_runs_only_in_the_survivors_of_a_zone() {
 }
 
 #[test]
-fn failover_that_spares_the_leader_is_listed_as_not_tested() {
+fn failover_that_spares_the_leader_has_no_verdict() {
     for (leader, is_listed) in [("db1", false), ("db2", true)] {
         let groups = format!("groups: {{db: {{leader: {{command: [echo, {leader}]}}}}}}");
         let Some(home) = home_with(&kill("failover: [ls]"), &groups) else { return };
-        home.run("run s.yaml --junit j.xml").expect(0, &[]);
+        home.run("run s.yaml --junit j.xml").expect(if is_listed { 3 } else { 0 }, &[]);
         assert_eq!(
             home.read("j.xml").contains(r#"<testcase name="not tested: unmoved-leader""#),
             is_listed

@@ -6,6 +6,7 @@ use std::process::Command;
 /// Makes an authority, and certificates of it for the server `shop.example` and a client, without a common name: etcd's
 /// gateway refuses clients with one, such as `named.pem`. The server's `own.pem` is its own authority. The password of
 /// `encrypted.key` is `secret`. The server's `common.pem` has only a common name, and `old.pem` has version 1.
+/// Its `db.pem` is for the name `db`.
 pub fn make(folder: &Path) {
     let script = r#"
 set -e
@@ -23,6 +24,8 @@ sign named 30 named
 openssl req -new -key server.key -out common.csr -subj /CN=shop.example
 old="-in common.csr -CA ca.pem -CAkey ca.key -days 30 -out old.pem"
 openssl req -x509v1 $old -config /dev/null || openssl x509 -req $old
+echo 'subjectAltName=DNS:db' >names
+sign server 30 db
 echo 'basicConstraints=CA:FALSE' >names
 sign common 30 common
 openssl pkey -in client.key -aes128 -passout pass:secret -out encrypted.key

@@ -24,6 +24,8 @@ pub enum Law {
     BrokenSystemFails,
     /// 7. Another limit never changes a figure of the same record.
     LimitChangesNoFigure,
+    /// 8. A default check never costs a verdict, and never fails a system without a defect.
+    DefaultsCostNothing,
 }
 
 pub struct Violation {
@@ -93,6 +95,17 @@ pub fn review(simulation: &impl Simulation) -> Review {
             review.detections.push(name);
         }
     }
+    let is_sound = simulation.defect().is_none() && broken.is_empty();
+    for (check, finding) in drill.checks.iter().zip(&verdicts.checks) {
+        let is_wrong = match finding.verdict {
+            Verdict::Pass => false,
+            Verdict::Fail => is_sound,
+            Verdict::Inconclusive => true,
+        };
+        if check.is_default() && is_wrong {
+            review.add(Law::DefaultsCostNothing, check.name(), finding.summary.clone());
+        }
+    }
     if must_pass && let Some(case) = &verdicts.objection {
         let message = format!("{}: {}", case.name, case.finding.summary);
         review.add(Law::HealthySystemPasses, "validity", message);
@@ -147,7 +160,8 @@ impl Review {
 
     /// Applies law 7 to the checks `recovery`, and to the recovery times of the reports.
     fn compare_figures(&mut self, drill: &Drill, stricter: &[RunCheck], before: &Verdicts) {
-        let indexes = (0..stricter.len()).filter(|index| stricter[*index].name() == "recovery");
+        let indexes = (0..RunCheck::written(stricter).len())
+            .filter(|index| stricter[*index].name() == "recovery");
         let indexes: Vec<_> = indexes.into_iter().collect();
         if indexes.is_empty() {
             return;

@@ -10,7 +10,7 @@ fn write_scenario(members: &Members, target: &str) {
 target: {{kubernetes: {{namespace: {namespace}, daemonset: web, ports: {{client: {{web-2: 8080}}}}, agent_image: '{image}', {target}}}}}
 workload: {{client: http, model: requests, rate: 10/s, timeout: 5s}}
 steady_state: {{window: 1s, success: 60%, rate: 30%}}
-faults: [{{at: 3s, for: 6s, inject: {{datacenter-loss: {{zone: dc1}}}}}}]
+faults: [{{at: 3s, for: 6s, inject: {{datacenter-loss: {{zone: dc1, how: kill}}}}}}]
 checks: [{{availability: {{at_least: 30%}}}}]
 recover: 1s
 "
@@ -43,6 +43,10 @@ fn daemon_set_stays_out_of_the_zone_and_spared_pods_are_listed() {
     );
     members.await_ready("daemonsets/cache");
     write_scenario(&members, "");
+    let dark = "plan s.yaml --set faults.0.inject.datacenter-loss.how=null";
+    members.home.run(dark).expect(2, &["raise `for` above", "`how: kill`"]);
+    let without_agent = format!("{dark} --set target.kubernetes.agent_image=null");
+    members.home.run(&without_agent).expect(2, &["`agent_image` is not set", "`how: kill`"]);
     let line = format!("add `db: {{namespace: {}, deployment: db}}`", data.namespace);
     members.run("plan s.yaml").expect(0, &["ends only nodes", &line]);
 

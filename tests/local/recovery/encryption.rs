@@ -31,7 +31,7 @@ mod long {
             "s.yaml",
             "name: tls\nduration: 3s\ntarget: {local: {nodes: {db: dc1}, ports: [client], ready: {timeout: 2m}, command: [sh, server, '1', \
              '{listen.client.host}', '{listen.client.port}', '{data}', none]}}\nworkload: {client: {mysql: {user: drill, password: \
-             drill-password}}, model: set, rate: 10/s}\nprobes: [{name: tls, tls: {timeout: 10s}}]\nchecks: [{probe: {name: tls}}]\n",
+             drill-password}}, model: set, rate: 10/s}\nprobes: [{name: tls, tls: {verify: none, timeout: 10s}}]\nchecks: [{probe: {name: tls}}]\n",
         );
         let reader = "GRANT SELECT ON mysql.* TO drill;\nDROP USER IF EXISTS root@'127.0.0.1';\nCREATE USER replica";
         for (grant, code, text) in [
@@ -112,7 +112,7 @@ mod long {
         home.write(
             "s.yaml",
             "name: tls\nduration: 2s\ntarget: {local: {nodes: {mq: dc1}, ports: [client], command: [nats-server, -c, nats.conf, -a, \
-             '{listen.client.host}', -p, '{listen.client.port}']}}\nprobes: [{name: tls, tls: {timeout: 4s}}]\nchecks: [{probe: {name: tls}}]\n",
+             '{listen.client.host}', -p, '{listen.client.port}']}}\nprobes: [{name: tls, tls: {verify: none, timeout: 4s}}]\nchecks: [{probe: {name: tls}}]\n",
         );
         let tls = "tls {cert_file: server.pem, key_file: server.key}";
         for (config, code, text) in [
@@ -194,6 +194,29 @@ mod long {
     }
 
     #[test]
+    fn certificate_needs_the_right_name_and_authority() {
+        let Some(home) = home("redis-server") else { return };
+        certificates::make(&home.path(""));
+        for (certificate, options, code) in [
+            ("own", "server_name: shop.example", 1),
+            ("own", "ca: ca.pem, verify: none", 0),
+            ("server", "ca: ca.pem", 1),
+            ("server", "ca: ca.pem, verify: authority", 0),
+            ("server", "ca: ca.pem, server_name: shop.example", 0),
+            ("db", "ca: ca.pem", 0),
+        ] {
+            let scenario = format!(
+                "duration: 1s\ntarget: {{local: {{nodes: {{db: dc1}}, ports: [client], command: [redis-server, \
+                 --bind, '{{listen.client.host}}', --port, '0', --tls-port, '{{listen.client.port}}', --tls-cert-file, \
+                 {certificate}.pem, --tls-key-file, server.key, --tls-auth-clients, 'no']}}}}\n\
+                 probes: [{{name: tls, tls: {{{options}}}}}]\nchecks: [{{probe: {{name: tls}}}}]\n"
+            );
+            home.write("s.yaml", &scenario);
+            home.run("run s.yaml").expect(code, &[]);
+        }
+    }
+
+    #[test]
     fn node_that_restarts_without_its_tls_port_gives_no_pass() {
         let Some(home) = home("redis-server") else { return };
         certificates::make(&home.path(""));
@@ -205,7 +228,7 @@ mod long {
         home.write(
             "s.yaml",
             "name: tls\nrecover: 1s\ntarget: {local: {nodes: {db: dc1}, ports: [client, secure], command: [sh, server, '{listen.client.host}', \
-             '{listen.client.port}', '{listen.secure.port}', '{data}']}}\nprobes: [{name: tls, tls: {port: secure}}]\n\
+             '{listen.client.port}', '{listen.secure.port}', '{data}']}}\nprobes: [{name: tls, tls: {port: secure, verify: none}}]\n\
              faults: [{at: 3s, for: 3s, inject: {kill: {nodes: db}}}]\nchecks: [{probe: {name: tls}}]\n",
         );
         home.run("run s.yaml").expect(3, &[]);
@@ -220,7 +243,7 @@ mod long {
         let script = std::fs::read_to_string(home.path("scenarios/mariadb/server")).unwrap();
         let text = "name: tls\nduration: 3s\ntarget: {local: {nodes: {db: dc1}, ports: [client], ready: {timeout: 2m}, command: [sh, server, '1', \
                     '{listen.client.host}', '{listen.client.port}', '{data}', none]}}\nworkload: {client: {mysql: {user: drill, password: \
-                    drill-password}}, model: set, rate: 10/s}\nprobes: [{name: tls, tls: {timeout: 10s}}]\nchecks: [{probe: {name: tls}}]\n";
+                    drill-password}}, model: set, rate: 10/s}\nprobes: [{name: tls, tls: {verify: none, timeout: 10s}}]\nchecks: [{probe: {name: tls}}]\n";
         home.write("s.yaml", text);
         for (required, code, text) in
             [("ON", 0, "ok    probe"), ("OFF", 1, "accepts clients without TLS")]
@@ -253,7 +276,7 @@ mod long {
         let target = "name: tls\nduration: 4s\ntarget: {local: {nodes: {db: dc1}, ports: [client], ready: {timeout: 2m}, \
                       command: [sh, server, '1', '{listen.client.host}', '{listen.client.port}', '{data}', none]}}";
         let client = "workload: {client: {mysql: {user: drill, password: drill-password}}, model: set, rate: 10/s}";
-        let tls = "tls: {protocol: mysql, plaintext: allowed, timeout: 10s}";
+        let tls = "tls: {verify: none, protocol: mysql, plaintext: allowed, timeout: 10s}";
         for (probe, client, code) in [
             (format!("tcp: {{address: '127.0.0.1:{port}'}}"), "", 0),
             (tls.into(), "", 0),

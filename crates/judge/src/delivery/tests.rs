@@ -217,7 +217,7 @@ proptest! {
             guarantee: [AtLeastOnce, AtMostOnce, ExactlyOnce][guarantee],
             order: [Order::Publisher, Order::Total, Order::None][order],
             within: Span::secs(1),
-            announced_gaps: None,
+            announced_gaps: Some(u64::MAX),
         };
         let expected = naive(&run, &spec);
         let found = MessageCheck::Delivery(spec).check(&run);

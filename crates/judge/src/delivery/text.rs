@@ -315,7 +315,9 @@ pub fn summary(facts: &Facts, spec: &DeliveryCheck, totals: &Totals) -> String {
         let channels = count(totals.cycles.len(), "channel");
         violations.push(format!("the subscribers of {channels} disagree on the order"));
     }
-    if !totals.gaps.is_empty() {
+    // The violation says what these gaps have lost.
+    let has_losing_gaps = totals.problems.contains_key(&Kind::Unfetched);
+    if !totals.gaps.is_empty() && !has_losing_gaps {
         let missing = deliveries(totals.problems.get(&Kind::InGap).map_or(0, |tally| tally.count));
         let state =
             if facts.subscriptions.stored.is_empty() { "missing" } else { "left to the history" };
@@ -325,7 +327,7 @@ pub fn summary(facts: &Facts, spec: &DeliveryCheck, totals: &Totals) -> String {
             None => allowed.push(gaps),
         }
     }
-    if totals.expected_gaps > 0 {
+    if totals.expected_gaps > 0 && !has_losing_gaps {
         allowed.push(format!(
             "{} for offline or new subscribers",
             count(totals.expected_gaps, "announced gap")

@@ -110,6 +110,31 @@ impl NormalTraffic {
             .all(|group| self.members(group).any(|node| !absent.contains(node)))
     }
 
+    /// Whether a link joins an old primary and its successor. The old one may stay demoted until people rebuild it.
+    /// `leaders`: the nodes that have been a leader. `later`: the traffic after a heal.
+    pub fn joins_primaries(
+        &self,
+        link: &GroupLink,
+        leaders: &BTreeSet<NodeId>,
+        later: Period,
+    ) -> bool {
+        let ends = [link.caller.as_str(), link.server.as_str()];
+        let has_led = |group| {
+            let members: Vec<&NodeId> = self.members(group).collect();
+            matches!(members[..], [node] if leaders.contains(node))
+        };
+        // Without a known leader, a caller that has moved from one end to the other shows the failover.
+        let has_moved = |old: &GroupLink, route: &Route| {
+            let is_to_other_end = |(_, server)| server != old.server && ends.contains(&server);
+            self.stands_for(old, route) && self.ends(route).is_some_and(is_to_other_end)
+        };
+        let mut of_callers = self.links.iter().filter(|old| {
+            old.is_steady && ends.contains(&old.server.as_str()) && !ends.contains(&&*old.caller)
+        });
+        ends.into_iter().all(has_led)
+            || of_callers.any(|old| later.flows().into_keys().any(|route| has_moved(old, route)))
+    }
+
     /// The nodes that do right not to run at a time: the drill has ended them, or they are jobs that have ended with
     /// exit code 0.
     pub fn retired_nodes(

@@ -23,7 +23,7 @@ use crate::{Code, Measurement};
 use firedrill_record::history::deploys::DeployFact;
 use firedrill_record::history::run::{NodeState, Run};
 use firedrill_record::history::runbook::Phase;
-use firedrill_record::history::{Change, FaultSpan, NodeEvent, Time};
+use firedrill_record::history::{Change, FaultSpan, NodeEvent, NodeEventKind, Time};
 use firedrill_record::inventory::NodeId;
 use firedrill_record::quantity::Span;
 
@@ -42,7 +42,7 @@ pub struct BackToNormalCheck {
     /// How long after the start of a heal two groups may need to exchange data again, and a node to run and to serve.
     pub within: Span,
     /// Whether only what is missing at the end of a time without a fault counts, and only since the end of the heal.
-    /// A limit that the user has not chosen must not fail a slow restore.
+    /// A limit that the user has not chosen must not fail a slow restore, nor a demoted primary.
     #[serde(skip)]
     pub is_lenient: bool,
 }
@@ -79,6 +79,8 @@ struct Observation<'a> {
     state: LinkState,
     /// Whether it has to return. Otherwise the drill has changed the system, or the link was ending anyway.
     is_required: bool,
+    /// See [`NormalTraffic::joins_primaries`].
+    joins_primaries: bool,
 }
 
 fn learn(run: &Run) -> NormalTraffic {
@@ -137,15 +139,19 @@ fn retired_at(run: &Run, normal: &NormalTraffic, at: Time) -> BTreeSet<NodeId> {
 
 /// The state of each steady link in each time without a fault, if both of its groups should run then.
 fn observe<'a>(run: &'a Run, normal: &'a NormalTraffic) -> Vec<Observation<'a>> {
+    let changes = run.record.nodes.iter().filter(|event| event.kind == NodeEventKind::Leads);
+    let leaders = changes.map(|event| event.node.clone()).collect();
     let mut all = vec![];
     for calm in calm_times(run) {
         let retired = retired_at(run, normal, calm.end);
         let changed = &retired | &replaced_nodes(run, calm.end);
+        let later = run.traffic.within(calm.heal.issued, calm.end);
         for link in &normal.links {
             if link.is_steady && normal.has_both_ends(link, &retired) {
                 let state = normal.state(link, &run.traffic, calm.heal, calm.end);
                 let is_required = !link.is_fading && normal.has_both_ends(link, &changed);
-                all.push(Observation { link, calm, state, is_required });
+                let joins_primaries = normal.joins_primaries(link, &leaders, later);
+                all.push(Observation { link, calm, state, is_required, joins_primaries });
             }
         }
     }
@@ -165,7 +171,7 @@ impl Observation<'_> {
     fn evaluate(&self, check: &BackToNormalCheck) -> Option<Evaluation> {
         let limit = check.within.0;
         let claim = match self.state {
-            _ if !self.is_required => return None,
+            _ if !self.is_required || check.is_lenient && self.joins_primaries => return None,
             LinkState::Back(..) if check.is_lenient => Claim::exact(Duration::ZERO, limit),
             LinkState::Back(from, to) => {
                 let origin = self.calm.heal.issued;

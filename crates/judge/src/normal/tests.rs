@@ -6,7 +6,6 @@ use super::*;
 use crate::drill::doubts::decide;
 use crate::fixtures::{kill, ms, record, whole};
 use crate::{Analysis, Finding};
-use firedrill_record::history::NodeEventKind;
 use firedrill_record::history::failing_node::FailingNode;
 use firedrill_record::history::run::NodeChange;
 use firedrill_record::history::traffic::{Party, Quiet, Reading, Route, TrafficSample, Volume};
@@ -192,6 +191,16 @@ fn default_fails_only_for_what_stays_missing_after_the_end_of_the_heal() {
     let code = |run: &Run| decide(&check, Drill::of(run, &Analysis::new(&run.record))).code;
     assert_eq!(code(&run(&[("worker", "db-1", 0..5), ("worker", "db-1", 25..40)])), Code::Ok);
     assert_eq!(code(&deaf()), Code::NotBackToNormal);
+    let mut demoted = run(&[("worker", "spare", 0..5)]);
+    for node in ["spare", "worker"] {
+        assert_eq!(code(&demoted), Code::NotBackToNormal);
+        let kind = NodeEventKind::Leads;
+        demoted.record.nodes.push(NodeEvent { at: at(1), node: node.into(), kind });
+    }
+    assert_eq!(code(&demoted), Code::Ok);
+    let mut moved = vec![("worker", "db-1", 0..5), ("spare", "db-1", 0..5)];
+    moved.push(("worker", "spare", 8..40));
+    assert_eq!(code(&run(&moved)), Code::Ok);
     let mut slow_heal = deaf();
     slow_heal.record.faults[0].healed.as_mut().unwrap().effective = at(35);
     assert_eq!(code(&slow_heal), Code::TooShort);

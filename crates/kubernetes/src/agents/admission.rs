@@ -101,6 +101,7 @@ mod tests {
                 "",
                 "to: 2",
                 "image: a, rollback_is_safe: true",
+                "zone: n1, how: kill",
                 "zone: n1",
                 "nodes: one, key: x",
                 "nodes: one, down: 1s",

@@ -121,6 +121,8 @@ pub(super) struct System {
     finder: Option<Arc<leader::Finder>>,
     /// The leader that was found last.
     pub last_leader: Arc<parking_lot::Mutex<Option<NodeId>>>,
+    /// All leaders that were recorded.
+    leaders: Arc<parking_lot::Mutex<BTreeSet<NodeId>>>,
 }
 
 impl System {
@@ -170,6 +172,7 @@ impl System {
                 if leader != known
                     && let Some(node) = leader.clone()
                 {
+                    system.leaders.lock().insert(node.clone());
                     let event = NodeEvent { at: context.now(), node, kind: NodeEventKind::Leads };
                     context.bus.emit_at(event.at, EventKind::Node(event));
                     known = leader;
@@ -367,6 +370,7 @@ fn group_system(
         roster,
         finder,
         last_leader: Arc::default(),
+        leaders: Arc::default(),
     })
 }
 
@@ -401,6 +405,7 @@ impl Systems {
             roster: Arc::default(),
             finder: None,
             last_leader: Arc::default(),
+            leaders: Arc::default(),
         };
         // A standby is a member, although no load balancer sends clients to it.
         let book = book.direct();
@@ -432,6 +437,11 @@ impl Systems {
 
     pub fn all(&self) -> impl Iterator<Item = &System> {
         std::iter::once(&self.workload).chain(&self.groups)
+    }
+
+    /// The nodes that have been the leader of any system.
+    pub fn leaders(&self) -> BTreeSet<NodeId> {
+        self.all().flat_map(|system| system.leaders.lock().clone()).collect()
     }
 
     /// Prepares the groups, and then the workload, whose system may depend on them.

@@ -134,9 +134,12 @@ impl WholeSystem<'_> {
         let mut retired = normal.retired_nodes(&self.nodes.events.lock(), &faults, &traffic, now);
         retired.extend(self.nodes.kept_down());
 
+        let leaders = self.systems.leaders();
+        let later = traffic.within(heal.issued, now);
         let mut lost_links = self.lost_links.lock();
         for link in normal.links.iter().filter(|link| link.is_steady && !link.is_fading) {
-            if lost_links.contains(link) || !normal.has_both_ends(link, &retired) {
+            let is_demoted = check.is_lenient && normal.joins_primaries(link, &leaders, later);
+            if is_demoted || lost_links.contains(link) || !normal.has_both_ends(link, &retired) {
                 continue;
             }
             let state = normal.state(link, &traffic, heal, now);

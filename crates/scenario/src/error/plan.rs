@@ -132,9 +132,6 @@ pub enum PlanError {
     LoadTooShort { duration: Span, end: Span },
     #[error("no fault fits between `from` and `until`")]
     PeriodTooShort,
-    /// Has the reason for the first fault.
-    #[error("none of the faults of this entry fits: {0}")]
-    AllOmitted(String),
     #[error("more than {max} injections")]
     TooManyInjections { max: usize },
     #[error("restarting {nodes} nodes one by one takes {needed}, but `for` is {length}")]
@@ -170,7 +167,7 @@ impl PlanError {
             Self::RollingRestartTooLong { needed, .. } => {
                 &format!("set `for` to at least {needed}")
             }
-            Self::BlastRadius { .. } | Self::AllOmitted(_) => {
+            Self::BlastRadius { .. } => {
                 "let the faults run one after the other, select fewer nodes, or raise \
                  `blast_radius`"
             }

@@ -95,14 +95,24 @@ fn maps_merge_and_lists_replace() {
 }
 
 #[test]
+fn check_with_a_name_or_a_group_replaces_only_its_like() {
+    let base = "checks: [exec: {name: a, x: 1}, exec: {name: b}, redundancy: {group: db}]";
+    let merged = |drill| merged(base, drill, None).replace("checks:", "").replace("\n  -", "");
+    assert_eq!(
+        merged("checks: [exec: {name: a}, redundancy: {group: api}]"),
+        " {exec: {name: b}} {redundancy: {group: db}} {exec: {name: a}} {redundancy: {group: api}}"
+    );
+    assert_eq!(merged("checks: [exec: {x: 2}]"), " {redundancy: {group: db}} {exec: {x: 2}}");
+}
+
+#[test]
 fn checks_guards_and_preflight_are_added() {
     let base = "checks: [lost-writes, Recovery: {within: 1s}, recovery: {within: 2s}, latency: {p99: 1s}]\n\
                 guards: [a]\npreflight: [b]";
     let drill = "checks:\n- recovery: {within: 3s}\n- latency: null\n- linearizable:\nguards: [c]\npreflight: []";
-    let expected = "checks:\n  - lost-writes\n  - {recovery: {within: 3s}}\n  - {linearizable: null}\n\
-                    guards:\n  - a\n  - c\npreflight:\n  - b";
+    let expected = "checks:\n  - lost-writes\n  - {recovery: {within: 3s}}\n  - {latency: null}\n  \
+                    - {linearizable: }\nguards:\n  - a\n  - c\npreflight:\n  - b";
     assert_eq!(merged(base, drill, None), expected);
-    assert_eq!(merged("labels: {}", "checks: [latency: null]", None), "labels: {}\nchecks: []");
     assert_eq!(merged("checks: [lost-writes]\nlease: 2s", "checks: null", None), "lease: 2s");
 }
 

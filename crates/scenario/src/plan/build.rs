@@ -170,6 +170,8 @@ struct Builder<'a> {
     planned: Vec<Planned>,
     footprints: Vec<Footprint>,
     omitted: Vec<Omitted>,
+    /// Why those of the current step were omitted that exceed the blast radius by themselves.
+    oversized: Vec<PlanError>,
     errors: Vec<(Place, PlanError)>,
 }
 
@@ -209,6 +211,7 @@ impl<'a> Builder<'a> {
             planned: vec![],
             footprints: vec![],
             omitted: vec![],
+            oversized: vec![],
             errors: vec![],
         }
     }
@@ -278,8 +281,7 @@ impl<'a> Builder<'a> {
         }
         // The user has not asked for a number of endless faults, so they stop at their share of the limit.
         let share_end = FAULTS_MAX.min(self.count() + FAULTS_MAX / self.scenario.faults.len());
-        let planned_before = self.planned.len();
-        let omitted_before = self.omitted.len();
+        let count_before = self.count();
         for (turn, (at, length)) in times.into_iter().enumerate() {
             if step.is_endless() && self.count() >= share_end {
                 break;
@@ -301,10 +303,11 @@ impl<'a> Builder<'a> {
             }
             step.runbook.assign(self.planned[first..].iter_mut().map(|planned| &mut planned.fault));
         }
-        if self.planned.len() == planned_before
-            && let Some(Omitted { why, .. }) = self.omitted.get(omitted_before)
+        let oversized = std::mem::take(&mut self.oversized);
+        if oversized.len() == self.count() - count_before
+            && let Some(error) = oversized.into_iter().next()
         {
-            self.refuse(step.place, PlanError::AllOmitted(why.clone()));
+            self.refuse(step.place, error);
         }
         let of_step = self.planned.iter_mut().filter(|planned| planned.order.0 == index);
         for (turn, Planned { fault, .. }) in of_step.enumerate() {
@@ -494,10 +497,11 @@ impl<'a> Builder<'a> {
         let conditions = combine_conditions(&effects);
         let footprint = footprint(&planned, &effects);
         let limits = &self.scenario.blast_radius;
-        let excess =
-            excess(&footprint, &self.footprints, limits, self.inventory, &self.scenario.members);
-        if let Some(error) = excess.or_else(|| self.check_combination(&planned, &conditions)) {
+        let members = &self.scenario.members;
+        let with_others = excess(&footprint, &self.footprints, limits, self.inventory, members);
+        if let Some(error) = with_others.or_else(|| self.check_combination(&planned, &conditions)) {
             if occurrence.is_random {
+                self.oversized.extend(excess(&footprint, &[], limits, self.inventory, members));
                 let PlannedFault { fault, line, at, .. } = planned;
                 self.omitted.push(Omitted { fault, line, at, why: error.to_string() });
             } else {

@@ -39,7 +39,7 @@ pub struct TlsProbe {
     pub user: Option<String>,
     /// The database for which PostgreSQL is asked. Default: that of the nodes' client, or else postgres.
     pub database: Option<String>,
-    /// What their certificates must have: the right `name` and authority, only the `authority`, or with `none`, neither.
+    /// What their certificates must have: the right `name` and authority, only the `authority`, or `none` of these.
     /// Default: `name`.
     #[serde(default)]
     pub verify: TlsVerify,

@@ -172,7 +172,11 @@ impl Workload {
         if let Some(timeout) = self.written_timeout.or(self.wait_at_entries) {
             return timeout;
         }
-        if self.http().is_none() || self.model == Model::Messages || !self.regions.is_empty() {
+        let reacts_to_timeouts = self.model == Model::Messages
+            || !self.regions.is_empty()
+            || self.dns_cache.is_some()
+            || self.retries.is_some();
+        if self.http().is_none() || reacts_to_timeouts {
             return SHORT_TIMEOUT;
         }
         let seconds = f64::from(self.workers.unwrap_or(HANGING_MAX)) / self.rate.peak();

@@ -361,8 +361,9 @@ impl Simulation for Setup {
             "client: store, model: messages, keys: {channels}, subscribers: 2, {retries}\
              reconnect: {{backoff: {BACKOFF}ms, max_backoff: {BACKOFF}ms}}"
         );
+        let gaps = if self.has_history { "" } else { ", announced_gaps: 1000" };
         let checks = format!(
-            "checks:\n  - delivery: {{guarantee: {guarantee}, order: {order}, within: {delivery_limit}ms}}\n  \
+            "checks:\n  - delivery: {{guarantee: {guarantee}, order: {order}, within: {delivery_limit}ms{gaps}}}\n  \
              - reconnect: {{within: {reconnect_limit}ms}}\n"
         );
         self.schedule.yaml(&workload, &checks)

@@ -244,7 +244,8 @@ impl Simulation for Setup {
             "name: simulated\nseed: {seed}\n\
              target: {{local: {{groups: {{api: {{command: [a]}}, push: {{command: [b]}}}}}}}}\n\
              dependencies: {{push: {{group: push}}}}\n\
-             workload: {{client: store, group: api, model: set, rate: {rate}/s}}\nrecover: 5s\n\
+             workload: {{client: store, group: api, model: set, rate: {rate}/s}}\n\
+             check_data: false\nrecover: 5s\n\
              faults: [{{at: {FAULT_AT}ms, for: {length}ms, inject: {{dependency: {{to: push, {action}}}}}}}]\n\
              checks:\n{checks}"
         )

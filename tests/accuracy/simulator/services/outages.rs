@@ -182,6 +182,7 @@ impl Simulation for Setup {
 seed: {seed}
 target: {{local: {{zones: {{dc1: 3}}}}}}
 workload: {{client: store, model: set, rate: {rate}/s, timeout: 15s}}
+check_data: false
 recover: {RECOVER}ms
 faults: [{{at: 10s, for: {FAULT}ms, inject: {{kill: {{nodes: n1}}}}}}]
 checks: [{{recovery: {{within: {limit}ms}}}}]

@@ -1,6 +1,7 @@
 //! The target and the clients of a service. The platform records when a node was down; each system derives its
 //! behaviour from these periods.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
 
@@ -46,9 +47,14 @@ pub trait Behavior: Send + Sync {
         5.0
     }
 
-    fn execute(&self, _: &Platform, call: &Call, _sent_at: Millis) -> Reply {
+    fn execute(&self, platform: &Platform, call: &Call, _sent_at: Millis) -> Reply {
+        let mut sets = platform.sets.lock().unwrap();
         match call {
-            Call::Elements { .. } => Reply::Values(vec![]),
+            Call::Elements { key } => Reply::Values(sets.entry(*key).or_default().clone()),
+            Call::Insert { key, element } => {
+                sets.entry(*key).or_default().push(*element);
+                Reply::Done
+            }
             _ => Reply::Done,
         }
     }
@@ -169,6 +175,8 @@ pub struct Platform {
     inventory: Arc<Inventory>,
     behavior: Arc<dyn Behavior>,
     faults: Arc<Mutex<Vec<Range<Millis>>>>,
+    /// The data of a system that has none of its own.
+    sets: Arc<Mutex<BTreeMap<Key, Vec<i64>>>>,
     /// Notified after each order and each request.
     pub changed: Arc<Notify>,
 }
@@ -184,6 +192,7 @@ impl Platform {
             behavior,
             home: 0,
             faults: Arc::default(),
+            sets: Arc::default(),
             changed: Arc::default(),
         }
     }

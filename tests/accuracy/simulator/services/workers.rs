@@ -146,9 +146,13 @@ impl Behavior for System {
 impl Setup {
     /// Returns the drill, and how long after the broker's heal the worker worked again.
     fn drill(&self) -> (Drill, Millis) {
+        self.drill_of(&self.yaml())
+    }
+
+    fn drill_of(&self, yaml: &str) -> (Drill, Millis) {
         let system = Arc::new(System(self.clone(), Mutex::default()));
         let start = |options: &mut Options| Platform::new(options, system.clone());
-        let (drill, ()) = drill::run(&self.yaml(), None, start, |_| ());
+        let (drill, ()) = drill::run(yaml, None, start, |_| ());
         let state = system.1.lock().unwrap();
         let healed_at = state.broker_down.as_ref().unwrap().end;
         let time = match self.defect {
@@ -227,4 +231,22 @@ fn crash_loop_fails_whatever_node_deaths_allows() {
     let judgement = drill::judge(&run, &checks[1..]);
     let codes = judgement.cases.iter().map(|case| case.finding.code);
     assert_eq!(codes.filter(|code| *code != Code::Ok).collect::<Vec<_>>(), [Code::CrashLoop]);
+}
+
+#[test]
+fn default_check_finds_a_deaf_worker_and_prolongs_no_healthy_drill() {
+    let result = |defect: Option<Defect>, checks: &str| {
+        let reconnect = if defect.is_some() { NEVER } else { 100.0 };
+        let setup =
+            Setup { defect, reconnect, kills_worker: false, exits: false, ..Setup::draw(0) };
+        let yaml = setup.yaml();
+        let (head, _) = yaml.split_once("checks:").unwrap();
+        let yaml = format!("{head}checks: [availability: {{at_least: 1%}}, {checks}]");
+        let (Drill { run, checks }, _) = setup.drill_of(&yaml);
+        let codes = drill::judge(&run, &checks).cases.into_iter().map(|case| case.finding.code);
+        (codes.filter(|code| *code != Code::Ok).collect::<Vec<_>>(), run.record.load.unwrap().ended)
+    };
+    assert_eq!(result(None, ""), result(None, "back-to-normal: null, lost-writes: null"));
+    assert_eq!(result(Some(Defect::Deaf), "").0, [Code::NotBackToNormal]);
+    assert_eq!(result(Some(Defect::Deaf), "back-to-normal: null").0, []);
 }

@@ -167,6 +167,11 @@ fn recorded_runs_are_described() {
         1 message lost for all subscribers;
           in all 32 acknowledged messages for 4 subscribers
         subscriber 0 (connected to n1) and all others never received message 0-0-3; publisher 0 sent it via n2 at 1.600 s, acknowledged at 1.610 s (400 ms before fault 1: kill n1)
+    lost-message--gap-without-history
+        2 messages missing in gaps that no `history` fills (`announced_gaps` allows that);
+          in all 32 acknowledged messages for 4 subscribers;
+          allowed: 1 message delayed by reconnections
+        subscriber 0 (disconnected from n1 at 2.000 s, back on n2 at 3.500 s) missed message 0-0-4 in an announced gap; publisher 0 sent it via n2 at 2.100 s, acknowledged at 2.110 s (during fault 1: kill n1)
     missed-message--after-an-announced-gap
         1 message missed by some: 1 delivery to 1 subscriber;
           in all 32 acknowledged messages for 4 subscribers;

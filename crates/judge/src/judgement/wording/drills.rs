@@ -352,7 +352,7 @@ fn alert_findings() -> Vec<Finding> {
 fn alerts_are_described() {
     insta::assert_snapshot!(summaries(&alert_findings()), @r#"
     ok: Down fired 505 ms (400 ms to 610 ms) after the injection, allowed 1s; was resolved 1.005 s (900 ms to 1.110 s) after the heal, allowed 9s
-    ok: Down fired 505 ms (400 ms to 610 ms) after the injection, allowed 1s; was not firing at the heal; it gave the all-clear 495 ms before the heal of fault 1: kill n1, too early for `until: heal`
+    ok: Down fired 505 ms (400 ms to 610 ms) after the injection, allowed 1s; was not firing at the heal
     alert-cleared-early: Down fired 505 ms (400 ms to 610 ms) after the injection, allowed 1s; was not firing at the heal; but it gave the all-clear 995 ms before the heal of fault 1: kill n1
     alert-too-slow: fault 1: kill n1: Down was resolved 3.005 s (2.900 s to 3.110 s) after the heal, allowed 1s
     alert-missing: fault 1: kill n1: Down did not fire within 2.000 s of the injection, allowed 1s

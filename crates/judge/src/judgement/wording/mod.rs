@@ -104,8 +104,8 @@ fn every_code_has_a_snapshot() {
         Code::WriteCycle,
         Code::WriteSkew,
     ]);
-    // These are not codes of checks.
-    let others = [Code::NoRecord, Code::NotTested, Code::Skipped, Code::Other];
+    // These are not codes of checks, or have the sentence of another code.
+    let others = [Code::NoRecord, Code::NotJudged, Code::NotTested, Code::Skipped, Code::Other];
     let missing: Vec<Code> =
         Code::all().filter(|code| !covered.contains(code) && !others.contains(code)).collect();
     assert!(missing.is_empty(), "{missing:?}");

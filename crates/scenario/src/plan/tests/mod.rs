@@ -27,7 +27,7 @@ fn plan(rest: &str, seed: u64) -> Result<Plan, String> {
 
 const MIXED: &str = "faults:
   - {at: 10s, for: 5s, inject: {kill: {nodes: minority}}}
-  - {at: 20s, for: 4s, inject: {datacenter-loss: {zone: leader}}}
+  - {at: 20s, for: 4s, inject: {datacenter-loss: {zone: leader, how: kill}}}
   - {every: 2s..4s, from: 30s, until: 45s, for: 1s..2s, choose: [{pause: {nodes: one}}, {reset: {nodes: one}}]}
 ";
 

@@ -61,7 +61,7 @@ drill.yaml:7:33: 2 nodes could be affected at once at 12s, limit 1 (`blast_radiu
   |
   = let the faults run one after the other, select fewer nodes, or raise `blast_radius`
 
-drill.yaml:8:32: 2 nodes could be affected at once at 30s, limit 1 (`blast_radius`): lose dc2 (n3, n4) (line 8)
+drill.yaml:8:32: 2 nodes could be affected at once at 30s, limit 1 (`blast_radius`): lose dc2 (n3, n4) silently (line 8)
   |
 8 |   - {at: 30s, for: 5s, inject: {datacenter-loss: {zone: dc2}}}
   |                                ^
@@ -82,6 +82,16 @@ blast_radius: {nodes: 1}
     assert!(plan(&overlapping, 1).is_err());
     // Two faults of the same node count as one node.
     plan(&overlapping.replace("n2", "n1"), 1).unwrap();
+}
+
+#[test]
+fn random_faults_that_never_fit_are_refused() {
+    let faults =
+        "faults: [{every: 2s, until: 20s, for: 3s, inject: {datacenter-loss: {zone: dc1}}}]
+blast_radius: {nodes: 1}";
+    let error = plan(faults, 1).unwrap_err();
+    assert!(error.contains("2 nodes could be affected at once at 2s, limit 1"), "{error}");
+    plan(&faults.replace("dc1", "dc3"), 1).unwrap();
 }
 
 #[test]

@@ -528,7 +528,8 @@ fn suite(origin: &Origin, components: &[Component]) -> BTreeMap<String, String> 
     for (name, text) in &draft.drills {
         let (_, own) = text.split_once("description:").unwrap();
         let (own, checks) = own.split_once("checks:\n").unwrap();
-        let whole = format!("{}{checks}description:{own}", draft.text);
+        let head = if draft.text.contains("\nchecks:") { "" } else { "checks:\n" };
+        let whole = format!("{}{head}{checks}description:{own}", draft.text);
         let whole = whole.replace("# agent_image", "agent_image");
         if let Err(errors) = Scenario::parse(name, &whole, &[]) {
             panic!("{}\n{whole}", errors[0].render());

@@ -2,35 +2,41 @@
 //!
 //! Invariant: such a check fails only on damage that it has seen, and never costs a drill its verdict.
 
+mod text;
+
 use super::regions;
-use crate::claims::requirement::Drill;
+use crate::claims::requirement::{Drill, Subject};
+use crate::times::outages::{Outage, Rule};
 use crate::{Code, Finding, RunCheck, Verdict};
 
 /// Judges a drill by a default check.
 pub(super) fn decide(check: &RunCheck, drill: Drill) -> Finding {
     let (requirement, _) = check.requirement_and_line();
     if requirement.needs_fault() && drill.run.record.faults.is_empty() {
-        return Finding::new(Code::NotApplicable, "the drill had no fault");
+        return Finding::new(Code::NotApplicable, text::NO_FAULT);
     }
     if let Some(reason) = requirement.why_not_applicable(drill.run) {
         return Finding::new(Code::NotApplicable, reason);
     }
     let finding = regions::decide(check, drill);
+    // The scenario has no limit of time, so only what is still missing at the end counts.
+    let is_back = finding.code == Code::LateMessage
+        || requirement.subject() == Subject::Service && !ends_in_outage(drill);
     match finding.verdict {
         Verdict::Pass => finding,
-        Verdict::Fail if !is_only_slow(finding.code) => {
-            let name = check.name();
-            let remedy = format!("if the system is meant to do so, add to `checks`: {name}: null");
-            let evidence = [vec![remedy], finding.evidence].concat();
-            Finding { summary: finding.summary + "; this is a default check", evidence, ..finding }
+        _ if is_back => Finding::new(Code::NotApplicable, finding.summary),
+        Verdict::Fail => {
+            let evidence = [vec![text::removal(check.name())], finding.evidence].concat();
+            Finding { summary: finding.summary + text::IS_DEFAULT, evidence, ..finding }
         }
-        _ => Finding::new(Code::NotJudged, finding.summary),
+        Verdict::Inconclusive => Finding::new(Code::NotJudged, finding.summary),
     }
 }
 
-/// Whether a failure is that of a limit of time. The scenario has none, and nothing is missing at the end.
-fn is_only_slow(code: Code) -> bool {
-    matches!(code, Code::RecoveryTooSlow | Code::LateMessage)
+/// Whether the load has ended before the service was back.
+fn ends_in_outage(drill: Drill) -> bool {
+    let outages = drill.whole.extended().outages(Rule::default());
+    outages.is_some_and(|outages| outages.noticeable().any(Outage::is_open))
 }
 
 #[cfg(test)]
@@ -50,7 +56,7 @@ mod tests {
 
     const OWN: [&str; 1] = [r#"{"availability": {"at_least": "50%"}}"#];
 
-    /// A drill that has written 7 to a further register, whose final read finds this value. `None`: it has no such read.
+    /// A drill that has written 7 to a further register, whose final read finds this. `None`: it has no such read.
     fn run(found: Option<Option<i64>>) -> Run {
         let mut record = passing_record();
         add(&mut record, 0, Call::Write { key: 1, value: 7 }, ms(1.0), ms(2.0), done());
