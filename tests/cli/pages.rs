@@ -142,7 +142,7 @@ fn page_has_the_audit_trail_without_secrets() {
         "name: audit\ndescription: A <i>description</i>\n\
          target: {{local: {{nodes: {{a: dc1}}, ports: [client], env: {{DB_PASSWORD: {{env: SECRET}}}}, \
          command: [python3, {:?}, '{{listen.client.host}}', '{{listen.client.port}}']}}}}\n\
-         probes: [{{name: up, every: 200ms, command: {{run: [echo, '3']}}}}]\nrecover: 1s\n\
+         probes: [{{name: up, every: 200ms, command: {{run: [echo, '3']}}}}]\nrecover: 1s\naccept: [unused-node]\n\
          faults: [{{at: 1s, for: 1s, inject: {{pause: {{nodes: a}}}}}}]\nchecks: [{{probe: {{name: up, at_least: 2}}}}]\n",
         home.path("node.py")
     );

@@ -38,7 +38,8 @@ fn each_user_logs_in_again_when_its_token_has_expired() {
     map_parallel(3, &[WEBSOCKET, EVENTS, POLL], |client| {
         let home = Home::new();
         let client = client.replace("login: {post: /login}", login);
-        drill(&home, &scenario("tokens", &client, DELIVERY)).0.expect(0, &["delivered to 6"]);
+        let checks = format!("{DELIVERY}, {{forced-logins: null}}");
+        drill(&home, &scenario("tokens", &client, &checks)).0.expect(0, &["delivered to 6"]);
         let users = home.read("logins");
         assert_eq!(users.lines().collect::<std::collections::BTreeSet<_>>().len(), 4, "{users}");
     });

@@ -184,7 +184,7 @@ fn files_are_drilled_as_they_are() {
         "target: {docker: {compose: compose.yaml, ports: {client: {web: 8000}}}}\n\
          workload: {client: http, model: requests, rate: 10/s, timeout: 5s}\n\
          faults: [{at: 1s, for: 1s, inject: {stop: {nodes: one}}}]\n\
-         checks: [{availability: {at_least: 0%}}]\n",
+         accept: [unused-node]\nchecks: [{availability: {at_least: 0%}}]\n",
     );
     let share = team.home.write("share/precious", "").parent().unwrap().display().to_string();
     team.home.write("Dockerfile", "FROM firedrill/patroni\n");

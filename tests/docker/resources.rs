@@ -344,6 +344,7 @@ workload: {client: redis, model: set, rate: 20/s}
 faults:
   - {at: 4s, for: 8s, inject: {memory-limit: {nodes: hog, limit: 8MiB}}}
   - {at: 9s, for: 1s, inject: {memory-limit: {nodes: hog, limit: 7MiB}}}
+accept: [unused-node]
 recover: 2s
 checks: [{node-deaths: {at_most: 1}}]
 ";

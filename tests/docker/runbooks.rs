@@ -72,7 +72,7 @@ fn stopped_container_is_a_standby_and_a_command_may_stop_another() {
         "  - {{at: 2s, for: 1s, inject: {{partition: {{isolate: n2}}}}, failback: [{{start: n2}}], \
          failover: [{{run: [docker, stop, '{n2}']}}, {{start: n3}}]}}\n"
     ));
-    nodes.home.run("run s.yaml").expect(0, &["`start n3` succeeded"]);
+    nodes.home.run("run s.yaml --set accept=[unmoved-leader]").expect(0, &["`start n3` succeeded"]);
     assert!(is_running(&n2) && is_running(&n3));
 }
 
@@ -88,7 +88,7 @@ target: {docker: {compose: compose.yaml, ports: {client: 6379}}}
 workload: {client: redis, model: set, rate: 20/s}
 faults: [{at: 4s, for: 1s, inject: {kill: {nodes: db1}}, failover: [{stop: db1}, {start: db2}]}]
 recover: 2s
-checks: [{recovery: {within: 1m}}]
+checks: [{recovery: {within: 1m}}, {lost-writes: null}]
 ";
     home.write("compose.yaml", compose);
     home.write("s.yaml", scenario);

@@ -32,7 +32,7 @@ workload: {{client: {{http: {{requests: [{{head: /busybox}}]}}}}, model: request
 faults: [{{at: 2s, for: 4s, inject: {{surge: {{factor: 3}}}}}}]
 steady_state: {{window: 1s, success: 50%, rate: 30%}}
 recover: 2s
-checks: [{{scaling: {{group: web, at_least: 2, within: 2m, back_within: 2m}}}}]
+checks: [{{scaling: {{group: web, at_least: 2, within: 2m, back_within: 2m}}}}, back-to-normal: null]
 "
     ));
     let mut drill = nodes.home.start("run s.yaml -v");

@@ -52,7 +52,7 @@ fn node_that_keeps_crashing_at_the_start_is_named_without_advice_to_wait() {
 }
 
 #[test]
-fn deaf_worker_is_named_by_a_pass_and_fails_the_check() {
+fn deaf_worker_fails_a_plain_drill() {
     let services =
         "  broker: {image: firedrill/redis, entrypoint: [redis-server, --protected-mode, 'no']}
   worker:
@@ -73,14 +73,9 @@ fn deaf_worker_is_named_by_a_pass_and_fails_the_check() {
 ";
     let kill = "{at: 5s, for: 1s, inject: {kill: {nodes: broker}}}";
     let Some(home) = project(services, kill, "availability: {at_least: 90%}") else { return };
-    let named = ["not back worker and broker exchanged data", "worker still repeats a new error"];
-    home.run("run s.yaml --set recover=8s").expect(0, &named);
-
-    home.write(
-        "s.yaml",
-        &home.read("s.yaml").replace("checks: [", "checks: [back-to-normal: {within: 6s}, "),
-    );
-    home.run("run s.yaml").expect(1, &["explain not-back-to-normal"]);
+    let named =
+        ["worker and broker exchanged data", "this is a default check", "cannot fetch a job"];
+    home.run("run s.yaml").expect(1, &named);
 }
 
 #[test]
@@ -99,7 +94,7 @@ fn oom_kill_takes_the_largest_process_and_spares_its_parent() {
 ";
     let fault = "{at: 3s, for: 2s, inject: {memory-stress: {nodes: server, oom: true}}}";
     let Some(home) = project(server, fault, "availability: {at_least: 90%}") else { return };
-    let output = home.run("run s.yaml -v");
+    let output = home.run("run s.yaml -v --set accept=[unused-node]");
     output.expect(0, &["the kernel counted an OOM kill of the largest process, python3"]);
     let log = std::fs::read_to_string(home.run_folder().join("nodes/server.log")).unwrap();
     assert!(log.contains("child ended by signal 9"), "{log}");

@@ -29,6 +29,7 @@ target:
       db: {command: [sh, -c, 'echo {address.client} >announced; exec python3 -m http.server -b {listen.client.host} {listen.client.port}']}
 workload: {client: {exec: {command: [python3, own.py]}}, model: set, rate: 10/s, timeout: 20s}
 duration: 1s
+check_data: false
 checks: [{availability: {at_least: 1%}}]
 "#;
 

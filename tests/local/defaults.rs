@@ -37,7 +37,7 @@ fn kill(node: &str) -> String {
 
 /// A fault that runs this script.
 fn event(script: &str) -> String {
-    format!("inject: {{command: {{once: true, inject: [sh, -c, '{script}']}}}}, for: 1s")
+    format!("inject: {{command: {{once: true, inject: [sh, -c, '{script}']}}}}")
 }
 
 #[test]

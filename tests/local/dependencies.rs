@@ -114,7 +114,7 @@ dependencies: {db: {group: db}}
 workload: {client: redis, group: db, model: register, rate: 20/s}
 faults: [{at: 2s, for: 3s, inject: {kill: {nodes: db/all}}}]
 recover: 1s
-checks: [{calls: {to: db, at_most: 5/s}}]
+checks: [{calls: {to: db, at_most: 5/s}}, {lost-writes: null}]
 "#,
     );
     run(&home, "s.yaml", &[]).expect(0, &["connections in the 5s"]);

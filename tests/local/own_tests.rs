@@ -282,7 +282,7 @@ checks: [{{availability: {{at_least: 90%}}}}]"
         home.run("run s.yaml -v")
     };
     drill("client").expect(1, &["port client: connection reset"]);
-    drill("peer").expect(0, &["port peer: connection reset", "(idle-link)"]);
+    drill("peer").expect(3, &["port peer: connection reset", "(idle-link)", "ok    availability"]);
     drill("admin").expect(2, &["port `admin` is not defined", "client, peer"]);
     drill("7000").expect(2, &["use the names in the target's `ports`"]);
 }

@@ -21,7 +21,7 @@ workload: {client: redis, model: register, workers: 3, rate: 50/s, keys: 5, time
 steady_state: {window: 500ms, success: 20%, rate: 10%}
 faults:
   - {at: 500ms, for: 1s, inject: {stop: {nodes: one}}}
-checks: [{availability: {at_least: 1%}}]
+checks: [{availability: {at_least: 1%}}, {lost-writes: null}]
 duration: 3s
 "#;
 

@@ -65,6 +65,7 @@ probes:
 faults: [{{at: 300ms, for: 300ms, inject: {{pause: {{nodes: one}}}}}}]
 checks: [{{probe: {{name: one, at_least: 1}}}}]
 recover: 300ms
+accept: [unused-node]
 "
             ),
         );

@@ -112,10 +112,11 @@ fn exec_client_reads_at_each_entry() {
 }
 
 #[test]
-fn entry_that_stays_fenced_is_only_not_tested() {
+fn entry_that_stays_fenced_has_lost_no_write() {
     let note = "dc2 did not serve the final reads";
-    home_with("fences", REGIONS, PARTITION, NO_LOSS).run("run s.yaml").expect(0, &[note]);
-    run_with_exec_client(&home_with("fences", REGIONS, PARTITION, NO_LOSS), 0, note);
+    let checks = "checks: [lost-writes: {wait: 1s}, recovery: null, back-to-normal: null]";
+    home_with("fences", REGIONS, PARTITION, checks).run("run s.yaml").expect(0, &[note]);
+    run_with_exec_client(&home_with("fences", REGIONS, PARTITION, checks), 0, note);
 }
 
 #[test]

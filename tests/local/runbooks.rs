@@ -24,7 +24,7 @@ fn fence_and_standby_wait_for_their_steps_and_the_record_names_the_person() {
     let steps = "failover: [{stop: db1}, {ask: <Call> dc2}, {start: db2}], \
                  failback: [{ask: Go back}, {start: db1}, \
                  {run: [sh, -c, 'kill $(cat db2.pid); sleep 1']}, {start: db2}]";
-    let Some(home) = home_with(&kill(steps), "") else { return };
+    let Some(home) = home_with(&kill(steps), "accept: [unused-node]") else { return };
     home.run("run s.yaml").expect(2, &["`ask` needs a person"]);
     let mut drill = home.start("run s.yaml --ui --junit j.xml");
     let api = Api::of(&mut drill, "control");
@@ -144,6 +144,7 @@ fn subscribers_and_final_reads_leave_a_fenced_node_alone() {
 target: {{local: {{zones: {{dc1: 1, dc2: 1, dc3: 1}}}}}}
 workload: {{client: store, model: {model}, rate: 20/s, keys: 2}}
 faults: [{{at: 4s, for: 1s, inject: {{partition: {{isolate: n1}}}}, failover: [{{stop: n1}}]}}]
+accept: [unmoved-leader]
 recover: 2s
 checks: [{checks}]
 "

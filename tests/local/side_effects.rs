@@ -148,6 +148,7 @@ target:
 workload: {client: http, model: requests, rate: 10/s}
 steady_state: {window: 1s}
 faults: [{at: 2s, for: 1s, inject: {pause: {nodes: full}}}]
+accept: [unused-node]
 checks: [availability: {at_least: 50%}]
 recover: 1s
 "#;

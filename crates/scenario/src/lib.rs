@@ -217,7 +217,7 @@ pub struct Scenario {
     /// or an inherited check.
     #[serde(default)]
     pub checks: Vec<At<RunCheck>>,
-    /// Check for lost data with `lost-writes`, `bank` or `delivery`, unless `checks` says what may be lost. If you
+    /// Check for lost data with `lost-writes`, `bank` or `delivery`, unless `checks` has a limit for it. If you
     /// write `true`, a pass needs the evidence for it. Default: true, as a default check.
     pub check_data: Option<At<bool>>,
     /// The checks that it gets without asking for them.

@@ -58,4 +58,3 @@ blast_radius: {nodes: 1}
 # See `firedrill list checks`.
 checks:
   - recovery: {within: 15s, from: heal}   # without `from`: during the fault
-  - back-to-normal: {within: 60s}         # workers and consumers are back

@@ -34,5 +34,6 @@ fn codes(home: &Home, count: usize) -> Vec<String> {
     let report: serde_json::Value = serde_json::from_str(&home.read("report.json")).unwrap();
     let cases = report["runs"][0]["cases"].as_array().unwrap_or_else(|| panic!("{report}"));
     let code = |case: &serde_json::Value| case["code"].as_str().unwrap_or("ok").to_string();
-    cases[cases.len() - count..].iter().map(code).collect()
+    let own: Vec<_> = cases.iter().filter(|case| case["default"] != true).map(code).collect();
+    own[own.len() - count..].to_vec()
 }

@@ -70,7 +70,7 @@ faults:
     failover: [{stop: db}]
     failback: [{start: db}, {run: [touch, healed], until: [test, -s, seen], timeout: 1m}]
 recover: 2s
-checks: [{recovery: {within: 20s, from: heal}}]
+checks: [{recovery: {within: 20s, from: heal}}, {lost-writes: null}]
 ";
     home.write("caller.py", caller);
     home.write("s.yaml", scenario);

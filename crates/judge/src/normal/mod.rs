@@ -41,7 +41,7 @@ const NOTABLE_ABSENCE: Duration = Duration::from_secs(5);
 pub struct BackToNormalCheck {
     /// How long after the start of a heal two groups may need to exchange data again, and a node to run and to serve.
     pub within: Span,
-    /// Whether only what is missing at the end of a time without a fault counts, and only since the end of the heal.
+    /// Whether a part counts only if it is still missing when a time without a fault ends, and from the heal's end.
     /// A limit that the user has not chosen must not fail a slow restore, nor a demoted primary.
     #[serde(skip)]
     pub is_lenient: bool,

@@ -19,7 +19,7 @@ pub(super) fn decide(check: &RunCheck, drill: Drill) -> Finding {
         return Finding::new(Code::NotApplicable, reason);
     }
     let finding = regions::decide(check, drill);
-    // The scenario has no limit of time, so only what is still missing at the end counts.
+    // The scenario has no limit of time, so only an outage or a loss that lasts to the end counts.
     let is_back = finding.code == Code::LateMessage
         || requirement.subject() == Subject::Service && !ends_in_outage(drill);
     match finding.verdict {
