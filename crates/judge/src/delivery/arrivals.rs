@@ -37,7 +37,7 @@ pub enum Kind {
     Unstored,
     /// The message is missing within a gap, and the history lacked it, too.
     Unfilled,
-    /// The message is missing within a gap, and there is no history to fetch it from.
+    /// The message is missing within a gap, and the client cannot fetch it from a history.
     Unfetched,
     /// Other subscribers received the message.
     Missed,
