@@ -79,6 +79,52 @@ fn server_that_our_balancer_avoids_has_to_serve_again() {
 }
 
 #[test]
+fn server_behind_a_balancer_of_the_system_has_to_serve_again() {
+    let groups = [
+        front("spreads", "'{nodes.db1.q}', '{nodes.db2.q}'", ""),
+        back("breaks", "count: 2, ").replace("]}", ", '{name}']}"),
+    ];
+    for (script, code, text) in [
+        ("touch db1.broken; sleep 1", 1, "api and db1 exchanged data"),
+        ("touch db1.broken; sleep 1; rm db1.broken", 0, "PASS"),
+    ] {
+        let home = home(&groups, REQUESTS, &event(script), "back-to-normal: {within: 10s}");
+        home.run("run s.yaml").expect(code, &[text]);
+    }
+}
+
+#[test]
+fn each_of_two_workers_has_to_return() {
+    let workers = "job: {count: 2, ports: [], command: [python3, s.py, polls, '{name}', \
+                   '{nodes.api.client}']}";
+    let groups = [front("forgets", "", ""), workers.into()];
+    for (file, code, text) in [("job1.broken", 1, "job1 and api exchanged"), ("other", 0, "PASS")] {
+        let home = home(&groups, REQUESTS, &kill("api"), "back-to-normal: {within: 6s}");
+        home.write(file, "");
+        home.run("run s.yaml").expect(code, &[text]);
+    }
+}
+
+#[test]
+fn replica_has_to_catch_up_again() {
+    let redis = "db: {count: 2, command: [sh, -c, 'exec redis-server --bind {listen.client.host} \
+                 --port {listen.client.port} --dir {data} --repl-diskless-sync-delay 0 \
+                 --protected-mode no $([ {name} = db2 ] && echo --replicaof \
+                 {nodes.db1.client.host} {nodes.db1.client.port} \
+                 $(cat options; cp later options))']}";
+    let workload = "{model: set, rate: 20/s, client: redis}";
+    for (options, code, text) in
+        [("--masterauth wrong", 1, "db2 was caught up before the faults"), ("", 0, "PASS")]
+    {
+        let home = home(&[redis.into()], workload, &kill("db2"), "back-to-normal: {within: 8s}");
+        // The replica gets these options at its second start.
+        home.write("options", "");
+        home.write("later", options);
+        home.run("run s.yaml").expect(code, &[text]);
+    }
+}
+
+#[test]
 fn drill_whose_fault_meets_nothing_has_no_verdict() {
     let groups = [front("forgets", "", ""), back("forgets", "")];
     let home = home(&groups, REQUESTS, &kill("db"), RECOVERY);

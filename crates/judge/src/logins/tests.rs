@@ -73,10 +73,7 @@ fn check_does_not_apply_without_a_login() {
     let mut anonymous = run(&[]);
     anonymous.logins = None;
     let check = RunCheck::ForcedLogins(ForcedLoginsCheck { at_most: 0 }, None);
-    let other = RunCheck::BackToNormal(
-        BackToNormalCheck { within: Span::secs(5), is_lenient: false },
-        None,
-    );
+    let other = RunCheck::BackToNormal(BackToNormalCheck::new(Span::secs(5)), None);
     let code = |checks: &[RunCheck]| {
         let cases = judge_all(&anonymous, checks, Budget::default(), &|_| None).cases;
         cases.iter().find(|case| case.name == "forced-logins").unwrap().finding.code

@@ -2,11 +2,12 @@
 //! rule by which the check judges.
 //!
 //! A link joins two groups, whichever of their nodes use it and whichever side connects. Between single nodes, each new
-//! leader and each back-off of a proxy would look like a loss.
+//! leader would look like a loss. [`super::members`] chooses the nodes that have to return themselves.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use super::members::Member;
 use crate::drill::crashes::last_changes;
 use firedrill_record::history::run::GroupRecord;
 use firedrill_record::history::traffic::{Period, Route, Traffic, TrafficSample};
@@ -34,6 +35,19 @@ pub struct GroupLink {
     pub is_steady: bool,
     /// Whether it was dying down before the first fault, as while a cache fills.
     pub is_fading: bool,
+    /// The one node whose part in the link is meant.
+    pub(super) member: Option<Member>,
+}
+
+impl GroupLink {
+    /// The names of the caller and the server: groups, or the member that is meant.
+    pub(super) fn names(&self) -> (&str, &str) {
+        match &self.member {
+            None => (&self.caller, &self.server),
+            Some(Member::Worker { node, .. }) => (node.as_str(), &self.server),
+            Some(Member::Server { node }) => (&self.caller, node.as_str()),
+        }
+    }
 }
 
 /// The state of a link after a heal.
@@ -55,7 +69,9 @@ pub struct NormalTraffic {
     /// The nodes whose traffic was measured then.
     measured: BTreeSet<NodeId>,
     /// The links.
-    pub links: Vec<GroupLink>,
+    pub(super) links: Vec<GroupLink>,
+    /// The steady links again, once for each member that has to return itself.
+    member_links: Vec<GroupLink>,
 }
 
 impl NormalTraffic {
@@ -70,7 +86,7 @@ impl NormalTraffic {
         let mut normal = NormalTraffic {
             groups: group_of_each_node(groups, inventory),
             measured: inventory.ids().filter(|node| before.measures(node)).cloned().collect(),
-            links: vec![],
+            ..NormalTraffic::default()
         };
         let samples = steady_samples(before);
         if samples.len() < SAMPLES_IN_USE {
@@ -84,6 +100,7 @@ impl NormalTraffic {
                 port: route.port,
                 is_steady: false,
                 is_fading: false,
+                member: None,
             };
             if normal.links.iter().any(|known| normal.is_on(known, route)) {
                 continue;
@@ -95,7 +112,31 @@ impl NormalTraffic {
                 normal.links.push(link);
             }
         }
-        normal
+
+        let mut member_links = vec![];
+        for link in normal.links.iter().filter(|link| link.is_steady) {
+            let mut members = normal.find_workers(link, &samples);
+            // With a cookie, a balancer may keep each user at the server to which a fault has moved it.
+            if traffic.has_no_cookies {
+                members.extend(normal.find_servers(link, &samples));
+            }
+            for member in members {
+                member_links.push(GroupLink { member: Some(member), ..link.clone() });
+            }
+        }
+        NormalTraffic { member_links, ..normal }
+    }
+
+    /// The steady links between groups, and then those of single members. `leaders`: the nodes that have been a leader.
+    /// Any member of their groups may have become a standby.
+    pub fn steady_links(&self, leaders: &BTreeSet<NodeId>) -> Vec<&GroupLink> {
+        let may_be_standby = |member: &Member| {
+            let group = self.groups.get(member.node());
+            leaders.iter().any(|leader| self.groups.get(leader) == group)
+        };
+        let all = self.links.iter().chain(&self.member_links);
+        all.filter(|link| link.is_steady && !link.member.as_ref().is_some_and(may_be_standby))
+            .collect()
     }
 
     /// The members of a group.
@@ -105,9 +146,10 @@ impl NormalTraffic {
 
     /// Whether each end of a link has a node that is not among these.
     pub fn has_both_ends(&self, link: &GroupLink, absent: &BTreeSet<NodeId>) -> bool {
-        [&link.caller, &link.server]
-            .into_iter()
-            .all(|group| self.members(group).any(|node| !absent.contains(node)))
+        let has_node = |group| self.members(group).any(|node| !absent.contains(node));
+        has_node(&link.caller)
+            && has_node(&link.server)
+            && link.member.as_ref().is_none_or(|member| !absent.contains(member.node()))
     }
 
     /// Whether a link joins an old primary and its successor. The old one may stay demoted until people rebuild it.
@@ -157,7 +199,10 @@ impl NormalTraffic {
     /// Whether a node has ended without having worked since a fault of a peer. Celery and Node.js then exit with 0.
     fn has_given_up(&self, exit: &NodeEvent, faults: &[&FaultSpan], traffic: &Traffic) -> bool {
         let Some(group) = self.groups.get(&exit.node) else { return false };
-        self.links.iter().filter(|link| link.is_steady).any(|link| {
+        let is_own = |link: &&GroupLink| {
+            link.is_steady && link.member.as_ref().is_none_or(|one| *one.node() == exit.node)
+        };
+        self.links.iter().chain(&self.member_links).filter(is_own).any(|link| {
             let peer = match (&link.caller, &link.server) {
                 (own, peer) | (peer, own) if own == group => peer,
                 _ => return false,
@@ -203,6 +248,18 @@ impl NormalTraffic {
             last.map_or(heal.issued, |index| samples[index].to)
         };
         // The heal may still break the link, so only data after its end show a return.
+        if let Some(Member::Worker { .. }) = link.member {
+            // The others may keep all work for a while. Its heartbeats then show that it is ready for more.
+            let mut uses = samples.iter().filter(|one| one.to > heal.effective);
+            let first = uses.find(|sample| self.is_used(link, sample));
+            let further = uses.filter(|sample| self.is_used(link, sample)).count();
+            return match first {
+                Some(first) if 1 + further >= SAMPLES_IN_USE => {
+                    LinkState::Back(first.from, first.to)
+                }
+                _ => LinkState::Missing(heal.issued, unused_until(samples.len())),
+            };
+        }
         let first_use = is_used
             .windows(SAMPLES_IN_USE)
             .zip(&samples)
@@ -240,7 +297,7 @@ impl NormalTraffic {
     }
 
     /// The groups of the caller and the server, if they are two.
-    fn ends(&self, route: &Route) -> Option<(&str, &str)> {
+    pub(super) fn ends(&self, route: &Route) -> Option<(&str, &str)> {
         let caller = self.groups.get(route.caller.node()?)?;
         let server = self.groups.get(route.server.node()?)?;
         (caller != server).then_some((caller, server))
@@ -253,7 +310,7 @@ impl NormalTraffic {
 
     /// Whether a route is on a link, or replaces it: after a failover, the caller uses the same port of a group with
     /// which it had no steady link.
-    fn stands_for(&self, link: &GroupLink, route: &Route) -> bool {
+    pub(super) fn stands_for(&self, link: &GroupLink, route: &Route) -> bool {
         let is_replacement = route.port == link.port
             && self.ends(route).is_some_and(|(caller, _)| caller == link.caller)
             && !self.links.iter().any(|other| other.is_steady && self.is_on(other, route));
@@ -266,6 +323,9 @@ impl NormalTraffic {
     }
 
     fn is_used(&self, link: &GroupLink, sample: &TrafficSample) -> bool {
+        if let Some(member) = &link.member {
+            return self.takes_part(member, link, sample);
+        }
         let mut flows = sample.reading.flows.iter();
         flows.any(|(route, volume)| volume.messages > 0 && self.stands_for(link, route))
     }

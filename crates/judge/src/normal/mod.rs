@@ -1,10 +1,11 @@
 //! Whether the whole system is back after the faults. The clients see only one path, so a deaf worker or a dead
-//! consumer can hide behind a healthy API, and a broken server behind a balancer.
+//! consumer can hide behind a healthy API, a broken server behind a balancer, and a replica behind its primary.
 //!
 //! The check judges each time without a fault, and not only the last one: a later fault that restarts a deaf worker
 //! would cure it.
 
 mod links;
+mod members;
 #[cfg(test)]
 pub(crate) mod tests;
 mod text;
@@ -45,9 +46,17 @@ pub struct BackToNormalCheck {
     /// A limit that the user has not chosen must not fail a slow restore, nor a demoted primary.
     #[serde(skip)]
     pub is_lenient: bool,
+    /// Whether only whole groups count, as in the runs up to 0.1.5. Their load did not wait for single members.
+    #[serde(skip)]
+    pub ignores_members: bool,
 }
 
 impl BackToNormalCheck {
+    /// The check as a scenario writes it.
+    pub fn new(within: Span) -> BackToNormalCheck {
+        BackToNormalCheck { within, is_lenient: false, ignores_members: false }
+    }
+
     /// The time from which its limit counts.
     pub fn origin(&self, heal: &Change) -> Time {
         if self.is_lenient { heal.effective } else { heal.issued }
@@ -146,13 +155,20 @@ fn observe<'a>(run: &'a Run, normal: &'a NormalTraffic) -> Vec<Observation<'a>> 
         let retired = retired_at(run, normal, calm.end);
         let changed = &retired | &replaced_nodes(run, calm.end);
         let later = run.traffic.within(calm.heal.issued, calm.end);
-        for link in &normal.links {
-            if link.is_steady && normal.has_both_ends(link, &retired) {
-                let state = normal.state(link, &run.traffic, calm.heal, calm.end);
-                let is_required = !link.is_fading && normal.has_both_ends(link, &changed);
-                let joins_primaries = normal.joins_primaries(link, &leaders, later);
-                all.push(Observation { link, calm, state, is_required, joins_primaries });
+        // A link that is missing as a whole says all about its members.
+        let mut not_back = BTreeSet::new();
+        for link in normal.steady_links(&leaders) {
+            let groups = (&link.caller, &link.server);
+            if !normal.has_both_ends(link, &retired) || not_back.contains(&groups) {
+                continue;
             }
+            let state = normal.state(link, &run.traffic, calm.heal, calm.end);
+            if link.member.is_none() && !matches!(state, LinkState::Back(..)) {
+                not_back.insert(groups);
+            }
+            let is_required = !link.is_fading && normal.has_both_ends(link, &changed);
+            let joins_primaries = normal.joins_primaries(link, &leaders, later);
+            all.push(Observation { link, calm, state, is_required, joins_primaries });
         }
     }
     all
@@ -172,6 +188,7 @@ impl Observation<'_> {
         let limit = check.within.0;
         let claim = match self.state {
             _ if !self.is_required || check.is_lenient && self.joins_primaries => return None,
+            _ if check.ignores_members && self.link.member.is_some() => return None,
             LinkState::Back(..) if check.is_lenient => Claim::exact(Duration::ZERO, limit),
             LinkState::Back(from, to) => {
                 let origin = self.calm.heal.issued;
@@ -223,7 +240,7 @@ fn measure_failing_node(run: &Run, check: &BackToNormalCheck) -> Option<Measurem
     let failing = run.failing_nodes.iter().min_by_key(|failing| failing.since)?;
     let time = failing.until.since(failing.since.max(check.origin(calm.heal)));
     let claim = Claim::at_least(time, check.within.0, Code::TooShort);
-    let summary = text::not_serving(&failing.node, time, calm.fault, check.within);
+    let summary = text::not_serving(failing, time, calm.fault, check.within);
     let measured = Measurement::new(claim.judge(Code::NotBackToNormal), summary);
     Some(measured.about(failing.node.to_string()).during(Some(calm.fault)))
 }
@@ -267,7 +284,14 @@ fn measure_links(run: &Run, check: &BackToNormalCheck) -> Measurement {
         .filter(|(one, evaluation)| evaluation.is_violation() && one.link != worst.link)
         .map(|(one, _)| text::not_back(one, check.within));
     Measurement::new(evaluation, text::not_back(worst, check.within))
-        .about(worst.link.caller.clone())
+        .about(
+            worst
+                .link
+                .member
+                .as_ref()
+                .map_or(&*worst.link.caller, |one| one.node().as_str())
+                .to_string(),
+        )
         .during(Some(worst.calm.fault))
         .with_evidence(others)
 }

@@ -23,7 +23,7 @@ fn route(caller: &str, server: &str) -> Route {
 fn run(routes: &[(&str, &str, Range<u32>)]) -> Run {
     let mut record = record("set");
     whole(&mut record, 40e3);
-    let names = ["worker", "db-1", "db-2", "spare"];
+    let names = ["worker", "db-1", "db-2", "spare", "job-1", "job-2", "job-3"];
     let node =
         |name: &str| Node { id: name.into(), zone: "dc1".into(), endpoints: Default::default() };
     record.header.inventory = Inventory::new(names.map(node).into());
@@ -47,7 +47,7 @@ fn add_kill(run: &mut Run, node: &str, time: Range<u32>) {
 }
 
 fn judge(run: &Run, within: u64) -> Finding {
-    let check = BackToNormalCheck { within: Span::secs(within), is_lenient: false };
+    let check = BackToNormalCheck::new(Span::secs(within));
     decide(&check, Drill::of(run, &Analysis::new(&run.record)))
 }
 
@@ -187,7 +187,7 @@ fn only_a_restart_that_lasts_ends_the_time_of_a_dead_node() {
 
 #[test]
 fn default_fails_only_for_what_stays_missing_after_the_end_of_the_heal() {
-    let check = BackToNormalCheck { within: Span::secs(10), is_lenient: true };
+    let check = BackToNormalCheck { is_lenient: true, ..BackToNormalCheck::new(Span::secs(10)) };
     let code = |run: &Run| decide(&check, Drill::of(run, &Analysis::new(&run.record))).code;
     assert_eq!(code(&run(&[("worker", "db-1", 0..5), ("worker", "db-1", 25..40)])), Code::Ok);
     assert_eq!(code(&deaf()), Code::NotBackToNormal);
@@ -215,4 +215,64 @@ fn node_has_to_serve_again_within_the_limit() {
         [Code::NotBackToNormal, Code::TooShort]
     );
     assert_eq!(judge(&run, 29).object.as_deref(), Some("db-2"));
+}
+
+/// `job-1` and `job-2` work until the fault, `job-2` also after it, and then there are these routes.
+fn jobs(further: &[(&str, &str, Range<u32>)]) -> Run {
+    let routes = [("job-1", "db-1", 0..5), ("job-2", "db-1", 0..5), ("job-2", "db-1", 10..40)];
+    run(&[&routes, further].concat())
+}
+
+#[test]
+fn each_worker_has_to_return() {
+    let finding = judge(&jobs(&[]), 20);
+    assert_eq!((finding.code, finding.object.as_deref()), (Code::NotBackToNormal, Some("job-1")));
+    assert!(finding.summary.starts_with("job-1 and db exchanged data"), "{finding:?}");
+    // It has only connected again, without asking for work.
+    assert_eq!(judge(&jobs(&[("job-1", "db-1", 10..12)]), 20).code, Code::NotBackToNormal);
+
+    let earlier =
+        BackToNormalCheck { ignores_members: true, ..BackToNormalCheck::new(Span::secs(20)) };
+    let run = jobs(&[]);
+    assert_eq!(decide(&earlier, Drill::of(&run, &Analysis::new(&run.record))).code, Code::Ok);
+}
+
+#[test]
+fn worker_may_be_idle_for_a_good_reason() {
+    let heartbeats = [11, 21, 31].map(|second| ("job-1", "db-1", second..second + 1));
+    let standby = [("job-3", "db-1", 12..40)];
+    let gateways = [("worker", "job-1", 0..5), ("worker", "job-2", 0..40)];
+    for further in [&heartbeats[..], &standby, &gateways] {
+        assert_eq!(judge(&jobs(further), 20).code, Code::Ok, "{further:?}");
+    }
+    for kind in [NodeEventKind::Ended("scaled down".into()), NodeEventKind::Leads] {
+        let mut run = jobs(&[]);
+        run.record.nodes.push(NodeEvent { at: at(6), node: "job-1".into(), kind });
+        assert_eq!(judge(&run, 20).code, Code::Ok);
+    }
+}
+
+/// `worker` opens 10 connections in each second to `db-1` and to `db-2`, and these numbers after the fault.
+fn balanced(later: [u64; 2]) -> Run {
+    let mut run = run(&[("worker", "db-1", 0..40), ("worker", "db-2", 0..40)]);
+    run.traffic.has_no_cookies = true;
+    for (second, sample) in run.traffic.samples.iter_mut().enumerate() {
+        for ((_, volume), later) in sample.reading.flows.iter_mut().zip(later) {
+            volume.connections = if second < 5 { 10 } else { later };
+        }
+    }
+    run
+}
+
+#[test]
+fn balancer_has_to_choose_each_server_again() {
+    let finding = judge(&balanced([1, 20]), 20);
+    assert_eq!((finding.code, finding.object.as_deref()), (Code::NotBackToNormal, Some("db-1")));
+    assert_eq!(judge(&balanced([7, 13]), 20).code, Code::Ok);
+    // It keeps its connections, and only checks the health of its servers.
+    assert_eq!(judge(&balanced([0, 1]), 20).code, Code::Ok);
+
+    let mut sticky = balanced([1, 20]);
+    sticky.traffic.has_no_cookies = false;
+    assert_eq!(judge(&sticky, 20).code, Code::Ok);
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::{GroupLink, LinkState, Observation};
 use crate::describe;
 use firedrill_record::history::FaultSpan;
+use firedrill_record::history::failing_node::FailingNode;
 use firedrill_record::inventory::NodeId;
 use firedrill_record::quantity::Span;
 
@@ -16,11 +17,13 @@ pub const NO_LINK: &str = "the return of the nodes behind the clients' path: no 
 
 /// Names a link that the drill waits for.
 pub fn missing(link: &GroupLink) -> String {
-    format!("{} exchanges no steady data with {}", link.caller, link.server)
+    let (caller, server) = link.names();
+    format!("{caller} exchanges no steady data with {server}")
 }
 
 fn ends(link: &GroupLink) -> String {
-    format!("{} and {}", link.caller, link.server)
+    let (caller, server) = link.names();
+    format!("{caller} and {server}")
 }
 
 fn seconds(time: Duration) -> String {
@@ -35,7 +38,8 @@ pub(super) fn all_back(returns: &[&Observation], limit: Span) -> String {
     let Some((longest, slowest)) = times.max() else {
         return "no link between two groups to judge".into();
     };
-    let links: BTreeSet<_> = returns.iter().map(|one| one.link).collect();
+    let links: BTreeSet<_> =
+        returns.iter().map(|one| (&one.link.caller, &one.link.server)).collect();
     format!(
         "{} between groups back within {} ({}), limit {limit}",
         describe::count(links.len(), "link"),
@@ -71,13 +75,24 @@ pub(super) fn stayed_dead(node: &NodeId, time: Duration, fault: &FaultSpan, limi
     )
 }
 
-pub(super) fn not_serving(node: &NodeId, time: Duration, fault: &FaultSpan, limit: Span) -> String {
-    format!(
-        "{node} served before the faults, but failed all requests in the last {} after the heal \
-         of {}, while firedrill's balancer avoided it; limit {limit}",
-        seconds(time),
-        describe::fault(fault)
-    )
+pub(super) fn not_serving(
+    FailingNode { node, status, .. }: &FailingNode,
+    time: Duration,
+    fault: &FaultSpan,
+    limit: Span,
+) -> String {
+    let time = seconds(time);
+    let fault = describe::fault(fault);
+    match status {
+        Some(status) => format!(
+            "{node} was caught up before the faults, but not {time} after the heal of {fault}: \
+             {status}; limit {limit}"
+        ),
+        None => format!(
+            "{node} served before the faults, but failed all requests in the last {time} after the \
+             heal of {fault}, while firedrill's balancer avoided it; limit {limit}"
+        ),
+    }
 }
 
 pub(super) fn unmeasured(one: &Observation) -> String {

@@ -278,6 +278,8 @@ pub enum TrafficObservation {
     ResetForClients(u32),
     /// See [`Traffic::by_old_agents`].
     OldAgent(u32),
+    /// See [`Traffic::has_no_cookies`].
+    NoCookies,
 }
 
 /// The traffic of a run. Runs of earlier releases have none.
@@ -303,6 +305,8 @@ pub struct Traffic {
     pub reset_for_clients: BTreeSet<u32>,
     /// Those of the faults whose packets an agent of 0.1.2 or earlier has dropped or refused.
     pub by_old_agents: BTreeSet<u32>,
+    /// Whether the clients sent HTTP requests, and had got no cookie at the first fault.
+    pub has_no_cookies: bool,
 }
 
 impl Traffic {
@@ -320,6 +324,7 @@ impl Traffic {
             TrafficObservation::ResetByHost(fault) => _ = self.reset_by_host.insert(fault),
             TrafficObservation::ResetForClients(fault) => _ = self.reset_for_clients.insert(fault),
             TrafficObservation::OldAgent(fault) => _ = self.by_old_agents.insert(fault),
+            TrafficObservation::NoCookies => self.has_no_cookies = true,
         }
     }
 

@@ -22,6 +22,7 @@ use crate::error::{Abort, GroupError};
 use firedrill_core::event::EventKind;
 use firedrill_record::history::Sample;
 use firedrill_record::history::runbook::Phase;
+use firedrill_record::history::traffic::TrafficObservation;
 use firedrill_record::history::{Change, FaultKind, FaultSpan};
 use firedrill_record::inventory::{Inventory, NodeId};
 use firedrill_scenario::fault::{Effect, Leader, Leaders, Procedure, Spec};
@@ -81,7 +82,11 @@ impl Faults<'_> {
     pub fn inject(&self, fault: PlannedFault) -> impl Future<Output = CompletedChange> + Send {
         self.observers.probes.all().for_each(|probe| probe.mark_faults_started());
         self.observers.search.measure_output();
-        self.observers.primaries.has_faults.cancel();
+        let has_faults = &self.observers.primaries.has_faults;
+        if !has_faults.is_cancelled() && self.systems.workload.driver.has_no_cookies() {
+            self.observers.traffic.record(TrafficObservation::NoCookies);
+        }
+        has_faults.cancel();
         self.systems.workload.driver.note_fault();
         self.observers.source.during(Box::pin(self.bind_and_inject(fault)))
     }

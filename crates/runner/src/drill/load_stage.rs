@@ -12,6 +12,7 @@ use super::deploys::Deploys;
 use super::disks::{DiskFaults, Writes};
 use super::extension::{self, Extension};
 use super::faults::{Faults, Observers};
+use super::groups::{System, Systems};
 use super::health::Health;
 use super::live_checker::Alarm;
 use super::load::Load;
@@ -27,6 +28,7 @@ use super::protection::{self, Backups, Restores, Search};
 use super::reach::ReachTest;
 use super::readiness::Readiness;
 use super::repairs::Repairs;
+use super::replicas::Replicas;
 use super::runbook::{self, PrimaryCount, Runbooks};
 use super::scaling::Sizes;
 use super::schedule::Schedule;
@@ -35,7 +37,7 @@ use super::steady_state::SteadyGate;
 use super::test_programs::TestPrograms;
 use super::timeline::Timeline;
 use super::traffic::TrafficRecorder;
-use super::whole_system::WholeSystem;
+use super::whole_system::{self, WholeSystem};
 use super::{Options, Safety};
 use crate::control::Commands;
 use crate::error::Abort;
@@ -122,6 +124,26 @@ pub(super) async fn run(
     result.and(summary)
 }
 
+/// The systems whose replicas `back-to-normal` judges: those that a built-in client can ask, unless `redundancy` does
+/// so. A runbook or a disaster may leave replicas for people to rebuild.
+fn systems_with_replicas<'a>(drill: &DrillParts, systems: &'a Systems) -> Vec<&'a System> {
+    let options = drill.options;
+    let Some(prepared) = &options.admission else { return vec![] };
+    let scenario = &prepared.scenario;
+    if options.traffic.back_to_normal.is_none() || scenario.has_runbook() || scenario.has_disaster()
+    {
+        return vec![];
+    }
+    let is_judged = |system: &&System| {
+        let (client, redundancy) = match &system.group {
+            Some(group) => (group.client.as_ref().map(|client| client.name), group.redundancy),
+            None => (Some(&*options.record.header.workload.client), options.groups.redundancy),
+        };
+        client != Some("exec") && redundancy.is_none() && system.book.nodes().len() > 1
+    };
+    systems.with_clients().filter(is_judged).collect()
+}
+
 /// The parts that run next to the load.
 struct LoadStage<'a> {
     drill: &'a DrillParts<'a>,
@@ -133,6 +155,7 @@ struct LoadStage<'a> {
     tests: TestPrograms<'a>,
     backups: Backups<'a>,
     primaries: PrimaryCount<'a>,
+    replicas: Replicas<'a>,
     /// Ends the load and all observers.
     end: CancellationToken,
 }
@@ -171,6 +194,7 @@ impl<'a> LoadStage<'a> {
             tests: TestPrograms::new(&clients.commands, prepared, nodes, is_served)?,
             backups: Backups::new(options.protection.as_ref(), &clients.commands, search),
             primaries: PrimaryCount::new(context, clients.systems),
+            replicas: Replicas::new(context, systems_with_replicas(drill, clients.systems)),
             end,
         };
         Ok((stage, disks))
@@ -317,6 +341,8 @@ impl<'a> LoadStage<'a> {
         result: Result<(), Abort>,
     ) -> Result<(), Abort> {
         let context = self.drill.context;
+        // A default adds nothing to a service that is still down, and must not make that failure take longer.
+        let check = self.traffic.back_to_normal().filter(|_| !whole_system.is_service_down());
         faults.review().await;
         context.stop.hard.run_until_cancelled(Box::pin(faults.runbooks.note_end())).await;
         if !matches!(result, Err(Abort::Interrupted)) {
@@ -329,6 +355,14 @@ impl<'a> LoadStage<'a> {
             let scenario = self.drill.options.admission.as_ref().map(|prepared| &prepared.scenario);
             let within = scenario.map(Scenario::time_to_step_down).unwrap_or_default();
             context.unless_stopped(self.primaries.count_at_end(&faults.runbooks, within)).await?;
+        }
+        if result.is_ok()
+            && let Some(check) = check
+            && let Some(heal) = whole_system::last_heal(timeline)
+        {
+            let (systems, nodes) = (self.clients.systems, self.drill.nodes);
+            let wait = self.replicas.wait(systems, nodes, check.origin(heal), check.within.0);
+            context.unless_stopped(wait).await?;
         }
         result
     }
@@ -343,6 +377,8 @@ impl<'a> LoadStage<'a> {
             protection::follow(&self.backups, reads, search, end).await;
             self.probes.record_tls_limits();
         };
+        let before_faults =
+            self.primaries.has_faults.run_until_cancelled(self.replicas.find_healthy());
         let traffic = self.traffic.follow(self.is_traffic_measured, end);
         tokio::join!(
             biased;
@@ -353,6 +389,7 @@ impl<'a> LoadStage<'a> {
             Box::pin(hard.run_until_cancelled(calls.follow(end))),
             Box::pin(hard.run_until_cancelled(runbooks.follow_leaders(end))),
             Box::pin(end.run_until_cancelled(self.primaries.count_at_start())),
+            Box::pin(end.run_until_cancelled(before_faults)),
             Box::pin(end.run_until_cancelled(entries.compare(monitor, reconciler))),
             Box::pin(end.run_until_cancelled(names::follow(context, &options.load.names))),
         );

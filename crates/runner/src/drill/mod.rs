@@ -62,6 +62,7 @@ pub mod readiness;
 mod reconcile;
 mod recovery;
 mod repairs;
+mod replicas;
 mod runbook;
 mod samples;
 pub mod scaling;

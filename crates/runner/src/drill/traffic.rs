@@ -237,7 +237,8 @@ impl<'a> TrafficRecorder<'a> {
         }
     }
 
-    fn record(&self, observation: TrafficObservation) {
+    /// Records a fact.
+    pub fn record(&self, observation: TrafficObservation) {
         if !self.options.awaited.is_empty() || self.options.back_to_normal.is_some() {
             self.so_far.lock().add(observation.clone());
         }

@@ -84,7 +84,7 @@ impl WholeSystem<'_> {
     }
 
     /// Whether operations have ended lately, and hardly any has succeeded.
-    fn is_service_down(&self) -> bool {
+    pub fn is_service_down(&self) -> bool {
         let recent = self.monitor.over_last(self.context.now(), RECENT);
         recent.ok * 10 < recent.all()
     }
@@ -137,7 +137,7 @@ impl WholeSystem<'_> {
         let leaders = self.systems.leaders();
         let later = traffic.within(heal.issued, now);
         let mut lost_links = self.lost_links.lock();
-        for link in normal.links.iter().filter(|link| link.is_steady && !link.is_fading) {
+        for link in normal.steady_links(&leaders).into_iter().filter(|link| !link.is_fading) {
             let is_demoted = check.is_lenient && normal.joins_primaries(link, &leaders, later);
             if is_demoted || lost_links.contains(link) || !normal.has_both_ends(link, &retired) {
                 continue;
@@ -193,7 +193,7 @@ impl WholeSystem<'_> {
     }
 }
 
-fn last_heal(timeline: &Timeline) -> Option<&Change> {
+pub(super) fn last_heal(timeline: &Timeline) -> Option<&Change> {
     let heals = timeline.spans_to_recover().into_iter().filter_map(|fault| fault.healed.as_ref());
     heals.max_by_key(|heal| heal.issued)
 }

@@ -66,6 +66,7 @@ impl Scenario {
                 RunCheck::Record(check) if check.until == AlertUntil::Recovery => {
                     check.until = AlertUntil::Any;
                 }
+                RunCheck::BackToNormal(check, _) => check.ignores_members = true,
                 RunCheck::Messages(MessageCheck::Delivery(check), _) => {
                     check.announced_gaps.get_or_insert(u64::MAX);
                 }
@@ -106,7 +107,7 @@ impl Scenario {
         }
 
         let within = self.default_limit().to_string();
-        if self.workload.is_some() && !self.has_check("availability") {
+        if self.workload.is_some() {
             all.push(json!({"recovery": {"within": within, "from": "heal"}}));
         }
         all.push(json!({"back-to-normal": {"within": within}}));
@@ -193,6 +194,10 @@ mod tests {
             ("checks: [set, recovery: {within: 1s}]", "set recovery | back-to-normal"),
             ("checks: [recovery: null, lost-writes: null]", "| duplicates back-to-normal"),
             ("checks:\n- recovery: ~\n- lost-writes:", "lost-writes | duplicates back-to-normal"),
+            (
+                "checks: [availability: {at_least: 10%}]",
+                "availability | lost-writes duplicates recovery back-to-normal",
+            ),
             ("check_data: false", "| duplicates recovery back-to-normal"),
             ("check_data: true", "lost-writes | duplicates recovery back-to-normal"),
             (

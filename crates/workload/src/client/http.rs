@@ -149,6 +149,8 @@ struct Service {
     reach: Mutex<Reach>,
     landings: landing::Landings,
     has_had_fault: AtomicBool,
+    /// Whether an answer has had a cookie.
+    has_set_cookie: AtomicBool,
     /// How many requests the transport has sent again.
     repeated: AtomicU64,
     data: Option<Data>,
@@ -261,6 +263,7 @@ impl Http {
             groups: Default::default(),
             landings: Default::default(),
             has_had_fault: false.into(),
+            has_set_cookie: false.into(),
             repeated: 0.into(),
             leaks: Mutex::default(),
             data: operations.map(|operations| {
@@ -564,6 +567,10 @@ impl Driver for Http {
 
     fn objection(&self) -> Option<Error> {
         self.service.reach.lock().objection()
+    }
+
+    fn has_no_cookies(&self) -> bool {
+        !self.service.has_set_cookie.load(Ordering::Relaxed)
     }
 
     fn has_idle_timeouts(&self) -> bool {

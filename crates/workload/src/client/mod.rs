@@ -184,6 +184,10 @@ pub trait Driver: Send + Sync {
     fn objection(&self) -> Option<Error> {
         None
     }
+    /// Whether its requests are known to have no cookie, by which a balancer could keep a user at one server.
+    fn has_no_cookies(&self) -> bool {
+        false
+    }
     /// Whether its servers usually close idle connections after a few seconds.
     fn has_idle_timeouts(&self) -> bool {
         false

@@ -181,6 +181,7 @@ impl Transport {
             }
         };
         if message.headers().contains_key(SET_COOKIE) {
+            service.has_set_cookie.store(true, Ordering::Relaxed);
             session.set_cookies(&mut message.headers().get_all(SET_COOKIE).iter(), &to.url);
         }
         connection.used_at = Instant::now();
