@@ -49,7 +49,7 @@ impl Exit {
         all.into_iter().max().unwrap_or(Exit::Inconclusive)
     }
 
-    /// The outcome of several runs. Skipped runs are ignored, but if all are skipped, the outcome is inconclusive.
+    /// The outcome of several runs. Runs that may be skipped are ignored, but if all are, the outcome is inconclusive.
     pub fn of(runs: &[RunReport]) -> Exit {
         Exit::merge(runs.iter().filter_map(Exit::of_run))
     }
@@ -108,7 +108,10 @@ mod tests {
     }
 
     #[test]
-    fn skipped_run_does_not_change_a_pass() {
-        assert_eq!(Exit::of(&[run(Status::Pass), run(Status::Skipped)]), Exit::Pass);
+    fn skipped_run_prevents_a_pass_unless_that_is_allowed() {
+        assert_eq!(Exit::of(&[run(Status::Pass), run(Status::Skipped)]), Exit::Inconclusive);
+        let allowed = RunReport { is_skip_allowed: true, ..run(Status::Skipped) };
+        assert_eq!(Exit::of(&[run(Status::Pass), allowed.clone()]), Exit::Pass);
+        assert_eq!(Exit::of(&[allowed]), Exit::Inconclusive);
     }
 }

@@ -1,6 +1,6 @@
 //! Drills whose scenario has a `known_failure`.
 
-use firedrill_testkit::Home;
+use firedrill_testkit::{Home, SHORT};
 use serde_json::Value;
 
 /// Its only node is down for a third of the time, so `availability` fails on any machine.
@@ -23,7 +23,7 @@ fn json(home: &Home, file: &str) -> Value {
 fn known_failure_passes_the_pipeline_but_is_no_pass() {
     let home = Home::new();
     home.write("s.yaml", &format!("{FAILING}{MARK}"));
-    home.run("run s.yaml --no-skip --json r.json --junit r.xml --metrics r.prom")
+    home.run("run s.yaml --json r.json --junit r.xml --metrics r.prom")
         .expect(0, &["KNOWN FAILURE known: 1 of", "SHOP-142 (until 2999-01-01)"]);
     let run = home.run_folder().display().to_string();
     for file in ["r.json", &format!("{run}/report.json")] {
@@ -42,6 +42,10 @@ fn known_failure_passes_the_pipeline_but_is_no_pass() {
     home.run(&format!("report {run}")).expect(0, &[]);
     assert!(home.read(&format!("{run}/report.html")).contains("<title>KNOWN FAILURE"));
 
+    home.run("run s.yaml --last-failed").expect(0, &["nothing to run"]);
+    let unmarked = "--set known_failure=null --set requires=[no-such]";
+    home.run(&format!("run s.yaml --last-failed {unmarked}")).expect(3, &["SKIPPED"]);
+
     // The same record, with marks that must not apply.
     let check = |scenario: String| {
         home.write("other.yaml", &scenario);
@@ -59,7 +63,17 @@ fn known_failure_passes_the_pipeline_but_is_no_pass() {
     check(format!("{twice}{}", MARK.replace("availability", "availability 2"))).expect(1, &[]);
     check(format!("{}{MARK}", with_checks("lost-writes"))).expect(2, &["no check `availability`"]);
     let repaired = MARK.replace("availability", "lost-writes");
-    check(format!("{}{repaired}", with_checks("lost-writes"))).expect(0, &["can go: SHOP-142"]);
+    check(format!("{}{repaired}", with_checks("lost-writes"))).expect(0, &["keep its"]);
+}
+
+#[test]
+fn mark_can_go_after_three_passes_in_a_row() {
+    let home = Home::new();
+    home.write("s.yaml", &format!("{SHORT}known_failure: {{check: linearizable, reason: SHOP-7}}"));
+    home.run("run s.yaml --repeat 3 --json r.json").expect(0, &["keep its", "can go: SHOP-7"]);
+    let runs = json(&home, "r.json")["runs"].as_array().unwrap().clone();
+    let passes: Vec<_> = runs.iter().map(|run| &run["known_failure"]["passes_in_a_row"]).collect();
+    assert_eq!(passes, [1, 2, 3]);
 }
 
 #[test]

@@ -47,13 +47,15 @@ fn labels_environments_and_shards_select_drills() {
 }
 
 #[test]
-fn only_an_empty_shard_and_no_failures_may_select_nothing() {
+fn only_an_empty_shard_may_select_nothing() {
     let home = suite();
     home.run("run drills --label tier=rp").expect(2, &["--label tier=rp", "tier=pr, tier=slow"]);
     home.run("run drills --environment slwo").expect(2, &["environment `slwo`", "`slow`"]);
     home.run("run drills/d.yaml --environment slow").expect(2, &["environment `slow`"]);
     home.run("try drills/d.yaml --environment slow").expect(2, &["no environment `slow`"]);
-    home.run("run drills --last-failed").expect(0, &["nothing to run"]);
+    assert_eq!(selected(&home, "--last-failed"), "abcd");
+    home.run("run drills --allow-skip").expect(3, &["4 skipped"]);
+    home.run("run drills --allow-skip --shard 1/2").expect(0, &["2 skipped"]);
     home.run("run drills --shard 5/5 --json r.json").expect(0, &["shard 5/5 has no drill"]);
     let report: Value = serde_json::from_str(&home.read("r.json")).unwrap();
     assert_eq!((&report["verdict"], &report["exit_code"]), (&"pass".into(), &0.into()));
@@ -90,7 +92,62 @@ fn base_runs_if_it_is_named_or_has_faults() {
     home.run("plan drills/base.yaml").expect(0, &["short"]);
     home.write("drills/e.yaml", "extends: a.yaml\nlabels: {tier: e}");
     home.write("drills/db/f.yaml", "extends: ../a.yaml");
-    assert_eq!(selected(&home, "--recursive"), "abcdef");
+    // `e` inherits its faults, so it stays a drill.
+    home.write("drills/g.yaml", "extends: e.yaml");
+    assert_eq!(selected(&home, "--recursive"), "abcdegf");
+}
+
+#[test]
+fn subfolder_needs_a_decision_that_jobs_repeat() {
+    let home = suite();
+    home.write("drills/db/e.yaml", "extends: ../a.yaml");
+    for command in ["run drills", "plan drills", "schedule drills --cron @daily --as cron"] {
+        home.run(command).expect(2, &["subfolder drills/db", "--recursive", "--no-recursive"]);
+    }
+    assert_eq!(selected(&home, "--no-recursive"), "abcd");
+    assert_eq!(selected(&home, "--no-recursive --recursive"), "abcde");
+    for option in ["--recursive", "--no-recursive"] {
+        home.run(&format!("schedule drills --cron @daily --as cron {option}"))
+            .expect(0, &[&format!("run drills {option} --yes")]);
+    }
+}
+
+#[test]
+fn drills_with_an_agent_wait_for_its_image() {
+    let home = Home::new();
+    let base = "target: {kubernetes: {namespace: shop, selector: app=db}}\n\
+                workload: {client: http, model: requests, rate: 5/s}\n";
+    home.write("drills/base.yaml", base);
+    home.write("drills/a.yaml", DRILL);
+    home.write("drills/with-agent/b.yaml", "extends: ../a.yaml\nlabels: {needs: agent}");
+    let left_out = "left out: drills/with-agent/b.yaml needs `agent_image`";
+    for options in ["", "--recursive"] {
+        let output = home.run(&format!("plan drills --merged {options}")).expect(0, &[left_out]);
+        assert!(!output.out.contains("name: b"), "{}", output.out);
+    }
+    home.run("run drills --label needs=agent").expect(2, &["no other scenario is selected"]);
+    home.write("drills/base.yaml", &base.replace("shop,", "shop, agent_image: agent,"));
+    home.run("plan drills --merged").expect(0, &["name: a", "name: b"]);
+}
+
+#[test]
+fn hidden_file_is_no_drill_and_dangling_link_is_an_error() {
+    let home = suite();
+    home.write("drills/._a.yaml", "\0\u{5}\u{16}\u{7}Mac OS X");
+    assert_eq!(selected(&home, ""), "abcd");
+    std::os::unix::fs::symlink("gone.yaml", home.path("drills/e.yaml")).unwrap();
+    home.run("run drills").expect(2, &["drills/e.yaml: link to gone.yaml: No such file"]);
+}
+
+#[test]
+fn large_suite_has_each_drill_in_its_reports() {
+    let home = suite();
+    for number in 0..97 {
+        home.write(&format!("drills/n{number}.yaml"), DRILL);
+    }
+    home.run("run drills --junit r.xml").expect(3, &["101 drills: 101 skipped"]);
+    assert_eq!(home.read("r.xml").matches("<skipped").count(), 101);
+    home.run("report reports").expect(0, &["101 drills: 101 skipped"]);
 }
 
 #[test]

@@ -46,13 +46,14 @@ fn shards_give_one_summary() {
 
     let rows = ["4 drills: ", "absent skipped", "first inconclusive", "0 writes"];
     fs::remove_file(home.path("summary.md")).unwrap();
-    on_github(&home, "report all/1 all/2 all/3 all/4 -o site/index.html").expect(0, &rows);
+    on_github(&home, "report all/1 all/2 all/3 -o site/index.html").expect(0, &rows);
     assert!(home.read("summary.md").contains("| absent | :fast_forward: skipped |"));
     let page = home.read("site/index.html").replace("&#x2f;", "/");
     assert!(page.contains("href=\"./../all/2/short-"), "{page}");
     home.run("report all").expect(0, &rows);
     home.run("report all/4").expect(2, &["no run `all/4`"]);
-    home.run("report all/1 all/5").expect(2, &["no run `all/5`"]);
+    home.run("report all/2 all/4").expect(0, &["1 passed, 1 not run", "all/4: this folder has no"]);
+    home.run("report all/1 all/5").expect(2, &["no run `all/5`", "2 inconclusive, 1 not run"]);
 
     // Merged into one folder, next to a later suite.
     fs::create_dir(home.path("reports")).unwrap();
@@ -72,6 +73,51 @@ fn shards_give_one_summary() {
     home.run("prune --keep 1").expect(0, &["deleted 2 of 5 runs"]);
     assert_eq!(suite_files(&home, "reports").len(), 3);
     home.run("report reports").expect(0, &rows);
+}
+
+/// A drill that ends at once, and leaves a run without a verdict.
+fn failing_setup() -> String {
+    format!("{}setup: [{{run: [\"false\"]}}]\n", SHORT.replace("name: short\n", ""))
+}
+
+#[test]
+fn summary_names_a_missing_shard_and_finds_the_others_at_any_depth() {
+    let home = Home::new();
+    for name in ["a", "b", "c"] {
+        home.write(&format!("drills/{name}.yaml"), &failing_setup());
+    }
+    home.run("run drills --out all").expect(3, &[]);
+    home.run("run drills --shard 1/4 --out all/1").expect(3, &[]);
+    home.run("run drills --shard 2/4 --out all/2/reports").expect(3, &[]);
+    home.run("run drills --shard 4/4 --out all/4").expect(0, &[]);
+    let missing = ["3 drills: 2 inconclusive, 1 not run", "c: shard 3/4 has left no result"];
+    home.run("report all").expect(0, &missing);
+    home.run("report all/1 all/2 all/3 all/4").expect(2, &missing);
+    home.run("report all/4").expect(0, &["3 drills: 3 not run"]);
+    home.run("run drills --shard 3/4 --out all/3").expect(3, &[]);
+    home.run("report all").expect(0, &["3 drills: 3 inconclusive"]);
+}
+
+#[test]
+fn drills_of_one_name_stay_apart_and_continue_after_a_move() {
+    let home = Home::new();
+    let run_in = |project: &str| {
+        let mut command = home.command("run drills --out ../reports");
+        command.current_dir(home.path(project));
+        home.run_command(command).expect(3, &[]);
+    };
+    for project in ["shop", "chat"] {
+        home.write(&format!("{project}/drills/db.yaml"), &failing_setup());
+        let remote = format!("[remote \"origin\"]\n\turl = git@example.com:team/{project}.git\n");
+        home.write(&format!("{project}/.git/config"), &remote);
+        run_in(project);
+    }
+    fs::rename(home.path("shop"), home.path("moved")).unwrap();
+    run_in("moved");
+    home.run("report reports").expect(0, &["2 drills", "db (chat/drills)", "db (shop/drills)"]);
+    home.run("history")
+        .expect(0, &["db (chat/drills) on local: 1 run", "db (shop/drills) on local: 2 runs"]);
+    home.run("prune --keep 1").expect(0, &["deleted 1 of 3 runs"]);
 }
 
 #[test]

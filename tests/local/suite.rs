@@ -1,7 +1,7 @@
 //! Runs several drills as one suite.
 
-use firedrill_testkit::{Home, SHORT, eventually};
-use rustix::process::Signal;
+use firedrill_testkit::{Home, SHORT, eventually, exists};
+use rustix::process::{Signal, kill_process};
 use serde_json::Value;
 
 /// A check that no drill can pass.
@@ -32,14 +32,14 @@ fn max_fail_ends_the_suite_and_last_failed_continues_it() {
     assert_eq!(runs(&home)[1]["not_run"], true);
     let failed = home.run_folder();
 
-    // The latest runs of another environment do not count.
-    home.run("run drills --last-failed").expect(0, &["nothing to run"]);
     home.write("drills/a.yaml", &home.read("drills/b.yaml"));
     home.run(&format!("{run} --last-failed"));
     let repeated = runs(&home);
     assert!(repeated.len() == 2 && repeated.iter().all(|run| run["run"].is_string()));
     if repeated.iter().all(|run| run["verdict"] == "pass") {
         home.run(&format!("{run} --last-failed")).expect(0, &["nothing to run"]);
+        // The passes of another environment do not count.
+        home.run("run drills/b.yaml --last-failed").expect(0, &["PASS"]);
     }
 
     std::fs::remove_dir_all(home.path("drills")).unwrap();
@@ -99,4 +99,71 @@ fn system_that_twice_fails_to_start_is_not_tried_again() {
     home.run("run drills --json r.json").expect(3, &["has twice failed to start"]);
     let has_run: Vec<bool> = runs(&home).iter().map(|run| run["run"].is_string()).collect();
     assert_eq!(has_run, [true, true, false, true]);
+}
+
+#[test]
+fn skipped_drill_prevents_a_pass_unless_that_is_allowed() {
+    let home = suite(&[("a", ""), ("b", "requires: [no-such-program]")]);
+    for (options, code, verdict) in [("", 3, "inconclusive"), ("--allow-skip", 0, "pass")] {
+        home.run(&format!("run drills --json r.json {options}"))
+            .expect(code, &["1 passed, 1 skipped"]);
+        let report: Value = serde_json::from_str(&home.read("r.json")).unwrap();
+        assert_eq!(report["verdict"], verdict);
+    }
+}
+
+#[test]
+fn last_failed_repeats_a_drill_of_which_one_repetition_failed() {
+    let home = suite(&[("a", "checks: [exec: {command: [sh, fail-once.sh]}]")]);
+    let script = r#"cat >/dev/null; verdict=pass; mkdir failed 2>/dev/null && verdict=fail
+                    echo "{\"verdict\": \"$verdict\", \"summary\": \"once\"}""#;
+    home.write("fail-once.sh", script);
+    home.run("run drills --repeat 2").expect(1, &["1 passed, 1 failed"]);
+    home.run("run drills --last-failed").expect(0, &["PASS"]);
+    home.run("run drills --last-failed").expect(0, &["nothing to run"]);
+}
+
+/// A drill whose fault creates the file `flag`, and cannot be healed.
+const UNHEALED: &str = r#"
+extends: base.yaml
+duration: 11m
+faults:
+  - at: 1s
+    for: 10m
+    inject: {command: {inject: [touch, flag], prove: [test, -e, flag], heal: ["false"]}}
+"#;
+
+#[test]
+fn killed_suite_has_its_waiting_drills_as_not_run() {
+    let home = suite(&[("a", ""), ("c", IMPOSSIBLE)]);
+    home.write("drills/b.yaml", &UNHEALED.replace("\"false\"", "rm, -f, flag"));
+    let mut suite = home.start("run drills --json r.json --junit r.xml");
+    eventually("the fault", || exists(&home.path("flag")));
+    suite.signal(Signal::KILL);
+    suite.end();
+    eventually("the watchdog's end", || {
+        let left = home.processes();
+        if left.is_empty() { Ok(()) } else { Err(format!("{left:?}")) }
+    });
+
+    assert_eq!(runs(&home)[2]["not_run"], true);
+    assert_eq!(home.read("r.xml").matches("<error").count(), 2);
+    home.run("report reports").expect(0, &["3 drills: 1 passed, 1 inconclusive, 1 not run"]);
+    let history: Value = serde_json::from_str(&home.run("history --json").out).unwrap();
+    let drills = history["scenarios"].as_array().unwrap();
+    let verdicts: Vec<_> = drills.iter().map(|drill| &drill["last_verdict"]).collect();
+    assert_eq!(verdicts, ["pass", "inconclusive", "not-run"]);
+    home.write("drills/b.yaml", &home.read("drills/a.yaml"));
+    home.run("run drills --last-failed").expect(1, &["2 drills: 1 passed, 1 failed"]);
+}
+
+#[test]
+fn killed_job_reports_the_fault_that_its_watchdog_could_not_heal() {
+    let home = suite(&[("b", "requires: [no-such-program]")]);
+    home.write("drills/a.yaml", UNHEALED);
+    let suite = home.start("run drills --jobs 2 --json r.json");
+    eventually("the fault", || exists(&home.path("flag")));
+    kill_process(home.process(" child "), Signal::KILL).unwrap();
+    suite.end().expect(4, &["1 NOT RESTORED"]);
+    assert!(runs(&home)[0]["left_behind"][0].as_str().unwrap().contains("false"));
 }

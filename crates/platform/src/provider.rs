@@ -16,6 +16,9 @@ use firedrill_scenario::plan::Plan;
 use firedrill_scenario::plan::neighbours::Placements;
 use firedrill_scenario::{Diagnostic, Kubernetes, Scenario, TargetKind};
 
+/// The path of the scenario's copy in a job that runs in a cluster.
+pub const SCENARIO_IN_JOB: &str = "/scenario/scenario.yaml";
+
 /// One kind of target.
 pub trait Provider: Debug + Send + Sync {
     /// The kind that it provides.

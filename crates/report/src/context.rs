@@ -85,6 +85,10 @@ pub struct KnownFailureReport {
     /// The last day on which the mark holds, in UTC: `2027-03-01`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<String>,
+    /// How many runs of the drill have passed in a row, up to this one. `None`: this one has not, or its history is
+    /// unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub passes_in_a_row: Option<usize>,
 }
 
 /// What a mark means for a run.
@@ -93,7 +97,7 @@ pub struct KnownFailureReport {
 pub enum KnownFailureState {
     /// Only marked cases failed, so the run counts as passed.
     Applies,
-    /// The run passed, so the mark can go.
+    /// The run passed.
     Passed,
     /// A marked case failed, but the run started after `until`.
     Expired,

@@ -13,7 +13,7 @@ use firedrill_record::inventory::NodeId;
 use firedrill_record::shorten;
 
 /// The label with which scenarios name their system.
-const SYSTEM_LABEL: &str = "system";
+pub const SYSTEM_LABEL: &str = "system";
 
 /// What a run covers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

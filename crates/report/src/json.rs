@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::ReportError;
+use super::identity::DrillId;
 use super::run::{RunReport, Status};
 use super::runs::repetitions::{self, Repetitions};
 
@@ -21,6 +22,12 @@ pub struct Document {
     pub verdict: Status,
     /// The program's exit code.
     pub exit_code: u8,
+    /// Whether the suite had not ended when it wrote the document.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unfinished: bool,
+    /// The part of a suite that the runs are.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shard: Option<ShardReport>,
     /// The runs, in the order of the report.
     pub runs: Vec<RunReport>,
     /// The key figures of each scenario that ran several times.
@@ -28,22 +35,51 @@ pub struct Document {
     pub repetitions: Vec<Repetitions>,
 }
 
-/// Renders the runs as formatted JSON with a final line break. `exit_code` is the program's exit code.
+/// One shard of a suite, and what the others have to run.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ShardReport {
+    /// From 1 to the number of shards.
+    pub index: u32,
+    /// When it started, in RFC 3339 format.
+    pub began: String,
+    /// The ID of the CI pipeline, which stays when a job is retried.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pipeline: Option<String>,
+    /// Whether the shards run only the drills that have not passed before.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_last_failed: bool,
+    /// The drills of each shard.
+    pub drills: Vec<Vec<DrillId>>,
+}
+
+impl Document {
+    /// The document of these runs. `exit_code` is the program's exit code.
+    pub fn new(mut runs: Vec<RunReport>, exit_code: u8) -> Document {
+        runs.iter_mut().for_each(RunReport::update_known_failure);
+        // A shard without a drill succeeds.
+        let is_empty_selection = runs.is_empty() && exit_code == 0;
+        let verdicts = runs.iter().map(RunReport::effective_verdict);
+        Document {
+            format: FORMAT,
+            firedrill: env!("CARGO_PKG_VERSION").into(),
+            verdict: if is_empty_selection { Status::Pass } else { Status::worst(verdicts) },
+            exit_code,
+            is_unfinished: false,
+            shard: None,
+            repetitions: repetitions::summarize(&runs),
+            runs,
+        }
+    }
+
+    /// Renders it as formatted JSON with a final line break.
+    pub fn render(&self) -> Result<String, ReportError> {
+        Ok(serde_json::to_string_pretty(self)? + "\n")
+    }
+}
+
+/// Renders the [`Document`] of these runs.
 pub fn render(runs: &[RunReport], exit_code: u8) -> Result<String, ReportError> {
-    let mut runs = runs.to_vec();
-    runs.iter_mut().for_each(RunReport::update_known_failure);
-    // A shard without a drill succeeds.
-    let is_empty_selection = runs.is_empty() && exit_code == 0;
-    let verdicts = runs.iter().map(RunReport::effective_verdict);
-    let document = Document {
-        format: FORMAT,
-        firedrill: env!("CARGO_PKG_VERSION").into(),
-        verdict: if is_empty_selection { Status::Pass } else { Status::worst(verdicts) },
-        exit_code,
-        repetitions: repetitions::summarize(&runs),
-        runs,
-    };
-    Ok(serde_json::to_string_pretty(&document)? + "\n")
+    Document::new(runs.to_vec(), exit_code).render()
 }
 
 #[cfg(test)]

@@ -12,6 +12,10 @@ use crate::plain::one_line;
 use crate::{CaseReport, RunReport, Status};
 use firedrill_judge::Code;
 
+/// After this many passes in a row, the mark can go. A defect that shows in four runs of five survives that once in 125
+/// times.
+const PASSES_TO_REMOVE: usize = 3;
+
 impl KnownFailureReport {
     /// Whether a run with this start is too late for the mark. In doubt it is.
     fn is_expired(&self, began: Option<&str>) -> bool {
@@ -51,6 +55,7 @@ impl RunReport {
             cases,
             reason: reason.into(),
             until: until.map(|date| date.to_string()),
+            passes_in_a_row: None,
         });
         self.update_known_failure();
         self
@@ -66,9 +71,14 @@ impl RunReport {
         case.status == Status::Fail && self.is_known_failure()
     }
 
-    /// The verdict for a pipeline, in which a known failure is a pass.
+    /// The verdict for a pipeline. A known failure is a pass, and a skipped drill is inconclusive unless the user has
+    /// allowed that.
     pub fn effective_verdict(&self) -> Status {
-        if self.is_known_failure() { Status::Pass } else { self.verdict }
+        match self.verdict {
+            Status::Fail if self.is_known_failure() => Status::Pass,
+            Status::Skipped if !self.is_skip_allowed => Status::Inconclusive,
+            verdict => verdict,
+        }
     }
 
     /// Makes the stored state match the cases and what was left behind.
@@ -112,10 +122,20 @@ impl RunReport {
         match self.known_failure_state()? {
             KnownFailureState::Applies => Some(format!("known failure: {}", mark.describe())),
             KnownFailureState::Passed => {
+                let passes = mark.passes_in_a_row.unwrap_or(1);
+                if passes < PASSES_TO_REMOVE {
+                    return Some(format!(
+                        "the drill passed, but keep its `known_failure` until it has passed \
+                         {PASSES_TO_REMOVE} times in a row: {reason}"
+                    ));
+                }
                 let place =
                     self.environment.as_ref().map(|name| format!(" for {}", one_line(name)));
                 let place = place.unwrap_or_default();
-                Some(format!("the drill passed, so its `known_failure` can go{place}: {reason}"))
+                Some(format!(
+                    "the drill has passed {passes} times in a row, so its `known_failure` can \
+                     go{place}: {reason}"
+                ))
             }
             KnownFailureState::Expired => {
                 let until = one_line(mark.until.as_deref().unwrap_or_default());
@@ -189,8 +209,19 @@ mod tests {
     }
 
     #[test]
-    fn pass_says_that_the_mark_can_go() {
-        let runs = [marked(fixtures::passed(), Some("2020-01-01"))];
+    fn third_pass_says_that_the_mark_can_go() {
+        let after = |passes| {
+            let mut run = marked(fixtures::passed(), Some("2020-01-01"));
+            run.known_failure.as_mut().unwrap().passes_in_a_row = passes;
+            run
+        };
+        for passes in [None, Some(2)] {
+            assert!(after(passes).known_failure_note().unwrap().contains("keep its"));
+        }
+        let summary = crate::suite::text(&[after(Some(3)), fixtures::known_failure()], Colour::No);
+        assert!(!summary.contains("NOTE"), "{summary}");
+
+        let runs = [after(Some(3))];
         assert_eq!(state(&runs[0]), Passed);
         for output in [
             text::render(&runs, Detail::Problems, Colour::No),
@@ -198,7 +229,7 @@ mod tests {
             markdown::render(&runs),
             annotations::render(&runs),
         ] {
-            assert!(output.contains("can go"), "{output}");
+            assert!(output.contains("3 times in a row, so"), "{output}");
         }
         let mut unchecked = runs[0].clone();
         unchecked.cases[3].code = Code::NotApplicable;

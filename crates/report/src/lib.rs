@@ -13,6 +13,7 @@
 //! | [`explain`], `causes`, `blame` | what a code means; which case is the cause of the others; which fault is |
 //! | [`diagnosis`], [`logs`] | what the system answered and logged when it failed |
 //! | [`coverage`] | which parts of the system met which kinds of failure |
+//! | [`identity`] | which results belong to the same drill |
 //! | [`suite`] | the summary of many drills: table, totals, causes |
 //! | [`runs`] | several runs: their history, comparisons, repetitions |
 //! | [`plan_text`], [`ask_text`] | the output of `firedrill plan`, and the summary before a confirmation |
@@ -38,6 +39,7 @@ pub mod explain;
 mod from_record;
 mod headlines;
 pub mod html;
+pub mod identity;
 pub mod json;
 pub mod junit;
 mod known_failure;
@@ -85,13 +87,14 @@ pub fn suite_names(runs: &[RunReport]) -> Vec<String> {
 /// Makes the names unique by numbering duplicates from 2.
 fn unique(names: &[String], numbered: impl Fn(&str, usize) -> String) -> Vec<String> {
     let mut taken = std::collections::BTreeSet::new();
+    let mut last_numbers = std::collections::BTreeMap::new();
     let mut unique = Vec::with_capacity(names.len());
     for name in names {
         let mut candidate = name.clone();
-        let mut n = 1;
+        let n = last_numbers.entry(name).or_insert(1);
         while !taken.insert(candidate.clone()) {
-            n += 1;
-            candidate = numbered(name, n);
+            *n += 1;
+            candidate = numbered(name, *n);
         }
         unique.push(candidate);
     }

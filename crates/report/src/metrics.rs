@@ -47,7 +47,12 @@ pub fn render(runs: &[RunReport], before: &str) -> String {
             None => labels_before_target(run),
         };
         for (_, series) in samples.iter_mut().filter(|(name, _)| **name != LAST_PASS.0) {
-            series.retain(|labels, _| !labels.starts_with(&replaced));
+            let from_first = series.range(replaced.clone()..).map(|(labels, _)| labels);
+            let outdated: Vec<String> =
+                from_first.take_while(|labels| labels.starts_with(&replaced)).cloned().collect();
+            for labels in outdated {
+                series.remove(&labels);
+            }
         }
         let mut set = |(name, _): Metric, labels: String, value: Option<f64>| {
             let series = samples.entry(name).or_default();

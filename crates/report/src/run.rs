@@ -26,6 +26,9 @@ pub struct RunReport {
     pub scenario: String,
     /// The scenario's file, as given on the command line.
     pub file: String,
+    /// A name for the folder of that file, which stays when the checkout moves. `None`: unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source_folder: Option<String>,
     /// The configuration file. `None`: there is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub config: Option<String>,
@@ -37,6 +40,9 @@ pub struct RunReport {
     /// Whether the suite ended or gave up before it tried this drill.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub not_run: bool,
+    /// Whether the drill was skipped, and the user has allowed that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_skip_allowed: bool,
     /// The name of the run. `None`: it did not start.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run: Option<String>,
@@ -185,14 +191,6 @@ pub struct DeadNodeReport {
     pub name: String,
     /// Whether it keeps dying. Otherwise nothing has started it again.
     pub is_looping: bool,
-}
-
-/// What makes runs results of the same drill.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct DrillKey<'a> {
-    pub scenario: &'a str,
-    pub target: Option<&'a str>,
-    pub environment: Option<&'a str>,
 }
 
 /// Something that a run has not tested.
@@ -493,10 +491,12 @@ impl RunReport {
         RunReport {
             scenario: scenario.into(),
             file: file.into(),
+            source_folder: None,
             config: None,
             verdict: status,
             known_failure: None,
             not_run: false,
+            is_skip_allowed: false,
             run: None,
             replaces: vec![],
             folder: None,
@@ -593,14 +593,6 @@ impl RunReport {
     pub fn with_environment(mut self, environment: Option<String>) -> RunReport {
         self.environment = environment;
         self
-    }
-
-    pub(crate) fn drill(&self) -> DrillKey<'_> {
-        DrillKey {
-            scenario: &self.scenario,
-            target: self.target.as_deref(),
-            environment: self.environment.as_deref(),
-        }
     }
 
     /// Whether `inject` or `serve` has replaced the scenario's faults, so that the verdict is not the scenario's.

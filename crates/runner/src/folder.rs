@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::io::Write;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
@@ -36,6 +36,9 @@ pub(crate) struct OriginFile {
     /// The environment that the copy of the scenario already includes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub environment: Option<String>,
+    /// See [`RunReport::source_folder`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source_folder: Option<String>,
     /// Whether that copy is generated, so that its lines are not those of the user's file.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_merged: bool,
@@ -54,13 +57,17 @@ impl OriginFile {
     }
 }
 
-/// Creates a run's folder in `out`, and writes the scenario, the overrides and the plan to it.
-pub(crate) fn create(prepared: &Prepared, out: &Path, binary: &Path) -> Result<RunPaths, Error> {
+/// Creates a run's folder in the existing `out`, and writes the scenario, the overrides and the plan to it.
+pub(crate) fn create(
+    prepared: &Prepared,
+    source_folder: Option<String>,
+    out: &Path,
+    binary: &Path,
+) -> Result<RunPaths, Error> {
     let stamp = jiff::Timestamp::now().strftime(STAMP);
     let name = firedrill_scenario::ascii_name(&prepared.scenario.name);
     let run = format!("{name}-{stamp}-{:04x}", rand::random::<u16>());
     let folder = out.join(&run);
-    create_out(out)?;
     files::create_folder(&folder).map_err(Error::write(&folder))?;
     let folder = fs::canonicalize(&folder).map_err(Error::write(&folder))?;
     let write = |name: &str, text: &str| {
@@ -76,6 +83,7 @@ pub(crate) fn create(prepared: &Prepared, out: &Path, binary: &Path) -> Result<R
     let origin = OriginFile {
         origin: operator::origin(prepared),
         environment: prepared.scenario.environment.clone(),
+        source_folder,
         is_merged: prepared.scenario.sources.is_merged(),
         is_trial: prepared.is_trial,
         has_defaults: true,
@@ -132,6 +140,17 @@ pub(crate) fn started_at(run: &str) -> Option<jiff::Timestamp> {
     let [_, time, day] = run.rsplit('-').take(3).collect::<Vec<_>>()[..] else { return None };
     let time = jiff::civil::DateTime::strptime(STAMP, format!("{day}-{time}")).ok()?;
     jiff::tz::Offset::UTC.to_timestamp(time).ok()
+}
+
+/// The path of an existing file as seen from the file `from`, whose folder may not exist yet.
+pub fn relative(file: &Path, from: &Path) -> Option<PathBuf> {
+    let from = std::path::absolute(from).ok()?;
+    let folder = from.parent()?;
+    let file = file.canonicalize().ok()?;
+    let folder = folder.canonicalize().unwrap_or(folder.into());
+    let shared = file.components().zip(folder.components()).take_while(|(a, b)| a == b).count();
+    let up = folder.components().skip(shared).map(|_| Component::ParentDir);
+    Some(up.chain(file.components().skip(shared)).collect())
 }
 
 /// Replaces a file atomically, so that a reader never sees a partial one. Creates its folder. Follows symbolic links,

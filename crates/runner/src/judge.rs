@@ -192,6 +192,7 @@ pub(crate) fn judge(
     let origin = OriginFile::read(folder);
     let mut report = RunReport {
         environment: origin.environment,
+        source_folder: origin.source_folder,
         notes: run.notes.clone(),
         description: checked.map(|scenario| scenario.description.clone()).unwrap_or_default(),
         origin: folder::origin(folder),

@@ -12,7 +12,7 @@
 //! | `run`, [`folder`], [`judge`], [`metrics`] | one run: its folder, its drill, its report |
 //! | [`reports`], [`live`], [`operator`] | the page and the result in a run's folder |
 //! | `diagnosis`, `node_logs`, [`exchanges`] | the logs and answers that show the cause of a failure |
-//! | [`runs`], [`baseline`] | several runs: their list, and the figures to compare with |
+//! | [`runs`], [`source_folder`], [`baseline`] | several runs: their list and projects, and figures to compare with |
 //! | [`shared`] | whether a drill may run: stop switch, windows, locks, preflight; what dead drills have left |
 //! | [`tryout`] | the stages before the first fault, without a run |
 //! | [`drill`] | stages, schedule, reconciler, guards |
@@ -77,6 +77,7 @@ mod scenario_file;
 mod scenario_folders;
 pub mod secrets;
 pub mod shared;
+pub mod source_folder;
 pub mod takeover;
 pub mod traffic;
 pub mod tryout;
@@ -89,9 +90,9 @@ pub use firedrill_core::event::{Event, EventKind};
 pub use firedrill_target::provider::Prepared;
 pub use prepare::{check_unread_rules, missing_program, read_for_cleanup, read_scenario};
 pub use providers::Providers;
-pub use run::{RunOptions, not_run, not_tried};
+pub use run::{RunOptions, not_run, not_tried, skipped};
 pub use scenario_file::{Overrides, read_outline};
-pub use scenario_folders::{find_scenarios, scenario_files, skipped_subfolders};
+pub use scenario_folders::{find_scenarios, is_searched, scenario_files, skipped_subfolders};
 
 /// Prepares and runs drills.
 #[derive(Debug, Clone)]

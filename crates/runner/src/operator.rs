@@ -15,6 +15,9 @@ const JOB_COMMITS: [&str; 2] = ["GITHUB_SHA", "CI_COMMIT_SHA"];
 /// The label for that commit.
 pub const COMMIT_LABEL: &str = "commit";
 
+/// The variables in which they name a pipeline. It stays the same when a job is retried.
+const PIPELINES: [&str; 2] = ["GITHUB_RUN_ID", "CI_PIPELINE_ID"];
+
 static COMMIT: OnceLock<&str> = OnceLock::new();
 
 /// Names the commit of this program for its reports. Only the binary knows it, so that a commit rebuilds no library.
@@ -49,6 +52,11 @@ pub fn host() -> String {
 pub fn job_commit(scenario: &Scenario) -> Option<String> {
     let commit = JOB_COMMITS.into_iter().find_map(variable);
     commit.filter(|_| !scenario.labels.contains_key(COMMIT_LABEL))
+}
+
+/// The ID of the CI pipeline that runs this process.
+pub fn pipeline() -> Option<String> {
+    PIPELINES.into_iter().find_map(variable)
 }
 
 /// The labels of a run of this scenario.

@@ -5,7 +5,7 @@ use std::fs;
 use std::io::Write;
 use std::path::Path;
 
-use crate::folder;
+use crate::{folder, source_folder};
 use firedrill_core::secret::scrub;
 use firedrill_report::RunReport;
 use firedrill_report::runs::RunSummary;
@@ -19,7 +19,8 @@ const UNPLANNED_NAMES: [&str; 3] = ["inject", "serve", "nodes"];
 /// Adds a refused run. An error is only logged, because the refusal itself is the result.
 pub fn add(out: &Path, report: &RunReport) {
     let began = jiff::Timestamp::now().to_string();
-    let summary = RunSummary { began, refused: true, ..report.into() };
+    let source_folder = source_folder::of(Path::new(&report.file), out);
+    let summary = RunSummary { began, source_folder, refused: true, ..report.into() };
     let line = scrub(&serde_json::to_string(&summary).unwrap_or_default()).into_owned() + "\n";
     let text = fs::read_to_string(out.join(FILE)).unwrap_or_default();
     let lines: Vec<&str> = text.split_inclusive('\n').collect();

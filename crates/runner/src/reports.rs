@@ -21,7 +21,7 @@ use firedrill_report::coverage::Coverage;
 use firedrill_report::diagnosis::Diagnosis;
 use firedrill_report::html::{self, Page, Threshold};
 use firedrill_report::{CaseReport, RunReport, Status, changes, json};
-use firedrill_scenario::Scenario;
+use firedrill_scenario::{Scenario, Target};
 use firedrill_target::provider::display_path;
 
 /// The page of the run.
@@ -70,10 +70,13 @@ pub(crate) fn without_record(folder: &Path, reason: &str) -> RunReport {
         serde_json::from_slice(&fs::read(&path).unwrap_or_default()).unwrap_or_default();
     let began = folder::started_at(&name)
         .or_else(|| fs::metadata(path).ok()?.modified().ok()?.try_into().ok());
+    let origin = OriginFile::read(folder);
     RunReport {
         run: Some(name.to_string()),
         began: began.map(|time| time.to_string()),
-        environment: OriginFile::read(folder).environment,
+        environment: origin.environment,
+        source_folder: origin.source_folder,
+        seed: plan["seed"].as_u64(),
         target: plan["target"].as_str().map(String::from),
         ..RunReport::aborted(plan["scenario"].as_str().unwrap_or(&name), "", reason)
     }
@@ -127,9 +130,20 @@ pub fn read(folder: &Path, options: &CheckOptions) -> Contents {
         report.left_behind = unreverted(folder);
     }
     report.folder = Some(display_path(folder));
+    if let Ok(scenario) = &scenario {
+        report.location.get_or_insert_with(|| location(&scenario.target));
+    }
     let all_ran = report.cases.iter().all(|case| case.code != Code::CheckRefused);
     let is_final = damage.is_none() && has_checks && !is_running && (all_ran || !has_end);
     Contents { report, run, scenario: scenario.ok(), warnings, is_final }
+}
+
+/// The location that tells systems apart: a Compose project, or a context and a namespace.
+pub fn location(target: &Target) -> String {
+    match target {
+        Target::Docker(_) | Target::Kubernetes(_) => crate::notify::location(target),
+        Target::Local(_) | Target::External(_) | Target::Sites(_) => String::new(),
+    }
 }
 
 /// The warning about a damaged record. `had_end`: the `report` was made from the complete record.

@@ -18,7 +18,7 @@ use crate::judge::Drilled;
 use crate::notify::Notifier;
 use crate::shared::{Permit, Registration, Rules};
 use crate::watchdog::Watchdog;
-use crate::{Runner, assemble, folder, judge, node_logs, reports, runs};
+use crate::{Runner, assemble, folder, judge, node_logs, reports, runs, source_folder};
 use firedrill_core::condition::Condition;
 use firedrill_core::event::{Event, EventKind};
 use firedrill_record::history::deliveries::DELIVERIES_FILE;
@@ -188,7 +188,11 @@ impl Runner {
         let permit = Permit::request(self, prepared, rules)
             .await
             .map_err(|why| format!("not run: {why}"))?;
-        match folder::create(prepared, &options.out, &self.binary) {
+        let created = folder::create_out(&options.out).and_then(|()| {
+            let source_folder = source_folder::of(Path::new(&prepared.file), &options.out);
+            folder::create(prepared, source_folder, &options.out, &self.binary)
+        });
+        match created {
             Ok(paths) => Ok((permit, paths)),
             Err(error) => {
                 permit.registration.release().await;
@@ -287,9 +291,11 @@ fn save(
     report.run = Some(paths.run.clone());
     report.began.get_or_insert_with(|| jiff::Timestamp::now().to_string());
     report.environment.clone_from(&prepared.scenario.environment);
-    report.location = Some(runs::location(&prepared.scenario.target));
+    report.location = Some(reports::location(&prepared.scenario.target));
+    report.source_folder = folder::OriginFile::read(&paths.folder).source_folder;
     if !prepared.is_trial {
         report = judge::apply_known_failure(report, &prepared.scenario);
+        runs::count_passes(out, &mut report);
         report.got_worse = runs::newly_worse(out, &report);
     }
     report.description.clone_from(&prepared.scenario.description);
@@ -304,7 +310,18 @@ fn save(
 
 /// The inconclusive report of a drill that did not run.
 pub fn not_run(prepared: &Prepared, reason: &str) -> RunReport {
-    RunReport::aborted(&prepared.scenario.name, &prepared.file, reason)
+    describe(prepared, RunReport::aborted(&prepared.scenario.name, &prepared.file, reason))
+}
+
+/// The report of a drill that is not possible on this machine.
+pub fn skipped(prepared: &Prepared, reason: &str) -> RunReport {
+    describe(prepared, RunReport::skipped(&prepared.scenario.name, &prepared.file, reason))
+}
+
+/// Adds what the scenario and the plan say to a report without a record.
+fn describe(prepared: &Prepared, report: RunReport) -> RunReport {
+    let location = Some(reports::location(&prepared.scenario.target));
+    RunReport { location, labels: prepared.scenario.labels.clone(), ..report }
         .with_seed(prepared.plan.seed)
         .with_config(prepared.config())
         .with_set(&prepared.set)

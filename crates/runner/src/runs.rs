@@ -18,13 +18,13 @@ use crate::judge::{self, CheckOptions};
 use crate::reports::{self, HTML_FILE, JSON_FILE};
 use firedrill_judge::Code;
 use firedrill_record::history::run::find_history;
-use firedrill_report::runs::{RunSummary, by_scenario, levels, trends};
-use firedrill_report::{Link, RunReport, Status};
-use firedrill_scenario::Target;
+use firedrill_report::identity::DrillId;
+use firedrill_report::runs::{RunSummary, by_drill, levels, trends};
+use firedrill_report::{KnownFailureState, Link, RunReport, Status};
 
 const INDEX_FILE: &str = ".history-index.json";
 /// Changes when a summary gets a new field.
-const INDEX_FORMAT: u32 = 5;
+const INDEX_FORMAT: u32 = 6;
 /// How many earlier runs of a scenario are searched for links, or read for their coverage.
 const RECENT_RUNS: usize = 20;
 
@@ -136,17 +136,9 @@ fn summarize(folder: &Path) -> (RunSummary, bool) {
     if summary.location.is_none() {
         // The reports of earlier releases do not have it.
         let scenario = judge::scenario(folder, None, folder).ok();
-        summary.location = scenario.map(|scenario| location(&scenario.target));
+        summary.location = scenario.map(|scenario| reports::location(&scenario.target));
     }
     (summary, is_lasting)
-}
-
-/// The location that separates trends: a Compose project, or a context and a namespace.
-pub(crate) fn location(target: &Target) -> String {
-    match target {
-        Target::Docker(_) | Target::Kubernetes(_) => crate::notify::location(target),
-        Target::Local(_) | Target::External(_) | Target::Sites(_) => String::new(),
-    }
 }
 
 fn summarize_result(folder: &Path) -> (RunSummary, bool) {
@@ -192,24 +184,43 @@ pub(crate) fn recent_links(out: &Path, scenario: &str) -> Vec<Link> {
 
 /// The changes for the worse that a new result reveals in the history of `out`. It is not yet saved there.
 pub(crate) fn newly_worse(out: &Path, report: &RunReport) -> Vec<String> {
-    let latest = RunSummary::from(report);
-    let mut folders = folders_of(out, &report.scenario);
-    // A run without a result would have to be judged first, which can take minutes.
-    folders.retain(|folder| folder.join(JSON_FILE).is_file());
-    if folders.len() + 1 < levels::RUNS_MIN {
+    // These include the folder of the new result.
+    let folders = folders_of(out, &report.scenario);
+    if folders.len() < levels::RUNS_MIN {
         return vec![];
     }
-    let mut runs: Vec<_> = folders.iter().map(|folder| summary(folder)).collect();
-    runs.retain(|run| run.scenario == latest.scenario && run.target == latest.target);
+    trends::newly_worse(&history(&folders, report))
+}
+
+/// Adds the number of passes in a row to a new result that has passed in spite of its `known_failure`.
+pub(crate) fn count_passes(out: &Path, report: &mut RunReport) {
+    if report.known_failure.as_ref().is_none_or(|mark| mark.state != KnownFailureState::Passed) {
+        return;
+    }
+    let runs = history(&folders_of(out, &report.scenario), report);
+    let since_failure = runs.iter().rev().take_while(|run| run.verdict != Status::Fail);
+    let passes = since_failure.filter(|run| run.verdict == Status::Pass).count();
+    if let Some(mark) = &mut report.known_failure {
+        mark.passes_in_a_row = Some(passes);
+    }
+}
+
+/// The planned runs of the same drill in these folders, followed by the new result.
+fn history(folders: &[PathBuf], report: &RunReport) -> Vec<RunSummary> {
+    let drill = DrillId::from(report);
+    // A run without a result would have to be judged first, which can take minutes.
+    let finished = folders.iter().filter(|folder| folder.join(JSON_FILE).is_file());
+    let mut runs: Vec<RunSummary> = finished.map(|folder| summary(folder)).collect();
+    runs.retain(|run| !run.unplanned && drill.matches(&run.into()));
     runs.sort_by_cached_key(RunSummary::started_at);
-    runs.push(latest);
-    trends::newly_worse(&runs)
+    runs.push(report.into());
+    runs
 }
 
 /// Which runs to delete. A run must meet each condition that is set.
 #[derive(Debug, Clone, Copy)]
 pub struct Retention {
-    /// It is not among this many latest runs of its scenario, target and environment.
+    /// It is not among this many latest runs of its drill.
     pub keep: Option<usize>,
     /// It started before this time.
     pub before: Option<Timestamp>,
@@ -226,16 +237,17 @@ pub enum Protection {
     NotOwn,
     /// Its folder was renamed.
     Renamed,
-    /// It is the latest run of its scenario, target and environment.
+    /// It is the latest run of its drill.
     LatestRun,
-    /// It is the latest run of its scenario, target and environment that passed.
+    /// It is the latest run of its drill that passed.
     LatestPass,
 }
 
 /// The folders of the old runs, each with the reason why it must stay, if there is one. `runs` are in order.
 pub fn expired(runs: &[RunSummary], retention: Retention) -> Vec<(PathBuf, Option<Protection>)> {
     let mut all = vec![];
-    for runs in by_scenario(runs) {
+    for drill in by_drill(runs) {
+        let runs = drill.results;
         // A run whose start is unknown is sorted last, but may be old.
         let results: Vec<&RunSummary> = runs
             .iter()

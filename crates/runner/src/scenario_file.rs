@@ -54,7 +54,13 @@ pub(crate) fn input<'a>(file: &'a str, text: &'a str) -> Input<'a> {
 }
 
 pub(crate) fn read_text(file: &Path) -> Result<String, InvalidScenario> {
-    encoding::read(file).map_err(|e| InvalidScenario::new(file, format!("{}: {e}", file.display())))
+    encoding::read(file).map_err(|error| {
+        let link = fs::read_link(file).map(|target| format!("link to {}: ", target.display()));
+        InvalidScenario::new(
+            file,
+            format!("{}: {}{error}", file.display(), link.unwrap_or_default()),
+        )
+    })
 }
 
 /// Reads the valid parts of a scenario. A pipe can be read only once, so it counts as an empty file.

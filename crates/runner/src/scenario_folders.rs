@@ -5,15 +5,15 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use crate::error::Error;
-use crate::scenario_file::read_text;
+use crate::scenario_file::{Overrides, read_outline, read_text};
 use crate::{config, runs};
-use firedrill_scenario::{extended_file, is_drill};
+use firedrill_scenario::extended_file;
 
 /// Marks the folder of a search of `explore`.
 const EXPLORATION_FILE: &str = "exploration.json";
 
-/// Expands folders into the scenario files in them: all `*.yaml` and `*.yml` except Compose files, the configuration
-/// file and bases, sorted by name, without subfolders. Files are returned unchanged.
+/// Expands folders into the scenario files in them: all `*.yaml` and `*.yml` except hidden files, Compose files, the
+/// configuration file and bases, sorted by name, without subfolders. Files are returned unchanged.
 pub fn scenario_files(paths: &[PathBuf]) -> Result<Vec<PathBuf>, Error> {
     find_scenarios(paths, false)
 }
@@ -58,8 +58,8 @@ pub fn skipped_subfolders(paths: &[PathBuf]) -> Vec<PathBuf> {
     folders.map(PathBuf::from).collect::<BTreeSet<_>>().into_iter().collect()
 }
 
-/// The real paths of the files that are no drills, because they have neither faults nor tests, and a scenario in these
-/// paths or their subfolders extends them.
+/// The real paths of the files that are no drills, because they neither have nor inherit faults or tests, and a
+/// scenario in these paths or their subfolders extends them.
 fn bases(paths: &[PathBuf]) -> BTreeSet<PathBuf> {
     // Errors are ignored here, and reported for the files that run.
     let mut pending = vec![];
@@ -83,7 +83,9 @@ fn bases(paths: &[PathBuf]) -> BTreeSet<PathBuf> {
             pending.push(base);
         }
     }
-    extended.retain(|file| read_text(file).is_ok_and(|text| !is_drill(&text)));
+    extended.retain(|file| {
+        read_text(file).is_ok() && !read_outline(file, &Overrides::default()).is_drill
+    });
     extended
 }
 
@@ -119,30 +121,51 @@ fn real_path(path: &Path) -> PathBuf {
     fs::canonicalize(path).unwrap_or_else(|_| path.into())
 }
 
-/// The folders of runs and searches contain copies of scenarios.
-fn is_searched(path: &Path) -> bool {
-    let is_hidden = path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"."));
-    path.is_dir() && !is_hidden && !runs::is_run(path) && !path.join(EXPLORATION_FILE).is_file()
+/// Whether a search for scenarios or results enters this path. The folders of runs and searches have copies of both.
+pub fn is_searched(path: &Path) -> bool {
+    path.is_dir()
+        && !is_hidden(path)
+        && !runs::is_run(path)
+        && !path.join(EXPLORATION_FILE).is_file()
+}
+
+fn is_hidden(path: &Path) -> bool {
+    path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"."))
 }
 
 fn is_candidate(path: &Path) -> bool {
     let is_yaml = path
         .extension()
         .is_some_and(|e| e.eq_ignore_ascii_case("yaml") || e.eq_ignore_ascii_case("yml"));
-    is_yaml && path.is_file() && !is_compose_file(path) && !config::is_config(path)
+    // A link that leads nowhere is kept, so that its error is reported.
+    let is_file = path.is_file() || !path.exists();
+    is_yaml && is_file && !is_hidden(path) && !is_compose_file(path) && !config::is_config(path)
 }
 
 /// Recognises a Compose file by its name, as Compose does: `compose.yaml`, `docker-compose.yml`,
-/// `compose-synchronous.yaml`. Such files are often in the same folder as the scenarios that use them.
+/// `compose-synchronous.yaml`. Such files are often in the same folder as the scenarios that use them. A scenario may
+/// have such a name too.
 fn is_compose_file(path: &Path) -> bool {
     let stem = path.file_stem().map(|stem| stem.to_string_lossy()).unwrap_or_default();
     let stem = stem.strip_prefix("docker-").unwrap_or(&stem);
-    stem.strip_prefix("compose").is_some_and(|rest| rest.is_empty() || rest.starts_with(['-', '.']))
+    let rest = stem.strip_prefix("compose");
+    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['-', '.']))
+        && !config::resembles_scenario(path)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn scenario_may_have_the_name_of_a_compose_file() {
+        let root = tempfile::tempdir().unwrap();
+        let scenario = root.path().join("compose-restart.yaml");
+        fs::write(&scenario, "extends: base.yaml\n").unwrap();
+        let services = "name: shop\nservices:\n  db:\n    extends: other\n";
+        fs::write(root.path().join("compose-ci.yaml"), services).unwrap();
+        assert_eq!(scenario_files(&[root.path().into()]).unwrap(), [scenario]);
+    }
 
     #[test]
     fn subfolders_are_named_or_searched() {
@@ -151,6 +174,7 @@ mod tests {
         let scenario = "{name: s, target: {local: {}}}";
         for (name, text) in [
             ("top.yaml", scenario),
+            ("._top.yaml", scenario),
             ("db/a.yaml", scenario),
             ("db/deep/broken.yml", "name: [\nfaults:\n"),
             ("manifests/web.yaml", "kind: Service\n"),

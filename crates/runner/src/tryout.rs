@@ -164,7 +164,7 @@ impl Tryout<'_> {
         subscriber: Subscriber,
         commands: &mut Commands,
     ) -> Result<Findings, Abort> {
-        let paths = folder::create(prepared, &self.paths.folder, &self.paths.binary)
+        let paths = folder::create(prepared, None, &self.paths.folder, &self.paths.binary)
             .map_err(Abort::failed)?;
         // With a new name, the clients get new data.
         let run = crate::journal::attempt_of(&self.paths.run);

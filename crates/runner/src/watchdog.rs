@@ -12,7 +12,7 @@
 //! terminal affects it.
 
 use parking_lot::Mutex;
-use std::fs::File;
+use std::fs::{File, TryLockError};
 use std::io::Write;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
@@ -28,6 +28,8 @@ use serde::de::DeserializeOwned;
 
 use firedrill_core::secret::files;
 
+const LOG_FILE: &str = "watchdog.log";
+
 /// The lines on the pipe. All others are notes, in JSON.
 const HEARTBEAT: &str = "beat";
 const DISMISSED: &str = "dismissed";
@@ -41,6 +43,12 @@ const JOB_VARIABLES: [&str; 4] = [
     "JENKINS_NODE_COOKIE",
     "JENKINS_SERVER_COOKIE",
 ];
+
+/// Whether the watchdog of the run in this folder has not ended yet.
+pub fn is_running(folder: &Path) -> bool {
+    let log = File::open(folder.join(LOG_FILE));
+    log.is_ok_and(|log| matches!(log.try_lock_shared(), Err(TryLockError::WouldBlock)))
+}
 
 /// The runner's handle of the watchdog.
 #[derive(Debug)]
@@ -80,7 +88,9 @@ impl Process {
 impl Watchdog {
     /// Starts the watchdog for the run in this folder. `binary` is firedrill itself.
     pub fn start(binary: &Path, folder: &Path, lease: Duration) -> std::io::Result<Watchdog> {
-        let log = files::create(&folder.join("watchdog.log"))?;
+        let log = files::create(&folder.join(LOG_FILE))?;
+        // The watchdog inherits the lock. On a file system without locks, `is_running` is always false.
+        let _ = log.try_lock();
         let mut command = Command::new(binary);
         firedrill_agent::open_files::pass_on(&mut command);
         command.arg("watchdog").arg(folder).arg("--lease-ms").arg(lease.as_millis().to_string());

@@ -52,7 +52,7 @@ pub use documents::outline::Outline;
 pub use documents::schema::{config_schema, schema};
 pub use error::suggest::{name_hint, nearest};
 pub use error::{GroupError, HeaderError, RuleError, SecretError, TemplateError, ValueError};
-pub use inheritance::{extended_file, is_drill};
+pub use inheritance::extended_file;
 pub use sections::calendar;
 pub use sections::explore::Explore;
 pub use sections::group::{Group, GroupPort, LeaderQuery, LeaderRequest, clients_mut};

@@ -6,16 +6,21 @@
 //! separator, as in RFC 7464. Its other lines are ordinary output.
 
 use std::io::{Read, Write};
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{ChildStdin, ChildStdout};
 
 use firedrill_report::RunReport;
-use firedrill_runner::{Command, Controller, Event, EventKind, Subscriber};
+use firedrill_runner::reports::{self, JSON_FILE};
+use firedrill_runner::{Command, Controller, Event, EventKind, Subscriber, watchdog};
 
 const SEPARATOR: char = '\u{1e}';
+/// How often the parent looks whether the watchdog of a dead child has reported.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How a drill has ended.
 #[derive(Debug, Clone)]
@@ -30,8 +35,19 @@ pub struct Outcome {
     pub output: String,
 }
 
+/// A child that has ended without a result.
+#[derive(Debug)]
+pub struct Death {
+    /// How its process has ended.
+    pub status: String,
+    /// The result in its run's folder after the watchdog's heal. `None`: the drill had not started.
+    pub report: Option<Box<RunReport>>,
+}
+
 #[derive(Serialize, Deserialize)]
 enum Message {
+    /// A drill starts in this folder. Its watchdog runs.
+    RunStarted(PathBuf),
     NodesStarted,
     Ended {
         report: Box<RunReport>,
@@ -52,6 +68,15 @@ pub fn obey_parent(controller: Controller) {
             controller.send(Command::StopNow);
         }
     });
+}
+
+/// In the child: tells the parent the folder of each run in `out`, before the drill changes anything.
+pub fn announce_folder(out: PathBuf) -> Subscriber {
+    Box::new(move |event: &Event| {
+        if let EventKind::Started(start) = &event.kind {
+            send(&Message::RunStarted(out.join(&start.header.run)));
+        }
+    })
 }
 
 /// In the child: tells the parent when the nodes have started.
@@ -83,22 +108,38 @@ fn send(message: &Message) {
     }
 }
 
-/// Runs a child to its end, and passes the commands to stop on. Drops `starting` when its nodes have started. `Err`:
-/// how the process has ended without a result.
+/// Runs a child to its end, and passes the commands to stop on. Drops `starting` when its nodes have started.
 pub(crate) async fn supervise<T>(
     mut command: tokio::process::Command,
     controller: Controller,
     starting: T,
-) -> Result<Outcome, String> {
+) -> Result<Outcome, Death> {
     // In its own group, so that Ctrl-C reaches it only once.
     command.process_group(0).stdin(Stdio::piped()).stdout(Stdio::piped());
-    let mut child = command.spawn().map_err(|error| error.to_string())?;
+    let mut child =
+        command.spawn().map_err(|error| Death { status: error.to_string(), report: None })?;
+    let mut folder = None;
     let outcome = tokio::select! {
-        outcome = receive(child.stdout.take(), starting) => outcome,
+        outcome = receive(child.stdout.take(), starting, &mut folder) => outcome,
         () = forward_stops(child.stdin.take(), &controller) => None,
     };
-    let status = child.wait().await.map_err(|error| error.to_string())?;
-    outcome.ok_or_else(|| status.to_string())
+    let status = child.wait().await.map_or_else(|e| e.to_string(), |status| status.to_string());
+    if let Some(outcome) = outcome {
+        return Ok(outcome);
+    }
+    let Some(folder) = folder else { return Err(Death { status, report: None }) };
+    tokio::select! {
+        () = wait_for_watchdog(&folder) => {}
+        () = controller.stopped_now() => {}
+    }
+    Err(Death { status, report: Some(Box::new(reports::result(&folder))) })
+}
+
+/// Only the watchdog's report says whether the faults of a dead child are gone.
+async fn wait_for_watchdog(folder: &Path) {
+    while watchdog::is_running(folder) && !folder.join(JSON_FILE).exists() {
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
 }
 
 /// Never returns.
@@ -111,13 +152,19 @@ async fn forward_stops(input: Option<ChildStdin>, controller: &Controller) {
     std::future::pending().await
 }
 
-async fn receive<T>(stdout: Option<ChildStdout>, starting: T) -> Option<Outcome> {
+/// Reads the messages up to the result. `folder` gets that of the latest run.
+async fn receive<T>(
+    stdout: Option<ChildStdout>,
+    starting: T,
+    folder: &mut Option<PathBuf>,
+) -> Option<Outcome> {
     let mut lines = BufReader::new(stdout?).lines();
     let mut starting = Some(starting);
     let mut output = String::new();
     loop {
         let line = lines.next_line().await.ok()??;
         match line.strip_prefix(SEPARATOR).and_then(|json| serde_json::from_str(json).ok()) {
+            Some(Message::RunStarted(path)) => *folder = Some(path),
             Some(Message::NodesStarted) => drop(starting.take()),
             Some(Message::Ended { mut report, is_stopped, reasons, examples }) => {
                 if let Some(operations) = &mut report.operations {

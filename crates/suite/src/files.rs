@@ -1,17 +1,18 @@
-//! The files that a suite leaves next to the folders of its runs: `suite-TIME-ID.json` has its result, and
-//! `suite-TIME-ID.html` shows it.
+//! The files that a suite leaves next to the folders of its runs: `suite-TIME-ID.json` has an entry for each of its
+//! drills from before the first one starts, and `suite-TIME-ID.html` shows the results.
 //!
 //! The names are unique, so that the folders of several shards can be merged, and one folder can hold many suites. A
 //! result names its runs, and their folders are looked up next to it, because all of them may have been moved.
 
-use std::collections::BTreeMap;
 use std::fs;
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
+use serde::de::DeserializeOwned;
 
-use firedrill_report::{ReportError, RunReport, json, suite};
-use firedrill_runner::reports::{self, HTML_FILE};
+use firedrill_report::json::Document;
+use firedrill_report::{ReportError, RunReport, suite};
+use firedrill_runner::reports::HTML_FILE;
 use firedrill_runner::{folder, runs};
 
 const PREFIX: &str = "suite-";
@@ -37,23 +38,27 @@ pub enum FileError {
 pub struct SuiteFile {
     /// The path of its JSON file.
     pub path: PathBuf,
-    /// When it was saved.
-    pub saved_at: Timestamp,
+    /// When the suite started. Its name has only whole seconds.
+    pub started_at: Timestamp,
 }
 
 impl SuiteFile {
-    /// Saves these results in the folder `out`, which must exist.
-    pub fn save(runs: &[RunReport], exit_code: u8, out: &Path) -> Result<SuiteFile, FileError> {
-        let saved_at = Timestamp::now();
-        let mut runs = runs.to_vec();
-        // The time decides which result of a drill is the latest, even if it did not start.
-        for run in &mut runs {
-            run.began.get_or_insert_with(|| saved_at.to_string());
-        }
+    /// Chooses the name for a suite that starts now in the folder `out`.
+    pub fn new(out: &Path) -> SuiteFile {
+        let started_at = Timestamp::now();
         let name =
-            format!("{PREFIX}{}-{:08x}.json", saved_at.strftime(STAMP), rand::random::<u32>());
-        folder::replace(out, &name, &json::render(&runs, exit_code)?)?;
-        Ok(SuiteFile { path: out.join(name), saved_at })
+            format!("{PREFIX}{}-{:08x}.json", started_at.strftime(STAMP), rand::random::<u32>());
+        SuiteFile { path: out.join(name), started_at }
+    }
+
+    /// Replaces its results. Its folder must exist.
+    pub fn save(&self, mut document: Document) -> Result<(), FileError> {
+        // The time decides which result of a drill is the latest, even if it did not start.
+        for run in &mut document.runs {
+            run.began.get_or_insert_with(|| self.started_at.to_string());
+        }
+        let name = self.path.file_name().unwrap_or_default().to_string_lossy();
+        Ok(folder::replace(self.out(), &name, &document.render()?)?)
     }
 
     /// Writes the page of these results next to their file.
@@ -68,8 +73,8 @@ impl SuiteFile {
     pub fn list(out: &Path) -> Vec<SuiteFile> {
         let mut all = vec![];
         for entry in fs::read_dir(out).into_iter().flatten().flatten() {
-            if let Some(saved_at) = time_in_name(&entry.file_name().to_string_lossy()) {
-                all.push(SuiteFile { path: entry.path(), saved_at });
+            if let Some(started_at) = time_in_name(&entry.file_name().to_string_lossy()) {
+                all.push(SuiteFile { path: entry.path(), started_at });
             }
         }
         all.sort_by(|a, b| a.path.cmp(&b.path));
@@ -81,13 +86,16 @@ impl SuiteFile {
         self.path.with_extension("html")
     }
 
-    /// Its results, as they were at the end of the suite.
-    pub fn read(&self) -> Result<Vec<RunReport>, FileError> {
+    /// Its contents, as they were last saved.
+    pub fn read(&self) -> Result<Document, FileError> {
+        self.parse()
+    }
+
+    /// Reads the fields that `T` has.
+    pub(crate) fn parse<T: DeserializeOwned>(&self) -> Result<T, FileError> {
         let unreadable = |reason: String| FileError::Unreadable(self.path.clone(), reason);
         let bytes = fs::read(&self.path).map_err(|e| unreadable(e.to_string()))?;
-        let document: json::Document =
-            serde_json::from_slice(&bytes).map_err(|e| unreadable(e.to_string()))?;
-        Ok(document.runs)
+        serde_json::from_slice(&bytes).map_err(|e| unreadable(e.to_string()))
     }
 
     fn out(&self) -> &Path {
@@ -119,51 +127,6 @@ fn located(run: &RunReport, out: &Path) -> RunReport {
 
 /// Renders the page that will be saved as `path`. It links only the pages that exist.
 pub fn render_page(runs: &[RunReport], path: &Path) -> Result<String, FileError> {
-    let link = |page: &Path| Some(relative(page, path)?.display().to_string());
+    let link = |page: &Path| Some(folder::relative(page, path)?.display().to_string());
     Ok(suite::page(runs, &link)?)
-}
-
-/// The latest result of each drill. `outs`: folders of runs. `named`: the folders of further runs.
-pub fn latest_results(outs: &[PathBuf], named: &[PathBuf]) -> Result<Vec<RunReport>, FileError> {
-    let mut folders = named.to_vec();
-    for out in outs {
-        let found = runs::list(out)?;
-        folders.extend(found.into_iter().map(|run| PathBuf::from(run.folder)));
-    }
-    // A run that was copied to several folders counts once.
-    let mut by_name = BTreeMap::new();
-    for folder in folders {
-        let report = reports::result(&folder);
-        by_name.entry(report.run.clone()).or_insert(report);
-    }
-    let mut suites = vec![];
-    for file in outs.iter().flat_map(|out| SuiteFile::list(out)) {
-        let mut runs = file.read()?;
-        for run in &mut runs {
-            let has_folder = run.run.is_some();
-            if has_folder && let Some(from_folder) = by_name.get(&run.run) {
-                // This result is more recent than the suite's if the target was healed since.
-                run.clone_from(from_folder);
-            } else {
-                // Without its folder, there is no page to link.
-                run.page = None;
-            }
-        }
-        suites.push(runs);
-    }
-    // Of two lists with the same run, `latest` takes the later one. So suites come last: they have all repetitions.
-    let mut all: Vec<Vec<RunReport>> = by_name.into_values().map(|run| vec![run]).collect();
-    all.append(&mut suites);
-    Ok(suite::latest(&all))
-}
-
-/// The path of an existing file as seen from the file `from`, whose folder may not exist yet.
-pub fn relative(file: &Path, from: &Path) -> Option<PathBuf> {
-    let from = std::path::absolute(from).ok()?;
-    let folder = from.parent()?;
-    let file = file.canonicalize().ok()?;
-    let folder = folder.canonicalize().unwrap_or(folder.into());
-    let shared = file.components().zip(folder.components()).take_while(|(a, b)| a == b).count();
-    let up = folder.components().skip(shared).map(|_| Component::ParentDir);
-    Some(up.chain(file.components().skip(shared)).collect())
 }

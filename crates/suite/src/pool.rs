@@ -8,7 +8,7 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 
 use crate::capacity::Capacity;
-use crate::child::{self, Outcome};
+use crate::child::{self, Death, Outcome};
 use firedrill_runner::Controller;
 
 /// How long [`Pool::wait`] waits at most, which is also the period over which the free capacity is measured.
@@ -32,8 +32,8 @@ pub struct Pool<T> {
 pub struct Ended<T> {
     /// The value of [`Pool::start`].
     pub tag: T,
-    /// `Err`: how its process has ended without a result.
-    pub outcome: Result<Outcome, String>,
+    /// Its result.
+    pub outcome: Result<Outcome, Death>,
 }
 
 impl<T: 'static> Pool<T> {

@@ -6,7 +6,10 @@ use std::path::Path;
 use crate::failed_starts::FailedStarts;
 use firedrill_judge::Code;
 use firedrill_report::{RunReport, Status, plural};
-use firedrill_runner::{Prepared, missing_program, not_run, not_tried};
+use firedrill_runner::{Prepared, missing_program, not_run, not_tried, skipped};
+
+/// The reason of a drill that still waits.
+pub const NOT_REACHED: &str = "not run: the suite has not reached this drill";
 
 /// The drills of a suite. They start in their order.
 pub struct Queue<'a> {
@@ -73,9 +76,7 @@ impl<'a> Queue<'a> {
     /// The report of a drill that must not start.
     fn skipped(&self, drill: &Prepared) -> Option<RunReport> {
         if let Some(missing) = missing_program(drill) {
-            let report = RunReport::skipped(&drill.scenario.name, &drill.file, &missing);
-            let environment = drill.scenario.environment.clone();
-            return Some(report.with_target(&drill.plan.target).with_environment(environment));
+            return Some(skipped(drill, &missing));
         }
         let failures = self.results().filter(|report| is_failure(report)).count();
         if self.max_fail.is_some_and(|limit| failures >= limit as usize) {
@@ -123,12 +124,12 @@ impl<'a> Queue<'a> {
         self.states[index] = State::Done(Box::new(report));
     }
 
-    /// The reports in the order of the drills. That of a running drill is right if the runner dies now.
+    /// The reports in the order of the drills. Those of running and waiting drills are right if the runner dies now.
     pub fn reports(&self) -> Vec<RunReport> {
         let mut reports = vec![];
         for (drill, state) in self.drills.iter().zip(&self.states) {
             match state {
-                State::Waiting { .. } => {}
+                State::Waiting { .. } => reports.push(not_tried(drill, NOT_REACHED)),
                 State::Running { .. } => {
                     reports.push(not_run(drill, "the runner died during the drill"))
                 }

@@ -269,17 +269,21 @@ fn schedule(text: &str) -> Result<String, String> {
 #[derive(Debug, Clone, Default, Args)]
 pub struct FilterArgs {
     /// Also take the scenarios in subfolders
-    #[arg(long)]
+    #[arg(long, overrides_with = "no_recursive")]
     pub recursive: bool,
+    /// Leave out the scenarios in subfolders [default: refuse a folder that has any]
+    #[arg(long)]
+    pub no_recursive: bool,
     /// Take only the scenarios with this label, or with KEY!=VALUE those without it; if repeated, all must hold
     #[arg(long = "label", value_name = "KEY=VALUE")]
     pub labels: Vec<LabelFilter>,
 }
 
 impl FilterArgs {
-    /// The selection by labels.
+    /// The selection by folders and labels.
     pub(crate) fn selection(&self) -> Selection<'_> {
-        Selection { labels: &self.labels, ..Selection::default() }
+        let recursive = (self.recursive || self.no_recursive).then_some(self.recursive);
+        Selection { recursive, labels: &self.labels, ..Selection::default() }
     }
 
     /// The options that select the same labels.

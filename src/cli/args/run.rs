@@ -20,7 +20,7 @@ pub struct RunArgs {
     /// Run only every Nth drill, beginning with the Ith, counted from 0 or from 1
     #[arg(long, value_name = "I/N")]
     pub shard: Option<Shard>,
-    /// Run only the drills whose latest run in --out failed or had no verdict
+    /// Run only the drills whose latest result in --out is missing, a failure or no verdict
     #[arg(long)]
     pub last_failed: bool,
     /// Run up to N drills side by side, while this machine has spare capacity
@@ -43,7 +43,10 @@ pub struct RunArgs {
     #[arg(long, value_name = "N", default_value_t = 0)]
     #[arg(value_parser = clap::value_parser!(u32).range(0..=100))]
     pub retries: u32,
-    /// Exit with code 3 if any drill is skipped [default: only if all are]
+    /// Exit with code 0 if some drills are skipped for a missing program
+    #[arg(long, overrides_with = "no_skip")]
+    pub allow_skip: bool,
+    /// Exit with code 3 if any drill is skipped [default]
     #[arg(long)]
     pub no_skip: bool,
     /// Create the folders of the runs in DIR
@@ -100,9 +103,9 @@ impl RunArgs {
     /// Which of the scenarios to run.
     pub(crate) fn selection(&self) -> Selection<'_> {
         Selection {
-            labels: &self.filter.labels,
             shard: self.shard.unwrap_or_default(),
             last_failed_in: if self.last_failed { Some(&self.out) } else { None },
+            ..self.filter.selection()
         }
     }
 }

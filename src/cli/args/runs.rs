@@ -112,7 +112,7 @@ pub struct FetchArgs {
 pub struct PruneArgs {
     /// Delete only runs of this scenario, given by name or file
     pub scenario: Option<String>,
-    /// Keep the latest N runs of each scenario, target and environment
+    /// Keep the latest N runs of each drill
     #[arg(long, value_name = "N", group = "rule")]
     pub keep: Option<usize>,
     /// Delete only runs that began longer ago than this, such as 90d; 3m is three minutes

@@ -17,8 +17,7 @@ use firedrill_scenario::plan::{Plan, PlannedFault};
 /// Prints the valid scenarios, also if others are invalid.
 pub fn plan(args: PlanArgs) -> Result<Exit, CliError> {
     let overrides = Overrides { is_preview: true, ..args.variation.overrides() };
-    let files =
-        select(&args.scenarios, args.filter.recursive, args.filter.selection(), &overrides)?;
+    let files = select(&args.scenarios, args.filter.selection(), &overrides)?.files;
     let is_list = args.scenarios.len() > 1 || args.scenarios[0].is_dir();
     if args.merged {
         return print_merged(&files, &overrides, is_list);

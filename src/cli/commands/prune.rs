@@ -1,5 +1,6 @@
 //! `firedrill prune`: deletes the folders of old runs, and the summaries of their suites.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::ErrorKind;
 use std::path::PathBuf;
@@ -12,9 +13,11 @@ use crate::cli::error::worst;
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, terminal};
 use firedrill_agent::tree;
+use firedrill_report::json::Document;
 use firedrill_report::{plain, plural};
 use firedrill_runner::runs::{self, Protection, Retention};
-use firedrill_suite::files::{SuiteFile, latest_results, run_folder};
+use firedrill_suite::files::{SuiteFile, run_folder};
+use firedrill_suite::results;
 
 /// Deletes the expired runs that nothing protects. An error with one does not stop the others.
 pub fn prune(args: PruneArgs) -> Result<Exit, CliError> {
@@ -73,21 +76,28 @@ fn expired_suites(
     if suites.is_empty() {
         return suites;
     }
-    let Ok(latest) = latest_results(std::slice::from_ref(&args.runs.out), &[]) else {
+    let Ok(latest) = results::latest(std::slice::from_ref(&args.runs.out), &[]) else {
         return vec![];
     };
+    // Without the latest file of a shard, the files of the other shards would report it as missing.
+    let mut seen_shards = BTreeSet::new();
+    suites.reverse();
     suites.retain(|suite| {
-        let Ok(runs) = suite.read() else { return false };
-        if runs.iter().any(|run| run.run.is_none() && latest.contains(run)) {
+        let Ok(Document { runs, shard, .. }) = suite.read() else { return false };
+        if shard.is_some_and(|shard| seen_shards.insert((shard.index, shard.drills.len()))) {
+            return false;
+        }
+        if runs.iter().any(|run| run.run.is_none() && latest.runs.contains(run)) {
             return false;
         }
         let folders: Vec<PathBuf> =
             runs.iter().filter_map(|run| run_folder(run, &args.runs.out)).collect();
         // With a scenario, only the suites that have just lost their last run are concerned.
         let is_selected = args.scenario.is_none() || !folders.is_empty();
-        let is_old = before.is_none_or(|time| suite.saved_at < time);
+        let is_old = before.is_none_or(|time| suite.started_at < time);
         is_selected && is_old && folders.iter().all(|folder| deleted.contains(folder))
     });
+    suites.reverse();
     suites
 }
 

@@ -1,6 +1,5 @@
 //! `firedrill report`: makes the page or the write-up of a run, or the summary of many.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -9,15 +8,26 @@ use crate::cli::display::output;
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, UsageError, terminal};
 use firedrill_record::history::run::find_history;
-use firedrill_report::{plain, suite};
+use firedrill_report::{RunReport, plain, suite};
 use firedrill_runner::folder::replace_file;
 use firedrill_runner::judge::CheckOptions;
 use firedrill_runner::reports::{self, HTML_FILE, JSON_FILE};
 use firedrill_runner::runs;
-use firedrill_suite::files::{self, SuiteFile};
+use firedrill_suite::{files, results};
 
 /// The default name of the summary's page.
 const SUITE_PAGE: &str = "suite.html";
+
+/// What the paths of the command line are.
+#[derive(Default)]
+struct Sources {
+    /// The folders of single runs.
+    runs: Vec<PathBuf>,
+    /// The folders with runs or suites in them.
+    outs: Vec<PathBuf>,
+    /// The paths that lead to neither.
+    empty: Vec<PathBuf>,
+}
 
 /// Finds a run by its folder or its name.
 pub fn find_run(run: &Path, out: &Path) -> Option<PathBuf> {
@@ -33,27 +43,39 @@ pub fn report(args: ReportArgs) -> Result<Exit, CliError> {
     {
         return Err(UsageError::FileExists(path.clone()).into());
     }
-    let mut named = vec![];
-    let mut outs = vec![];
+    let mut sources = Sources::default();
     for source in &args.sources {
-        match find_run(source, &args.runs.out) {
-            Some(folder) => named.push(folder),
-            None if source.is_dir() => outs.append(&mut folders_of_runs(source)),
-            None => {
-                return Err(UsageError::NoRun { run: source.clone(), out: args.runs.out }.into());
-            }
+        if let Some(folder) = find_run(source, &args.runs.out) {
+            sources.runs.push(folder);
+            continue;
         }
+        let mut outs = results::folders_with_results(source);
+        if outs.is_empty() {
+            sources.empty.push(source.clone());
+        }
+        sources.outs.append(&mut outs);
+    }
+    let no_run =
+        |path: &PathBuf| UsageError::NoRun { run: path.clone(), out: args.runs.out.clone() };
+    if sources.empty.len() == args.sources.len()
+        && let Some(first) = sources.empty.first()
+    {
+        return Err(no_run(first).into());
     }
     if let Some(file) = &args.markdown {
-        return match &named[..] {
+        return match &sources.runs[..] {
             [folder] if args.sources.len() == 1 => write_up(folder, file, &args),
             _ => Err(UsageError::Expected("one run with --markdown").into()),
         };
     }
-    let path = match &named[..] {
+    let path = match &sources.runs[..] {
         [folder] if args.sources.len() == 1 => run_page(folder, &args)?,
-        _ => suite_page(&outs, &named, &args)?,
+        _ => suite_page(&sources, &args)?,
     };
+    // This comes after the summary, which is most useful when the folder of a shard has not arrived.
+    if let Some(absent) = sources.empty.iter().find(|path| !path.is_dir()) {
+        return Err(no_run(absent).into());
+    }
     if args.open {
         let browser = std::env::var("BROWSER").ok().filter(|name| !name.is_empty());
         let browser = browser.unwrap_or("xdg-open".into());
@@ -93,11 +115,23 @@ fn run_page(folder: &Path, args: &ReportArgs) -> Result<PathBuf, CliError> {
     Ok(path)
 }
 
-/// Prints the summary of the latest results, writes its page, and returns its path. `outs`: folders of runs. `named`:
-/// the folders of further runs.
-fn suite_page(outs: &[PathBuf], named: &[PathBuf], args: &ReportArgs) -> Result<PathBuf, CliError> {
-    let results = files::latest_results(outs, named).map_err(CliError::invalid)?;
-    let first = args.sources.first().cloned().unwrap_or_default();
+/// Prints the summary of the latest results, writes its page, and returns its path.
+fn suite_page(sources: &Sources, args: &ReportArgs) -> Result<PathBuf, CliError> {
+    let latest = results::latest(&sources.outs, &sources.runs).map_err(CliError::invalid)?;
+    if let Some(error) = latest.damaged.into_iter().next() {
+        return Err(CliError::invalid(error));
+    }
+    let mut results = latest.runs;
+    // The drills of a missing shard say more than the name of its folder.
+    if !latest.has_missing_shard {
+        for folder in &sources.empty {
+            let reason = "not run: this folder has no result";
+            let report = RunReport::aborted(&folder.display().to_string(), "", reason);
+            results.push(RunReport { not_run: true, ..report });
+        }
+    }
+    let with_results = args.sources.iter().find(|path| !sources.empty.contains(path));
+    let first = with_results.cloned().unwrap_or_default();
     if results.is_empty() {
         return Err(UsageError::NoRun { run: first, out: args.runs.out.clone() }.into());
     }
@@ -111,27 +145,4 @@ fn suite_page(outs: &[PathBuf], named: &[PathBuf], args: &ReportArgs) -> Result<
     replace_file(&path, &files::render_page(&results, &path).map_err(CliError::failed)?)?;
     terminal::data(&format!("  report  {}\n", plain(&path.display().to_string())))?;
     Ok(path)
-}
-
-/// The folder itself if it has results. Otherwise its subfolders that do, as after downloading each shard's artifact.
-fn folders_of_runs(folder: &Path) -> Vec<PathBuf> {
-    if has_results(folder) {
-        return vec![folder.into()];
-    }
-    let mut found = entries(folder);
-    // The trials of a search are no results of their scenario.
-    found.retain(|path| has_results(path) && !path.join("exploration.json").exists());
-    found
-}
-
-fn has_results(folder: &Path) -> bool {
-    !SuiteFile::list(folder).is_empty() || entries(folder).iter().any(|path| runs::is_run(path))
-}
-
-/// The entries of a folder, sorted by name. Empty if it is none.
-fn entries(folder: &Path) -> Vec<PathBuf> {
-    let all = fs::read_dir(folder).into_iter().flatten().flatten();
-    let mut paths: Vec<PathBuf> = all.map(|entry| entry.path()).collect();
-    paths.sort();
-    paths
 }

@@ -1,5 +1,6 @@
 //! Reads the sets of runs on which `compare` and `baseline` work.
 
+use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
@@ -8,7 +9,7 @@ use crate::cli::{CliError, UsageError};
 use firedrill_judge::key_figures::KeyFigures;
 use firedrill_judge::regression::BaselineRun;
 use firedrill_record::history::encoding;
-use firedrill_report::runs::{RunSummary, by_scenario, replaced};
+use firedrill_report::runs::{RunSummary, replaced};
 use firedrill_report::{RunReport, Status, json, plain, plural};
 use firedrill_runner::{baseline, runs};
 
@@ -69,6 +70,16 @@ pub(super) fn read(
         return Err(UsageError::NoComparableRun(names.join(", ")).into());
     }
     Ok(sets)
+}
+
+/// Splits runs by scenario, target and environment. The runs of different folders and locations stay together, because
+/// users compare those on purpose, and a baseline does not know them.
+fn by_scenario(runs: &[RunSummary]) -> Vec<Vec<&RunSummary>> {
+    let mut groups = BTreeMap::<_, Vec<_>>::new();
+    for run in runs {
+        groups.entry((&run.scenario, &run.target, &run.environment)).or_default().push(run);
+    }
+    groups.into_values().collect()
 }
 
 impl Set {

@@ -45,8 +45,7 @@ pub fn schedule(args: &ScheduleArgs) -> Result<Exit, CliError> {
         return Err(UsageError::Expected("--image and --claim only with --as kubernetes").into());
     }
     let overrides = args.variation().overrides();
-    let files =
-        select(&args.scenarios, args.filter.recursive, args.filter.selection(), &overrides)?;
+    let files = select(&args.scenarios, args.filter.selection(), &overrides)?.files;
     let mut scenarios = vec![];
     for file in &files {
         let read = check_unread_rules(file, args.config.as_deref())
@@ -322,6 +321,8 @@ fn run_arguments(args: &ScheduleArgs, scenarios: &[Scenario]) -> Result<Vec<Stri
     }
     if args.filter.recursive {
         run.push("--recursive".into());
+    } else if args.filter.no_recursive {
+        run.push("--no-recursive".into());
     }
     if let Some(name) = &args.environment {
         run.push(text("an option", format!("--environment={name}"))?);
@@ -329,7 +330,7 @@ fn run_arguments(args: &ScheduleArgs, scenarios: &[Scenario]) -> Result<Vec<Stri
     for option in args.filter.label_arguments() {
         run.push(text("an option", option)?);
     }
-    run.extend(["--yes".into(), "--no-skip".into()]);
+    run.push("--yes".into());
     // A job that names its rules fails without them, instead of drilling at any time.
     if let Some(config) = args.config.clone().or_else(|| config_with_rules(scenarios)) {
         run.push(format!("--config={}", path_argument(&config)?));

@@ -4,31 +4,24 @@ use std::path::PathBuf;
 
 use crate::cli::{CliError, terminal};
 use firedrill_report::plain;
-use firedrill_runner::{Overrides, find_scenarios, skipped_subfolders};
-use firedrill_suite::Selection;
+use firedrill_runner::Overrides;
+use firedrill_suite::{LeftOut, Selected, Selection};
 
-/// Returns the selected scenarios. Names those that are left out although the user may expect them to run.
+/// Selects scenarios. Names those that are left out although the user may expect them to run.
 pub fn select(
     paths: &[PathBuf],
-    recursive: bool,
     selection: Selection,
     overrides: &Overrides,
-) -> Result<Vec<PathBuf>, CliError> {
-    // These are no log messages, because `--quiet` would hide them.
-    if !recursive {
-        for folder in skipped_subfolders(paths) {
-            let folder = folder.display();
-            terminal::say(&format!(
-                "warning: the scenarios in the subfolder {folder} do not run; add --recursive"
-            ));
-        }
-    }
-    let files = find_scenarios(paths, recursive).map_err(CliError::invalid)?;
-    let selected = selection.apply(files, overrides).map_err(CliError::invalid)?;
+) -> Result<Selected, CliError> {
+    let selected = selection.apply(paths, overrides).map_err(CliError::invalid)?;
     let environment = overrides.environment.as_deref().unwrap_or_default();
-    for file in selected.without_environment {
-        let file = file.display();
-        terminal::say(&plain(&format!("left out: {file} has no environment `{environment}`")));
+    for (file, reason) in &selected.left_out {
+        let reason = match reason {
+            LeftOut::NoEnvironment => format!("has no environment `{environment}`"),
+            LeftOut::NoAgentImage => "needs `agent_image` in its base".into(),
+        };
+        // This is no log message, because `--quiet` would hide it.
+        terminal::say(&plain(&format!("left out: {} {reason}", file.display())));
     }
-    Ok(selected.files)
+    Ok(selected)
 }

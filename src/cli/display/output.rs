@@ -12,7 +12,6 @@ use firedrill_report::text::Detail;
 use firedrill_report::{self as report, RunReport};
 use firedrill_runner::folder::replace_file;
 use firedrill_runner::{InvalidScenario, metrics};
-use firedrill_suite::files::SuiteFile;
 
 /// How many symbolic links Linux follows in one path.
 const LINKS_MAX: u32 = 40;
@@ -125,7 +124,7 @@ pub fn invalid(invalid: &InvalidScenario) -> RunReport {
 }
 
 /// The reports with all known secrets redacted.
-fn scrubbed(runs: &[RunReport]) -> Vec<RunReport> {
+pub fn scrubbed(runs: &[RunReport]) -> Vec<RunReport> {
     runs.iter().cloned().map(RunReport::scrubbed).collect()
 }
 
@@ -146,32 +145,6 @@ fn render(run: &RunReport, verbosity: Verbosity, usual: Detail) -> String {
         _ => Detail::Figures,
     };
     report::text::render(&scrubbed(std::slice::from_ref(run)), detail, terminal::stdout_colour())
-}
-
-/// Like [`summary`], at the end of `run`. Also saves the result and the page of several runs in `out`.
-pub fn suite_summary(runs: &[RunReport], out: &Path, verbosity: Verbosity) -> Result<(), CliError> {
-    let printed = summary(runs, verbosity);
-    let saved = save_suite(&scrubbed(runs), out, verbosity);
-    printed.and(saved)
-}
-
-fn save_suite(runs: &[RunReport], out: &Path, verbosity: Verbosity) -> Result<(), CliError> {
-    let save = || SuiteFile::save(runs, Exit::of(runs).code(), out).map_err(CliError::failed);
-    match runs {
-        [] => Ok(()),
-        [run] if run.run.is_some() || !out.is_dir() => Ok(()),
-        // Without a folder, the only drill of a shard would be missing from the page of all shards.
-        [_] => save().map(drop),
-        _ => {
-            let file = save()?;
-            file.save_page(runs).map_err(CliError::failed)?;
-            if !verbosity.quiet {
-                let page = report::plain(&file.page().display().to_string());
-                terminal::data(&format!("  report  {page}\n"))?;
-            }
-            Ok(())
-        }
-    }
 }
 
 /// Prints the summary of several runs, except with `-q`, which prints one result per run anyway. On GitHub Actions,

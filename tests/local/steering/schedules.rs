@@ -66,18 +66,14 @@ fn schedulers_accept_their_jobs() {
 }
 
 #[test]
-fn jobs_of_this_machine_keep_the_path_and_no_job_accepts_a_skipped_drill() {
+fn jobs_of_this_machine_keep_the_path() {
     let home = Home::new();
     home.write(NAME, SHORT);
     for (scheduler, is_local) in [("cron", true), ("systemd", true), ("github", false)] {
         let path = [("PATH", "/usr/sbin:/gone:/usr/bin:/usr/sbin")];
-        let job = schedule_with(&home, "0 3 * * *", scheduler, &path).expect(0, &["--no-skip"]).out;
+        let job = schedule_with(&home, "0 3 * * *", scheduler, &path).expect(0, &[]).out;
         assert_eq!(job.contains("/usr/sbin:/usr/bin"), is_local, "{job}");
     }
-    home.write("other.yaml", &format!("{SHORT}requires: [no-such-program]\n"));
-    let mut both = home.command("run other.yaml --no-skip");
-    both.arg(NAME);
-    home.run_command(both).expect(3, &["SKIPPED", "PASS  short"]);
 }
 
 #[test]

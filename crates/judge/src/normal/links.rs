@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::members::Member;
+use super::members::{Member, Usage, find_servers, find_workers};
 use crate::drill::crashes::last_changes;
 use firedrill_record::history::run::GroupRecord;
 use firedrill_record::history::traffic::{Period, Route, Traffic, TrafficSample};
@@ -115,10 +115,11 @@ impl NormalTraffic {
 
         let mut member_links = vec![];
         for link in normal.links.iter().filter(|link| link.is_steady) {
-            let mut members = normal.find_workers(link, &samples);
+            let usages: Vec<Usage> = samples.iter().map(|one| normal.usage(link, one)).collect();
+            let mut members = find_workers(&usages);
             // With a cookie, a balancer may keep each user at the server to which a fault has moved it.
             if traffic.has_no_cookies {
-                members.extend(normal.find_servers(link, &samples));
+                members.extend(find_servers(&usages));
             }
             for member in members {
                 member_links.push(GroupLink { member: Some(member), ..link.clone() });
@@ -137,6 +138,31 @@ impl NormalTraffic {
         let all = self.links.iter().chain(&self.member_links);
         all.filter(|link| link.is_steady && !link.member.as_ref().is_some_and(may_be_standby))
             .collect()
+    }
+
+    /// How the single members use a link in a sample.
+    fn usage<'a>(&self, link: &GroupLink, sample: &'a TrafficSample) -> Usage<'a> {
+        let is_caller = |node: &&NodeId| self.groups.get(*node) == Some(&link.caller);
+        let mut usage = Usage::default();
+        for (route, volume) in &sample.reading.flows {
+            let ends = [route.caller.node(), route.server.node()];
+            let [is_from_caller, is_to_caller] =
+                ends.map(|end| end.as_ref().is_some_and(is_caller));
+            usage.are_callers_called |= is_to_caller && !is_from_caller;
+            if volume.messages == 0 {
+                continue;
+            }
+            if self.stands_for(link, route) {
+                usage.busy_callers.extend(ends.into_iter().flatten().filter(is_caller));
+            }
+            if let [Some(caller), Some(server)] = ends
+                && self.ends(route) == Some((&link.caller, &link.server))
+            {
+                let by_server = usage.connections.entry(caller).or_default();
+                *by_server.entry(server).or_default() += volume.connections;
+            }
+        }
+        usage
     }
 
     /// The members of a group.
@@ -297,7 +323,7 @@ impl NormalTraffic {
     }
 
     /// The groups of the caller and the server, if they are two.
-    pub(super) fn ends(&self, route: &Route) -> Option<(&str, &str)> {
+    fn ends(&self, route: &Route) -> Option<(&str, &str)> {
         let caller = self.groups.get(route.caller.node()?)?;
         let server = self.groups.get(route.server.node()?)?;
         (caller != server).then_some((caller, server))
@@ -310,7 +336,7 @@ impl NormalTraffic {
 
     /// Whether a route is on a link, or replaces it: after a failover, the caller uses the same port of a group with
     /// which it had no steady link.
-    pub(super) fn stands_for(&self, link: &GroupLink, route: &Route) -> bool {
+    fn stands_for(&self, link: &GroupLink, route: &Route) -> bool {
         let is_replacement = route.port == link.port
             && self.ends(route).is_some_and(|(caller, _)| caller == link.caller)
             && !self.links.iter().any(|other| other.is_steady && self.is_on(other, route));
@@ -324,7 +350,7 @@ impl NormalTraffic {
 
     fn is_used(&self, link: &GroupLink, sample: &TrafficSample) -> bool {
         if let Some(member) = &link.member {
-            return self.takes_part(member, link, sample);
+            return member.takes_part(&self.usage(link, sample));
         }
         let mut flows = sample.reading.flows.iter();
         flows.any(|(route, volume)| volume.messages > 0 && self.stands_for(link, route))

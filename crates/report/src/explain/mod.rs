@@ -1,6 +1,8 @@
 //! What each code means for users, its usual causes, and the next step. `firedrill explain`, the reports and
 //! `docs/codes.md` are made from the Markdown files in this folder, and from the table of [`NotTestedCode`].
 
+use std::sync::LazyLock;
+
 use serde::Serialize;
 
 use crate::layout::{table, wrap};
@@ -38,7 +40,8 @@ pub fn entries() -> impl Iterator<Item = Entry> {
 
 /// The entry of a code. `None`: the code is unknown, or that of a pass.
 pub fn find(code: &str) -> Option<Entry> {
-    entries().find(|entry| entry.code == code)
+    static ENTRIES: LazyLock<Vec<Entry>> = LazyLock::new(|| entries().collect());
+    ENTRIES.iter().find(|entry| entry.code == code).cloned()
 }
 
 fn parse(result: &'static str, section: &'static str) -> Option<Entry> {

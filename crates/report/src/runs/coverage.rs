@@ -2,13 +2,13 @@
 //! their start.
 
 use firedrill_record::abilities::{TargetKind, TargetLayout};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::Serialize;
 
-use super::RunSummary;
 use super::options::Options;
+use super::{RunSummary, by_drill};
 use crate::Status;
 use crate::coverage::{Part, PartKind};
 use crate::layout::table;
@@ -53,62 +53,96 @@ struct Cell {
     yaml: Option<String>,
 }
 
-type RunsWithParts<'a> = Vec<(&'a RunSummary, &'a Vec<Part>)>;
+/// A run that has tried a kind of failure at a part, and its verdict there.
+type Attempt<'a> = (&'a RunSummary, Status);
 
-/// A system has the parts that the latest run of any of its scenarios had.
-pub(super) fn systems(runs: &[RunSummary], options: &Options) -> Vec<System> {
-    let mut by_system = BTreeMap::<_, Vec<_>>::new();
-    for run in runs.iter().filter(|run| !run.unplanned) {
-        let Some(coverage) = &run.coverage else { continue };
-        by_system.entry((&coverage.system, &run.target)).or_default().push((run, &coverage.parts));
-    }
-    let system = |((name, target), runs): ((&String, &String), RunsWithParts)| {
-        let latest: BTreeMap<_, _> =
-            runs.iter().map(|(run, parts)| (&run.scenario, *parts)).collect();
-        let mut tables = BTreeMap::<_, BTreeMap<_, _>>::new();
-        for part in latest.values().copied().flatten() {
-            let cell = |(failure, fault): &(&'static str, &str)| {
-                let results = runs.iter().filter_map(|(run, parts)| {
-                    let same =
-                        parts.iter().find(|p| (p.kind, &p.name) == (part.kind, &part.name))?;
-                    Some((*run, *same.results.get(*failure)?))
-                });
-                cell(failure, results, options).unwrap_or_else(|| Cell {
-                    failure,
-                    state: "never",
-                    run: None,
-                    yaml: Some(yaml(fault, part, target)),
-                })
-            };
-            let cells = part.kind.failures().iter().map(cell).collect();
-            let row = Row { name: part.name.clone(), cells };
-            tables.entry(part.kind).or_default().insert(&part.name, row);
-        }
-        let tables = tables
-            .into_iter()
-            .map(|(kind, rows)| Table { kind, parts: rows.into_values().collect() });
-        let scenarios = latest.into_keys().cloned().collect();
-        System { system: name.clone(), target: target.clone(), scenarios, tables: tables.collect() }
-    };
-    by_system.into_iter().map(system).collect()
+/// What the runs say about one system. Drills are known by their positions in the list of all drills.
+#[derive(Default)]
+struct Findings<'a> {
+    scenarios: BTreeSet<&'a String>,
+    /// The parts in the latest run of each drill.
+    parts: BTreeMap<usize, &'a [Part]>,
+    /// The latest attempt of each drill, by the part's kind and name, and the kind of failure.
+    attempts: BTreeMap<(PartKind, &'a str, &'a str), BTreeMap<usize, Attempt<'a>>>,
 }
 
-/// A pass of one scenario does not hide the recent failure of another one. `None`: there are no results.
+impl<'a> Findings<'a> {
+    /// Adds a run. It replaces the earlier ones of its drill.
+    fn add(&mut self, drill: usize, run: &'a RunSummary, parts: &'a [Part]) {
+        self.scenarios.insert(&run.scenario);
+        self.parts.insert(drill, parts);
+        for part in parts {
+            for (failure, status) in &part.results {
+                let attempts = self.attempts.entry((part.kind, &part.name, failure)).or_default();
+                attempts.insert(drill, (run, *status));
+            }
+        }
+    }
+
+    fn tables(&self, target: &str, options: &Options) -> Vec<Table> {
+        let mut by_kind = BTreeMap::<PartKind, BTreeMap<&String, &Part>>::new();
+        for part in self.parts.values().copied().flatten() {
+            by_kind.entry(part.kind).or_default().insert(&part.name, part);
+        }
+        let mut tables = vec![];
+        for (kind, parts) in by_kind {
+            let parts = parts.values().map(|part| self.row(part, target, options)).collect();
+            tables.push(Table { kind, parts });
+        }
+        tables
+    }
+
+    fn row(&self, part: &Part, target: &str, options: &Options) -> Row {
+        let mut cells = vec![];
+        for &(failure, fault) in part.kind.failures() {
+            let by_drill = self.attempts.get(&(part.kind, &part.name, failure));
+            let attempts = by_drill.into_iter().flat_map(|all| all.values().copied());
+            cells.push(cell(failure, attempts, options).unwrap_or_else(|| Cell {
+                failure,
+                state: "never",
+                run: None,
+                yaml: Some(yaml(fault, part, target)),
+            }));
+        }
+        Row { name: part.name.clone(), cells }
+    }
+}
+
+/// A system has the parts that the latest run of any of its drills had.
+pub(super) fn systems(runs: &[RunSummary], options: &Options) -> Vec<System> {
+    let mut by_system = BTreeMap::<_, Findings>::new();
+    for (position, drill) in by_drill(runs).into_iter().enumerate() {
+        for run in drill.results.into_iter().filter(|run| !run.unplanned) {
+            let Some(coverage) = &run.coverage else { continue };
+            let findings = by_system.entry((&coverage.system, &run.target)).or_default();
+            findings.add(position, run, &coverage.parts);
+        }
+    }
+    let mut systems = vec![];
+    for ((name, target), findings) in by_system {
+        systems.push(System {
+            system: name.clone(),
+            target: target.clone(),
+            tables: findings.tables(target, options),
+            scenarios: findings.scenarios.into_iter().cloned().collect(),
+        });
+    }
+    systems
+}
+
+/// A pass of one drill does not hide the recent failure of another one. `None`: there are no attempts.
 fn cell<'a>(
     failure: &'static str,
-    results: impl Iterator<Item = (&'a RunSummary, Status)>,
+    attempts: impl Iterator<Item = Attempt<'a>>,
     options: &Options,
 ) -> Option<Cell> {
     let is_stale = |run: &RunSummary| {
         let age = options.now.duration_since(run.started_at());
         Duration::try_from(age).is_ok_and(|age| age > options.stale)
     };
-    let latest: BTreeMap<_, _> =
-        results.map(|(run, status)| ((&run.scenario, &run.environment), (run, status))).collect();
-    let rank = |(run, status): &(&RunSummary, Status)| {
-        (!is_stale(run) && *status == Status::Fail, run.started_at())
-    };
-    let (run, status) = latest.into_values().max_by_key(rank)?;
+    let rank =
+        |(run, status): &Attempt| (!is_stale(run) && *status == Status::Fail, run.started_at());
+    let (run, status) = attempts.max_by_key(rank)?;
     let state = match status {
         Status::Fail => "failed",
         _ if is_stale(run) => "stale",

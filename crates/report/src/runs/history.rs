@@ -1,7 +1,6 @@
 //! The history of runs as text, HTML, JSON and CSV. All functions take the runs in the order of their start.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
@@ -11,7 +10,8 @@ use serde_json::Value;
 use super::comparison::Difference;
 pub use super::options::Options;
 use super::trends::{self, CHART_RUNS, Series, Trend};
-use super::{HEADLINES, RunSummary, by_scenario, coverage};
+use super::{HEADLINES, RunSummary, by_drill, coverage};
+use crate::identity::Drill;
 use crate::layout::{date, plural, table, wrap};
 use crate::plain::one_line;
 use crate::{ReportError, Status, html};
@@ -32,26 +32,32 @@ pub struct Document {
     /// The runs that were not allowed to start.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub refused: Vec<RunSummary>,
+    /// The other drills of suites that have left no run.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub not_run: Vec<RunSummary>,
     #[serde(skip_deserializing)]
     scenarios: Vec<Overview>,
     #[serde(skip_deserializing)]
     coverage: Vec<coverage::System>,
 }
 
-/// One scenario on one target.
+/// The current state of one drill.
 #[derive(Debug, Serialize)]
 struct Overview {
     scenario: String,
     target: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     environment: Option<String>,
+    /// See [`Drill::place`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    place: Option<String>,
     runs: usize,
     last_verdict: &'static str,
     last_run: String,
     last_pass: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     last_failure: Option<Failure>,
-    /// The latest run, if it is inconclusive.
+    /// The latest run, if it is inconclusive or did not start.
     #[serde(skip_serializing_if = "Option::is_none")]
     without_verdict: Option<Failure>,
     stale: bool,
@@ -98,6 +104,7 @@ fn verdict(run: &RunSummary) -> &'static str {
     match run {
         RunSummary { unfinished: true, .. } => "unfinished",
         RunSummary { refused: true, .. } => "refused",
+        RunSummary { not_run: true, .. } => "not-run",
         RunSummary { unplanned: true, .. } => "unplanned",
         RunSummary { is_known_failure: true, .. } => "known-failure",
         _ => run.verdict.name(),
@@ -120,31 +127,37 @@ fn latest<'a>(runs: &'a [&'a RunSummary]) -> &'a [&'a RunSummary] {
     &runs[runs.len().saturating_sub(CHART_RUNS)..]
 }
 
-/// The run whose result is the current one. A refused or unplanned run does not hide the result before it.
+/// The run whose result is the current one. A run that is unplanned or did not start does not hide the one before it.
 fn current<'a>(runs: &[&'a RunSummary]) -> Option<&'a RunSummary> {
-    let started = || runs.iter().copied().filter(|run| !run.refused && !run.unplanned);
+    let started = || runs.iter().copied().filter(|run| run.has_started() && !run.unplanned);
     started().rfind(|run| !run.unfinished).or(started().next_back()).or(runs.last().copied())
 }
 
-/// The current state of a scenario. `None`: it has no runs.
-fn overview(runs: &[&RunSummary], options: &Options) -> Option<Overview> {
+/// The current state of a drill. `None`: it has no runs.
+fn overview(drill: &Drill<&RunSummary>, options: &Options) -> Option<Overview> {
+    let runs = &drill.results;
     let last = current(runs)?;
+    // A drill that its latest suite has not run is no longer green. A failure stays, because it is more urgent.
+    let omitted = runs.iter().copied().rfind(|run| !run.refused && !run.unplanned);
+    let state = omitted.filter(|run| run.not_run && verdict(last) != "fail").unwrap_or(last);
     let age = options.now.duration_since(last.started_at());
     let is_old = Duration::try_from(age).is_ok_and(|age| age > options.stale);
     let last_with =
         |status| runs.iter().copied().rfind(|run| run.verdict == status && !run.unplanned);
+    let has_no_verdict = matches!(verdict(state), "inconclusive" | "not-run");
     let series = trends::series(runs);
     Some(Overview {
-        scenario: last.scenario.clone(),
-        target: last.target.clone(),
-        environment: last.environment.clone(),
-        runs: runs.iter().filter(|run| !run.refused).count(),
-        last_verdict: verdict(last),
-        last_run: if last.refused { String::new() } else { last.began.clone() },
+        scenario: drill.id.scenario.clone(),
+        target: drill.id.target.clone().unwrap_or_default(),
+        environment: drill.id.environment.clone(),
+        place: drill.place.clone(),
+        runs: runs.iter().filter(|run| run.has_started()).count(),
+        last_verdict: verdict(state),
+        last_run: if last.has_started() { last.began.clone() } else { String::new() },
         last_pass: last_with(Status::Pass).map(|run| run.began.clone()),
         last_failure: last_with(Status::Fail).and_then(failure),
-        without_verdict: if verdict(last) == "inconclusive" { failure(last) } else { None },
-        stale: last.refused || last.unplanned || is_old,
+        without_verdict: if has_no_verdict { failure(state) } else { None },
+        stale: !last.has_started() || last.unplanned || is_old,
         trends: series.first().map(|latest| latest.trends.clone()).unwrap_or_default(),
         series,
     })
@@ -156,13 +169,13 @@ fn failure(run: &RunSummary) -> Option<Failure> {
     Some(Failure { began: run.began.clone(), reason: one_line(reason) })
 }
 
-/// Start, verdict, the figures, and the name. A refused run has its reason in place of a name.
+/// Start, verdict, the figures, and the name. A run that did not start has its reason in place of a name.
 fn row(run: &RunSummary) -> Vec<String> {
     let remark = if run.left_behind.is_empty() { "" } else { ", not restored" };
     let own = if run.unplanned { format!(" ({})", run.verdict.name()) } else { String::new() };
     let first = [date(&run.began), format!("{}{own}{remark}", verdict(run))];
     let name = match &run.reason {
-        Some(reason) if run.refused => reason,
+        Some(reason) if !run.has_started() => reason,
         _ => &run.run,
     };
     first.into_iter().chain(run.figures()).chain([one_line(name)]).collect()
@@ -171,9 +184,9 @@ fn row(run: &RunSummary) -> Vec<String> {
 /// Renders a table and the trends for each scenario.
 pub fn text(runs: &[RunSummary], options: &Options) -> String {
     let mut scenarios = vec![];
-    for runs in by_scenario(runs) {
-        if let Some(overview) = overview(&runs, options) {
-            scenarios.push(scenario_text(&overview, &runs, options));
+    for drill in by_drill(runs) {
+        if let Some(overview) = overview(&drill, options) {
+            scenarios.push(scenario_text(&overview, &drill.results, options));
         }
     }
     scenarios.join("\n")
@@ -227,13 +240,17 @@ fn heading(overview: &Overview) -> String {
         Some(name) => format!(" in {}", one_line(name)),
         None => String::new(),
     };
+    let place = match &overview.place {
+        Some(place) => format!(" ({})", one_line(place)),
+        None => String::new(),
+    };
     let runs = plural(overview.runs, "run");
     let pass = match &overview.last_pass {
         Some(time) => format!("last pass {}", date(time)),
         None => "no pass among them".into(),
     };
     let stale = if overview.stale { ", STALE" } else { "" };
-    format!("{scenario} on {target}{environment}: {runs}, {pass}{stale}\n")
+    format!("{scenario}{place} on {target}{environment}: {runs}, {pass}{stale}\n")
 }
 
 /// The label of a trend, a bar for each of the latest runs, and the direction of its latest change.
@@ -245,16 +262,19 @@ fn trend_row(place: &str, trend: &Trend) -> Vec<String> {
     vec![format!("trend of {}{place}", trend.label), chart, word.into()]
 }
 
-/// Renders all runs, and an overview for each scenario and target.
+/// Renders all runs, and an overview for each drill.
 pub fn json(runs: &[RunSummary], options: &Options) -> Result<String, ReportError> {
-    let mut groups = BTreeMap::<_, Vec<_>>::new();
-    for run in runs {
-        groups.entry((&run.scenario, &run.target)).or_default().push(run);
-    }
-    let scenarios = groups.values().filter_map(|runs| overview(runs, options)).collect();
-    let coverage = coverage::systems(runs, options);
-    let (refused, runs) = runs.iter().cloned().partition(|run| run.refused);
-    let document = Document { format: 1, runs, refused, scenarios, coverage };
+    let only = |is_kept: fn(&RunSummary) -> bool| -> Vec<RunSummary> {
+        runs.iter().filter(|run| is_kept(run)).cloned().collect()
+    };
+    let document = Document {
+        format: 1,
+        runs: only(RunSummary::has_started),
+        refused: only(|run| run.refused),
+        not_run: only(|run| run.not_run),
+        scenarios: by_drill(runs).iter().filter_map(|drill| overview(drill, options)).collect(),
+        coverage: coverage::systems(runs, options),
+    };
     Ok(serde_json::to_string_pretty(&document)? + "\n")
 }
 
@@ -263,7 +283,7 @@ pub fn csv(runs: &[RunSummary]) -> String {
     let names = Metric::ALL.iter().map(|metric| metric.name()).collect::<Vec<_>>().join(",");
     let mut out =
         format!("scenario,target,run,began,verdict,restored,recovered,{names},environment\r\n");
-    for run in runs.iter().filter(|run| !run.refused) {
+    for run in runs.iter().filter(|run| run.has_started()) {
         let figure = |metric| run.comparable().and_then(|figures| figures.get(metric));
         let texts = [&run.scenario, &run.target, &run.run, &run.began].map(|text| csv_text(text));
         let recovered = figure(Metric::Recovery).map(|time| (!time.at_least).to_string());
@@ -291,9 +311,9 @@ pub fn page(
     options: &Options,
     link: &dyn Fn(&Path) -> Option<String>,
 ) -> Result<String, ReportError> {
-    let mut all: Vec<_> = by_scenario(runs)
+    let mut all: Vec<_> = by_drill(runs)
         .into_iter()
-        .filter_map(|runs| Some((overview(&runs, options)?, runs)))
+        .filter_map(|drill| Some((overview(&drill, options)?, drill.results)))
         .collect();
     all.sort_by_key(|(overview, _)| Reverse(urgency(overview)));
     let scenarios: Vec<Value> = all
@@ -411,6 +431,35 @@ mod tests {
         let runs = [RunSummary { verdict, reason, ..summary(1, 1.0) }, summary(2, 1.0)];
         let has_reason = |runs| text(runs, &options()).contains("03:00:00): interrupted");
         assert!(has_reason(&runs[..1]) && !has_reason(&runs));
+    }
+
+    fn last_verdicts(runs: &[RunSummary]) -> Vec<Value> {
+        let document: Value = serde_json::from_str(&json(runs, &options()).unwrap()).unwrap();
+        let drills = document["scenarios"].as_array().unwrap();
+        drills.iter().map(|drill| drill["last_verdict"].clone()).collect()
+    }
+
+    #[test]
+    fn pass_elsewhere_hides_no_failure() {
+        let failed = RunSummary { verdict: Status::Fail, ..summary(1, 1.0) };
+        let staging = RunSummary { environment: Some("staging".into()), ..summary(2, 1.0) };
+        assert_eq!(last_verdicts(&[failed.clone(), staging]), ["fail", "pass"]);
+        let of = |folder: &str, run| RunSummary { source_folder: Some(folder.into()), ..run };
+        let runs = [of("chat/drills", failed), of("shop/drills", summary(2, 1.0))];
+        assert_eq!(last_verdicts(&runs), ["fail", "pass"]);
+        assert!(text(&runs, &options()).contains("loss (shop/drills) on local: 1 run"));
+    }
+
+    #[test]
+    fn omitted_drill_ends_a_pass_but_no_failure() {
+        let verdict = Status::Inconclusive;
+        let omitted = RunSummary { not_run: true, verdict, key_figures: None, ..summary(23, 0.0) };
+        let runs = [summary(1, 1.0), omitted.clone()];
+        assert_eq!(last_verdicts(&runs), ["not-run"]);
+        assert!(text(&runs, &options()).contains("1 run, last pass 2026-12-01 03:00:00, STALE"));
+        let failed = RunSummary { verdict: Status::Fail, ..summary(1, 1.0) };
+        assert_eq!(last_verdicts(&[failed, omitted.clone()]), ["fail"]);
+        assert_eq!(last_verdicts(&[omitted, summary(24, 1.0)]), ["pass"]);
     }
 
     #[test]

@@ -15,7 +15,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::run::{RunReport, Status};
-use crate::coverage::Coverage;
+use crate::coverage::{Coverage, SYSTEM_LABEL};
+use crate::identity::{self, Drill, DrillId};
 use crate::plain::one_line;
 use firedrill_judge::key_figures::{Figure, KeyFigures, Metric};
 
@@ -27,6 +28,15 @@ const HEADLINES: [Metric; 3] = [Metric::Recovery, Metric::Loss, Metric::Availabi
 pub struct RunSummary {
     /// The name of the scenario.
     pub scenario: String,
+    /// See [`RunReport::file`].
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub file: String,
+    /// See [`RunReport::source_folder`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source_folder: Option<String>,
+    /// The seed of its plan.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seed: Option<u64>,
     /// `local`, `docker` or `kubernetes`. Empty: unknown.
     #[serde(default)]
     pub target: String,
@@ -63,6 +73,9 @@ pub struct RunSummary {
     /// Whether the drill was not allowed to start. Then it has no name and no folder.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub refused: bool,
+    /// Whether a suite has selected the drill, and it has left no run for another reason than a refusal.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub not_run: bool,
     /// Whether it was a run of `inject` or `serve`, whose verdict is not that of its scenario.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unplanned: bool,
@@ -100,6 +113,11 @@ impl RunSummary {
         })
     }
 
+    /// Whether the drill has started, and so has a name and a folder.
+    pub fn has_started(&self) -> bool {
+        !self.refused && !self.not_run
+    }
+
     /// Its start. If that is unknown, the run counts as the latest.
     pub fn started_at(&self) -> jiff::Timestamp {
         self.began.parse().unwrap_or(jiff::Timestamp::MAX)
@@ -110,6 +128,9 @@ impl From<&RunReport> for RunSummary {
     fn from(report: &RunReport) -> RunSummary {
         RunSummary {
             scenario: report.scenario.clone(),
+            file: report.file.clone(),
+            source_folder: report.source_folder.clone(),
+            seed: report.seed,
             target: report.target.clone().unwrap_or_default(),
             run: report.run.clone().unwrap_or_default(),
             folder: report.folder.clone().unwrap_or_default(),
@@ -122,6 +143,7 @@ impl From<&RunReport> for RunSummary {
             replaces: report.replaces.clone(),
             unfinished: false,
             refused: false,
+            not_run: false,
             unplanned: report.is_unplanned(),
             coverage: report.coverage.clone(),
             reason: match report.known_failure_note() {
@@ -136,13 +158,23 @@ impl From<&RunReport> for RunSummary {
     }
 }
 
-/// Splits runs by scenario, target and environment, in the order of their names. The runs keep their order.
-pub fn by_scenario(runs: &[RunSummary]) -> Vec<Vec<&RunSummary>> {
-    let mut groups = BTreeMap::<_, Vec<_>>::new();
-    for run in runs {
-        groups.entry((&run.scenario, &run.target, &run.environment)).or_default().push(run);
+impl From<&RunSummary> for DrillId {
+    fn from(run: &RunSummary) -> DrillId {
+        DrillId {
+            scenario: run.scenario.clone(),
+            file: run.file.clone(),
+            source_folder: run.source_folder.clone(),
+            target: Some(run.target.clone()).filter(|target| !target.is_empty()),
+            environment: run.environment.clone(),
+            location: run.location.clone(),
+            system: run.labels.get(SYSTEM_LABEL).cloned(),
+        }
     }
-    groups.into_values().collect()
+}
+
+/// Splits runs by drill. They must be in the order of their start, and keep it.
+pub fn by_drill(runs: &[RunSummary]) -> Vec<Drill<&RunSummary>> {
+    identity::group(runs.iter().map(|run| (DrillId::from(run), run)))
 }
 
 /// The names of the attempts that one of these runs has replaced.

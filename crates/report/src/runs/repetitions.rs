@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use super::comparison::Sample;
-use super::{RunSummary, by_scenario};
+use super::{RunSummary, by_drill};
 use crate::RunReport;
 use crate::layout::{plural, table};
 use crate::plain::one_line;
@@ -61,7 +61,7 @@ pub(crate) fn summarize(reports: &[RunReport]) -> Vec<Repetitions> {
             figures: Metric::ALL.iter().filter_map(spread).collect(),
         })
     };
-    by_scenario(&summaries).into_iter().filter_map(summarize).collect()
+    by_drill(&summaries).into_iter().filter_map(|drill| summarize(drill.results)).collect()
 }
 
 /// A table for each such scenario.

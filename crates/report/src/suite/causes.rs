@@ -1,5 +1,7 @@
 //! The lines below a suite's totals. Drills with the same cause share a line.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use crate::causes::first_clause;
 use crate::outcome::Outcome;
 use crate::plain::one_line;
@@ -36,24 +38,30 @@ impl Cause {
 
 /// The causes of all runs, the most urgent one last. `names`: those of the runs.
 pub(super) fn of(runs: &[RunReport], names: &[String]) -> Vec<Cause> {
+    let failing: BTreeSet<_> =
+        runs.iter().filter(|run| run.verdict == Status::Fail).map(scenario_and_file).collect();
     let mut all: Vec<Cause> = vec![];
+    let mut positions = BTreeMap::new();
     for (run, name) in runs.iter().zip(names) {
-        for mut cause in of_run(run) {
-            match all.iter_mut().find(|one| one.label == cause.label && one.text == cause.text) {
-                Some(same) => same.drills.push(name.clone()),
-                None => {
-                    cause.drills.push(name.clone());
-                    all.push(cause);
-                }
+        for cause in of_run(run, failing.contains(&scenario_and_file(run))) {
+            let position = *positions.entry((cause.label, cause.text.clone())).or_insert(all.len());
+            if position == all.len() {
+                all.push(cause);
             }
+            all[position].drills.push(name.clone());
         }
     }
     all.sort_by_key(|cause| LABELS.iter().position(|label| *label == cause.label));
     all
 }
 
-/// The causes of one run, without its name.
-fn of_run(run: &RunReport) -> Vec<Cause> {
+/// What the repetitions of a drill have in common.
+fn scenario_and_file(run: &RunReport) -> (&str, &str) {
+    (&run.scenario, &run.file)
+}
+
+/// The causes of one run, without its name. `has_failed`: whether any repetition of its drill has.
+fn of_run(run: &RunReport, has_failed: bool) -> Vec<Cause> {
     let outcome = Outcome::of(run);
     let mut texts = vec![];
     match outcome {
@@ -76,9 +84,12 @@ fn of_run(run: &RunReport) -> Vec<Cause> {
     }
     let mut causes: Vec<Cause> =
         texts.iter().map(|text| cause(outcome.name(), outcome, text)).collect();
-    if run.known_failure_state() != Some(KnownFailureState::Applies)
-        && let Some(note) = run.known_failure_note()
-    {
+    let needs_note = match run.known_failure_state() {
+        Some(KnownFailureState::Applies) => false,
+        Some(KnownFailureState::Passed) => !has_failed,
+        _ => true,
+    };
+    if needs_note && let Some(note) = run.known_failure_note() {
         causes.push(cause(NOTE, Outcome::Skipped, &note));
     }
     causes.extend(run.trend_note().map(|note| cause(NOTE, Outcome::Skipped, &note)));

@@ -11,6 +11,7 @@ use std::path::Path;
 
 use serde_json::json;
 
+use crate::identity::{self, Drill, DrillId};
 use crate::layout::{self, Colour, plural, wrap_to};
 use crate::outcome::Outcome;
 use crate::plain::one_line;
@@ -58,23 +59,35 @@ impl Summary {
     }
 }
 
-/// The names of the drills. The target and the environment are added where they tell the runs of a scenario apart.
+/// The positions of the runs of each drill.
+fn drills(runs: &[RunReport]) -> Vec<Drill<usize>> {
+    identity::group(runs.iter().map(DrillId::from).zip(0..runs.len()))
+}
+
+/// The names of the runs. The target, the environment and the place are added where they tell drills apart.
 fn names(runs: &[RunReport]) -> Vec<String> {
-    let mut names = vec![];
-    for run in runs {
-        let namesakes: Vec<_> =
-            runs.iter().filter(|other| other.scenario == run.scenario).collect();
-        let mut places = vec![];
-        if namesakes.iter().any(|other| other.target != run.target) {
-            places.extend(run.target.as_deref());
-        }
-        if runs.iter().any(|other| other.environment != run.environment) {
-            places.extend(run.environment.as_deref());
-        }
-        if places.is_empty() {
-            names.push(one_line(&run.scenario));
-        } else {
-            names.push(one_line(&format!("{} ({})", run.scenario, places.join(", "))));
+    let has_other_environments =
+        runs.windows(2).any(|pair| pair[0].environment != pair[1].environment);
+    let mut names = vec![String::new(); runs.len()];
+    for namesakes in drills(runs).chunk_by(|a, b| a.id.scenario == b.id.scenario) {
+        let has_other_targets =
+            namesakes.windows(2).any(|pair| pair[0].id.target != pair[1].id.target);
+        for Drill { id, place, results } in namesakes {
+            let mut details = vec![];
+            if has_other_targets {
+                details.extend(id.target.as_deref());
+            }
+            if has_other_environments {
+                details.extend(id.environment.as_deref());
+            }
+            details.extend(place.as_deref());
+            let mut name = id.scenario.clone();
+            if !details.is_empty() {
+                name += &format!(" ({})", details.join(", "));
+            }
+            for position in results {
+                names[*position] = one_line(&name);
+            }
         }
     }
     unique(&names, |name, n| format!("{name} #{n}"))
@@ -125,10 +138,7 @@ fn totals(runs: &[RunReport]) -> String {
 /// Renders the summary for the terminal. Repeated scenarios add the seeds, and a table of their figures.
 pub fn text(runs: &[RunReport], colour: Colour) -> String {
     let summary = Summary::of(runs);
-    let has_repetitions = runs
-        .iter()
-        .enumerate()
-        .any(|(at, run)| runs[..at].iter().any(|earlier| earlier.drill() == run.drill()));
+    let has_repetitions = drills(runs).len() < runs.len();
     let mut rows = vec![COLUMNS.map(String::from).to_vec()];
     if has_repetitions {
         rows[0].push("seed".into());

@@ -144,5 +144,14 @@ fn latest_result_of_each_drill_counts() {
         names(&runs)[1..],
         ["leader-datacenter-loss #2", "leader-datacenter-loss (staging)"]
     );
-    assert_eq!(latest(&[suites[0].clone(), vec![on(5, unreadable)]]).len(), 3);
+    let unreadable = on(5, unreadable);
+    assert_eq!(latest(&[suites[0].clone(), vec![unreadable.clone()]]), [unreadable]);
+}
+
+#[test]
+fn pass_hides_no_failure_of_another_system() {
+    let of = |folder: &str, run| vec![RunReport { source_folder: Some(folder.into()), ..run }];
+    let runs = latest(&[of("shop", fixtures::failed()), of("chat", fixtures::passed())]);
+    assert_eq!(names(&runs), ["leader-datacenter-loss (chat)", "leader-datacenter-loss (shop)"]);
+    assert_eq!(runs[1].verdict, Status::Fail);
 }

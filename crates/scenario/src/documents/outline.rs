@@ -13,7 +13,7 @@ use crate::source::input::Input;
 use crate::source::overrides;
 use crate::values::bounds;
 use crate::yaml::decode::Decoder;
-use crate::yaml::tree::{Ids, Value};
+use crate::yaml::tree::{Ids, Node, Value};
 
 /// The valid parts of a scenario that selections, notifications and metrics need.
 #[derive(Debug)]
@@ -24,6 +24,10 @@ pub struct Outline {
     pub has_written_name: bool,
     /// `local`, `docker` or `kubernetes`. `None`: unknown.
     pub target: Option<String>,
+    /// Whether it has `faults` or `tests`, its own or inherited ones.
+    pub is_drill: bool,
+    /// Whether its target is Kubernetes, and has no `agent_image`.
+    pub lacks_agent_image: bool,
     /// The user's labels.
     pub labels: BTreeMap<String, String>,
     /// The names of its environments.
@@ -65,7 +69,15 @@ impl Outline {
         }
         let is_kind = |kind: &&str| root.field("target").and_then(|t| t.field(kind)).is_some();
         let labels = root.field("labels").map(|node| BTreeMap::deserialize(Decoder(node)));
+        let is_set = |node: &Node| match &node.value {
+            Value::List(items) => !items.is_empty(),
+            _ => !node.is_null(),
+        };
+        let pods = root.field("target").and_then(|target| target.field("kubernetes"));
         Outline {
+            is_drill: ["faults", "tests"].iter().any(|name| root.field(name).is_some_and(is_set)),
+            lacks_agent_image: pods
+                .is_some_and(|pods| !pods.field("agent_image").is_some_and(is_set)),
             name: root.field("name").and_then(|node| bounds::name(Decoder(node)).ok()),
             has_written_name: root.field("name").is_some_and(|node| !node.bytes.is_empty()),
             environments,

@@ -67,15 +67,6 @@ pub fn extended_file(text: &str) -> Option<String> {
     root.field("extends")?.text().map(String::from)
 }
 
-/// Whether the text itself has `faults` or `tests`, and so is a drill even if others extend it.
-pub fn is_drill(text: &str) -> bool {
-    let root = tree::read_fields(text, 0, &["faults", "tests"], &mut Ids::default());
-    root.entries().iter().any(|entry| match &entry.value.value {
-        Value::List(items) => !items.is_empty(),
-        _ => !entry.value.is_null(),
-    })
-}
-
 fn diagnose(sources: &Sources, (place, error): &Located) -> Diagnostic {
     sources.diagnose(*place, error.to_string(), error.help())
 }

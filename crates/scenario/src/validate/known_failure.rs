@@ -61,7 +61,7 @@ mod tests {
         for (mark, expected) in [
             ("{check: availabilty, reason: r}", "s.yaml:6:24: the scenario has no check"),
             ("{check: availabilty, reason: r}", "did you mean `availability`?"),
-            ("{check: [set, recovery], reason: r}", "s.yaml:6:30: "),
+            ("{check: [set, latency], reason: r}", "s.yaml:6:30: "),
             ("{check: availability 3, reason: r}", "no check `availability 3`"),
             ("{check: [], reason: r}", "found an empty list"),
             ("{check: set}", "reason"),

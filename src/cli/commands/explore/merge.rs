@@ -7,7 +7,7 @@ use super::folder::{self, Folder};
 use crate::cli::CliError;
 use crate::cli::args::explore::ExploreArgs;
 use firedrill_explore::Exploration;
-use firedrill_suite::files::relative;
+use firedrill_runner::folder::relative;
 
 /// Writes the combined result to a new folder. Its links lead to the runs in the shards' folders.
 pub fn merge(args: &ExploreArgs) -> Result<(Folder, Exploration), CliError> {

@@ -22,7 +22,7 @@ use firedrill_record::quantity::Span;
 use firedrill_report::plural;
 use firedrill_runner::consent::Programs;
 use firedrill_runner::{Controller, Prepared, read_scenario};
-use firedrill_suite::{Ended, Outcome, Pool};
+use firedrill_suite::{Death, Ended, Outcome, Pool};
 
 /// After this many trials without a fault, the scenario or the system must be repaired first.
 const FALSE_STARTS_MAX: usize = 3;
@@ -100,7 +100,12 @@ impl Trials<'_> {
             self.state.seconds = earlier_seconds + started_at.elapsed().as_secs_f64();
             let recorded = match outcome {
                 Ok(outcome) => self.record(proposal, outcome, &bar),
-                Err(error) => Err(Stop::NoResult(error)),
+                Err(Death { status, report }) => {
+                    self.state
+                        .left_behind
+                        .extend(report.into_iter().flat_map(|run| run.left_behind));
+                    Err(Stop::NoResult(status))
+                }
             };
             if matches!(recorded, Ok(Some(Doubt::Busy | Doubt::NotStarted))) {
                 pool.slow_down();

@@ -34,7 +34,7 @@ pub fn fetch(args: FetchArgs) -> Result<Exit, CliError> {
     let mut present = 0;
     for_each_claim(&args.place, async |reader, runs| {
         for RunSummary { run, scenario, unfinished, .. } in
-            runs.into_iter().filter(|run| !run.refused)
+            runs.into_iter().filter(RunSummary::has_started)
         {
             let is_named = |name: &String| *name == run || *name == scenario;
             unmatched.retain(|name| !is_named(name));
@@ -92,7 +92,7 @@ fn for_each_claim(
                     listed.map_err(|e| CliError::ClaimNotRead(claim.name.clone(), e.into()))?;
                 let document: Document =
                     serde_json::from_slice(&listed).map_err(CliError::failed)?;
-                visit(&reader, [document.runs, document.refused].concat()).await
+                visit(&reader, [document.runs, document.refused, document.not_run].concat()).await
             };
             let result = tokio::select! {
                 result = read => result,

@@ -12,10 +12,10 @@ use crate::cli::exit::Exit;
 use crate::cli::{CliError, UsageError, terminal};
 use firedrill_report::runs::history::{self, Options};
 use firedrill_report::runs::{RunSummary, coverage};
-use firedrill_runner::folder::replace_file;
+use firedrill_runner::folder::{relative, replace_file};
 use firedrill_runner::{Overrides, read_outline};
 use firedrill_runner::{refused, runs};
-use firedrill_suite::files::relative;
+use firedrill_suite::results;
 
 pub fn history(args: HistoryArgs) -> Result<Exit, CliError> {
     let is_export = |name: &&String| name.ends_with(".json") || name.ends_with(".csv");
@@ -27,7 +27,9 @@ pub fn history(args: HistoryArgs) -> Result<Exit, CliError> {
     let mut all = if args.cluster {
         list_in_cluster(&args)?
     } else {
-        [list(&args.runs.out)?, refused::list(&args.runs.out)].concat()
+        let mut all = [list(&args.runs.out)?, refused::list(&args.runs.out)].concat();
+        all.append(&mut results::not_run(&args.runs.out, &all));
+        all
     };
     all.sort_by_cached_key(RunSummary::started_at);
     let mut runs = of_scenario(all, args.scenario.as_deref())?;

@@ -77,7 +77,7 @@ fn run_drill(
         takes_any_fault: drill.is_trial,
         ..Launch::of_run(args, &runner, drill, controller, terminal::show(verbosity), logs)
     };
-    let subscribers = || vec![child::announce_start()];
+    let subscribers = || vec![child::announce_folder(args.out.clone()), child::announce_start()];
     let result =
         runtime.block_on(attempts::run(launch, subscribers, args.retries, commands, verbosity));
     Ok(result.unwrap_or_else(|error| not_run(drill, &error.to_string())))

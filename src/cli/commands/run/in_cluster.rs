@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use futures::future::OptionFuture;
 
+use super::results::Results;
 use super::{confirm, not_started, signals};
 use crate::cli::args::{RunArgs, Verbosity};
 use crate::cli::commands::in_pod::{JSON, JUNIT, LAST_LINE, STDOUT};
@@ -30,8 +31,9 @@ use firedrill_kubernetes::{
 use firedrill_report::json::Document;
 use firedrill_runner::folder::SCENARIO_FILE;
 use firedrill_runner::generators;
-use firedrill_runner::{Commands, InvalidScenario, Prepared, metrics, operator, secrets};
+use firedrill_runner::{Commands, InvalidScenario, Prepared, metrics, not_run, operator, secrets};
 use firedrill_scenario::Target;
+use firedrill_suite::files::SuiteFile;
 use firedrill_target::provider::display_path;
 
 /// Time limit for a drill in addition to its load: startup, agents, final reads, healing.
@@ -60,8 +62,9 @@ fn run_job(
 ) -> Result<Exit, CliError> {
     output::Outputs::of_run(args).check_distinct()?;
     output::Outputs::of_run(args).create_out(&args.out)?;
-    let file = match &super::select(args)?[..] {
-        [] => return super::nothing_to_run(args),
+    let selected = super::select(args)?;
+    let file = match &selected.files[..] {
+        [] => return super::nothing_to_run(args, &selected, verbosity),
         [file] => &file.clone(),
         _ => return Err(UsageError::SeveralScenarios.into()),
     };
@@ -104,6 +107,9 @@ fn run_job(
         return Ok(Exit::Invalid);
     }
     firedrill_runner::folder::create_out(&args.out)?;
+    // Readers of a shard's file find the run by its seed, once it has been copied back.
+    let lost = not_run(&prepared, "the drill's job has left no result");
+    Results::new(args).start(args, &selected, &[lost])?;
 
     let account = match &args.service_account {
         Some(account) => account.clone(),
@@ -333,6 +339,10 @@ async fn fetch_records(job: &Job, args: &RunArgs, paths: &PathMap) -> Result<(),
             if is_run {
                 fs::rename(entry.path(), args.out.join(entry.file_name()))?;
             }
+        }
+        // It says which of the runs are repetitions.
+        for suite in SuiteFile::list(&folder) {
+            fs::rename(&suite.path, args.out.join(suite.path.file_name().unwrap_or_default()))?;
         }
         for (path, requested) in [(JUNIT, &args.junit), (JSON, &args.json)] {
             if let Some(requested) = requested {

@@ -31,10 +31,13 @@ use firedrill_core::runtime::Runtime;
 use firedrill_report::RunReport;
 use firedrill_runner::consent::Programs;
 use firedrill_runner::folder::create_out;
-use firedrill_runner::{InvalidScenario, Overrides, Prepared, missing_program, not_run, notify};
+use firedrill_runner::{
+    InvalidScenario, Overrides, Prepared, missing_program, not_run, not_tried, notify,
+};
+use firedrill_suite::{NOT_REACHED, Selected};
 
-/// Runs all scenarios. Rewrites the reports before and after each run; until a run ends, its report says that the
-/// runner died. If the reports cannot be written, no further drill starts, but the results so far still count.
+/// Runs all scenarios. The reports list each drill from the start: as not run while it waits, and with a dead runner
+/// until its run ends. If they cannot be written, no further drill starts, but the results so far still count.
 pub fn run(args: RunArgs, verbosity: Verbosity, logs: &Logs) -> Result<Exit, CliError> {
     if let Some(address) = &args.load.generate_for {
         return generators::serve(&args, address);
@@ -46,21 +49,22 @@ pub fn run(args: RunArgs, verbosity: Verbosity, logs: &Logs) -> Result<Exit, Cli
 
     let usage_error = |error| not_started::report_error(CliError::invalid(error), &args);
     let mut results = Results::create(&args).map_err(usage_error)?;
-    let files = select(&args).map_err(usage_error)?;
-    if files.is_empty() {
-        return nothing_to_run(&args);
+    let selected = select(&args).map_err(usage_error)?;
+    if selected.files.is_empty() {
+        return nothing_to_run(&args, &selected, verbosity);
     }
-    let (mut drills, invalid) = prepare_all(&files, &args);
+    let (mut drills, invalid) = prepare_all(&selected.files, &args);
     check_attendance(&drills, &args, verbosity).map_err(usage_error)?;
     // An invalid scenario does not prevent the others from running.
     results.set_invalid(notify::not_started(rejected(&invalid), &args.variation.overrides())?);
     if drills.is_empty() {
-        results.write(&[])?;
+        results.start(&args, &selected, &[])?;
+        results.finish(&[], verbosity)?;
         return Ok(Exit::Invalid);
     }
 
     let is_open_ended = args.ui.is_some() && drills.iter().all(has_no_end);
-    match ask(&drills, &results, is_open_ended, &args, verbosity) {
+    match start(&drills, &selected, &mut results, is_open_ended, &args, verbosity) {
         Ok(true) => {}
         Ok(false) => return Ok(Exit::Invalid),
         Err(error) => {
@@ -81,7 +85,7 @@ pub fn run(args: RunArgs, verbosity: Verbosity, logs: &Logs) -> Result<Exit, Cli
     let suite = Suite {
         args: &args,
         drills: &drills,
-        results: &results,
+        results: &mut results,
         controller,
         commands,
         generators,
@@ -92,26 +96,30 @@ pub fn run(args: RunArgs, verbosity: Verbosity, logs: &Logs) -> Result<Exit, Cli
         logs,
     };
     let (reports, error) = runtime.block_on(suite.run());
-    let summary = output::suite_summary(&results.all(&reports), &args.out, verbosity);
-    Ok(worst(results.exit(&reports), error.or(summary.err())))
+    let finished = results.finish(&reports, verbosity);
+    Ok(worst(results.exit(&reports), error.or(finished.err())))
 }
 
-fn select(args: &RunArgs) -> Result<Vec<PathBuf>, CliError> {
-    let overrides = args.variation.overrides();
-    super::selection::select(&args.scenarios, args.filter.recursive, args.selection(), &overrides)
+fn select(args: &RunArgs) -> Result<Selected, CliError> {
+    super::selection::select(&args.scenarios, args.selection(), &args.variation.overrides())
 }
 
 /// Ends a run whose shard is empty, or that has no failed drill to repeat.
-fn nothing_to_run(args: &RunArgs) -> Result<Exit, CliError> {
+fn nothing_to_run(
+    args: &RunArgs,
+    selected: &Selected,
+    verbosity: Verbosity,
+) -> Result<Exit, CliError> {
     let reason = match args.shard {
-        Some(shard) if !args.last_failed => format!("shard {shard} has no drill"),
-        _ if !args.out.exists() => {
-            format!("there is no folder {} with earlier runs", args.out.display())
+        Some(shard) if selected.shards[shard.index as usize - 1].is_empty() => {
+            format!("shard {shard} has no drill")
         }
         _ => format!("no drill failed in its latest run in {}", args.out.display()),
     };
     terminal::say(&format!("nothing to run: {reason}"));
-    output::Outputs::of_run(args).write(&[], Exit::Pass)?;
+    let mut results = Results::new(args);
+    results.start(args, selected, &[])?;
+    results.finish(&[], verbosity)?;
     Ok(Exit::Pass)
 }
 
@@ -150,10 +158,11 @@ fn has_no_end(drill: &Prepared) -> bool {
         && !drill.scenario.ends_with_tests()
 }
 
-/// Shows the warnings, asks the user, and creates the folder of the runs. False: the user has declined.
-fn ask(
+/// Shows the warnings, asks the user, and lists the drills in the folder of the runs. False: the user has declined.
+fn start(
     drills: &[Prepared],
-    results: &Results,
+    selected: &Selected,
+    results: &mut Results,
     is_open_ended: bool,
     args: &RunArgs,
     verbosity: Verbosity,
@@ -161,16 +170,19 @@ fn ask(
     let possible: Vec<&Prepared> =
         drills.iter().filter(|drill| missing_program(drill).is_none()).collect();
     super::warnings::warn(&possible);
-    results.write(&[])?;
     let write_declined = || {
         let reports: Vec<RunReport> = drills.iter().map(confirm::declined).collect();
-        results.write_with(&reports, Exit::Invalid)
+        results.write(&reports, Exit::Invalid)
     };
     let until = if is_open_ended { Some("somebody finishes it") } else { None };
     if !confirm::to_drill(&possible, until, args.yes, verbosity, write_declined)? {
         return Ok(false);
     }
     create_out(&args.out).map_err(CliError::invalid)?;
+    let waiting: Vec<RunReport> =
+        drills.iter().map(|drill| not_tried(drill, NOT_REACHED)).collect();
+    results.start(args, selected, &waiting)?;
+    results.write(&waiting, results.exit(&waiting))?;
     Ok(true)
 }
 

@@ -15,9 +15,8 @@ pub fn report_error(error: CliError, args: &RunArgs) -> CliError {
             .unwrap_or_else(|_| vec![path.clone()])
     });
     // If the selection itself is the error, each scenario is affected.
-    let all: Vec<PathBuf> = files.collect();
-    let selected = args.selection().apply(all.clone(), &args.variation.overrides());
-    let files = selected.map_or(all, |selected| selected.files);
+    let selected = args.selection().apply(&args.scenarios, &args.variation.overrides());
+    let files: Vec<PathBuf> = selected.map_or_else(|_| files.collect(), |selected| selected.files);
     let reports = files.iter().map(|file| {
         let name = file.file_stem().unwrap_or(file.as_os_str()).to_string_lossy();
         RunReport::aborted(&name, &file.display().to_string(), &reason)

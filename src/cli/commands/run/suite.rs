@@ -20,14 +20,14 @@ use firedrill_runner::{
     Commands, Controller, Prepared, not_run, not_tried, notify, read_scenario, refused,
 };
 use firedrill_suite::child::on_start;
-use firedrill_suite::{Ended, Pool, Queue, Turn};
+use firedrill_suite::{Death, Ended, Pool, Queue, Turn};
 use firedrill_workload::remote::Generators;
 
 /// A suite in progress.
 pub struct Suite<'a> {
     pub args: &'a RunArgs,
     pub drills: &'a [Prepared],
-    pub results: &'a Results,
+    pub results: &'a mut Results,
     pub controller: Controller,
     pub commands: Commands,
     pub generators: Option<Arc<Generators>>,
@@ -180,11 +180,8 @@ impl Suite<'_> {
         print_log(log);
         let outcome = match ended.outcome {
             Ok(outcome) => outcome,
-            Err(status) => {
-                // Its watchdog heals the faults, and informs the receivers.
-                let reason = format!("the runner died during the drill ({status})");
-                return self.finish(queue, index, not_run(drill, &reason));
-            }
+            // Its watchdog has informed the receivers.
+            Err(death) => return self.finish(queue, index, report_of_dead(drill, death)),
         };
         self.print(&outcome.output);
         if outcome.had_nodes {
@@ -211,7 +208,7 @@ impl Suite<'_> {
     /// Marks a drill as running, and saves the reports. False: that has failed, so the drill must not start.
     async fn announce_start(&mut self, queue: &mut Queue<'_>, index: usize) -> bool {
         queue.start(index);
-        let Err(error) = self.results.write_unfinished(&queue.reports()) else { return true };
+        let Err(error) = self.results.update(queue, self.drills.len()) else { return true };
         let report = not_run(&self.drills[index], &format!("not started: {error}"));
         self.error = Some(error);
         self.finish_without_run(queue, index, report).await;
@@ -238,7 +235,7 @@ impl Suite<'_> {
     fn finish(&mut self, queue: &mut Queue<'_>, index: usize, report: RunReport) {
         self.print(&output::text_after_events(&report, self.verbosity));
         queue.finish(index, report);
-        if let Err(error) = self.results.write(&queue.reports()) {
+        if let Err(error) = self.results.update(queue, self.drills.len()) {
             self.error.get_or_insert(error);
         }
     }
@@ -248,6 +245,14 @@ impl Suite<'_> {
             self.error.get_or_insert(error.into());
         }
     }
+}
+
+/// The result of a job whose process has died. It has the changes that the watchdog could not revert.
+fn report_of_dead(drill: &Prepared, Death { status, report }: Death) -> RunReport {
+    let reason = format!("the runner died during the drill ({status})");
+    let Some(mut report) = report else { return not_run(drill, &reason) };
+    report.notes.push(reason);
+    *report
 }
 
 fn print_log(mut log: File) {

@@ -31,6 +31,7 @@ use recognize::DraftGroup;
 
 pub use doubts::CHECK;
 pub use products::Product;
+pub use suite::AGENT_FOLDER;
 
 /// A Compose service, a container, or the pods of a controller or of a Kubernetes Service.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

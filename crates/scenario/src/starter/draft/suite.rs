@@ -23,7 +23,7 @@ check_data: true
 ";
 
 /// The folder of the drills that need an agent which the base does not have yet.
-const AGENT_FOLDER: &str = "with-agent";
+pub const AGENT_FOLDER: &str = "with-agent";
 /// By how many seconds a fault outlasts its limit, so that only a failover can meet that.
 const MARGIN: u32 = 5;
 /// How many seconds Kubernetes needs, at most, to stop sending requests to the pods of a dead machine.
@@ -102,8 +102,7 @@ impl Draft {
                     self.drills.push((file, drill.text(&base)));
                 } else if !layout.is_compose {
                     let text = drill.text(&format!("../{base}"));
-                    let advice =
-                        "# Needs `agent_image` in the base. Then run the folder with --recursive.";
+                    let advice = "# Runs with the suite as soon as the base has `agent_image`.";
                     self.drills
                         .push((format!("{AGENT_FOLDER}/{file}"), format!("{advice}\n{text}")));
                 }
