@@ -168,7 +168,7 @@ impl Selection<'_> {
         Ok(find_scenarios(&[paths, &subfolders].concat(), false)?)
     }
 
-    /// Reports name a result after its scenario, so that those of two files could not be told apart.
+    /// Reports name a result after its scenario, so the results of two such files would look the same.
     /// Written names may be equal as long as nothing looks for earlier or other results.
     fn check_names(&self, candidates: &[Candidate]) -> Result<(), SelectionError> {
         let needs_results = self.shard.count > 1 || self.last_failed_in.is_some();

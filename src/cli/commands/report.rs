@@ -35,7 +35,7 @@ pub fn find_run(run: &Path, out: &Path) -> Option<PathBuf> {
     [run.to_path_buf(), out.join(run)].into_iter().find(is_run)
 }
 
-/// Writes the page. The exit code does not depend on the verdicts.
+/// Writes the page. The exit code does not depend on the verdicts, but a path without runs is an error.
 pub fn report(args: ReportArgs) -> Result<Exit, CliError> {
     if let Some(path) = args.output.as_ref().or(args.markdown.as_ref())
         && path.ends_with(JSON_FILE)

@@ -20,7 +20,7 @@ pub fn select(
             LeftOut::NoEnvironment => format!("has no environment `{environment}`"),
             LeftOut::NoAgentImage => "needs `agent_image` in its base".into(),
         };
-        // This is no log message, because `--quiet` would hide it.
+        // Printed directly, because `--quiet` would hide a log message.
         terminal::say(&plain(&format!("left out: {} {reason}", file.display())));
     }
     Ok(selected)
