@@ -1,4 +1,4 @@
-//! Gives the build its commit, and the text of `--version --verbose`. A build outside a Git repository has no
+//! Gives the build its commit, and the text of `--version`. A build outside a Git repository has no
 //! commit. Nor has a debug build, because each commit would then rebuild this package and all its tests.
 #![allow(clippy::print_stdout)]
 

@@ -80,6 +80,13 @@ pub enum UsageError {
     SeveralScenarios,
     #[error("{0}: each cluster needs its own roles; choose a site on Kubernetes with --site ({1})")]
     WhichSite(String, String),
+    #[error(
+        "the job's image has firedrill {0}, expected {version}; {remedy}",
+        version = firedrill_agent::control::VERSION,
+        remedy = firedrill_agent::control::UPGRADE
+    )]
+    #[cfg(feature = "kubernetes")]
+    ImageVersion(String),
     #[error("{file}: {requirement} the target kubernetes, found {found}")]
     NotKubernetes { file: String, requirement: &'static str, found: TargetKind },
     #[error(

@@ -35,11 +35,7 @@ pub fn main() -> ExitCode {
     firedrill_agent::open_files::raise();
     firedrill_core::secret::remember_environment();
     firedrill_runner::operator::set_commit(env!("FIREDRILL_COMMIT"));
-    let mut command = args::help::with_groups(Cli::command());
-    // The installer of 0.1.0 compares the whole line of a plain `--version`.
-    if std::env::args_os().any(|argument| argument == "--verbose" || argument == "-v") {
-        command = command.version(env!("FIREDRILL_VERSION"));
-    }
+    let command = args::help::with_groups(Cli::command());
     let matches =
         command.get_matches_from(args::program::to_override(std::env::args_os().collect()));
     let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());

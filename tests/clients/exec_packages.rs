@@ -131,7 +131,6 @@ class Old(Client):
 asyncio.run(serve(Old))
 "#;
     home.write("scenario-client.py", client);
-    home.run("try scenario.yaml").expect(0, &["subscriber = message"]);
     std::fs::remove_dir_all(home.path("firedrill_exec")).unwrap();
     home.write("firedrill_exec.py", include_str!("../fixtures/firedrill_exec_released.py"));
     home.run("try scenario.yaml").expect(0, &["subscriber = message"]);

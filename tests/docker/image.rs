@@ -6,9 +6,9 @@ use firedrill_testkit::Home;
 use firedrill_testkit::containers;
 use firedrill_testkit::images::{Registry, for_arm64, name, stripped_binary};
 
-/// Returns the output of `docker run NAME --version`, and removes the image.
+/// Returns the output of `docker run NAME -V`, and removes the image.
 fn version_in_docker(name: &str) -> String {
-    let output = containers::docker(&format!("run --rm --network none {name} --version"));
+    let output = containers::docker(&format!("run --rm --network none {name} -V"));
     containers::docker(&format!("image rm {name}"));
     output
 }

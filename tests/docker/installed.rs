@@ -82,7 +82,7 @@ mod long {
         let name = format!("lab.local/dynamic:{:08x}", rand::random::<u32>());
         let image = format!("image --tag {name} --docker --binary {}", binary.display());
         nodes.home.run(&image).expect(0, &["loaded into the Docker engine"]);
-        let version = docker(&format!("run --rm --network none {name} --version"));
+        let version = docker(&format!("run --rm --network none {name} -V"));
         docker(&format!("image rm {name}"));
         assert_eq!(version, format!("firedrill {}", env!("CARGO_PKG_VERSION")));
     }

@@ -27,7 +27,7 @@ mod long {
         let pod = format!("both-{:08x}", rand::random::<u32>());
         let on_first = r#"{"spec":{"nodeName":"n1"}}"#;
         cluster.kubectl(&format!(
-            "run {pod} --image {name} --image-pull-policy Never --restart Never --overrides {on_first} -- --version"
+            "run {pod} --image {name} --image-pull-policy Never --restart Never --overrides {on_first} -- -V"
         ));
         let done =
             format!("wait pod {pod} --for jsonpath={{.status.phase}}=Succeeded --timeout 40s");

@@ -100,23 +100,8 @@ impl Budget {
         Budget { memory: self.memory.map(|bytes| bytes / parts.max(1)), ..self }
     }
 
-    /// The former name of [`Budget::with_memory_limit`].
-    #[deprecated(note = "use `with_memory_limit`")]
-    pub fn remembering(self, bytes: usize) -> Budget {
-        self.with_memory_limit(bytes)
-    }
 
-    /// The former name of [`Budget::with_proofs`].
-    #[deprecated(note = "use `with_proofs`")]
-    pub fn proving(self) -> Budget {
-        self.with_proofs()
-    }
 
-    /// The former name of [`Budget::without_explanations`].
-    #[deprecated(note = "use `without_explanations`")]
-    pub fn in_words(self) -> Budget {
-        self.without_explanations()
-    }
 
     /// Limits the steps to `steps`, unless there is a time limit.
     pub(super) fn with_default_steps(self, steps: u64) -> Budget {

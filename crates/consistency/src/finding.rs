@@ -134,15 +134,6 @@ impl Finding {
         self.explanations.extend(all);
         self
     }
-    /// Applies `rewrite` to every text of the finding.
-    #[deprecated(note = "pass the names to `Check::check_named`")]
-    #[must_use]
-    pub fn said(mut self, rewrite: impl Fn(&str) -> String) -> Finding {
-        let texts = self.evidence.iter_mut().chain([&mut self.summary]);
-        let drawn = self.explanations.iter_mut().flat_map(Explanation::texts);
-        texts.chain(drawn).for_each(|text| *text = rewrite(text));
-        self
-    }
     /// Adds a figure.
     #[must_use]
     pub fn with_figure(mut self, name: impl Into<String>, value: f64) -> Finding {

@@ -31,10 +31,6 @@ pub trait Network: Send + Sync {
     fn reveals_silent_end(&self, _node: &NodeId) -> bool {
         false
     }
-    /// Whether a node's agent is of 0.1.2 or earlier. The sender's kernel notices the packets that such an agent drops.
-    fn has_old_agent(&self, _node: &NodeId) -> bool {
-        false
-    }
     /// The address of a node's port for both this machine and the other nodes, if it differs from the clients'. Only
     /// there do faults between nodes apply.
     fn peer_address(&self, _node: &NodeId, _port: &str) -> Option<String> {

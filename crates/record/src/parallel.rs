@@ -14,11 +14,6 @@ pub fn worker_count() -> usize {
     *PROCESSORS
 }
 
-/// The former name of [`worker_count`].
-#[deprecated(note = "use `worker_count`")]
-pub fn at_a_time() -> usize {
-    worker_count()
-}
 
 /// Applies `work` to each item and returns the results in order.
 pub fn each<T: Send, R: Send>(items: Vec<T>, work: impl Fn(T) -> R + Sync + Send) -> Vec<R> {

@@ -161,14 +161,6 @@ async def answer(client: Any, request: Json, send: Callable[[Json], None]) -> Js
             return {"ok": "done"}
         case {"call": call} if "replica" not in request:
             return {"ok": await client.call(call | place)}
-        # Clients for the first release of this module have `publish` and `subscribe`.
-        case {"publish": fields} if not hasattr(client, "send_message"):
-            await client.publish(fields["key"], fields["value"], request["process"])
-            return {"ok": "done"}
-        case {"subscribe": fields} if not hasattr(client, "listen"):
-            async for event in client.subscribe(fields):
-                send(event)
-            return {"fail": "the subscription ended"}
         case {"publish": fields}:
             message = Message(fields["key"], fields["value"], request["process"], fields.get("user"), **place)
             await client.send_message(message)

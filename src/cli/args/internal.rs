@@ -102,6 +102,6 @@ pub enum InPod {
     #[command(name = "in-pod-heartbeat", hide = true)]
     Heartbeat,
     /// Wait for the drill's container to end, then revert what the drill left behind
-    #[command(name = "in-pod-cleanup", alias = "in-pod-heir", hide = true)]
+    #[command(name = "in-pod-cleanup", hide = true)]
     CleanupSidecar,
 }

@@ -26,6 +26,7 @@ pub use run::RunArgs;
 /// Run failover drills: inject faults into a replicated system while clients use it, then check what the clients saw
 #[derive(Debug, Parser)]
 #[command(name = "firedrill", version, propagate_version = true)]
+#[command(long_version = env!("FIREDRILL_VERSION"))]
 #[command(arg_required_else_help = true)]
 #[command(
     after_help = "Exit codes: 0 every check passed, 1 a check failed, 2 the scenario or the \

@@ -31,15 +31,13 @@ const HEARTBEATS_PER_LEASE: u32 = 4;
 
 /// The protocol of one kind of agent.
 pub trait Protocol: 'static {
-    /// The agent's first line.
+    /// The agent's first line: its version of firedrill, or an object that has it in `version`.
     type Hello: DeserializeOwned + Send + Sync;
     /// The orders it supports.
     type Order: Serialize + Send;
     /// The results of its orders.
     type Done: DeserializeOwned + Send;
 
-    /// Returns the firedrill version of the agent.
-    fn version(hello: &Self::Hello) -> &str;
     /// Returns an order that only renews the lease.
     fn heartbeat() -> Self::Order;
     /// Returns how long an order may take.
@@ -89,13 +87,7 @@ impl<S: Protocol> AgentConnection<S> {
         let first = timeout(HELLO_TIMEOUT, lines.next()).await;
         let first = first.map_err(|_| ControlError::NoHello(HELLO_TIMEOUT))?;
         let first = first.ok_or(ControlError::ExitedImmediately)?.map_err(ControlError::Remote)?;
-        let hello: S::Hello = serde_json::from_str(&first)
-            .map_err(|cause| ControlError::InvalidHello { line: first, cause })?;
-        let expected = super::VERSION;
-        let found = S::version(&hello);
-        if !super::version::is_supported(found) {
-            return Err(ControlError::VersionMismatch { found: found.into(), expected });
-        }
+        let hello = parse_hello(first)?;
         let (orders, requests) = mpsc::unbounded_channel();
         let gone = CancellationToken::new();
         let contact = Arc::new(Mutex::new(Contact { last: Instant::now(), ended_at: None }));
@@ -125,6 +117,18 @@ impl<S: Protocol> AgentConnection<S> {
             Err(_) => Err(ControlError::Timeout(time_limit)),
         }
     }
+}
+
+/// Reads an agent's first line. Compares the versions first, because the other fields may differ between them.
+fn parse_hello<H: DeserializeOwned>(line: String) -> Result<H, ControlError> {
+    let value: serde_json::Value = serde_json::from_str(&line).unwrap_or_default();
+    if let Some(found) = value.get("version").unwrap_or(&value).as_str()
+        && found != super::VERSION
+    {
+        let found = found.to_string();
+        return Err(ControlError::VersionMismatch { found, expected: super::VERSION });
+    }
+    serde_json::from_str(&line).map_err(|cause| ControlError::InvalidHello { line, cause })
 }
 
 /// Splits a stream into lines, wherever its parts begin and end. Errors are passed on.
@@ -239,32 +243,19 @@ mod tests {
         type Order = ();
         type Done = ();
 
-        fn version(hello: &String) -> &str {
-            hello
-        }
         fn heartbeat() {}
         fn max_duration((): &()) -> Duration {
             Duration::ZERO
         }
     }
 
-    #[tokio::test]
-    async fn only_agents_of_known_versions_are_accepted() {
-        let changelog = include_str!("../../../../CHANGELOG.md");
-        let releases: Vec<&str> = changelog
-            .lines()
-            .filter_map(|line| line.strip_prefix("## "))
-            .filter(|heading| *heading != "Unreleased")
-            .collect();
-        assert!(releases.contains(&"0.1.0"));
-        for version in releases.into_iter().chain(["0.2.0"]) {
-            let is_accepted = version != "0.2.0";
-            let lines = Box::pin(futures::stream::iter([Ok(format!("{version:?}"))]));
-            let input = Box::pin(tokio::io::sink());
-            let lease = Duration::from_secs(9);
-            let error = AgentConnection::<TestProtocol>::handshake(lines, input, lease).await.err();
-            assert_eq!(error.is_none(), is_accepted);
-            assert!(error.is_none_or(|error| error.to_string().contains("firedrill image --tag")));
+    #[test]
+    fn agent_of_another_version_is_refused_with_the_remedy() {
+        let parse = parse_hello::<String>;
+        assert!(parse(format!("{:?}", crate::control::VERSION)).is_ok());
+        for line in [r#""0.1.4""#, r#"{"version": "0.1.4", "other": 1}"#, r#""9.0.0""#] {
+            let error = parse(line.into()).unwrap_err().to_string();
+            assert!(error.contains("firedrill image --tag"), "{error}");
         }
     }
 

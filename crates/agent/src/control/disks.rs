@@ -23,9 +23,6 @@ impl Protocol for DiskProtocol {
     type Order = Order;
     type Done = Done;
 
-    fn version(hello: &String) -> &str {
-        hello
-    }
     fn heartbeat() -> Order {
         Order::Beat
     }

@@ -16,7 +16,6 @@ mod resources;
 mod shaping;
 mod traced_calls;
 mod traffic;
-mod version;
 
 pub use crate::error::UPGRADE;
 pub use connection::{AgentConnection, Input, Lines, NODE_LABEL, Protocol, lines};
@@ -32,7 +31,9 @@ pub use resources::{InjectedFaults, ProcessFaults};
 pub use shaping::{cannot_shape, is_networked, is_shaped, missing_feature, uses_netem};
 pub use traced_calls::TracingTotals;
 pub use traffic::TrafficMeter;
-pub use version::{VERSION, too_old};
 
 pub use crate::RUN_LABEL;
 pub use crate::error::ControlError;
+
+/// The version of this program. The runner refuses an agent of another one.
+pub const VERSION: &str = env!("CARGO_PKG_VERSION");

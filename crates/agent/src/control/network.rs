@@ -14,9 +14,6 @@ impl Protocol for NetworkProtocol {
     type Order = Order;
     type Done = Done;
 
-    fn version(hello: &Hello) -> &str {
-        &hello.version
-    }
     fn heartbeat() -> Order {
         Order::Beat
     }

@@ -25,17 +25,12 @@ impl Protocol for ProcessProtocol {
     type Order = Order;
     type Done = Done;
 
-    fn version(hello: &Hello) -> &str {
-        &hello.version
-    }
     fn heartbeat() -> Order {
         Order::Beat
     }
     fn max_duration(order: &Order) -> Duration {
         match order {
-            Order::Load { .. } | Order::FillMemory(_) | Order::FillLargestProcess(_) => {
-                LOAD_TIMEOUT
-            }
+            Order::Load { .. } | Order::FillLargestProcess(_) => LOAD_TIMEOUT,
             Order::CountOomKills => MEASURE_TIMEOUT,
             Order::Measure { .. } | Order::Clock(_) | Order::Halt(_) => MEASURE_TIMEOUT,
             Order::Grounds(_) | Order::Stalls(_) | Order::SuspendTracing => MEASURE_TIMEOUT,
@@ -54,9 +49,6 @@ pub type ProcessAgent = AgentConnection<ProcessProtocol>;
 impl ProcessAgent {
     /// The number of OOM kills on the node's machine since its boot. `None`: the agent cannot tell.
     pub async fn count_oom_kills(&self) -> Option<u64> {
-        if !self.hello.counts_oom_kills {
-            return None;
-        }
         match self.request(Order::CountOomKills).await {
             Ok(Done::OomKills(count)) => count,
             _ => None,
@@ -69,14 +61,9 @@ impl ProcessAgent {
     }
 
     /// Fills the node's memory, which has this limit. Returns the process that the kernel has killed, if the node has
-    /// outlived it. An agent of 0.1.4 fills the first process, which no node outlives.
+    /// outlived it.
     pub async fn fill_memory(&self, limit: Bytes) -> Result<Option<OomKill>, ControlError> {
-        let order = if self.hello.fills_largest_process {
-            Order::FillLargestProcess(limit)
-        } else {
-            Order::FillMemory(limit)
-        };
-        match self.request_at_risk(order).await? {
+        match self.request_at_risk(Order::FillLargestProcess(limit)).await? {
             Some(Done::OomKill(kill)) if kill.process != FIRST_PID => Ok(Some(kill)),
             _ => Ok(None),
         }

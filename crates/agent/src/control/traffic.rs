@@ -51,7 +51,7 @@ impl TrafficMeter {
         let read_node = |id: NodeId| async move {
             let current = timeout(STATE_TIMEOUT, topology.network_node(&id)).await.ok().flatten();
             let node = self.0.lock().update(&id, current);
-            let agent = node.agent.upgrade().filter(|agent| agent.hello.counts_traffic);
+            let agent = node.agent.upgrade();
             let traffic = match agent.filter(|agent| !agent.gone.is_cancelled()) {
                 Some(agent) => match timeout(ANSWER_TIMEOUT, agent.request(Order::Traffic)).await {
                     Ok(Ok(Done::Traffic(traffic))) => traffic,

@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 use std::time::Duration;
 
-/// What to do about an older image.
+/// What to do about an image of another version.
 pub const UPGRADE: &str = concat!(
     "push the image of this firedrill, and use that tag: \
      `firedrill image --tag REGISTRY/firedrill/agent:",
@@ -48,21 +48,12 @@ pub enum ControlError {
     /// The answer does not belong to this kind of order.
     #[error("unexpected answer from the agent: {0:?}")]
     UnexpectedAnswer(Box<dyn Debug + Send + Sync>),
-    /// The agent's hello lacks the gateways, without which a node cannot be confined.
-    #[error("its agent does not report the gateways that must stay reachable; {UPGRADE}")]
+    /// The agent could not read the gateways, without which a node cannot be confined.
+    #[error("its agent cannot read the gateways that must stay reachable")]
     NoGateways,
-    /// The agent is of a version that can only cut single ports.
-    #[error("its agent supports `ports` only for partitions; {UPGRADE}")]
-    NoPortFaults,
-    /// The agent is of a version that decrypts nothing.
-    #[error("its agent does not support `decrypt`; {UPGRADE}")]
-    NoDecryption,
     /// The order to confine the node failed.
     #[error("cannot change its links to other hosts: {0}")]
     Confine(Box<ControlError>),
-    /// The agent does not know the rules for calls.
-    #[error("its agent cannot intercept calls; {UPGRADE}")]
-    NoInterception,
     /// The order to replace the rules for calls failed.
     #[error("cannot intercept its calls: {0}")]
     Calls(Box<ControlError>),

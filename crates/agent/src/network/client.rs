@@ -21,14 +21,6 @@ pub async fn serve_client(options: SessionOptions) -> Result<ExitReason, AgentEr
         addresses: addresses().map_err(|e| KernelOperation::ListAddresses.error(e))?,
         gateways: None,
         shaping: Shaping::Nothing("this agent injects no faults".into()),
-        counts_traffic: false,
-        intercepts: false,
-        receives: false,
-        knows_gateways: false,
-        knows_silence: false,
-        keeps_ready: false,
-        shapes_ports: false,
-        decrypts: false,
         features: Default::default(),
     };
     run_session(options, &hello, &mut Client { prober }).await

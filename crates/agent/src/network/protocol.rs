@@ -23,7 +23,7 @@ pub type Answer = conversation::Answer<Done>;
 /// The agent's first line.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
-    /// firedrill's version. The runner rejects an agent of a version that it does not know.
+    /// firedrill's version. The runner rejects an agent of another version.
     pub version: String,
     /// UDP port for probe datagrams, on every address of the namespace.
     pub probe_port: u16,
@@ -32,36 +32,10 @@ pub struct Hello {
     /// Addresses of the namespace, without loopback.
     pub addresses: BTreeSet<IpAddr>,
     /// Gateways of the namespace's routes. `None`: they are unknown.
-    #[serde(default)]
     pub gateways: Option<BTreeSet<IpAddr>>,
     /// How the agent can shape traffic, given the kernel and the container.
     pub shaping: Shaping,
-    /// Whether it knows [`Order::Traffic`].
-    #[serde(default)]
-    pub counts_traffic: bool,
-    /// Whether it knows [`Order::Intercept`].
-    #[serde(default)]
-    pub intercepts: bool,
-    /// Whether it knows [`Order::Receive`].
-    #[serde(default)]
-    pub receives: bool,
-    /// Whether it knows [`Scope::Gateway`].
-    #[serde(default)]
-    pub knows_gateways: bool,
-    /// Whether it knows [`Order::Silence`] and [`Order::Unplug`].
-    #[serde(default)]
-    pub knows_silence: bool,
-    /// Whether it knows [`Order::KeepReady`] and [`Order::DropConnections`].
-    #[serde(default)]
-    pub keeps_ready: bool,
-    /// Whether it applies every fault to single ports, and not only cuts.
-    #[serde(default)]
-    pub shapes_ports: bool,
-    /// Whether it decrypts calls.
-    #[serde(default)]
-    pub decrypts: bool,
     /// What its packet filter can do.
-    #[serde(default)]
     pub features: Features,
 }
 
@@ -211,7 +185,6 @@ pub struct NodeTraffic {
     /// Whether all packets were counted.
     pub is_complete: bool,
     /// The node's connections that receive no data, by the address of their server.
-    #[serde(default)]
     pub quiet: Vec<(SocketAddr, Quiet)>,
 }
 
@@ -451,9 +424,8 @@ pub enum Done {
         how: LookUp,
         /// Duration in nanoseconds.
         took: u64,
-        /// Whether the agent applied a fault to a query of the lookup. `None`: the agent is too old to report it.
-        #[serde(default)]
-        is_faulted: Option<bool>,
+        /// Whether the agent applied a fault to a query of the lookup.
+        is_faulted: bool,
     },
     /// Packet counts, in the order of the active links.
     Counted(Vec<Counted>),
@@ -501,7 +473,6 @@ pub struct Counted {
     /// Direction of the traffic.
     pub way: Direction,
     /// The ports of the fault, if it does not affect all.
-    #[serde(default)]
     pub ports: BTreeSet<u16>,
     /// Number of packets that the rules matched.
     pub packets: u64,

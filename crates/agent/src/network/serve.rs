@@ -81,14 +81,6 @@ impl NetworkAgent {
                 Ok(faults) => faults.shaping().clone(),
                 Err(cause) => Shaping::Unfiltered(cause.to_string()),
             },
-            counts_traffic: true,
-            intercepts: true,
-            receives: true,
-            knows_gateways: true,
-            knows_silence: true,
-            keeps_ready: true,
-            shapes_ports: true,
-            decrypts: true,
             features: self.faults.as_ref().map(NetworkFaults::features).unwrap_or_default(),
         })
     }

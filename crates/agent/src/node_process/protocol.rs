@@ -18,15 +18,8 @@ use firedrill_record::quantity::Bytes;
 pub struct Hello {
     /// firedrill's version. The runner rejects an agent with a different version.
     pub version: String,
-    /// Whether it can follow the node's system calls. Agents of 0.1.3 and earlier cannot.
-    #[serde(default)]
+    /// Whether it can follow the node's system calls, which depends on the processor.
     pub traces_calls: bool,
-    /// Whether it knows [`Order::CountOomKills`]. Agents of 0.1.4 and earlier do not.
-    #[serde(default)]
-    pub counts_oom_kills: bool,
-    /// Whether it knows [`Order::FillLargestProcess`]. Agents of 0.1.4 and earlier do not.
-    #[serde(default)]
-    pub fills_largest_process: bool,
     /// Why it cannot skew the node's clock, if that is known beforehand.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock_obstacle: Option<String>,
@@ -70,11 +63,8 @@ pub enum Order {
     Halt(bool),
     /// Kills the node's first process, as SIGKILL does. The agent dies with it, and may not answer.
     Crash,
-    /// Fills the node's memory, which has this limit, until the kernel kills the node. The agent dies with it, and may
-    /// not answer.
-    FillMemory(Bytes),
-    /// Like [`Order::FillMemory`], but until the kernel kills the process that uses most memory. The agent answers only
-    /// if the node outlives that process.
+    /// Fills the node's memory, which has this limit, until the kernel kills the process that uses most of it. The
+    /// agent answers only if the node outlives that process.
     FillLargestProcess(Bytes),
     /// Requests the number of OOM kills on the machine since its boot.
     CountOomKills,

@@ -42,8 +42,6 @@ pub async fn serve(options: SessionOptions) -> Result<ExitReason, AgentError> {
     let hello = Hello {
         version,
         traces_calls: syscalls::IS_SUPPORTED,
-        counts_oom_kills: true,
-        fills_largest_process: true,
         clock_obstacle: skew_renewal::obstacle(),
     };
     let refreshed = node.clone();
@@ -188,13 +186,6 @@ impl Node {
             Order::Crash => {
                 self.release_threads().await;
                 tracer::kill(FIRST_PID)?;
-                Ok(Done::Beaten)
-            }
-            Order::FillMemory(limit) => {
-                self.release_threads().await;
-                let filled = spawn_blocking(move || syscalls::fill_memory(FIRST_PID, limit)).await;
-                self.tracing.set_suspended(false).await;
-                filled.map_err(|_| TraceError::Panicked)??;
                 Ok(Done::Beaten)
             }
             Order::FillLargestProcess(limit) => {

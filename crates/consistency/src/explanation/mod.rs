@@ -36,17 +36,6 @@ impl Explanation {
         }
     }
 
-    /// Returns all texts that may contain names of operations.
-    pub(super) fn texts(&mut self) -> Vec<&mut String> {
-        match self {
-            Explanation::Timeline(data) => {
-                let labels = data.operations.iter_mut().map(|operation| &mut operation.label);
-                labels.chain([&mut data.sentence]).collect()
-            }
-            Explanation::Cycle(data) => vec![&mut data.sentence],
-        }
-    }
-
     /// Renders a standalone SVG image.
     pub fn svg(&self) -> String {
         match self {

@@ -28,7 +28,6 @@
 mod anomaly;
 mod closure;
 mod cycles;
-mod deprecated;
 mod drawing;
 mod facts;
 mod finding;
@@ -58,11 +57,6 @@ pub use proof::{Evidence, VerdictReason};
 pub use requirement::IsolationRequirement;
 pub use rw_register::Assumptions;
 
-// Former names. These are re-exports, because `use` cannot import variants through a type alias.
-#[deprecated(note = "renamed to `VerdictReason`")]
-pub use proof::VerdictReason as Why;
-#[deprecated(note = "renamed to `IsolationRequirement`")]
-pub use requirement::IsolationRequirement as Wanted;
 
 use cycles::{Cycle, Found, SearchInput};
 use facts::Facts;

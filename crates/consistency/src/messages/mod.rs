@@ -38,7 +38,6 @@
 //! history.
 
 mod cases;
-mod deprecated;
 mod error;
 mod finding;
 mod history;
@@ -58,11 +57,6 @@ pub use finding::finding;
 
 pub use history::{Act, ActKind, Messages, Name, Operation, OperationKind, Outcome, Turn};
 
-// Former names. These are re-exports, because `use` cannot import variants through a type alias.
-#[deprecated(note = "renamed to `ActKind`")]
-pub use history::ActKind as What;
-#[deprecated(note = "renamed to `OperationKind`")]
-pub use history::OperationKind as Does;
 
 /// The anomalies of a log, as defined in the module documentation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

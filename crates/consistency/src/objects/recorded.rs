@@ -1,6 +1,5 @@
 //! A recorded history of any object: its kind, how it is judged, and how its operations are described.
 
-mod deprecated;
 mod text;
 
 use std::sync::Arc;
@@ -13,8 +12,6 @@ use super::{Answer, Budget, Object, Op, proof, search};
 use crate::explanation::{self, Explanation, timeline};
 use firedrill_record::history::foreign::names::name_of;
 
-#[expect(deprecated, reason = "exports the former name")]
-pub use deprecated::Shown;
 
 /// The operations on an object, by its kind.
 #[derive(Debug, Clone)]

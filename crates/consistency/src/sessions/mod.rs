@@ -76,7 +76,6 @@
 mod clocks;
 mod cover;
 mod cycle;
-mod deprecated;
 mod explain;
 mod finding;
 mod link;

@@ -32,7 +32,7 @@ pub async fn sweep(
             _ if !is_whole && matches!(kind_of_object, Object::Machine) => continue,
             Ok(found) => found,
             Err(e) if !is_whole && is_forbidden(&e) => continue,
-            // The roles for other controllers, and those of earlier releases, do not allow this.
+            // The roles for other controllers do not allow this.
             Err(e)
                 if is_forbidden(&e)
                     && matches!(kind_of_object, Object::Controller(Kind::DaemonSet)) =>

@@ -60,7 +60,7 @@ impl RunningTarget {
             context: context(),
             routing: routing(),
             needs_agents,
-            has_old_agents: false.into(),
+            
         });
         let backends =
             Arc::new(Backends { context: context(), routing: routing(), book, forwards });

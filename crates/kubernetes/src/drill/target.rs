@@ -34,7 +34,7 @@ use crate::{
     Options, closes_zone, needs_network_agent, needs_process_agent, prefers_agent, terminates_pod,
 };
 use firedrill_agent::command::Output;
-use firedrill_agent::control::{Agent, UPGRADE, cannot_shape, missing_feature, too_old};
+use firedrill_agent::control::{Agent, cannot_shape, missing_feature};
 use firedrill_agent::disks::protocol::TracedCalls;
 use firedrill_core::condition::{Condition, Life};
 use firedrill_core::event::Event;
@@ -305,13 +305,9 @@ async fn prepare_network_agent(
     condition: &Condition,
 ) -> Result<(), TargetError> {
     let agent = member.network_agent(&target.context, state).await?;
-    if !agent.hello.knows_silence {
-        target.network.has_old_agents.store(true, Ordering::Release);
-    }
     // The agent reports this when it starts, which is before the first fault.
     let refusal = cannot_shape(condition, &agent.hello.shaping)
-        .or_else(|| missing_feature(condition, agent.hello.features))
-        .or_else(|| too_old(condition, &agent.hello));
+        .or_else(|| missing_feature(condition, agent.hello.features));
     if let Some(error) = refusal {
         return Err(member.failed(error));
     }
@@ -334,25 +330,8 @@ async fn prepare_process_agent(
     {
         return Err(member.failed(obstacle.clone()));
     }
-    if !agent.hello.traces_calls {
-        check_without_tracer(member, condition)?;
-    }
-    Ok(())
-}
-
-/// Refuses the faults that need an agent which can follow system calls.
-fn check_without_tracer(member: &Member, condition: &Condition) -> Result<(), TargetError> {
-    if condition.is_stalled() || condition.is_out_of_memory {
-        return Err(member.failed(format!(
-            "`disk-stall` and `oom: true` need an x86_64 machine, and an agent that is newer than \
-             0.1.3; {UPGRADE}"
-        )));
-    }
-    if !condition.clock.is_none() {
-        tracing::warn!(
-            "{}: with this old agent, a wait for a time of day can outlast `clock-skew`; {UPGRADE}",
-            member.id
-        );
+    if !agent.hello.traces_calls && (condition.is_stalled() || condition.is_out_of_memory) {
+        return Err(member.failed("`disk-stall` and `oom: true` need an x86_64 machine"));
     }
     Ok(())
 }
@@ -509,9 +488,6 @@ impl Network for Kubernetes {
         })
     }
 
-    fn has_old_agent(&self, _node: &NodeId) -> bool {
-        self.handle.up().is_ok_and(|target| target.network.has_old_agents.load(Ordering::Acquire))
-    }
 
     fn agent<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<Arc<Agent>>> {
         Box::pin(async { Agents::running(&*self.handle.up().ok()?.context, node).await })

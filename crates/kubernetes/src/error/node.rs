@@ -63,8 +63,6 @@ pub(crate) enum NodeError {
     ImageFixed(ChangeError),
     #[error("its pod has `restartPolicy: Never`, so it would not start again")]
     NoRestart,
-    #[error("its agent of version {0} cannot keep it ready; build the agent's image again")]
-    OldAgent(String),
     #[error("its machine is lost")]
     MachineLost,
     #[error("no port for it here: {0}")]

@@ -96,11 +96,6 @@ impl Member {
         context: &Context,
         state: &mut NodeState,
     ) -> Result<(), String> {
-        if let Some(agent) = state.agents.network.alive()
-            && !agent.hello.keeps_ready
-        {
-            return Err(NodeError::OldAgent(agent.hello.version.clone()).to_string());
-        }
         if state.kill_readiness.is_none() {
             self.prepare_kill(context, state).await;
         }
@@ -116,9 +111,9 @@ impl Member {
         self.record_fact(ClusterFact::NotImitated(text));
     }
 
-    /// Lets the kubelet's probes succeed during the pod's next silence, if its agent can do that.
+    /// Lets the kubelet's probes succeed during the pod's next silence, if it has an agent.
     pub async fn keep_ready(&self, state: &mut NodeState) -> Result<(), TargetError> {
-        if !state.agents.network.alive().is_some_and(|agent| agent.hello.keeps_ready) {
+        if state.agents.network.alive().is_none() {
             return Ok(());
         }
         let sources = machine_addresses(state);

@@ -19,8 +19,6 @@ pub(crate) struct PodNetwork {
     pub routing: Arc<Routing>,
     /// Whether every pod needs a network agent.
     pub needs_agents: AtomicBool,
-    /// See `Network::has_old_agent`. All agents have the same image.
-    pub has_old_agents: AtomicBool,
 }
 
 impl PodNetwork {

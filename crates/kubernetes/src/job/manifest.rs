@@ -221,7 +221,6 @@ fn environment(drill: &DrillManifest) -> Vec<String> {
         let source = format!("{{secretKeyRef: {{name: {name}, key: {key}}}}}");
         env.push(format!("{{name: {key}, valueFrom: {source}}}"));
     }
-    // Variables instead of options, because the image may have an earlier release.
     if !schedule.is_empty() {
         let field = quoted(&format!("metadata.labels['{JOB_LABEL}']"));
         env.push(format!("{{name: {JOB_NAME}, valueFrom: {{fieldRef: {{fieldPath: {field}}}}}}}"));

@@ -35,9 +35,6 @@ impl fmt::Display for LineError {
     }
 }
 
-/// The former name of [`LineError`].
-#[deprecated(note = "use `LineError`")]
-pub type Wrong = LineError;
 
 /// A history that cannot be read.
 #[derive(Debug, thiserror::Error)]

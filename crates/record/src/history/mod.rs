@@ -57,7 +57,3 @@ pub use record::{
 pub use sample::{Sample, SampleValue};
 pub use time::{LoadClock, Time};
 
-// A re-export, because `use Standing::Full` does not work with a type alias.
-#[deprecated(note = "use `MemberStatus`")]
-#[doc(hidden)]
-pub use record::MemberStatus as Standing;

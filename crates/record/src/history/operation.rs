@@ -168,11 +168,6 @@ impl Outcome {
         }
     }
 
-    /// The former name of [`Outcome::has_same_data`].
-    #[deprecated(note = "use `has_same_data`")]
-    pub fn says_the_same(&self, other: &Outcome) -> bool {
-        self.has_same_data(other)
-    }
 }
 
 /// The purpose of an operation.

@@ -40,9 +40,4 @@ impl Noticed {
         }
     }
 
-    /// The former name of [`Noticed::describe`].
-    #[deprecated(note = "use `describe`")]
-    pub fn words(&self) -> String {
-        self.describe()
-    }
 }

@@ -333,17 +333,7 @@ impl MemberStatus {
         }
     }
 
-    /// The former name of [`MemberStatus::describe`].
-    #[deprecated(note = "use `describe`")]
-    pub fn words(&self) -> String {
-        self.describe()
-    }
 
-    /// The former name of [`MemberStatus::eq_ignoring_digits`].
-    #[deprecated(note = "use `eq_ignoring_digits`")]
-    pub fn says_as(&self, other: &MemberStatus) -> bool {
-        self.eq_ignoring_digits(other)
-    }
 }
 
 /// The duration of the load. All operations of [`super::Stage::Load`] start within it.

@@ -303,7 +303,8 @@ pub struct Traffic {
     pub reset_by_host: BTreeSet<u32>,
     /// Those of the silent faults after which a Docker host has reset the connections of the drill's clients.
     pub reset_for_clients: BTreeSet<u32>,
-    /// Those of the faults whose packets an agent of 0.1.2 or earlier has dropped or refused.
+    /// Those of the faults whose packets an agent of 0.1.2 or earlier has dropped or refused. Only runs up
+    /// to 0.1.5 have them.
     pub by_old_agents: BTreeSet<u32>,
     /// Whether the clients sent HTTP requests, and had got no cookie at the first fault.
     pub has_no_cookies: bool,

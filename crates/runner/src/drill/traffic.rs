@@ -132,10 +132,6 @@ impl<'a> TrafficRecorder<'a> {
         if silent().any(|(node, _)| self.uses_published_port(node)) {
             self.record(TrafficObservation::ResetForClients(fault));
         }
-        let mut cut = conditions.iter().filter(|(_, condition)| condition.links.stops_packets());
-        if cut.any(|(node, _)| network.has_old_agent(node)) {
-            self.record(TrafficObservation::OldAgent(fault));
-        }
     }
 
     /// Records how the target makes the rest of a fault milder than the real event.

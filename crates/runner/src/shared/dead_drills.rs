@@ -105,7 +105,6 @@ impl Healer {
     /// Whether waiting may change the state of an entry to dead. Also announces the wait.
     pub(super) fn is_uncertain(&mut self, scope: &Scope, entry: &DrillEntry, state: State) -> bool {
         let why = match state {
-            _ if entry.revision == 0 => return false, // its renewals cannot be seen
             State::Healing => "waiting for the watchdog of a dead drill",
             State::Running if !entry.is_in_sight() => {
                 "waiting to see whether this drill still runs"

@@ -53,7 +53,7 @@ pub struct DrillEntry {
     pub changes: Vec<Change>,
     /// The lock names of all its nodes.
     pub(super) members: BTreeSet<String>,
-    /// Grows with each write. 0: an earlier release wrote the entry.
+    /// Grows with each write.
     pub(super) revision: u64,
     /// Where its PIDs are valid.
     pub(super) origin: Origin,
@@ -148,14 +148,6 @@ impl DrillEntry {
         let process = |pid, started| {
             if self.is_in_sight() { journal::process_state(pid, started) } else { Runner::Unknown }
         };
-        if self.revision == 0 && !has_expired {
-            // An earlier release names only its journal.
-            return match self.journal() {
-                Some((_, found)) if found.open.is_empty() => State::Dead,
-                Some(_) => State::Healing,
-                None => State::Running,
-            };
-        }
         if !has_expired && process(self.pid, self.started) != Runner::Dead {
             return State::Running;
         }
@@ -208,18 +200,15 @@ impl DrillEntry {
         all.flatten()
     }
 
-    /// Its text in a store. Earlier releases delete an entry that has expired, so one with changes never does for them.
+    /// Its text in a store.
     pub(super) fn encode(&self) -> String {
-        let mut object = serde_json::to_value(self).unwrap_or_default();
-        if !self.changes.is_empty() {
-            object["lock_expires"] = std::mem::replace(&mut object["expires"], i64::MAX.into());
-        }
-        object.to_string()
+        serde_json::to_string(self).unwrap_or_default()
     }
 
     /// An entry that cannot be read counts as that of a dead drill of all nodes.
     pub(super) fn decode(id: &str, text: &str) -> DrillEntry {
         let object: serde_json::Value = serde_json::from_str(text).unwrap_or_default();
+        // Up to 0.1.5, an entry with changes had its expiry in this field.
         let expires = object.get("lock_expires").and_then(serde_json::Value::as_i64);
         match serde_json::from_value::<DrillEntry>(object) {
             Ok(entry) if entry.id == id => {
@@ -467,13 +456,14 @@ mod tests {
     }
 
     #[test]
-    fn earlier_releases_keep_changes_and_later_changes_are_kept() {
+    fn unknown_changes_and_the_expiry_of_released_entries_are_kept() {
         let changes =
             vec![Change::Manual("x".into()), Change::Unknown(serde_json::json!({"new": 1}))];
         let written = DrillEntry { changes, ..entry(-5) };
-        let text = written.encode();
-        assert_eq!(serde_json::from_str::<DrillEntry>(&text).unwrap().expires, i64::MAX);
-        assert_eq!(DrillEntry::decode("", &text), written);
+        assert_eq!(DrillEntry::decode("", &written.encode()), written);
+
+        let released = r#"{"id": "a", "expires": 9223372036854775807, "lock_expires": 7}"#;
+        assert_eq!(DrillEntry::decode("a", released).expires, 7);
     }
 
     #[test]

@@ -1,7 +1,4 @@
 //! Errors in selecting the nodes of a fault, and in planning.
-//!
-//! The messages of [`PlanError::BlastRadius`] and [`PlanError::UnsupportedCombination`] are also the reasons of omitted
-//! faults, so a change of their wording changes the digests of plans.
 
 use std::time::Duration;
 

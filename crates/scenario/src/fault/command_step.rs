@@ -18,7 +18,6 @@ use firedrill_record::quantity::Span;
 pub(crate) const LONG_TIMEOUT: Span = Span::secs(3_600);
 
 /// A step of `setup`, `initialize`, `tests`, `teardown`, a restore, a migration or a runbook.
-// The order of the fields, and which of them are left out, enter the digests of plans.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CommandStep {

@@ -7,9 +7,6 @@
 //! Conditions replace faults with an undo: overlapping faults combine, a retry is safe, and a heal applies the default
 //! condition.
 //!
-//! The description of a fault enters the digest of a plan and the record, so its wording must not change. That is why
-//! descriptions say "machine" for a Kubernetes node.
-//!
 //! To add a fault, put a struct with its parameters into the file of its family. Implement `PerNodeFault` if it affects
 //! each node separately, otherwise `effect` and `describe`. Then add a variant to [`Spec`] and to the record's
 //! `FaultKind`, and its name to `Spec::parts`.

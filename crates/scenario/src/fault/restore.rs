@@ -82,7 +82,7 @@ impl Serialize for CopyTarget {
 }
 
 /// The steps of a restore. Never empty.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Restore(pub Vec<At<CommandStep>>);
 
 /// The name of a step that has none.
@@ -109,18 +109,6 @@ impl Restore {
     }
 }
 
-/// Leaves out the fields without a value, as the digests of released plans do.
-impl Serialize for Restore {
-    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_seq(self.0.iter().map(|step| {
-            let mut step = serde_json::json!(step);
-            if let Some(fields) = step.as_object_mut() {
-                fields.retain(|_, value| !value.is_null());
-            }
-            step
-        }))
-    }
-}
 
 impl JsonSchema for Restore {
     fn schema_name() -> Cow<'static, str> {

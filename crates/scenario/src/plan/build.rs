@@ -534,7 +534,7 @@ impl<'a> Builder<'a> {
 
     fn written(&self, spec: &At<Spec>) -> Result<StoredSpec, FaultError> {
         let mut fault = spec.value.clone();
-        // Only sites have another default, and the digests of other plans include it.
+        // The stored plan names the default, except that of sites, which depends on the site.
         if let Spec::DatacenterLoss(loss) = &mut fault
             && self.scenario.target.kind() != crate::TargetKind::Sites
         {

@@ -10,9 +10,6 @@
 //! [`build()`] receives a function that says what the target can do. There is no `Target::supports`, because planning
 //! needs the answer before a target exists: from a temporary agent, and only if the plan shapes links.
 //!
-//! Everything in a [`Plan`] except line numbers enters its [digest](Plan::digest), including the descriptions of
-//! faults. Their wording must therefore stay the same between releases.
-//!
 //! May use `error`, `system`, `fault`, `source` and `sections`.
 
 mod admit;

@@ -74,10 +74,6 @@ impl Network for Sites {
         })
     }
 
-    fn has_old_agent(&self, node: &NodeId) -> bool {
-        let Ok((site, name)) = self.find(node) else { return false };
-        site.target.network().is_some_and(|network| network.has_old_agent(&name))
-    }
 
     fn reveals_silent_end(&self, node: &NodeId) -> bool {
         let is_container =

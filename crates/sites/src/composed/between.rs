@@ -304,9 +304,6 @@ impl Between {
     ) -> Result<(), Unsupported> {
         let Some(agent) = self.agent(node).await else { return Ok(()) };
         let faulted: Vec<_> = pairs.iter().filter(|(from, _)| *from == site).collect();
-        if !agent.hello.knows_gateways && !faulted.is_empty() {
-            return Err(Unsupported::OldAgent(node.clone()));
-        }
 
         let mut tests = vec![];
         for (to, destination) in self.layout.destinations.iter().enumerate() {

@@ -1,6 +1,5 @@
 //! Why a fault cannot be applied between sites.
 
-use firedrill_agent::control::UPGRADE;
 use firedrill_record::inventory::NodeId;
 
 /// A fault that the sites cannot have.
@@ -47,6 +46,4 @@ pub(super) enum Unsupported {
          at which other sites reach that site, in front of its NAT"
     )]
     OwnAddress(String, NodeId),
-    #[error("the agent of {0} is too old for faults between sites; {UPGRADE}")]
-    OldAgent(NodeId),
 }

@@ -20,7 +20,7 @@ use crate::cli::display::output;
 use crate::cli::exit::Exit;
 use crate::cli::terminal;
 use crate::cli::{CliError, UsageError, runner};
-use firedrill_agent::control::{UPGRADE, VERSION};
+use firedrill_agent::control::VERSION;
 use firedrill_core::runtime::{self, Runtime};
 use firedrill_core::secret::Secret;
 use firedrill_core::secret::files;
@@ -138,6 +138,13 @@ fn run_job(
             }
         };
 
+        // The drill waits for its first heartbeat, so it has changed nothing yet.
+        if let Err(error) = check_version(&job).await {
+            if let Err(left) = job.remove().await {
+                terminal::say(&left.to_string());
+            }
+            return Err(error.into());
+        }
         let paths = PathMap::of(&prepared, &args.out).without(&references);
         let heartbeats = runtime::spawn(job.heartbeats());
         let start = generator_pods.as_ref().map(|pods| job.start_generators(pods));
@@ -169,6 +176,17 @@ fn run_job(
         }
         watched
     })
+}
+
+/// Refuses an image with another version of firedrill. If the pod does not answer, its output shows why.
+async fn check_version(job: &Job) -> Result<(), UsageError> {
+    let output = job.run(&["/firedrill", "-V"]).await.unwrap_or_default();
+    match String::from_utf8_lossy(&output).split_whitespace().nth(1) {
+        Some(found) if found != VERSION => {
+            Err(UsageError::ImageVersion(firedrill_report::plain(found).into()))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Reads and plans the scenario, and resolves its secrets.
@@ -360,10 +378,6 @@ async fn fetch_records(job: &Job, args: &RunArgs, paths: &PathMap) -> Result<(),
     terminal::data(&paths.localize(&stdout))?;
     if let Some(report) = report {
         let report: Document = serde_json::from_slice(&report).map_err(|e| failed(e.into()))?;
-        if report.firedrill != VERSION {
-            let old = firedrill_report::plain(&report.firedrill);
-            terminal::say(&format!("warning: the image has firedrill {old}; {UPGRADE}"));
-        }
         metrics::update(args.metrics.as_deref(), &report.runs)?;
     }
     // Lets the job end now that the copy is complete. If this fails, the removal of the job ends it.

@@ -27,10 +27,6 @@ impl NodeNetwork {
         wiring.collector.receivers.add(wiring.node, &wiring.place.addresses, &self.calls);
         if rules == self.intercepted {
             return Ok(());
-        } else if !agent.hello.intercepts {
-            return Err(ControlError::NoInterception);
-        } else if rules.decryption.is_some() && !agent.hello.decrypts {
-            return Err(ControlError::NoDecryption);
         }
         wiring.collector.follow(wiring.node, agent);
         let held = agent.request(Order::Intercept(rules.clone())).await;

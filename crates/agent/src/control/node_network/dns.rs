@@ -57,10 +57,6 @@ impl NodeNetwork {
                     return refuted(format!("cannot look up `{plain}`: {cause}"));
                 }
             };
-            let mut all =
-                replaced.iter().chain([requested]).filter_map(|dns| dns.resolution(plain));
-            let is_faulted =
-                is_faulted.unwrap_or_else(|| all.any(|fault| shows_fault(fault, &how)));
             let text =
                 format!("{} after {}", describe(plain, &how), ms(Duration::from_nanos(took)));
             judge(text, fault, &how, is_faulted)

@@ -74,7 +74,7 @@ impl Receivers {
     }
 
     async fn read(&self, id: &NodeId, node: NetworkNode, is_last: bool) -> Option<Report> {
-        let agent = node.agent.filter(|agent| agent.hello.receives)?;
+        let agent = node.agent?;
         let (rules, callers) =
             self.0.lock().get_mut(id)?.order_for(&agent, &node.place.addresses)?;
         let answer =

@@ -266,10 +266,6 @@ impl NodeNetwork {
         if self.held == links && !self.stale {
             return Ok(());
         }
-        let shapes_ports = |fault: &LinkFault| !fault.ports.is_empty() && fault.link != Link::CUT;
-        if !agent.hello.shapes_ports && links.iter().any(shapes_ports) {
-            return Err(ControlError::NoPortFaults);
-        }
         let held = agent.request(Order::Hold(links.clone())).await;
         held.map_err(|cause| ControlError::LinkFaults(cause.into()))?;
         self.held = links;

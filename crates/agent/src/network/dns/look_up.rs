@@ -49,7 +49,7 @@ pub(in crate::network) async fn look_up(name: &str, wait: Duration) -> Result<Do
         }
     }
     let took = u64::try_from(started_at.elapsed().as_nanos()).unwrap_or(u64::MAX);
-    Ok(Done::LookedUp { how: outcome, took, is_faulted: Some(is_faulted) })
+    Ok(Done::LookedUp { how: outcome, took, is_faulted })
 }
 
 /// Queries the resolvers in order until one gives a definitive answer. Each resolver gets an equal share of the

@@ -64,7 +64,7 @@ fn oom_kills_in(file: &Path) -> Option<u64> {
 }
 
 /// Lets a process allocate more than `limit`. Blocks until the process has ended; fails if it survives.
-pub fn fill_memory(process: i32, limit: Bytes) -> Result<(), TraceError> {
+fn fill_memory(process: i32, limit: Bytes) -> Result<(), TraceError> {
     if !IS_SUPPORTED {
         return Err(TraceError::Architecture(std::env::consts::ARCH));
     }

@@ -28,7 +28,7 @@ use super::protocol::TracedCalls;
 use firedrill_core::condition::{ClockSkew, Stall};
 
 pub(super) use self::call::IS_SUPPORTED;
-pub(super) use self::memory_fill::{count_oom_kills, fill_largest_process, fill_memory};
+pub(super) use self::memory_fill::{count_oom_kills, fill_largest_process};
 pub(super) use self::tracer::find_waiting_process;
 pub use self::tracer::run_tracer;
 pub(super) use self::tracing::{Tracing, is_tracer};

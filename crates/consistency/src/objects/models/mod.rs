@@ -3,7 +3,6 @@
 mod bounds;
 mod calls;
 mod containers;
-mod deprecated;
 mod describe;
 mod list;
 mod log;
@@ -17,7 +16,6 @@ mod text;
 pub use bounds::{OutOfBounds, find_out_of_bounds};
 pub use calls::{ContainerCall, Found, LogCall};
 pub use containers::{Container, Priority, Queue, Stack, judge_priority, judge_queue, judge_stack};
-pub use deprecated::*;
 pub use describe::Describe;
 pub use log::{Log, judge_log};
 pub use numbers::{Counter, CounterCall, Mutex, MutexCall, Semaphore, SemaphoreCall};

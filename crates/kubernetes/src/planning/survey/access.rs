@@ -51,15 +51,6 @@ impl Survey {
 
     /// All permissions that a drill needs.
     pub fn permissions(&self, faults: &[FaultNeeds]) -> Vec<Permission> {
-        self.permissions_for(faults, &|kind| kind == Kind::StatefulSet.name())
-    }
-
-    /// `keeps_name`: whether an owner of this kind replaces a pod under its name, so that permissions can name it.
-    fn permissions_for(
-        &self,
-        faults: &[FaultNeeds],
-        keeps_name: &dyn Fn(&str) -> bool,
-    ) -> Vec<Permission> {
         let home = NamespaceId::new(&self.which.namespace);
         let mut namespaces = vec![&home];
         namespaces.extend(self.pods.namespaces().into_iter().filter(|other| **other != home));
@@ -67,7 +58,7 @@ impl Survey {
         let mut all = vec![];
         for namespace in &namespaces {
             let faults = self.faults_at(namespace, faults);
-            let permissions = self.namespace_permissions(namespace, &faults, keeps_name);
+            let permissions = self.namespace_permissions(namespace, &faults);
             all.extend(self.scope_to(namespace, permissions));
         }
         // The permissions of the namespaces above include those for an entry point there.
@@ -149,14 +140,13 @@ impl Survey {
         &self,
         namespace: &NamespaceId,
         faults: &[(String, Condition)],
-        keeps_name: &dyn Fn(&str) -> bool,
     ) -> Vec<Permission> {
         let workloads = self.found_at(namespace).filter_map(|found| found.origin.workload.as_ref());
         let has_relays = self.needs.uses_relays && namespace.name == self.which.namespace;
         let entry_point =
             self.needs.entry_point.iter().filter(|entry| entry.namespace == *namespace);
         let has_names =
-            workloads.clone().all(|(kind, _)| keeps_name(kind)) && !self.needs.judges_scaling;
+            workloads.clone().all(|(kind, _)| kind == Kind::StatefulSet.name()) && !self.needs.judges_scaling;
         let changed = self.changed_controllers.iter().filter(|id| id.namespace == *namespace);
         let mut required = permissions::required_permissions(&DrillFacts {
             selectors: self.pods.selectors_at(namespace),
@@ -195,7 +185,7 @@ impl Survey {
         let may_evict = required.iter().any(|one| one.subresource == "eviction");
         if self.needs.drains && !may_evict && self.found_at(namespace).next().is_some() {
             let purpose = "to drain the other nodes of a Kubernetes node";
-            advised.push(Permission::new("create", "", "pods/eviction", purpose).advised());
+            required.push(Permission::new("create", "", "pods/eviction", purpose));
         }
         merged(required, advised)
     }
@@ -210,12 +200,11 @@ impl Survey {
     ) -> Result<Vec<String>, Refused> {
         let cluster = cluster::connect(&self.which).await?;
         let namespace = &self.which.namespace;
-        // The roles of earlier releases name the pods of all owners except a Deployment.
-        let permissions = self.permissions_for(faults, &|kind| kind != Kind::Deployment.name());
+        let permissions = self.permissions(faults);
         let missing = missing_permissions(&cluster, &permissions).await?.into_iter();
         let (missing_optional, missing): (Vec<_>, Vec<_>) = missing.partition(|one| one.optional);
         if !missing.is_empty() {
-            let roles = roles(&self.permissions(faults), role, namespace);
+            let roles = roles(&permissions, role, namespace);
             let namespace = namespace.clone();
             return Err(SetupError::MissingPermissions { missing, namespace, roles }.into());
         }

@@ -26,8 +26,6 @@ use std::path::Path;
 
 use super::encoding::Text;
 use super::error::Malformed;
-#[allow(deprecated)]
-pub use super::error::Wrong;
 pub use super::error::{ForeignError, LineError, Unused};
 #[doc(hidden)]
 pub use super::error::{check_times, unknown_format};
@@ -121,11 +119,6 @@ impl<'a> Source<'a> {
         self.text.fill_buf().unwrap_or_default()
     }
 
-    /// The former name of [`Source::peek`].
-    #[deprecated(note = "use `peek`")]
-    pub fn begin(&mut self) -> &[u8] {
-        self.peek()
-    }
 
     /// Reads operations. `format`: `None` detects the format.
     pub fn operations(mut self, format: Option<Format>) -> Result<Foreign, ForeignError> {

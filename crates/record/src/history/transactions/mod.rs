@@ -19,8 +19,6 @@ use std::collections::{HashMap, HashSet};
 use std::fmt;
 
 use super::error::Malformed;
-#[allow(deprecated)]
-pub use super::error::Wrong;
 use super::error::unknown_format;
 pub use super::error::{LineError, Unused};
 use super::events::edn::is_event;
@@ -209,11 +207,6 @@ impl Transactions {
         }
     }
 
-    /// The former name of [`Transactions::set_initial_value`].
-    #[deprecated(note = "use `set_initial_value`")]
-    pub fn begin_with(&mut self, value: i64) {
-        self.set_initial_value(value);
-    }
 
     /// Returns the number of transactions.
     pub fn len(&self) -> usize {

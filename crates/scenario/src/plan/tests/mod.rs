@@ -224,7 +224,7 @@ fn seeds_give_different_plans_and_digests() {
 fn plan_round_trips_through_json() {
     let mut plan = plan(MIXED, 7).unwrap();
     let text = serde_json::to_string(&plan).unwrap();
-    // These are not stored, because they would change the digests of released plans.
+    // Only the drill needs these, so they are not stored.
     for fault in &mut plan.faults {
         fault.has_default_how = false;
         fault.series = None;
