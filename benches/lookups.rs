@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use axum::extract::{Path as Id, State};
 use axum::routing::{get, post};
-use firedrill::history::Stage;
-use firedrill::history::run::{Run, find_history};
+use firedrill::history::run::find_history;
+use firedrill::history::{Record, Stage};
 use parking_lot::Mutex;
 
 /// Three of four operations are writes.
@@ -66,7 +66,7 @@ fn main() -> Result<()> {
         let memory = drill(folder.path())?;
         let mut runs = fs::read_dir(folder.path().join("reports"))?.flatten();
         let history = runs.find_map(|run| find_history(&run.path())).ok_or("no record")?;
-        let operations = Run::read(&history)?.record.operations;
+        let operations = Record::read(&history)?.operations;
         let lookups: Vec<_> = operations.iter().filter(|o| o.stage == Stage::Final).collect();
         let (first, last) = lookups.first().zip(lookups.last()).ok_or("no lookups")?;
         println!(

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use firedrill::history::run::{Run, find_history};
+use firedrill::history::run::find_history;
 use firedrill::history::{Operation, Record, Stage, Time, file};
 use firedrill::inventory::{Inventory, Node};
 
@@ -98,7 +98,7 @@ fn main() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join(SOURCE);
     let (folder, large) = (folder.path(), folder.path().join("large"));
-    let mut record = Run::read(&find_history(&source).ok_or("no history")?)?.record;
+    let mut record = Record::read(&find_history(&source).ok_or("no history")?)?;
     [5, 50]
         .into_iter()
         .try_for_each(|megabytes| logs(folder, &source, record.clone(), megabytes))?;

@@ -1,11 +1,12 @@
 //! Drills Matrix Synapse with `scenarios/matrix`, and compares the report with the tables of both databases.
 
 mod long {
+    use firedrill::history::Record;
     use std::collections::BTreeSet;
     use std::path::PathBuf;
     use std::process::{Command, Stdio};
 
-    use firedrill::history::run::{Run, find_history};
+    use firedrill::history::run::find_history;
     use firedrill::history::{Call, Key, Operation, Outcome, Reply, Stage};
     use firedrill_testkit::{Home, RunOutput, eventually, ports, repository};
     use rustix::process::Signal;
@@ -93,8 +94,8 @@ mod long {
     /// Asserts that the report has exactly the acknowledged messages as lost that the promoted standby lacks, and that
     /// the old primary has them. Returns their number.
     fn assert_agrees_with_databases(home: &Home) -> usize {
-        let run = Run::read(&find_history(&home.run_folder()).unwrap()).unwrap();
-        let operations = &run.record.operations;
+        let run = Record::read(&find_history(&home.run_folder()).unwrap()).unwrap();
+        let operations = &run.operations;
         let acknowledged: BTreeSet<_> =
             operations.iter().filter_map(acknowledged_element).collect();
         let read: BTreeSet<_> = operations.iter().flat_map(final_elements).collect();

@@ -127,8 +127,9 @@ fn nothing_remains_after_sigkill_during_a_rollout() {
 }
 
 mod long {
+    use firedrill::history::Record;
     use firedrill::history::Time;
-    use firedrill::history::run::{Run, find_history};
+    use firedrill::history::run::find_history;
     use firedrill_testkit::witness::Witness;
 
     use super::*;
@@ -143,8 +144,8 @@ mod long {
             let witness = Witness::start_writer(&home, "chat");
             let output =
                 home.run_command(command(&home, "scenarios/chat-api/new-format.yaml", &settings));
-            let run = Run::read(&find_history(&home.runs().pop().unwrap()).unwrap()).unwrap();
-            let origin: jiff::Timestamp = run.record.header.began.parse().unwrap();
+            let run = Record::read(&find_history(&home.runs().pop().unwrap()).unwrap()).unwrap();
+            let origin: jiff::Timestamp = run.header.began.parse().unwrap();
             let seen = witness.end_writer(origin.as_duration().as_secs_f64());
             let [start, end] = [run.deploys[0].from, run.deploys.last().unwrap().to]
                 .map(|at| at.since(Time::ZERO));

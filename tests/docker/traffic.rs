@@ -2,7 +2,8 @@
 
 use std::process::Command;
 
-use firedrill::history::run::{Run, find_history};
+use firedrill::history::Record;
+use firedrill::history::run::find_history;
 use firedrill::history::traffic::Party;
 use firedrill_testkit::Home;
 use firedrill_testkit::containers::{docker, engine};
@@ -94,7 +95,7 @@ fn faults_have_the_traffic_that_they_matched_and_a_silent_group_is_inconclusive(
     let names = ["1_matched_bytes", "2_matched_queries", "3_matched_queries", "4_matched_bytes"];
     let has_matched = names.map(|name| figures[format!("fault{name}")].as_f64().unwrap() > 0.0);
     assert_eq!(has_matched, [true, true, false, false], "the proofs do not count: {figures}");
-    let run = Run::read(&find_history(&home.run_folder()).unwrap()).unwrap();
+    let run = Record::read(&find_history(&home.run_folder()).unwrap()).unwrap();
     let routes = run.traffic.all().flows().into_keys().filter(|r| r.server.node().is_some());
     let routes = routes.map(|route| (route.caller.clone(), route.server.to_string(), route.port));
     let expected = [(Party::Clients, "api"), (Party::Node("api".into()), "db")];

@@ -66,9 +66,9 @@ fn any_autoscaler_is_judged_and_scaling_down_is_no_death() {
 }
 
 mod long {
+    use firedrill::history::Record;
     use std::process::Command;
 
-    use firedrill::history::run::Run;
     use firedrill_testkit::lab::scripts;
     use firedrill_testkit::wait_up_to;
     use jiff::Timestamp;
@@ -97,8 +97,8 @@ mod long {
     fn times_of_a_horizontal_pod_autoscaler_agree_with_the_cluster() {
         let Some(members) = autoscaled(5) else { return };
         println!("{}", run(&members).expect(0, &["web had 5 ready nodes", "back at 3"]).out);
-        let run = Run::read(&members.home.run_folder().join("history.jsonl.zst")).unwrap();
-        let began: Timestamp = run.record.header.began.parse().unwrap();
+        let run = Record::read(&members.home.run_folder().join("history.jsonl.zst")).unwrap();
+        let began: Timestamp = run.header.began.parse().unwrap();
         let events = members.get("events");
         let time_of = |is_wanted: &dyn Fn(&Value) -> bool| {
             let times = items(&events)

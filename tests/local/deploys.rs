@@ -70,11 +70,12 @@ fn same_version_is_a_rolling_replacement() {
 }
 
 mod long {
+    use firedrill::history::Record;
     use std::time::Duration;
 
     use firedrill::history::Time;
     use firedrill::history::deploys::DeployStep;
-    use firedrill::history::run::{Run, find_history};
+    use firedrill::history::run::find_history;
     use firedrill_testkit::RunOutput;
     use firedrill_testkit::witness::{ObservedWrites, Witness};
 
@@ -106,8 +107,8 @@ mod long {
         let file = format!("scenarios/deploy/{protocol}.yaml");
         let witness = Witness::start_writer(home, protocol);
         let output = home.run_command(command(home, &file, &[&announce, setting]));
-        let run = Run::read(&find_history(&home.runs().pop().unwrap()).unwrap()).unwrap();
-        let origin: jiff::Timestamp = run.record.header.began.parse().unwrap();
+        let run = Record::read(&find_history(&home.runs().pop().unwrap()).unwrap()).unwrap();
+        let origin: jiff::Timestamp = run.header.began.parse().unwrap();
         let times = |step: &DeployStep| [step.from, step.to].map(|at| at.since(Time::ZERO));
         (
             output,

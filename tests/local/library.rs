@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use firedrill::history::run::{Run, Stage, find_history};
+use firedrill::history::Record;
+use firedrill::history::run::{Stage, find_history};
 use firedrill::report::Status;
 use firedrill::runner::consent::Programs;
 use firedrill::runner::record::Recorder;
@@ -50,8 +51,8 @@ fn record_is_rebuilt_from_the_events_of_a_commanded_drill() {
         .block_on(async { tokio::join!(runner.run(&prepared, options, &mut commands), control) });
     assert_eq!(report.verdict, Status::Pass, "{report:#?}");
 
-    let recorded = Run::read(&find_history(&home.run_folder()).unwrap()).unwrap();
-    let pause = &recorded.record.faults[1];
+    let recorded = Record::read(&find_history(&home.run_folder()).unwrap()).unwrap();
+    let pause = &recorded.faults[1];
     for change in [&pause.injected, &pause.healed].map(|change| change.as_ref().unwrap()) {
         assert!(change.unproven.is_none() && change.evidence[0].node.as_str() == "n2", "{pause:?}");
     }
@@ -73,11 +74,11 @@ fn record_is_rebuilt_from_the_events_of_a_commanded_drill() {
         .map(|step| (step.command.as_str(), step.ended_at.is_some()))
         .collect();
     assert_eq!(steps, [("echo a", true), ("echo b", true)]);
-    assert!(recorded.record.operations.len() > 50);
+    assert!(recorded.operations.len() > 50);
 
     let EventKind::Started(start) = &events[0].kind else { panic!("{:?}", events[0]) };
     let copy = tempfile::tempdir().unwrap();
     let mut recorder = Recorder::create(copy.path(), start).unwrap();
     events.into_iter().for_each(|event| recorder.write(event));
-    assert_eq!(Run::read(&find_history(copy.path()).unwrap()).unwrap(), recorded);
+    assert_eq!(Record::read(&find_history(copy.path()).unwrap()).unwrap(), recorded);
 }

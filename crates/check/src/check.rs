@@ -84,7 +84,6 @@ pub use firedrill_judge::{
 
 use crate::catalogue::{Entry, entries};
 use crate::history::Record;
-use crate::history::run::Run;
 
 /// Lists all checks with their parameters.
 pub fn catalogue() -> Vec<Entry> {
@@ -112,16 +111,16 @@ pub fn judge_allowed(
 ) -> Judgement {
     let unscoped = |(spec, line): &(Spec, _)| ScopedCheck::new(spec.clone(), Scope::All, *line);
     let checks: Vec<_> = checks.iter().map(unscoped).collect();
-    judge_run(&Run::from(record.clone()), &checks, budget, refuse)
+    judge_run(&record.clone(), &checks, budget, refuse)
 }
 
 /// Like [`judge_allowed`], with checks that may be limited to a group or to a kind of operation.
 pub fn judge_run(
-    run: &Run,
+    record: &Record,
     checks: &[ScopedCheck],
     budget: Budget,
     refuse: &dyn Fn(&Spec) -> Option<String>,
 ) -> Judgement {
     let checks: Vec<_> = checks.iter().cloned().map(RunCheck::Record).collect();
-    judge_all(run, &checks, budget, refuse)
+    judge_all(record, &checks, budget, refuse)
 }

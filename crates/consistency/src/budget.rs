@@ -100,9 +100,6 @@ impl Budget {
         Budget { memory: self.memory.map(|bytes| bytes / parts.max(1)), ..self }
     }
 
-
-
-
     /// Limits the steps to `steps`, unless there is a time limit.
     pub(super) fn with_default_steps(self, steps: u64) -> Budget {
         if self.time.is_some() { self } else { self.up_to(steps) }

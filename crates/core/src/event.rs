@@ -30,7 +30,7 @@ use firedrill_record::history::scaling::SizeSample;
 use firedrill_record::history::spared::Spared;
 use firedrill_record::history::traffic::TrafficObservation;
 use firedrill_record::history::{
-    End, FaultSpan, Header, LoadSpan, NodeEvent, Outcome, Sample, SampleValue, Steady, Time,
+    End, Fact, FaultSpan, Header, LoadSpan, NodeEvent, Outcome, Sample, SampleValue, Steady, Time,
 };
 use firedrill_record::inventory::{Inventory, NodeId};
 use firedrill_record::quantity::Ratio;
@@ -92,6 +92,8 @@ pub enum EventKind {
     },
     /// A sample of a probe, or a fact about the probe.
     Sample(Sample),
+    /// A fact about the load, a fault or a probe.
+    Fact(Fact),
     /// The system is not in its steady state when the first fault is due. The faults wait for it.
     NotSteadyYet {
         /// The measurements.

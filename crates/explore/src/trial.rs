@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::{Schedule, Space};
 use firedrill_judge::key_figures::{Figure, Metric};
 use firedrill_judge::{CaseKind, Code};
-use firedrill_record::history::run::Run;
+use firedrill_record::history::Record;
 use firedrill_record::history::traffic::Party;
 use firedrill_report::{CaseReport, RunReport, Status};
 
@@ -156,18 +156,17 @@ impl Failure {
 
 /// See [`Trial::served`]. It leaves out the second half of the fault, whose operations may only have waited for the
 /// heal.
-fn served(run: &Run) -> Option<f64> {
-    let fault = run.record.faults.first()?;
+fn served(record: &Record) -> Option<f64> {
+    let fault = record.faults.first()?;
     let from = fault.injected.as_ref()?.effective;
     let heal = fault.healed.as_ref()?.issued;
     let mut kinds = BTreeMap::<_, [f64; 2]>::new();
-    for operation in run
-        .record
+    for operation in record
         .operations
         .iter()
         .filter(|o| (from..from + heal.since(from) / 2).contains(&o.invoked))
     {
-        let [ok, all] = kinds.entry(run.operation_name(&operation.call)).or_default();
+        let [ok, all] = kinds.entry(record.operation_name(&operation.call)).or_default();
         *ok += f64::from(operation.outcome.is_ok() && operation.returned < Some(heal));
         *all += 1.0;
     }
@@ -196,8 +195,8 @@ impl Trial {
     }
 
     /// Adds what only the record of its run has.
-    pub fn add_run(&mut self, space: &Space, run: &Run) {
-        self.served = served(run);
+    pub fn add_run(&mut self, space: &Space, record: &Record) {
+        self.served = served(record);
         let group = |party: &Party| {
             let node = party.node()?;
             space
@@ -207,7 +206,7 @@ impl Trial {
                 .find(|(_, nodes)| nodes.contains(node))
                 .map(|(name, _)| name.clone())
         };
-        let routes = run.traffic.all().flows().into_iter();
+        let routes = record.traffic.all().flows().into_iter();
         self.calls
             .extend(routes.filter_map(|(route, _)| group(&route.caller).zip(group(&route.server))));
     }

@@ -14,7 +14,6 @@ pub fn worker_count() -> usize {
     *PROCESSORS
 }
 
-
 /// Applies `work` to each item and returns the results in order.
 pub fn each<T: Send, R: Send>(items: Vec<T>, work: impl Fn(T) -> R + Sync + Send) -> Vec<R> {
     match items.len() {

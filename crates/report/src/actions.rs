@@ -2,8 +2,7 @@
 
 use firedrill_judge::actions::response;
 use firedrill_record::history::action::{Action, ActionKind};
-use firedrill_record::history::run::Run;
-use firedrill_record::history::{FaultKind, FaultSpan, NodeEvent, NodeEventKind, Time};
+use firedrill_record::history::{FaultKind, FaultSpan, NodeEvent, NodeEventKind, Record, Time};
 
 use crate::run::EventReport;
 
@@ -54,14 +53,14 @@ pub fn describe(action: &Action) -> String {
 }
 
 /// The actions as events of a report, with the times to detect and to mitigate.
-pub(crate) fn events(run: &Run) -> Vec<EventReport> {
-    if run.actions.is_empty() {
+pub(crate) fn events(record: &Record) -> Vec<EventReport> {
+    if record.actions.is_empty() {
         return vec![];
     }
     let actions =
-        run.actions.iter().map(|a| EventReport { at_s: a.at.as_secs_f64(), what: describe(a) });
-    let responses = run.record.faults.iter().flat_map(|fault| {
-        let times = response(run, fault);
+        record.actions.iter().map(|a| EventReport { at_s: a.at.as_secs_f64(), what: describe(a) });
+    let responses = record.faults.iter().flat_map(|fault| {
+        let times = response(record, fault);
         [("detect", times.time_to_detect), ("mitigate", times.time_to_mitigate)].map(
             |(verb, time)| {
                 let what = format!(
@@ -80,22 +79,22 @@ pub(crate) fn events(run: &Run) -> Vec<EventReport> {
 }
 
 /// The faults as they happened, each as an entry of a scenario's `faults`. Empty unless people have asked for one.
-pub(crate) fn faults_as_scenario(run: &Run) -> Vec<String> {
-    let record = &run.record;
+pub(crate) fn faults_as_scenario(record: &Record) -> Vec<String> {
     let has_request = record.faults.iter().any(|fault| !fault.is_planned());
     let Some(load) = record.load.filter(|_| has_request) else { return vec![] };
     let mut entries: Vec<(Time, String)> = vec![];
     for (index, fault) in record.faults.iter().enumerate() {
-        let (Some(text), Some(injected)) = (run.fault_texts.get(&fault.id), &fault.injected) else {
+        let (Some(text), Some(injected)) = (record.fault_texts.get(&fault.id), &fault.injected)
+        else {
             continue;
         };
         // The later restarts of a rolling one have no text.
         let rest = record.faults[index + 1..].iter();
-        let last = rest.take_while(|next| !run.fault_texts.contains_key(&next.id)).last();
+        let last = rest.take_while(|next| !record.fault_texts.contains_key(&next.id)).last();
         let at = injected.issued.since(load.began).as_secs_f64().round();
         let length = match &last.unwrap_or(fault).healed {
             Some(heal) if fault.kind().has_heal() && !fault.planned_for.is_zero() => {
-                let end = match starts_during(run, fault).last() {
+                let end = match starts_during(record, fault).last() {
                     Some(start) if fault.kind() != FaultKind::Crash => start.at,
                     _ => heal.issued,
                 };
@@ -111,13 +110,13 @@ pub(crate) fn faults_as_scenario(run: &Run) -> Vec<String> {
 }
 
 /// The starts of the nodes that a fault has ended, before its heal.
-pub(crate) fn starts_during<'a>(run: &'a Run, fault: &FaultSpan) -> Vec<&'a NodeEvent> {
+pub(crate) fn starts_during<'a>(record: &'a Record, fault: &FaultSpan) -> Vec<&'a NodeEvent> {
     let (Some(injected), Some(healed)) = (&fault.injected, &fault.healed) else { return vec![] };
     // A cluster replaces a pod at once, as the fault intends.
-    if !fault.kind().ends_processes() || run.record.header.layout().is_orchestrated(&fault.nodes) {
+    if !fault.kind().ends_processes() || record.header.layout().is_orchestrated(&fault.nodes) {
         return vec![];
     }
-    run.record
+    record
         .nodes
         .iter()
         .filter(|event| event.kind == NodeEventKind::Started && fault.nodes.contains(&event.node))

@@ -9,9 +9,8 @@ use serde::{Deserialize, Serialize};
 use firedrill_consistency::describe;
 use firedrill_judge::blame::{Blame, Kind, Period, Relation, overlap};
 use firedrill_judge::traffic::{KeptConnections, kept_connections};
-use firedrill_record::history::run::Run;
 use firedrill_record::history::traffic::{Party, Route};
-use firedrill_record::history::{FaultSpan, LoadClock, NodeEventKind, Stage, Time};
+use firedrill_record::history::{FaultSpan, LoadClock, NodeEventKind, Record, Stage, Time};
 use firedrill_record::inventory::NodeId;
 use firedrill_record::shorten;
 
@@ -33,17 +32,17 @@ pub struct BlameReport {
 }
 
 impl BlameReport {
-    pub(crate) fn new(run: &Run, blame: &Blame) -> BlameReport {
+    pub(crate) fn new(record: &Record, blame: &Blame) -> BlameReport {
         let named = blame.named();
         let victims: BTreeSet<_> = named.iter().flat_map(|fault| &fault.nodes).collect();
         let groups =
-            run.groups.iter().filter(|group| group.nodes.iter().any(|n| victims.contains(n)));
-        let paths = hidden_paths(run, blame, &victims);
+            record.groups.iter().filter(|group| group.nodes.iter().any(|n| victims.contains(n)));
+        let paths = hidden_paths(record, blame, &victims);
         let callers = paths.iter().flat_map(|(nodes, _)| nodes.iter().copied());
         let nodes =
             groups.flat_map(|group| &group.nodes).chain(victims.iter().copied()).chain(callers);
-        let cause = hanging_callers(run, blame).or_else(|| calls(&paths));
-        let lines = [written(blame), arisen(run, blame), cause].into_iter().flatten();
+        let cause = hanging_callers(record, blame).or_else(|| calls(&paths));
+        let lines = [written(blame), arisen(record, blame), cause].into_iter().flatten();
         BlameReport {
             faults: named.iter().map(|fault| fault.id + 1).collect(),
             times_s: blame.periods.iter().map(|period| period.map(Time::as_secs_f64)).collect(),
@@ -82,7 +81,7 @@ fn written(blame: &Blame) -> Line {
     ))
 }
 
-fn arisen(run: &Run, blame: &Blame) -> Line {
+fn arisen(record: &Record, blame: &Blame) -> Line {
     let (Some([from, _]), Some([_, to])) = (blame.periods.first(), blame.periods.last()) else {
         let all: Vec<_> = blame.faults.iter().map(|(one, _)| fault(one)).collect();
         let doubt = if all.len() > 1 { "not known; any of " } else { "" };
@@ -113,7 +112,7 @@ fn arisen(run: &Run, blame: &Blame) -> Line {
     if blame.kind == Kind::Absence {
         parts.push("no read has ever returned these writes".into());
     }
-    let events = events(run, &blame.periods);
+    let events = events(record, &blame.periods);
     let then = if is_lasting { "meanwhile" } else { "in that time" };
     parts.extend(events.first().map(|_| format!("{then} {}", events.join(", "))));
     let times = match blame.periods.len() {
@@ -131,9 +130,9 @@ struct Event {
 }
 
 /// The steps of runbooks, the changes of leaders and the deaths of nodes in these times, in order.
-fn events(run: &Run, periods: &[Period]) -> Vec<String> {
-    let mut all = node_events(run);
-    all.extend(step_events(run));
+fn events(record: &Record, periods: &[Period]) -> Vec<String> {
+    let mut all = node_events(record);
+    all.extend(step_events(record));
     // A poll sees a new leader a little later than the clients do.
     let poll_delay = Duration::from_secs(1);
     all.retain(|event| {
@@ -152,9 +151,9 @@ fn events(run: &Run, periods: &[Period]) -> Vec<String> {
 }
 
 /// The changes of leaders and the deaths of nodes.
-fn node_events(run: &Run) -> Vec<Event> {
+fn node_events(record: &Record) -> Vec<Event> {
     let mut events = vec![];
-    for event in run.groups.iter().flat_map(|group| &group.events).chain(&run.record.nodes) {
+    for event in record.groups.iter().flat_map(|group| &group.events).chain(&record.nodes) {
         let text = match event.kind {
             NodeEventKind::Leads => format!("{} became the leader", event.node),
             NodeEventKind::Died(_) => format!("{} died by itself", event.node),
@@ -166,9 +165,9 @@ fn node_events(run: &Run) -> Vec<Event> {
 }
 
 /// The steps of runbooks that have begun.
-fn step_events(run: &Run) -> Vec<Event> {
+fn step_events(record: &Record) -> Vec<Event> {
     let mut events = vec![];
-    for step in &run.runbooks.steps {
+    for step in &record.runbooks.steps {
         let Some(from) = step.from else { continue };
         let name = shorten::text(&step.name, 30);
         events.push(match step.to {
@@ -186,14 +185,17 @@ fn step_events(run: &Run) -> Vec<Event> {
 type Path<'a> = (Vec<&'a NodeId>, u16);
 
 /// The shortest chains of calls to the victims, from the nodes without a fault at which operations went wrong.
-fn hidden_paths<'a>(run: &'a Run, blame: &Blame, victims: &BTreeSet<&NodeId>) -> Vec<Path<'a>> {
+fn hidden_paths<'a>(
+    record: &'a Record,
+    blame: &Blame,
+    victims: &BTreeSet<&NodeId>,
+) -> Vec<Path<'a>> {
     if !matches!(blame.kind, Kind::Errors | Kind::Delays) {
         return vec![];
     }
     let Some(period) = blame.periods.first() else { return vec![] };
-    let routes: Vec<_> = run.traffic.around(Time::ZERO, period[0]).flows().into_keys().collect();
-    let mut starts: BTreeSet<_> = run
-        .record
+    let routes: Vec<_> = record.traffic.around(Time::ZERO, period[0]).flows().into_keys().collect();
+    let mut starts: BTreeSet<_> = record
         .operations
         .iter()
         .filter(|o| o.stage == Stage::Load && overlap([o.invoked; 2], *period))
@@ -205,17 +207,18 @@ fn hidden_paths<'a>(run: &'a Run, blame: &Blame, victims: &BTreeSet<&NodeId>) ->
         let entries = routes.iter().filter(|route| route.caller == Party::Clients);
         starts.extend(entries.filter_map(|route| route.server.node()));
     }
-    starts.retain(|&node| !victims.contains(node) && !is_peer_of_victim(run, node, victims));
+    starts.retain(|&node| !victims.contains(node) && !is_peer_of_victim(record, node, victims));
     shortest_paths(&routes, starts, victims)
 }
 
 /// Whether a node shares a group that has a client with a victim. The members of such a group are known to depend on
 /// each other. In a run without groups, all nodes are peers.
-fn is_peer_of_victim(run: &Run, node: &NodeId, victims: &BTreeSet<&NodeId>) -> bool {
-    if run.groups.is_empty() {
+fn is_peer_of_victim(record: &Record, node: &NodeId, victims: &BTreeSet<&NodeId>) -> bool {
+    if record.groups.is_empty() {
         return true;
     }
-    run.groups
+    record
+        .groups
         .iter()
         .filter(|group| group.client.is_some() && group.nodes.contains(node))
         .any(|group| group.nodes.iter().any(|member| victims.contains(member)))
@@ -252,13 +255,13 @@ fn shortest_paths<'a>(
 }
 
 /// The callers that kept connections to a silent node for as long as the failure lasted.
-fn hanging_callers(run: &Run, blame: &Blame) -> Line {
-    if !matches!(blame.kind, Kind::Errors | Kind::Delays) && run.subscriptions.is_none() {
+fn hanging_callers(record: &Record, blame: &Blame) -> Line {
+    if !matches!(blame.kind, Kind::Errors | Kind::Delays) && record.subscriptions.is_none() {
         return None;
     }
     let end = blame.periods.last().map_or(Time(u64::MAX), |[_, to]| *to);
     let all: Vec<_> =
-        blame.faults.iter().flat_map(|(fault, _)| kept_connections(run, fault, end)).collect();
+        blame.faults.iter().flat_map(|(fault, _)| kept_connections(record, fault, end)).collect();
     let KeptConnections { caller, server, count } = all.first()?;
     let connections = describe::count(*count, "connection");
     let mut text = format!("{caller} kept {connections} to {server}, which was silent");

@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::Status;
 use firedrill_judge::not_tested::was_felt;
-use firedrill_record::history::run::{GroupRecord, NodeState, Run};
-use firedrill_record::history::{FaultKind, FaultSpan};
+use firedrill_record::history::run::{GroupRecord, NodeState};
+use firedrill_record::history::{FaultKind, FaultMark, FaultSpan, Record};
 use firedrill_record::inventory::NodeId;
 use firedrill_record::shorten;
 
@@ -79,10 +79,10 @@ impl PartKind {
 }
 
 /// The kind of failure that a fault is for a node. `None`: it has no column.
-fn failure(run: &Run, fault: &FaultSpan, node: &NodeId) -> Option<&'static str> {
+fn failure(record: &Record, fault: &FaultSpan, node: &NodeId) -> Option<&'static str> {
     use FaultKind::*;
     let is_cut_off = || {
-        let mut own = run.changes.iter().filter(|c| c.fault == fault.id && c.node == *node);
+        let mut own = record.changes.iter().filter(|c| c.fault == fault.id && c.node == *node);
         own.any(|change| change.state == Some(NodeState::CutOff))
     };
     Some(match fault.kind() {
@@ -110,34 +110,36 @@ fn verdict(run_verdict: Status, failures: &[Option<u32>], fault: &FaultSpan) -> 
 }
 
 /// The groups that are not a part of another one, and the other nodes, each with its name and its selector.
-fn groups(run: &Run) -> Vec<(String, String, Vec<&NodeId>)> {
-    let nodes = run.record.header.inventory.ids();
-    if run.groups.is_empty() {
+fn groups(record: &Record) -> Vec<(String, String, Vec<&NodeId>)> {
+    let nodes = record.header.inventory.ids();
+    if record.groups.is_empty() {
         return vec![("nodes".into(), "one".into(), nodes.collect())];
     }
     let is_inside = |group: &GroupRecord| {
-        let mut larger = run.groups.iter().filter(|other| other.nodes.len() > group.nodes.len());
+        let mut larger = record.groups.iter().filter(|other| other.nodes.len() > group.nodes.len());
         larger.any(|other| group.nodes.iter().all(|node| other.nodes.contains(node)))
     };
-    let whole = run.groups.iter().filter(|group| !group.nodes.is_empty() && !is_inside(group));
+    let whole = record.groups.iter().filter(|group| !group.nodes.is_empty() && !is_inside(group));
     let whole =
         whole.map(|g| (g.name.clone(), format!("{}/one", g.name), g.nodes.iter().collect()));
-    let others = nodes.filter(|node| !run.groups.iter().any(|group| group.nodes.contains(node)));
+    let others = nodes.filter(|node| !record.groups.iter().any(|group| group.nodes.contains(node)));
     whole.chain(others.map(|node| (node.to_string(), node.to_string(), vec![node]))).collect()
 }
 
 /// The kind of failure that a fault is for a dependency. `None`: it affected no call to it.
-fn dependency_failure(run: &Run, fault: &FaultSpan, name: &str) -> Option<&'static str> {
-    let (rule, dependency) = run.calls.rules.get(&fault.id)?;
-    if dependency != name || !run.calls.to(name).iter().any(|(_, call)| call.rules.contains(rule)) {
+fn dependency_failure(record: &Record, fault: &FaultSpan, name: &str) -> Option<&'static str> {
+    let (rule, dependency) = record.calls.rules.get(&fault.id)?;
+    if dependency != name
+        || !record.calls.to(name).iter().any(|(_, call)| call.rules.contains(rule))
+    {
         return None;
     }
-    Some(if fault.slows_calls() { "latency" } else { "errors" })
+    Some(if record.calls.slow_faults.contains(&fault.id) { "latency" } else { "errors" })
 }
 
 /// A run with its result. See [`Coverage::of`].
 struct JudgedRun<'a> {
-    run: &'a Run,
+    run: &'a Record,
     verdict: Status,
     failures: &'a [Option<u32>],
 }
@@ -151,10 +153,10 @@ impl JudgedRun<'_> {
         selector: &str,
         failure_of: impl Fn(&FaultSpan) -> Option<&'static str>,
     ) -> Part {
-        let record = &self.run.record;
+        let record = &self.run;
         let mut results = BTreeMap::new();
         for fault in &record.faults {
-            if record.was_repaired(fault.id) {
+            if record.is_marked(fault.id, FaultMark::Repaired) {
                 continue;
             }
             let Some(failure) = failure_of(fault) else { continue };
@@ -180,7 +182,7 @@ impl JudgedRun<'_> {
 
     /// A zone as a part. Only faults of all its nodes count, and no loss counts that spared something in the zone.
     fn zone_part(&self, zone: &str) -> Part {
-        let nodes: Vec<_> = self.run.record.header.inventory.in_zone(zone).collect();
+        let nodes: Vec<_> = self.run.header.inventory.in_zone(zone).collect();
         let is_spared = self.run.spared.iter().any(|spared| spared.zone == zone);
         self.part(PartKind::Zone, zone, zone, |fault| {
             if !nodes.iter().all(|node| fault.nodes.contains(node)) {
@@ -201,11 +203,11 @@ impl Coverage {
     pub fn of(
         run_verdict: Status,
         failures: &[Option<u32>],
-        run: &Run,
+        run: &Record,
         location: &str,
         dependencies: &[&str],
     ) -> Coverage {
-        let header = &run.record.header;
+        let header = &run.header;
         let judged = JudgedRun { run, verdict: run_verdict, failures };
         let groups = groups(run);
         let mut parts = vec![];

@@ -18,7 +18,7 @@ use firedrill_core::exchange::Exchange;
 use firedrill_judge::Code;
 use firedrill_judge::blame::is_loss;
 use firedrill_record::history::LoadClock;
-use firedrill_record::history::run::{Run, Stage as StepStage};
+use firedrill_record::history::run::Stage as StepStage;
 use firedrill_record::history::{
     NodeEvent, NodeEventKind, Operation, Outcome, Record, Stage, Time,
 };
@@ -170,12 +170,12 @@ fn faults(record: &Record, operation: &Operation) -> String {
 }
 
 /// The nodes that were last seen as the leaders, for the workload and for each group.
-fn leaders(run: &Run, at: Time) -> String {
+fn leaders(record: &Record, at: Time) -> String {
     let last = |events: &[NodeEvent]| {
         let leads = events.iter().rfind(|e| e.kind == NodeEventKind::Leads && e.at <= at)?;
         Some(leads.node.to_string())
     };
-    let all = run.groups.iter().map(|group| &group.events).chain([&run.record.nodes]);
+    let all = record.groups.iter().map(|group| &group.events).chain([&record.nodes]);
     all.filter_map(|events| last(events))
         .collect::<BTreeSet<_>>()
         .into_iter()
@@ -205,11 +205,11 @@ fn without_tags(answer: &str) -> String {
 
 impl Diagnosis {
     /// What to look for in the logs: the texts of the operations that show the failures, and the times of these.
-    pub fn search(&self, report: &RunReport, run: &Run) -> Search {
-        let operations = report.cases.iter().flat_map(|case| violations(case, &run.record));
+    pub fn search(&self, report: &RunReport, record: &Record) -> Search {
+        let operations = report.cases.iter().flat_map(|case| violations(case, record));
         let exchanges = operations.filter_map(|operation| self.exchanges.get(&operation.id));
         let blames = report.cases.iter().filter_map(|case| case.blame.as_ref());
-        Search::new(run, exchanges.flat_map(logs::wanted).collect()).focused_on(blames)
+        Search::new(record, exchanges.flat_map(logs::wanted).collect()).focused_on(blames)
     }
 
     pub(crate) fn trace_link(&self, operation: &Operation) -> Option<String> {
@@ -222,10 +222,13 @@ impl Diagnosis {
     }
 
     /// The facts of an operation, each with its label. Those that are unknown are left out.
-    pub(crate) fn story(&self, run: &Run, operation: &Operation) -> Vec<(&'static str, String)> {
+    pub(crate) fn story(
+        &self,
+        record: &Record,
+        operation: &Operation,
+    ) -> Vec<(&'static str, String)> {
         let Exchange { value, request, answer, .. } =
             self.exchanges.get(&operation.id).cloned().unwrap_or_default();
-        let record = &run.record;
         let took = millis(latency(operation).as_secs_f64() * 1e3);
         let result = match &operation.outcome {
             Outcome::Ok(_) if !operation.call.is_read() => format!("acknowledged after {took}"),
@@ -244,7 +247,7 @@ impl Diagnosis {
             ("Answer", answer),
             ("Result", result),
             ("Faults", faults(record, operation)),
-            ("Leader", leaders(run, operation.invoked)),
+            ("Leader", leaders(record, operation.invoked)),
         ];
         all.into_iter().filter(|(_, text)| !text.is_empty()).collect()
     }
@@ -321,9 +324,9 @@ impl Diagnosis {
     }
 
     /// The most telling lines of the logs, after the errors that successful backups and restores have printed.
-    pub(crate) fn log_lines(&self, run: &Run) -> Vec<String> {
+    pub(crate) fn log_lines(&self, record: &Record) -> Vec<String> {
         let mut printed = BTreeSet::new();
-        for step in &run.steps {
+        for step in &record.steps {
             let name = if step.stage == StepStage::Backup { "a backup" } else { "a restore" };
             if let Some(line) = step.output.lines().find(|line| logs::is_alarming(line)) {
                 printed.insert(format!("{name} succeeded, but printed: {line}"));
@@ -353,7 +356,7 @@ impl Diagnosis {
     }
 
     /// The last lines of the dead nodes. A pass also gets the new errors that nodes still repeat at its end.
-    pub(crate) fn last_log_lines(&self, report: &RunReport, run: &Run) -> Vec<String> {
+    pub(crate) fn last_log_lines(&self, report: &RunReport, record: &Record) -> Vec<String> {
         let lines_per_node = LOG_LINES_MAX.div_ceil(self.logs.last_words.len().max(1));
         let mut lines = vec![];
         for (node, last_words) in &self.logs.last_words {
@@ -361,7 +364,7 @@ impl Diagnosis {
             lines.extend(last_words[first..].iter().map(|line| format!("{node}: {line}")));
         }
         if report.verdict == Status::Pass
-            && let Some(end) = run.record.load.and_then(|load| load.ended)
+            && let Some(end) = record.load.and_then(|load| load.ended)
         {
             for pattern in self.logs.repeated_errors(end) {
                 let node = &pattern.first.node;
@@ -375,15 +378,16 @@ impl Diagnosis {
 
 impl RunReport {
     /// Adds the facts of the failed cases, and with `shows_logs` the most telling log lines.
-    pub fn add_diagnosis(&mut self, run: &Run, diagnosis: &Diagnosis, shows_logs: bool) {
+    pub fn add_diagnosis(&mut self, record: &Record, diagnosis: &Diagnosis, shows_logs: bool) {
         let _clock = self.clock();
         for case in &mut self.cases {
-            case.facts = diagnosis.facts(case, &run.record);
-            case.example = diagnosis.example(case, &run.record);
+            case.facts = diagnosis.facts(case, record);
+            case.example = diagnosis.example(case, record);
         }
         let is_shown = shows_logs && self.verdict == Status::Fail;
-        self.log_lines = if is_shown { diagnosis.log_lines(run) } else { vec![] };
-        self.last_log_lines = if shows_logs { diagnosis.last_log_lines(self, run) } else { vec![] };
+        self.log_lines = if is_shown { diagnosis.log_lines(record) } else { vec![] };
+        self.last_log_lines =
+            if shows_logs { diagnosis.last_log_lines(self, record) } else { vec![] };
     }
 }
 

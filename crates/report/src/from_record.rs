@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use firedrill_judge::{Analysis, analyze, crashes, normal};
 use firedrill_judge::{Case, CaseKind, Finding, Judgement};
-use firedrill_record::history::run::Run;
 use firedrill_record::history::{
     Change, FaultSpan, MemberStatus, NodeEvent, NodeEventKind, Operation, Outcome, Record, Stage,
     Time,
@@ -86,29 +85,28 @@ impl RunReport {
     }
 
     /// Like [`RunReport::from_record`], with the events of groups and the figures of each kind of operation.
-    pub fn from_run(run: &Run, judgement: &Judgement, folder: Option<String>) -> RunReport {
-        let record = &run.record;
+    pub fn from_run(record: &Record, judgement: &Judgement, folder: Option<String>) -> RunReport {
         let mut report = RunReport::from_record(record, judgement, folder);
         if let Some((operations, load)) = report.operations.as_mut().zip(record.load) {
-            operations.kinds = kinds(run, load.began);
+            operations.kinds = kinds(record, load.began);
         }
-        for group in &run.groups {
+        for group in &record.groups {
             report.events.extend(events(&group.events));
         }
-        report.events.extend(crate::actions::events(run));
-        for program in run.tests.iter().filter(|program| program.to > program.from) {
+        report.events.extend(crate::actions::events(record));
+        for program in record.tests.iter().filter(|program| program.to > program.from) {
             let state = firedrill_judge::test_programs::describe(program);
             report.events.push(EventReport {
                 at_s: program.to.as_secs_f64(),
                 what: format!("{}: {state}", program.label()),
             });
         }
-        report.events.extend(run.runbooks.steps.iter().filter_map(|step| {
+        report.events.extend(record.runbooks.steps.iter().filter_map(|step| {
             let what =
                 crate::causes::first_clause(&firedrill_judge::runbooks::describe_step(step)).0;
             Some(EventReport { at_s: step.to?.as_secs_f64(), what })
         }));
-        let dead_nodes = crashes::dead_nodes(run).into_iter();
+        let dead_nodes = crashes::dead_nodes(record).into_iter();
         report.dead_nodes = dead_nodes
             .map(|dead| DeadNodeReport { name: dead.node.to_string(), is_looping: dead.is_looping })
             .collect();
@@ -119,35 +117,35 @@ impl RunReport {
     /// Judges a run, and returns its whole report, with times from the start of the load. `judge` applies `checks`.
     /// `accepted`: what the run need not test.
     pub fn judged(
-        run: &Run,
+        record: &Record,
         checks: &[RunCheck],
         accepted: &[NotTestedCode],
         folder: Option<String>,
         judge: impl FnOnce(&Analysis) -> Judgement,
     ) -> RunReport {
-        let _clock = LoadClock::set(run.record.load.map(|load| load.began));
-        analyze(run, |analysis| {
-            RunReport::of_judgement(run, analysis, checks, accepted, folder, &judge(analysis))
+        let _clock = LoadClock::set(record.load.map(|load| load.began));
+        analyze(record, |analysis| {
+            RunReport::of_judgement(record, analysis, checks, accepted, folder, &judge(analysis))
         })
     }
 
     fn of_judgement(
-        run: &Run,
+        record: &Record,
         analysis: &Analysis,
         checks: &[RunCheck],
         accepted: &[NotTestedCode],
         folder: Option<String>,
         judgement: &Judgement,
     ) -> RunReport {
-        let mut report = RunReport::from_run(run, judgement, folder)
-            .with_key_figures(run, analysis, checks, judgement)
-            .with_not_tested(not_tested::list(run, analysis, checks, judgement), accepted);
-        report.repairs = firedrill_judge::actions::describe_repairs(run);
-        report.faults_as_scenario = crate::actions::faults_as_scenario(run);
+        let mut report = RunReport::from_run(record, judgement, folder)
+            .with_key_figures(record, analysis, checks, judgement)
+            .with_not_tested(not_tested::list(record, analysis, checks, judgement), accepted);
+        report.repairs = firedrill_judge::actions::describe_repairs(record);
+        report.faults_as_scenario = crate::actions::faults_as_scenario(record);
         if report.verdict == Status::Pass {
             let has_check =
                 checks.iter().any(|check| matches!(check.inner(), RunCheck::BackToNormal(..)));
-            report.not_back = normal::not_returned(run, has_check);
+            report.not_back = normal::not_returned(record, has_check);
         }
         let mut checks = checks.iter();
         for (case, judged) in report.cases.iter_mut().zip(&judgement.cases) {
@@ -155,9 +153,13 @@ impl RunReport {
             case.is_default = check.is_some_and(RunCheck::is_default);
             let check = check.map(RunCheck::inner);
             if case.status == Status::Fail {
-                let found =
-                    Blame::of(run, analysis, check.and_then(RunCheck::as_record), &judged.finding);
-                let blame = case.blame.insert(BlameReport::new(run, &found));
+                let found = Blame::of(
+                    record,
+                    analysis,
+                    check.and_then(RunCheck::as_record),
+                    &judged.finding,
+                );
+                let blame = case.blame.insert(BlameReport::new(record, &found));
                 let is_named = case.fault.is_some_and(|own| blame.faults.contains(&own));
                 if !blame.times_s.is_empty() && (!is_named || case.code == Code::LostWrite) {
                     case.fault = blame.faults.first().copied();
@@ -205,7 +207,7 @@ fn last_instant(record: &Record) -> Time {
 /// Counts the operations from the warm-up to the end of the plan, as the checks do.
 fn operations(record: &Record, load_start: Time) -> Operations {
     let all = || record.operations.iter().filter(|o| o.stage == Stage::Load);
-    let end = record.end_of_plan().unwrap_or(Time(u64::MAX));
+    let end = record.end_of_plan.unwrap_or(Time(u64::MAX));
     let load = || all().filter(|o| o.invoked >= load_start && o.intended <= end);
     let dropped = record.dropped.iter().filter(|due| (load_start..=end).contains(due)).count();
     // If the warm-up never ended, its errors show why.
@@ -226,13 +228,13 @@ fn operations(record: &Record, load_start: Time) -> Operations {
 }
 
 /// The counts of outcomes for each kind of operation, sorted by the kind's name. Empty if there is only one kind.
-fn kinds(run: &Run, load_start: Time) -> Vec<OperationKind> {
-    let end = run.record.end_of_plan().unwrap_or(Time(u64::MAX));
+fn kinds(record: &Record, load_start: Time) -> Vec<OperationKind> {
+    let end = record.end_of_plan.unwrap_or(Time(u64::MAX));
     let is_load =
         |o: &&Operation| o.stage == Stage::Load && o.invoked >= load_start && o.intended <= end;
     let mut kinds: BTreeMap<_, Vec<&Operation>> = BTreeMap::new();
-    for operation in run.record.operations.iter().filter(is_load) {
-        kinds.entry(run.operation_name(&operation.call)).or_default().push(operation);
+    for operation in record.operations.iter().filter(is_load) {
+        kinds.entry(record.operation_name(&operation.call)).or_default().push(operation);
     }
     if kinds.len() < 2 {
         return vec![];

@@ -12,7 +12,6 @@ use firedrill_judge::regions;
 use firedrill_judge::spec::{self, Delivery, Since, When};
 use firedrill_judge::{Analysis, analyzed_recoveries, failed_share};
 use firedrill_judge::{Case, CaseKind, Code, Judgement, RunCheck, Spec, Verdict};
-use firedrill_record::history::run::Run;
 use firedrill_record::history::{FaultKind, Record};
 use firedrill_record::quantity::{Ratio, Span};
 
@@ -33,22 +32,22 @@ impl RunReport {
     #[must_use]
     pub fn with_key_figures(
         mut self,
-        run: &Run,
+        record: &Record,
         analysis: &Analysis,
         checks: &[RunCheck],
         judgement: &Judgement,
     ) -> RunReport {
-        let record = &run.record;
         let rule = key_figures::recovery_rule(checks);
-        let recoveries = analyzed_recoveries(run, analysis, &rule);
-        let figures = KeyFigures::of_analysis(run, analysis, checks, &judgement.cases, &recoveries);
+        let recoveries = analyzed_recoveries(record, analysis, &rule);
+        let figures =
+            KeyFigures::of_analysis(record, analysis, checks, &judgement.cases, &recoveries);
         let cases = judgement.cases.iter().filter(|case| case.kind == CaseKind::Check);
         let judged: Vec<Judged> = checks.iter().zip(cases).collect();
         let longest_outage = if record.faults.iter().all(|fault| fault.injected.is_none()) {
             OutageText::new("not measured", "no fault was injected")
         } else if record.header.workload.has_clients() {
             outage_of_clients(record, &rule, &recoveries, &judgement.cases)
-        } else if !run.tests.is_empty() && figures.get(Metric::Recovery).is_none() {
+        } else if !record.tests.is_empty() && figures.get(Metric::Recovery).is_none() {
             OutageText::new("not measured", "that needs a workload next to the tests")
         } else {
             outage_of_probes(record, &figures, &judged)
@@ -61,8 +60,8 @@ impl RunReport {
         self.recoveries = recoveries.times.into_iter().flatten().collect();
         self.outages = Some(recoveries.outages);
         self.key_figures = Some(figures);
-        self.regions = RegionReport::all(run, analysis, checks);
-        self.sides = regions::sides(run);
+        self.regions = RegionReport::all(record, analysis, checks);
+        self.sides = regions::sides(record);
         self
     }
 }

@@ -7,7 +7,7 @@ use firedrill_judge::key_figures::{Figure, KeyFigures, Metric, longest, recovery
 use firedrill_judge::regions::{self, Side};
 use firedrill_judge::spec::Since;
 use firedrill_judge::{Analysis, RunCheck, analyzed_recoveries};
-use firedrill_record::history::run::Run;
+use firedrill_record::history::Record;
 
 /// What the users of one region have experienced.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -30,9 +30,13 @@ pub struct RegionReport {
 }
 
 impl RegionReport {
-    pub(crate) fn all(run: &Run, analysis: &Analysis, checks: &[RunCheck]) -> Vec<RegionReport> {
+    pub(crate) fn all(
+        record: &Record,
+        analysis: &Analysis,
+        checks: &[RunCheck],
+    ) -> Vec<RegionReport> {
         let rule = recovery_rule(checks);
-        let all = regions::parts(run, analysis).map(|(region, part, analysis)| {
+        let all = regions::parts(record, analysis).map(|(region, part, analysis)| {
             let recoveries = analyzed_recoveries(part, analysis, &rule);
             let figures = KeyFigures::of_analysis(part, analysis, &[], &[], &recoveries);
             let value = |metric| figures.get(metric).map(|figure| figure.value);

@@ -7,7 +7,7 @@ use crate::layout::{number, table};
 use crate::plain::one_line;
 use firedrill_core::secret::scrub;
 use firedrill_record::abilities::TargetKind;
-use firedrill_record::history::run::Run;
+use firedrill_record::history::Record;
 use firedrill_record::history::traffic::{Party, Period, Route, Volume};
 use firedrill_record::inventory::NodeId;
 
@@ -17,34 +17,34 @@ const DNS_PORT: u16 = 53;
 pub(crate) type Rows = Vec<Vec<String>>;
 
 /// Lists the routes and the totals of each node. `None`: the run has no samples.
-pub fn text(run: &Run) -> Option<String> {
-    let all = Some(run.traffic.all()).filter(|all| !all.0.is_empty())?;
+pub fn text(record: &Record) -> Option<String> {
+    let all = Some(record.traffic.all()).filter(|all| !all.0.is_empty())?;
     let render = |mut rows: Rows| {
         rows.iter_mut().flatten().for_each(|cell| *cell = one_line(&scrub(cell)));
         table(&rows)
     };
     let routes = Some(routes(all)).filter(|rows| rows.len() > 1);
     let routes = routes.map_or("no traffic was seen\n".into(), render);
-    let unmeasured = unmeasured(run).map(|why| format!("\n{}\n", one_line(&why)));
+    let unmeasured = unmeasured(record).map(|why| format!("\n{}\n", one_line(&why)));
     Some(format!(
         "traffic of {:.1} s\n\n{routes}\n{}{}{}",
         all.length().as_secs_f64(),
-        render(nodes(run)),
+        render(nodes(record)),
         unmeasured.unwrap_or_default(),
-        dependencies(run)
+        dependencies(record)
     ))
 }
 
 /// The section `dependencies` for the servers that nodes have called, or nothing. A group's calls to itself do not
 /// count.
-fn dependencies(run: &Run) -> String {
-    let is_local = run.record.header.layout().is_local();
-    let all: BTreeSet<Dependency> = run
+fn dependencies(record: &Record) -> String {
+    let is_local = record.header.layout().is_local();
+    let all: BTreeSet<Dependency> = record
         .traffic
         .all()
         .flows()
         .into_keys()
-        .filter_map(|route| dependency(run, route, is_local))
+        .filter_map(|route| dependency(record, route, is_local))
         .collect();
     if all.is_empty() {
         return String::new();
@@ -74,7 +74,7 @@ struct Dependency {
 }
 
 /// The entry for the server of a route. `None`: the route is no call of a node to another group or to a host.
-fn dependency(run: &Run, route: &Route, is_local: bool) -> Option<Dependency> {
+fn dependency(record: &Record, route: &Route, is_local: bool) -> Option<Dependency> {
     let port = route.port;
     if [Route::UNIX_SOCKET, DNS_PORT].contains(&port) {
         return None;
@@ -82,7 +82,7 @@ fn dependency(run: &Run, route: &Route, is_local: bool) -> Option<Dependency> {
     let caller = route.caller.node()?;
     let (name, fields) = match &route.server {
         Party::Node(server) => {
-            let group = run
+            let group = record
                 .groups
                 .iter()
                 .filter(|group| group.nodes.contains(server))
@@ -125,8 +125,8 @@ pub(crate) fn routes(period: Period) -> Rows {
 }
 
 /// A row for each node, in the order of the inventory.
-pub(crate) fn nodes(run: &Run) -> Rows {
-    let all = run.traffic.all();
+pub(crate) fn nodes(record: &Record) -> Rows {
+    let all = record.traffic.all();
     let mut totals = BTreeMap::<&NodeId, Volume>::new();
     for (route, volume) in all.flows() {
         let reversed = Volume::new(volume.connections, 0, volume.received, volume.sent);
@@ -134,13 +134,13 @@ pub(crate) fn nodes(run: &Run) -> Rows {
             party.node().into_iter().for_each(|node| *totals.entry(node).or_default() += volume);
         }
     }
-    let rows = run.record.header.inventory.nodes().iter().map(|node| {
+    let rows = record.header.inventory.nodes().iter().map(|node| {
         let rates = if all.measures(&node.id) {
             rates(totals.get(&node.id).copied().unwrap_or_default(), all)
         } else {
             ["not measured", "", ""].map(String::from)
         };
-        let groups = run.groups.iter().filter(|group| group.nodes.contains(&node.id));
+        let groups = record.groups.iter().filter(|group| group.nodes.contains(&node.id));
         let groups = groups.map(|group| group.name.as_str()).collect::<Vec<_>>().join(", ");
         [node.id.to_string(), node.zone.clone(), groups].into_iter().chain(rates).collect()
     });
@@ -149,9 +149,9 @@ pub(crate) fn nodes(run: &Run) -> Rows {
 }
 
 /// Says why nodes were not measured, if there are any.
-pub(crate) fn unmeasured(run: &Run) -> Option<String> {
-    let header = &run.record.header;
-    let all = run.traffic.all();
+pub(crate) fn unmeasured(record: &Record) -> Option<String> {
+    let header = &record.header;
+    let all = record.traffic.all();
     let layout = header.layout();
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     for node in header.inventory.ids().filter(|node| !all.measures(node)) {

@@ -10,14 +10,13 @@ use crate::run::{FaultReport, RunReport, Status};
 use firedrill_core::secret::scrub;
 use firedrill_judge::actions::{hypothesis_mark, response};
 use firedrill_judge::spec::Since;
-use firedrill_record::history::run::Run;
-use firedrill_record::history::{FaultKind, SampleValue};
+use firedrill_record::history::{FaultKind, Record, SampleValue};
 
 /// The most rows of a table. A drill with random faults may have thousands.
 const ROWS_MAX: usize = 300;
 
 /// Renders the write-up. Without the record `run`, it lacks the people, the hypotheses and the alerts.
-pub fn render(report: &RunReport, run: Option<&Run>) -> String {
+pub fn render(report: &RunReport, run: Option<&Record>) -> String {
     let sections = [
         head(report, run),
         faults(report, run),
@@ -49,7 +48,7 @@ fn item(label: &str, text: &str) -> String {
     format!("- **{}:** {}\n", escape(label), escape(text))
 }
 
-fn head(report: &RunReport, run: Option<&Run>) -> String {
+fn head(report: &RunReport, run: Option<&Record>) -> String {
     let mut out = format!("# Drill {}\n\n", escape(&report.scenario));
     out += &item("Verdict", report.verdict.name());
     if !report.description.is_empty() {
@@ -85,7 +84,7 @@ fn head(report: &RunReport, run: Option<&Run>) -> String {
 }
 
 /// The names that people gave with their actions, or else the account that ran the drill.
-fn people(report: &RunReport, run: Option<&Run>) -> Vec<String> {
+fn people(report: &RunReport, run: Option<&Record>) -> Vec<String> {
     let actions = run.iter().flat_map(|run| &run.actions);
     let mut names: BTreeSet<&String> = actions.filter_map(|action| action.by.as_ref()).collect();
     names.retain(|name| *name != "firedrill");
@@ -97,14 +96,14 @@ fn people(report: &RunReport, run: Option<&Run>) -> Vec<String> {
     names.into_iter().cloned().collect()
 }
 
-fn faults(report: &RunReport, run: Option<&Run>) -> String {
+fn faults(report: &RunReport, run: Option<&Record>) -> String {
     let columns = ["fault", "hypothesis", "result", "outage", "time to detect", "time to mitigate"];
     let rows: Vec<Vec<String>> =
         report.faults.iter().map(|fault| fault_row(report, run, fault)).collect();
     table("Faults", &columns, &rows)
 }
 
-fn fault_row(report: &RunReport, run: Option<&Run>, fault: &FaultReport) -> Vec<String> {
+fn fault_row(report: &RunReport, run: Option<&Record>, fault: &FaultReport) -> Vec<String> {
     let hypothesis = run.and_then(|run| run.hypotheses.get(&fault.id));
     let result = match run.and_then(|run| hypothesis_mark(run, fault.id)) {
         _ if fault.injected.is_none() => "not injected",
@@ -115,7 +114,7 @@ fn fault_row(report: &RunReport, run: Option<&Run>, fault: &FaultReport) -> Vec<
     };
     let times = run
         .and_then(|run| {
-            let span = run.record.faults.iter().find(|span| span.id == fault.id)?;
+            let span = run.faults.iter().find(|span| span.id == fault.id)?;
             Some(response(run, span))
         })
         .unwrap_or_default();
@@ -166,7 +165,7 @@ fn clock(seconds: f64) -> String {
     format!("{sign}{}:{:02}", whole / 60, whole % 60)
 }
 
-fn timeline(report: &RunReport, run: Option<&Run>) -> String {
+fn timeline(report: &RunReport, run: Option<&Record>) -> String {
     let origin = report.load_began_s.unwrap_or_default();
     let mut events: Vec<(f64, String)> = vec![];
     events.extend(report.load_began_s.map(|at| (at, "the drill begins".into())));
@@ -205,10 +204,10 @@ fn timeline(report: &RunReport, run: Option<&Run>) -> String {
 }
 
 /// The starts of a fault's nodes before its heal, by people or by the platform.
-fn early_starts(run: &Run) -> Vec<(f64, String)> {
+fn early_starts(record: &Record) -> Vec<(f64, String)> {
     let mut events = vec![];
-    for fault in &run.record.faults {
-        for start in crate::actions::starts_during(run, fault) {
+    for fault in &record.faults {
+        for start in crate::actions::starts_during(record, fault) {
             let what = format!("{} starts again, before any heal", start.node);
             events.push((start.at.as_secs_f64(), what));
         }
@@ -217,10 +216,10 @@ fn early_starts(run: &Run) -> Vec<(f64, String)> {
 }
 
 /// When each alert began to fire, and when it was resolved.
-fn alerts(run: &Run) -> Vec<(f64, String)> {
+fn alerts(record: &Record) -> Vec<(f64, String)> {
     let mut firing = BTreeSet::new();
     let mut events = vec![];
-    for sample in run.record.probe_samples().filter(|one| crate::html::is_alert(&one.probe)) {
+    for sample in record.probe_samples().filter(|one| crate::html::is_alert(&one.probe)) {
         let at = sample.at.as_secs_f64();
         let name = &sample.probe;
         match &sample.value {

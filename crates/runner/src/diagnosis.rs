@@ -5,7 +5,7 @@ use std::path::Path;
 use crate::journal::log_redaction;
 use crate::{exchanges, node_logs};
 use firedrill_core::secret;
-use firedrill_record::history::run::Run;
+use firedrill_record::history::Record;
 use firedrill_report::diagnosis::Diagnosis;
 use firedrill_report::{RunReport, Status};
 use firedrill_scenario::Scenario;
@@ -14,7 +14,7 @@ use firedrill_scenario::Scenario;
 pub(crate) fn add(
     report: &mut RunReport,
     folder: &Path,
-    run: &Run,
+    run: &Record,
     mut scenario: Option<&mut Scenario>,
 ) -> Diagnosis {
     let may_read_logs = may_read_logs(folder, run, scenario.as_deref_mut());
@@ -35,17 +35,17 @@ pub(crate) fn add(
     let is_hidden_by_default =
         !shows_logs && scenario.is_some_and(|scenario| scenario.show_logs.is_none());
     let needs_logs = report.verdict == Status::Fail || !report.dead_nodes.is_empty();
-    let has_logs = run.record.header.layout().abilities().has_containers;
+    let has_logs = run.header.layout().abilities().has_containers;
     report.hides_logs = needs_logs && has_logs && is_hidden_by_default;
     diagnosis
 }
 
 /// Whether the nodes' logs cannot reveal a secret: they are redacted, or the scenario has none.
-fn may_read_logs(folder: &Path, run: &Run, scenario: Option<&mut Scenario>) -> bool {
+fn may_read_logs(folder: &Path, record: &Record, scenario: Option<&mut Scenario>) -> bool {
     let has_secrets = scenario.is_none_or(|scenario| {
         !scenario.secrets().is_empty() || scenario.sources.text().contains(secret::REDACTED)
     });
     // The logs of local nodes are redacted after the drill, by the runner or else by whatever heals it.
-    let is_redacted = run.record.end.is_some() || !run.record.header.layout().is_local();
+    let is_redacted = record.end.is_some() || !record.header.layout().is_local();
     is_redacted || log_redaction::is_done(folder).unwrap_or(!has_secrets)
 }

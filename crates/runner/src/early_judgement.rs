@@ -7,8 +7,7 @@ use parking_lot::Mutex;
 
 use firedrill_judge::{Budget, Judgement, RunCheck, Verdict, analyze, judge_analyzed};
 use firedrill_record::history::file::{Beginning, HistoryError};
-use firedrill_record::history::run::Run;
-use firedrill_record::history::{End, LoadClock};
+use firedrill_record::history::{End, LoadClock, Record};
 
 /// The judgement of a run after its last operation, if one was needed. Clones share it.
 #[derive(Debug, Clone, Default)]
@@ -33,25 +32,25 @@ impl EarlyJudgement {
         if let Some(judged) = &*self.0.lock() {
             return Ok(judged.judgement.verdict);
         }
-        let (mut run, bytes) = Run::read_rest(history, Beginning::default())?;
+        let (mut run, bytes) = Record::read_rest(history, Beginning::default())?;
         let was_aborted = end.aborted.is_some();
-        run.record.end = Some(end);
-        let _clock = LoadClock::set(run.record.load.map(|load| load.began));
+        run.end = Some(end);
+        let _clock = LoadClock::set(run.load.map(|load| load.began));
         let judgement = analyze(&run, |analysis| {
             judge_analyzed(&run, analysis, checks, Budget::default(), &|_| None, &[])
         });
-        run.record.end = None;
+        run.end = None;
         let verdict = judgement.verdict;
-        let history = Beginning { record: Some(run.record), bytes };
+        let history = Beginning { record: Some(run), bytes };
         *self.0.lock() = Some(Judged { history, was_aborted, judgement });
         Ok(verdict)
     }
 
     /// Reads the whole run. Also returns the early judgement, unless the drill was aborted after it.
-    pub(crate) fn read(&self, history: &Path) -> Result<(Run, Option<Judgement>), HistoryError> {
-        let Some(judged) = self.0.lock().take() else { return Ok((Run::read(history)?, None)) };
-        let (run, _) = Run::read_rest(history, judged.history)?;
-        let is_aborted = run.record.end.as_ref().map(|end| end.aborted.is_some());
+    pub(crate) fn read(&self, history: &Path) -> Result<(Record, Option<Judgement>), HistoryError> {
+        let Some(judged) = self.0.lock().take() else { return Ok((Record::read(history)?, None)) };
+        let (run, _) = Record::read_rest(history, judged.history)?;
+        let is_aborted = run.end.as_ref().map(|end| end.aborted.is_some());
         let still_holds = is_aborted == Some(judged.was_aborted);
         Ok((run, still_holds.then_some(judged.judgement)))
     }

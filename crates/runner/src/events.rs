@@ -106,7 +106,7 @@ pub(crate) mod tests {
 
     use super::*;
     use firedrill_core::event::Start;
-    use firedrill_record::history::run::{HISTORY_FILE, Run, Stage};
+    use firedrill_record::history::run::{HISTORY_FILE, Stage};
     use firedrill_record::history::{End, Record};
 
     /// A bus that records in this folder.
@@ -136,7 +136,7 @@ pub(crate) mod tests {
         }
         assert_eq!(events.try_recv().unwrap().kind, end);
         assert_eq!(events.try_recv(), Err(mpsc::error::TryRecvError::Disconnected));
-        let run = Run::read(&folder.path().join(HISTORY_FILE)).unwrap();
-        assert_eq!((run.record.dropped.len(), run.stages), (1, vec![]));
+        let run = Record::read(&folder.path().join(HISTORY_FILE)).unwrap();
+        assert_eq!((run.dropped.len(), run.stages), (1, vec![]));
     }
 }

@@ -11,9 +11,9 @@ use crate::{assemble, baseline, config, consent};
 use firedrill_consistency::explanation::html::html;
 use firedrill_core::secret::{files, scrub};
 use firedrill_judge::{self as check, Analysis, Budget, CaseKind, Code, RunCheck, Spec};
-use firedrill_record::history::run::{RUN_FILE, Run, Stage, find_history};
+use firedrill_record::history::run::{RUN_FILE, Stage, find_history};
 use firedrill_record::history::test_programs::CASE_SEPARATOR;
-use firedrill_record::history::{End, encoding};
+use firedrill_record::history::{End, Record, encoding};
 use firedrill_report::diagnosis::shown_operations;
 use firedrill_report::{CaseReport, RunReport, Status};
 use firedrill_scenario::{Input, Scenario};
@@ -32,7 +32,7 @@ pub(crate) fn after_drill(
     prepared: &Prepared,
     paths: &RunPaths,
     Drilled { end, exchanges, judgement }: &Drilled,
-) -> (RunReport, Option<Run>) {
+) -> (RunReport, Option<Record>) {
     let history = find_history(&paths.folder);
     let recorded = match &history {
         Some(history) => {
@@ -54,7 +54,7 @@ pub(crate) fn after_drill(
         }
     };
 
-    let shown = run.as_ref().map(|run| shown_operations(&report, &run.record)).unwrap_or_default();
+    let shown = run.as_ref().map(|run| shown_operations(&report, &run)).unwrap_or_default();
     let saved = exchanges.save(&paths.folder, &shown);
     let written = write_pages(&mut report, &paths.folder);
     if let Err(e) = saved.and(written) {
@@ -74,19 +74,19 @@ pub(crate) fn after_drill(
 fn judge_drill(
     prepared: &Prepared,
     folder: &Path,
-    run: &Run,
+    record: &Record,
     end: &End,
     early_cases: &[check::Case],
 ) -> RunReport {
     let checks = assemble::checks(&prepared.scenario);
     let accepted = &prepared.scenario.accept;
     let folder = Some(display_path(folder));
-    let report = RunReport::judged(run, &checks, accepted, folder, |analysis| {
-        check::judge_analyzed(run, analysis, &checks, Budget::default(), &|_| None, early_cases)
+    let report = RunReport::judged(record, &checks, accepted, folder, |analysis| {
+        check::judge_analyzed(record, analysis, &checks, Budget::default(), &|_| None, early_cases)
     });
     let report = with_objections(report, &prepared.scenario, prepared.is_trial);
     // If the disk was full, the record does not say how the drill ended.
-    if run.record.end.is_none()
+    if record.end.is_none()
         && let Some(reason) = &end.aborted
     {
         let case = CaseReport::new("drill ended", Status::Inconclusive, reason);
@@ -151,7 +151,7 @@ pub fn recorded_run(path: &Path, options: &CheckOptions) -> Result<RunReport, In
     } else {
         (path.to_path_buf(), path.parent().unwrap_or(Path::new("")))
     };
-    let run = Run::read(&history).map_err(|e| {
+    let run = Record::read(&history).map_err(|e| {
         let hint = "for a history from another tool, name its data model, such as --model register";
         InvalidScenario::new(
             path,
@@ -168,16 +168,16 @@ pub fn recorded_run(path: &Path, options: &CheckOptions) -> Result<RunReport, In
 }
 
 /// Says so if the history has a regular end, but the other facts end before it.
-pub(crate) fn missing_end(run: &Run, folder: &Path) -> Option<String> {
-    let has_ended = run.record.end.as_ref().is_some_and(|end| end.aborted.is_none());
-    let is_cut = run.stages.iter().all(|(_, stage)| *stage != Stage::Restore);
+pub(crate) fn missing_end(record: &Record, folder: &Path) -> Option<String> {
+    let has_ended = record.end.as_ref().is_some_and(|end| end.aborted.is_none());
+    let is_cut = record.stages.iter().all(|(_, stage)| *stage != Stage::Restore);
     (has_ended && is_cut && folder.join(RUN_FILE).exists())
         .then(|| format!("the end of {RUN_FILE} is missing"))
 }
 
 /// Applies the checks of a scenario to the run in this folder.
 pub(crate) fn judge(
-    run: &Run,
+    record: &Record,
     folder: &Path,
     checked: Option<&Scenario>,
     options: &CheckOptions,
@@ -186,17 +186,17 @@ pub(crate) fn judge(
     let refusal = consent::refusal(folder, || recorded_checks(folder, options));
     let refuse = |spec: &Spec| if options.allow_commands { None } else { refusal(spec) };
     let judge = |analysis: &Analysis| {
-        check::judge_analyzed(run, analysis, &checks, options.budget, &refuse, &[])
+        check::judge_analyzed(record, analysis, &checks, options.budget, &refuse, &[])
     };
     let accepted = checked.map_or(&[][..], |scenario| &scenario.accept);
     let origin = OriginFile::read(folder);
     let mut report = RunReport {
         environment: origin.environment,
         source_folder: origin.source_folder,
-        notes: run.notes.clone(),
+        notes: record.notes.clone(),
         description: checked.map(|scenario| scenario.description.clone()).unwrap_or_default(),
         origin: folder::origin(folder),
-        ..RunReport::judged(run, &checks, accepted, Some(display_path(folder)), judge)
+        ..RunReport::judged(record, &checks, accepted, Some(display_path(folder)), judge)
     };
     if origin.is_merged && options.scenario.is_none() {
         restore_lines(&mut report, checks.len(), folder);

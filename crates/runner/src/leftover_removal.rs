@@ -12,8 +12,8 @@ use crate::other_target::{self, OtherTarget};
 use crate::{Runner, assemble, folder, prepare, secrets};
 use firedrill_agent::command::{self, CommandEnv};
 use firedrill_record::history::protection::AccessCall;
-use firedrill_record::history::run::{Run, find_history};
-use firedrill_record::history::{Key, Outcome};
+use firedrill_record::history::run::find_history;
+use firedrill_record::history::{Key, Outcome, Record};
 use firedrill_record::inventory::{AddressBook, Endpoints, NodeId};
 use firedrill_scenario::fault::Spec;
 use firedrill_scenario::{Scenario, replace_placeholders};
@@ -51,9 +51,9 @@ impl Job {
 
 /// The credentials that were granted, or may have been, and not revoked.
 fn granted(run: &Path) -> Result<Vec<Key>, Cause> {
-    let (run, _) = Run::read_intact(&find_history(run).ok_or("the run has no record")?)?;
+    let (run, _) = Record::read_intact(&find_history(run).ok_or("the run has no record")?)?;
     let mut all = BTreeSet::new();
-    for operation in run.record.operations {
+    for operation in run.operations {
         match (AccessCall::of(&operation.call), operation.outcome) {
             (Some(AccessCall::Grant(key)), Outcome::Ok(_) | Outcome::Unknown(_)) => all.insert(key),
             (Some(AccessCall::Revoke(key)), Outcome::Ok(_)) => all.remove(&key),

@@ -9,8 +9,8 @@ use firedrill_judge::{
     self as check, Budget, CaseKind, Code, Finding, Judgement, RunCheck, Spec, Verdict,
 };
 use firedrill_record::history::action::ActionKind;
-use firedrill_record::history::run::{Run, find_history};
-use firedrill_record::history::{End, Time};
+use firedrill_record::history::run::find_history;
+use firedrill_record::history::{End, Record, Time};
 use firedrill_record::inventory::Inventory;
 use firedrill_report::RunReport;
 use firedrill_report::html::{self, Page, Threshold};
@@ -61,12 +61,12 @@ fn is_quick(check: &RunCheck) -> bool {
 }
 
 /// Reads the record in a run's folder, as if it ended `now`.
-fn read(folder: &Path, now: Time) -> Option<Run> {
-    let (mut run, _) = Run::read_intact(&find_history(folder)?).ok()?;
-    run.record.load.iter_mut().for_each(|load| load.ended = load.ended.or(Some(now)));
-    run.record.end.get_or_insert(End { at: now, aborted: None, left_behind: vec![] });
+fn read(folder: &Path, now: Time) -> Option<Record> {
+    let (mut run, _) = Record::read_intact(&find_history(folder)?).ok()?;
+    run.load.iter_mut().for_each(|load| load.ended = load.ended.or(Some(now)));
+    run.end.get_or_insert(End { at: now, aborted: None, left_behind: vec![] });
     // Faults of the future say nothing yet.
-    run.record.faults.retain(|fault| fault.injected.is_some());
+    run.faults.retain(|fault| fault.injected.is_some());
     Some(run)
 }
 
@@ -77,12 +77,12 @@ pub fn heal_warnings(folder: &Path, scenario: &Scenario, now: Time) -> BTreeMap<
         .unwrap_or_default()
 }
 
-fn warnings(run: &Run, checks: &[RunCheck], now: Time) -> BTreeMap<u32, String> {
-    let active = run.record.faults.iter().filter(|fault| fault.healed.is_none());
+fn warnings(record: &Record, checks: &[RunCheck], now: Time) -> BTreeMap<u32, String> {
+    let active = record.faults.iter().filter(|fault| fault.healed.is_none());
     let warning = |fault| {
         Some(format!(
             "The drill then cannot pass: {}.",
-            check::early_end::loss_by_heal(run, fault, checks, now)?
+            check::early_end::loss_by_heal(record, fault, checks, now)?
         ))
     };
     active.filter_map(|fault| Some((fault.id, warning(fault)?))).collect()
@@ -92,7 +92,7 @@ fn warnings(run: &Run, checks: &[RunCheck], now: Time) -> BTreeMap<u32, String> 
 pub fn snapshot(folder: &Path, scenario: &Scenario, now: Time) -> Option<Snapshot> {
     let mut run = read(folder, now)?;
     let all = RunCheck::written(&assemble::checks(scenario)).to_vec();
-    let _clock = firedrill_record::history::LoadClock::set(run.record.load.map(|load| load.began));
+    let _clock = firedrill_record::history::LoadClock::set(run.load.map(|load| load.began));
     let heal_warnings = warnings(&run, &all, now);
     let quick: Vec<RunCheck> = all.iter().filter(|check| is_quick(check)).cloned().collect();
     let (judgement, report) = check::analyze(&run, |analysis| {
@@ -144,16 +144,16 @@ fn result_so_far(finding: &Finding) -> (Verdict, String) {
     }
 }
 
-fn render_timeline(report: &RunReport, run: &Run, thresholds: &[Threshold]) -> String {
-    let page = Page { report, run: Some(run), thresholds, diagnosis: None, warnings: &[] };
+fn render_timeline(report: &RunReport, record: &Record, thresholds: &[Threshold]) -> String {
+    let page = Page { report, run: Some(record), thresholds, diagnosis: None, warnings: &[] };
     html::live_timeline(page).unwrap_or_default()
 }
 
 /// Removes everything that reveals the faults in a timeline.
-fn hide_faults(report: &mut RunReport, run: &mut Run) {
-    run.record.faults = vec![];
-    run.record.header.inventory = Inventory::default();
-    run.actions.retain(|action| is_public(&action.kind));
+fn hide_faults(report: &mut RunReport, record: &mut Record) {
+    record.faults = vec![];
+    record.header.inventory = Inventory::default();
+    record.actions.retain(|action| is_public(&action.kind));
     report.recoveries = vec![];
 }
 

@@ -14,7 +14,6 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use firedrill_core::secret::files;
-use firedrill_record::history::run::Run;
 use firedrill_record::history::test_programs::LOG_FOLDER;
 use firedrill_record::history::{Record, Time};
 use firedrill_report::logs::{Line, Logs, Search};
@@ -88,7 +87,11 @@ fn count_lines(file: &File) -> io::Result<usize> {
 }
 
 /// Searches the logs in a run's folder, one at a time.
-pub(crate) fn search(folder: &Path, Run { record, tests, .. }: &Run, search: &Search) -> Logs {
+pub(crate) fn search(
+    folder: &Path,
+    record @ Record { tests, .. }: &Record,
+    search: &Search,
+) -> Logs {
     let marks = read_marks(folder);
     let mut logs = Logs::default();
     let began: Timestamp = record.header.began.parse().unwrap_or_default();

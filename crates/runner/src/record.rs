@@ -51,6 +51,7 @@ impl Recorder {
             EventKind::Dropped => history.dropped(at),
             EventKind::Observed(entry) => self.observe(entry),
             EventKind::Sample(sample) => history.sample(&sample),
+            EventKind::Fact(fact) => history.fact(&fact),
             EventKind::Steady(steady) => history.steady(steady),
             EventKind::Admitted(fault)
             | EventKind::Healed(fault)

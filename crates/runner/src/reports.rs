@@ -15,7 +15,8 @@ pub use crate::folder::{JSON_FILE, stored};
 use crate::journal::{self, Runner};
 use crate::judge::{self, CheckOptions};
 use firedrill_judge::{Code, Spec};
-use firedrill_record::history::run::{Run, find_history};
+use firedrill_record::history::Record;
+use firedrill_record::history::run::find_history;
 use firedrill_record::quantity::Level;
 use firedrill_report::coverage::Coverage;
 use firedrill_report::diagnosis::Diagnosis;
@@ -33,7 +34,7 @@ pub(crate) const TRUNCATED: &str = "The record is truncated: it ends before the 
 pub struct Contents {
     /// The result.
     pub report: RunReport,
-    pub(crate) run: Option<Run>,
+    pub(crate) run: Option<Record>,
     pub(crate) scenario: Option<Scenario>,
     /// What is missing from the files.
     pub warnings: Vec<String>,
@@ -86,14 +87,15 @@ pub(crate) fn without_record(folder: &Path, reason: &str) -> RunReport {
 pub fn read(folder: &Path, options: &CheckOptions) -> Contents {
     let stored = stored(folder);
     let mut warnings = vec![];
-    let (run, read_error) = match find_history(folder).map(|history| Run::read_intact(&history)) {
+    let (run, read_error) = match find_history(folder).map(|history| Record::read_intact(&history))
+    {
         Some(Ok((run, damage))) => (Some(run), damage),
         Some(Err(error)) => (None, Some(error)),
         None => (None, None),
     };
     let scenario = judge::scenario(folder, None, folder);
     let is_running = stored.is_none() && may_be_running(folder);
-    let has_end = run.as_ref().is_some_and(|run| run.record.end.is_some());
+    let has_end = run.as_ref().is_some_and(|run| run.end.is_some());
     // A stored result with key figures shows that the record once had its end.
     let had_end =
         stored.as_ref().is_some_and(|old| old.key_figures.is_some() && old.aborted.is_none());
@@ -255,15 +257,15 @@ pub fn after_heal(folder: &Path, healer: &str) -> Result<Contents, Error> {
 }
 
 /// Earlier releases have the changes of a fault only in the plan.
-fn add_planned_changes(run: &mut Run, folder: &Path) {
-    if !run.changes.is_empty() {
+fn add_planned_changes(record: &mut Record, folder: &Path) {
+    if !record.changes.is_empty() {
         return;
     }
     let mut plan: Value = crate::optional_file::read_or_warn(&folder.join(PLAN_FILE));
-    for fault in run.record.faults.iter().filter(|fault| fault.injected.is_some()) {
+    for fault in record.faults.iter().filter(|fault| fault.injected.is_some()) {
         let planned = plan.pointer_mut(&format!("/faults/{}/effect/known/conditions", fault.id));
         let conditions = planned.and_then(|all| serde_json::from_value(all.take()).ok());
-        run.changes.extend(changes::of_fault(fault, &conditions.unwrap_or_default()));
+        record.changes.extend(changes::of_fault(fault, &conditions.unwrap_or_default()));
     }
 }
 

@@ -21,9 +21,10 @@ use crate::watchdog::Watchdog;
 use crate::{Runner, assemble, folder, judge, node_logs, reports, runs, source_folder};
 use firedrill_core::condition::Condition;
 use firedrill_core::event::{Event, EventKind};
+use firedrill_record::history::Record;
 use firedrill_record::history::deliveries::DELIVERIES_FILE;
 use firedrill_record::history::file;
-use firedrill_record::history::run::{HISTORY_FILE, Run};
+use firedrill_record::history::run::HISTORY_FILE;
 use firedrill_record::inventory::NodeId;
 use firedrill_report::RunReport;
 use firedrill_target::provider::{Prepared, RunPaths};
@@ -285,7 +286,7 @@ fn save(
     out: &Path,
     paths: &RunPaths,
     report: RunReport,
-    run: Option<Run>,
+    run: Option<Record>,
 ) -> reports::Contents {
     let mut report = report.with_set(&prepared.set).with_target(&prepared.plan.target);
     report.run = Some(paths.run.clone());
@@ -300,7 +301,7 @@ fn save(
     }
     report.description.clone_from(&prepared.scenario.description);
     report.origin = folder::origin(&paths.folder);
-    let is_cut = run.as_ref().is_some_and(|run| run.record.end.is_none());
+    let is_cut = run.as_ref().is_some_and(|run| run.end.is_none());
     let warnings: Vec<_> = is_cut.then(|| reports::TRUNCATED.into()).into_iter().collect();
     let scenario = Some(prepared.scenario.clone());
     let mut contents = reports::Contents { report, run, scenario, warnings, is_final: true };

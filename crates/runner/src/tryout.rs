@@ -19,8 +19,9 @@ use crate::journal::log_redaction;
 use crate::{RunOptions, Runner, assemble, drill, folder};
 use firedrill_agent::tree;
 use firedrill_judge::traffic::{reached_groups, unreached_warnings};
+use firedrill_record::history::Record;
 use firedrill_record::history::deliveries::Stored;
-use firedrill_record::history::run::{HISTORY_FILE, Run};
+use firedrill_record::history::run::HISTORY_FILE;
 use firedrill_target::provider::{Prepared, RunPaths};
 
 pub use crate::drill::tryout::GroupLeader;
@@ -175,7 +176,7 @@ impl Tryout<'_> {
         let subscribers = vec![subscriber, operations::show(&prepared.scenario)];
         let driver = assemble::driver(prepared, &paths.run);
         let leaders = self.host.attempt(options, driver, subscribers, commands).await?;
-        let run = Run::read(&paths.folder.join(HISTORY_FILE)).map_err(Abort::failed)?;
+        let run = Record::read(&paths.folder.join(HISTORY_FILE)).map_err(Abort::failed)?;
         let mut histories = run.subscriptions.iter().flat_map(|all| &all.stored);
         if let Some(error) = histories.find_map(|history| match &history.stored {
             Stored::Unreadable(error) => Some(error),
@@ -183,7 +184,7 @@ impl Tryout<'_> {
         }) {
             return Err(Abort::failed(Error::UnreadableHistory(error.clone())));
         }
-        let operations = &run.record.operations;
+        let operations = &run.operations;
         Ok(Findings {
             leaders,
             reached: if operations.is_empty() { vec![] } else { reached_groups(&run) },

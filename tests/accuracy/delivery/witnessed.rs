@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::UNIX_EPOCH;
 
 use firedrill::history::deliveries::{Subscriber, SubscriberEvent};
-use firedrill::history::run::{Run, find_history};
-use firedrill::history::{Call, Key, Message};
+use firedrill::history::run::find_history;
+use firedrill::history::{Call, Key, Message, Record};
 use firedrill_testkit::witness::file;
 
 use super::{Drill, SHORT};
@@ -46,8 +46,8 @@ fn message_name(key: Key, message: Message) -> String {
     format!("{key}-{}-{}", message.sender, message.sequence)
 }
 
-fn publications(run: &Run) -> Vec<Publication> {
-    let acknowledged = run.record.operations.iter().filter(|operation| operation.outcome.is_ok());
+fn publications(record: &Record) -> Vec<Publication> {
+    let acknowledged = record.operations.iter().filter(|operation| operation.outcome.is_ok());
     let all = acknowledged.filter_map(|operation| {
         let Call::Append { key, message } = operation.call else { return None };
         let sent = operation.invoked.as_secs_f64();
@@ -77,8 +77,8 @@ fn read_subscriber(subscriber: &Subscriber) -> (Option<String>, Observations) {
 }
 
 /// Returns the observations of the witnesses, by channel and first node.
-fn read_witnesses(log: &str, run: &Run) -> BTreeMap<(Key, String), Observations> {
-    let start = humantime::parse_rfc3339(&run.record.header.began).unwrap();
+fn read_witnesses(log: &str, record: &Record) -> BTreeMap<(Key, String), Observations> {
+    let start = humantime::parse_rfc3339(&record.header.began).unwrap();
     let start = start.duration_since(UNIX_EPOCH).unwrap().as_secs_f64();
     let mut all = BTreeMap::<(Key, String), Observations>::new();
     for line in log.lines() {
@@ -99,7 +99,7 @@ fn read_witnesses(log: &str, run: &Run) -> BTreeMap<(Key, String), Observations>
 /// Asserts that each subscriber lacks as many messages as its witness, and that the report counts them. Returns the
 /// number of deliveries that the witnesses lack.
 fn assert_agrees_with_witnesses(drill: &Drill) -> usize {
-    let run = Run::read(&find_history(&drill.home.run_folder()).unwrap()).unwrap();
+    let run = Record::read(&find_history(&drill.home.run_folder()).unwrap()).unwrap();
     let witnesses = read_witnesses(&drill.home.read("witness.log"), &run);
     let publications = publications(&run);
     let transit = TRANSIT + drill.figure("lag_steady_max_ms") as f64 / 1e3;

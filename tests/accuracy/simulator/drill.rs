@@ -7,7 +7,6 @@ use std::sync::Arc;
 use firedrill::check::{self, Budget, Judgement, RunCheck};
 use firedrill::drill::{self, Safety};
 use firedrill::history::action::ActionKind;
-use firedrill::history::run::Run;
 use firedrill::runner::consent::Programs;
 use firedrill::runner::{self, Controller, Overrides, Prepared, assemble};
 use firedrill::target::Target;
@@ -17,6 +16,7 @@ use tokio::time::{Instant, advance, sleep, sleep_until};
 
 use super::dice::Dice;
 use super::{Millis, duration};
+use firedrill::history::Record;
 
 /// Something that happens to the drill, and is not in its scenario.
 #[derive(Debug, Clone, Copy)]
@@ -56,7 +56,7 @@ impl Interference {
 /// A finished drill.
 pub struct Drill {
     /// What firedrill has recorded.
-    pub run: Run,
+    pub run: Record,
     pub checks: Vec<RunCheck>,
 }
 
@@ -89,7 +89,7 @@ pub fn run<P: Target + Driver + Clone + 'static, T>(
         drill::run(options, target, make_driver, safety, &mut commands, vec![]).await.unwrap();
         finish(&platform)
     });
-    let run = Run::read(&folder.path().join(drill::HISTORY_FILE)).unwrap();
+    let run = Record::read(&folder.path().join(drill::HISTORY_FILE)).unwrap();
     (Drill { run, checks: assemble::checks(&prepared.scenario) }, result)
 }
 
@@ -97,8 +97,8 @@ pub fn checks(yaml: &str) -> Vec<RunCheck> {
     assemble::checks(&plan(yaml).scenario)
 }
 
-pub fn judge(run: &Run, checks: &[RunCheck]) -> Judgement {
-    check::judge_all(run, checks, Budget::default(), &|_| None)
+pub fn judge(record: &Record, checks: &[RunCheck]) -> Judgement {
+    check::judge_all(record, checks, Budget::default(), &|_| None)
 }
 
 fn plan(yaml: &str) -> Prepared {

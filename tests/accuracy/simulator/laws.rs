@@ -2,11 +2,11 @@
 
 use firedrill::check::key_figures::{recoveries, recovery_rule};
 use firedrill::check::{Case, CaseKind, Finding, Judgement, RunCheck, Verdict};
-use firedrill::history::run::Run;
 
 use super::drill::{self, Drill};
 use super::truth::{Figure, Truth};
 use super::{Simulation, defects};
+use firedrill::history::Record;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Law {
@@ -191,16 +191,17 @@ impl Review {
         before: &Verdicts,
         broken: &[usize],
     ) {
-        let mut expect_no_pass = |change: &str, run: &Run, checks: &[RunCheck], open: &[usize]| {
-            let checks: Vec<_> = open.iter().map(|index| checks[*index].clone()).collect();
-            let after = Verdicts::new(drill::judge(run, &checks));
-            for (position, index) in open.iter().enumerate().filter(|(i, _)| after.passes(*i)) {
-                let was = &before.checks[*index].summary;
-                let is = &after.checks[position].summary;
-                let message = format!("passes with {change}: {is}; before: {was}");
-                self.add(Law::WorseNeverPasses, self.checks[*index], message);
-            }
-        };
+        let mut expect_no_pass =
+            |change: &str, run: &Record, checks: &[RunCheck], open: &[usize]| {
+                let checks: Vec<_> = open.iter().map(|index| checks[*index].clone()).collect();
+                let after = Verdicts::new(drill::judge(run, &checks));
+                for (position, index) in open.iter().enumerate().filter(|(i, _)| after.passes(*i)) {
+                    let was = &before.checks[*index].summary;
+                    let is = &after.checks[position].summary;
+                    let message = format!("passes with {change}: {is}; before: {was}");
+                    self.add(Law::WorseNeverPasses, self.checks[*index], message);
+                }
+            };
         let open = (0..before.checks.len()).filter(|i| before.checks[*i].verdict != Verdict::Pass);
         let open: Vec<usize> = open.collect();
         if !open.is_empty() {

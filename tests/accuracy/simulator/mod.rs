@@ -17,8 +17,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use firedrill::check::RunCheck;
-use firedrill::history::Time;
-use firedrill::history::run::Run;
+use firedrill::history::{Record, Time};
 
 use defects::Defect;
 use drill::Drill;
@@ -56,7 +55,7 @@ trait Simulation {
     fn stricter(&self) -> Self;
 
     /// Changes the record in a way that must not help the checks with these indexes, and names the change.
-    fn worsen(&self, run: &mut Run, checks: &[usize]) -> &'static str;
+    fn worsen(&self, record: &mut Record, checks: &[usize]) -> &'static str;
 }
 
 /// Drills each seed, and prints the counts.

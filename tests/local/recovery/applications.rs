@@ -1,7 +1,7 @@
 //! An application over HTTP. One of its nodes is restored from an old backup.
 
 use firedrill::history::Stage;
-use firedrill::history::run::{Run, find_history};
+use firedrill::history::run::find_history;
 use firedrill_testkit::Home;
 
 use super::{assert_case, run};
@@ -25,6 +25,7 @@ fn drill(model: &str, operations: &str, checks: &str) -> Home {
 
 mod long {
     use super::*;
+    use firedrill::history::Record;
 
     #[test]
     fn each_node_is_asked_for_lost_and_erased_data() {
@@ -41,7 +42,7 @@ mod long {
                           use: {get: '/t/{password}'}";
         let home = drill("access", operations, "{revocation: {within: 1s}}");
         assert_case(&home, "revocation", "revoked-access", "n3 accepted credential");
-        let record = Run::read(&find_history(&home.runs().pop().unwrap()).unwrap()).unwrap().record;
+        let record = Record::read(&find_history(&home.runs().pop().unwrap()).unwrap()).unwrap();
         let answers =
             record.operations.iter().filter(|o| o.stage == Stage::Replica && o.outcome.is_ok());
         assert_eq!(answers.map(|o| &o.node).collect::<std::collections::BTreeSet<_>>().len(), 3);

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use firedrill::history::Call;
-use firedrill::history::run::{Run, find_history};
+use firedrill::history::run::find_history;
+use firedrill::history::{Call, Record};
 use firedrill_testkit::with_faults;
 use rustix::process::Signal;
 
@@ -22,7 +22,7 @@ fn loss_equals_what_the_restored_database_lacks() {
     );
     run(&home, "postgres-restore", &[WIDE[0], WIDE[1], &steps]).expect(0, &["ok    set"]);
     let folder = home.runs().pop().unwrap();
-    let record = Run::read(&find_history(&folder).unwrap()).unwrap().record;
+    let record = Record::read(&find_history(&folder).unwrap()).unwrap();
     let restored = record.faults[0].healed.as_ref().unwrap().issued;
     let rows = home.read("rows");
     let rows: BTreeSet<&str> = rows.lines().map(|row| row.split_once('|').unwrap().1).collect();

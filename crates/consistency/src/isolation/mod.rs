@@ -57,7 +57,6 @@ pub use proof::{Evidence, VerdictReason};
 pub use requirement::IsolationRequirement;
 pub use rw_register::Assumptions;
 
-
 use cycles::{Cycle, Found, SearchInput};
 use facts::Facts;
 use graph::{Edges, Graph};

@@ -57,7 +57,6 @@ pub use finding::finding;
 
 pub use history::{Act, ActKind, Messages, Name, Operation, OperationKind, Outcome, Turn};
 
-
 /// The anomalies of a log, as defined in the module documentation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[expect(missing_docs, reason = "the module says what each is")]

@@ -12,7 +12,6 @@ use super::{Answer, Budget, Object, Op, proof, search};
 use crate::explanation::{self, Explanation, timeline};
 use firedrill_record::history::foreign::names::name_of;
 
-
 /// The operations on an object, by its kind.
 #[derive(Debug, Clone)]
 pub enum History {

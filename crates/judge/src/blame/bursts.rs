@@ -10,7 +10,6 @@ use crate::judgement::regions;
 use crate::spec::When;
 use crate::times::load::Point;
 use crate::{Analysis, Finding, ScopedCheck, Spec};
-use firedrill_record::history::run::Run;
 use firedrill_record::history::{FaultSpan, Record};
 
 /// A longer pause ends a burst.
@@ -23,35 +22,35 @@ const SLOW_FACTOR: u32 = 2;
 /// Adds the bursts that matter.
 pub(super) fn add<'a>(
     blame: &mut Blame<'a>,
-    run: &'a Run,
+    record: &'a Record,
     analysis: &Analysis,
     check: Option<&ScopedCheck>,
 ) {
     let is_latency = check.is_some_and(|check| matches!(check.spec, Spec::Latency(_)));
-    let bad = bad_operations(run, analysis, check, is_latency).unwrap_or_default();
+    let bad = bad_operations(record, analysis, check, is_latency).unwrap_or_default();
     let mut bursts: Vec<_> = bad.chunk_by(|one, next| next[0] <= one[1] + PAUSE).collect();
     let largest = bursts.iter().map(|burst| burst.len()).max().unwrap_or_default();
     bursts.retain(|burst| burst.len() >= largest.min(bad.len().div_ceil(SHARE)));
     blame.kind = if is_latency { Kind::Delays } else { Kind::Errors };
     for burst in bursts {
         let [from, to] = burst[0];
-        blame.add(&run.record, [from - PAUSE / 4, to]);
+        blame.add(record, [from - PAUSE / 4, to]);
         blame.periods.push([from, burst[burst.len() - 1][1]]);
-        name_aggravating_faults(blame, &run.record, burst);
+        name_aggravating_faults(blame, record, burst);
     }
 }
 
 /// Adds the outages that have failed a check `recovery`.
 pub(super) fn add_outage<'a>(
     blame: &mut Blame<'a>,
-    run: &'a Run,
+    record: &'a Record,
     analysis: &Analysis,
     check: &ScopedCheck,
     finding: &Finding,
 ) {
-    let own = injected(&run.record).find(|(fault, _)| Some(fault.id) == finding.fault);
+    let own = injected(record).find(|(fault, _)| Some(fault.id) == finding.fault);
     let Some((fault, [_, healed])) = own else { return };
-    let outages = longest_outages(run, analysis, check, finding, fault).unwrap_or_default();
+    let outages = longest_outages(record, analysis, check, finding, fault).unwrap_or_default();
     let (Some(first), Some(last)) = (outages.first(), outages.last()) else { return };
     let from = first.period().0;
     let to = last.period().1;
@@ -60,10 +59,10 @@ pub(super) fn add_outage<'a>(
     let is_later = from - PAUSE / 4 > healed;
     blame.name(fault, if is_later { Relation::Earlier } else { Relation::Active });
 
-    let mut bad = bad_operations(run, analysis, Some(check), false).unwrap_or_default();
+    let mut bad = bad_operations(record, analysis, Some(check), false).unwrap_or_default();
     bad.retain(|[at, _]| (from..to).contains(at));
-    blame.add(&run.record, [from - PAUSE / 4, bad.first().map_or(from, |[_, end]| *end)]);
-    name_aggravating_faults(blame, &run.record, &bad);
+    blame.add(record, [from - PAUSE / 4, bad.first().map_or(from, |[_, end]| *end)]);
+    name_aggravating_faults(blame, record, &bad);
 }
 
 /// Names the later faults at whose injections a burst became much denser.
@@ -79,19 +78,20 @@ fn name_aggravating_faults<'a>(blame: &mut Blame<'a>, record: &'a Record, burst:
 
 /// The outages behind the longest recovery time of a fault, in the region that the finding is about.
 fn longest_outages(
-    run: &Run,
+    record: &Record,
     analysis: &Analysis,
     check: &ScopedCheck,
     finding: &Finding,
     fault: &FaultSpan,
 ) -> Option<Vec<ListedOutage>> {
     let Spec::Recovery(rule) = &check.spec else { return None };
-    let mut parts = regions::parts(run, analysis);
+    let mut parts = regions::parts(record, analysis);
     let region = parts.find(|(region, ..)| finding.object.as_ref() == Some(&region.name));
-    let (run, analysis) = region.map_or((run, analysis), |(_, run, analysis)| (run, analysis));
-    let part = check.scope.select(run).ok()?;
+    let (record, analysis) =
+        region.map_or((record, analysis), |(_, record, analysis)| (record, analysis));
+    let part = check.scope.select(record).ok()?;
     let of_part = part.as_ref().map(Analysis::new);
-    let all = of_one_load(run, of_part.as_ref().unwrap_or(analysis), rule);
+    let all = of_one_load(record, of_part.as_ref().unwrap_or(analysis), rule);
     let own = all.times.iter().flatten().filter(|time| time.fault == fault.number());
     let longest = own.max_by_key(|time| time.figure.value as u64)?;
     let (from, to) = longest.period();
@@ -103,13 +103,13 @@ fn longest_outages(
 
 /// The start and the end of each failed or slow operation that a check judges. `None`: it judges no operation.
 fn bad_operations(
-    run: &Run,
+    record: &Record,
     analysis: &Analysis,
     check: Option<&ScopedCheck>,
     is_latency: bool,
 ) -> Option<Vec<Period>> {
     let phases = analysis.phases();
-    let part = check.and_then(|check| check.scope.select(run).ok()?);
+    let part = check.and_then(|check| check.scope.select(record).ok()?);
     let of_part = part.as_ref().map(Analysis::new);
     let load = of_part.as_ref().unwrap_or(analysis).load.as_ref()?;
     let when = match check.map(|check| &check.spec) {

@@ -7,7 +7,6 @@ use super::{Blame, Kind, Period, injected, listed, overlap};
 use crate::data::protection::{self, LostWrite};
 use crate::operations::{client_operations, latest_effect, reply};
 use crate::{Code, Finding, legend};
-use firedrill_record::history::run::Run;
 use firedrill_record::history::{Call, Operation, Record, Reply, Time};
 
 /// A fault also takes the writes of this time before it, which were not copied or synced yet.
@@ -18,12 +17,11 @@ const SURVIVORS: usize = 10;
 const LOSSES_MAX: usize = 3;
 
 /// Adds the periods in which the writes of a finding were lost, and the faults during which they were written.
-pub(super) fn add<'a>(blame: &mut Blame<'a>, run: &'a Run, finding: &Finding) {
-    let record = &run.record;
+pub(super) fn add<'a>(blame: &mut Blame<'a>, record: &'a Record, finding: &Finding) {
     let is_about_one_fault = matches!(finding.code, Code::DataLossTooHigh | Code::LostInFailback);
     let own = if is_about_one_fault { finding.fault } else { None };
-    let (mut lost, mut surviving) = protection::lost_writes(run, own);
-    if lost.is_empty() && run.subscriptions.is_none() {
+    let (mut lost, mut surviving) = protection::lost_writes(record, own);
+    if lost.is_empty() && record.subscriptions.is_none() {
         lost = listed(record, finding).into_iter().filter_map(|o| follow(record, o)).collect();
     }
     lost.sort_by_key(|write| write.acknowledged_at);

@@ -11,7 +11,6 @@ mod tests;
 
 use crate::operations::{NEVER, latest_effect};
 use crate::{Analysis, Code, Finding, ScopedCheck, legend};
-use firedrill_record::history::run::Run;
 use firedrill_record::history::test_programs::SuiteResult;
 use firedrill_record::history::{FaultSpan, Operation, Record, Stage, Time};
 
@@ -78,26 +77,25 @@ pub fn is_loss(code: Code) -> bool {
 impl<'a> Blame<'a> {
     /// The blame for a failure. `check`: the one that has found it, if that judges the history.
     pub fn of(
-        run: &'a Run,
+        record: &'a Record,
         analysis: &Analysis,
         check: Option<&ScopedCheck>,
         finding: &Finding,
     ) -> Blame<'a> {
-        let record = &run.record;
         let mut blame = Blame::default();
         let own = record.faults.iter().find(|fault| Some(fault.id) == finding.fault);
         match finding.code {
-            code if is_loss(code) => losses::add(&mut blame, run, finding),
+            code if is_loss(code) => losses::add(&mut blame, record, finding),
             Code::AvailabilityTooLow | Code::LatencyTooHigh => {
-                bursts::add(&mut blame, run, analysis, check);
+                bursts::add(&mut blame, record, analysis, check);
             }
             Code::RecoveryTooSlow | Code::NotRecovered => match check {
-                Some(check) => bursts::add_outage(&mut blame, run, analysis, check, finding),
-                None => bursts::add(&mut blame, run, analysis, None),
+                Some(check) => bursts::add_outage(&mut blame, record, analysis, check, finding),
+                None => bursts::add(&mut blame, record, analysis, None),
             },
-            Code::TestFailed => blame.add_test(run, finding),
+            Code::TestFailed => blame.add_test(record, finding),
             // The checks of messages know when a subscriber got each.
-            _ if run.subscriptions.is_some() && own.is_some() => {}
+            _ if record.subscriptions.is_some() && own.is_some() => {}
             _ => {
                 blame.periods.extend(violation(record, finding));
                 blame.periods.clone().into_iter().for_each(|period| blame.add(record, period));
@@ -133,8 +131,8 @@ impl<'a> Blame<'a> {
 
     /// Names the faults during a failed case, or else during a program's last run. It may have stopped at its first
     /// error, so the latest is first.
-    fn add_test(&mut self, run: &'a Run, finding: &Finding) {
-        for program in &run.tests {
+    fn add_test(&mut self, record: &'a Record, finding: &Finding) {
+        for program in &record.tests {
             let is_program = finding.object == Some(program.label());
             let mut cases = program.cases.iter().filter(|case| case.result == SuiteResult::Failed);
             let case =
@@ -146,7 +144,7 @@ impl<'a> Blame<'a> {
             };
             if let Some(period) = period {
                 self.periods.push(period);
-                self.add(&run.record, period);
+                self.add(record, period);
             }
         }
         self.faults.reverse();

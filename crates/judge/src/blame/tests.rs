@@ -6,7 +6,7 @@ use crate::{Spec, spec};
 use firedrill_record::history::{Call, Outcome, Reply};
 
 /// A drill with these operations, each at its millisecond. The last one is a final read.
-fn drill(model: &str, all: Vec<(u32, Call, Outcome)>) -> Run {
+fn drill(model: &str, all: Vec<(u32, Call, Outcome)>) -> Record {
     let mut record = fixtures::record(model);
     record.faults = vec![kill(0, ms(2e3), ms(3e3)), kill(1, ms(6e3), ms(7e3))];
     let count = all.len();
@@ -22,10 +22,10 @@ fn drill(model: &str, all: Vec<(u32, Call, Outcome)>) -> Run {
     record.into()
 }
 
-fn named(run: &Run, check: Spec) -> Vec<(u64, Relation)> {
-    let finding = check.build().check(&run.record);
+fn named(record: &Record, check: Spec) -> Vec<(u64, Relation)> {
+    let finding = check.build().check(record);
     assert_eq!(finding.verdict, crate::Verdict::Fail, "{finding:?}");
-    let all = Blame::of(run, &crate::Analysis::new(&run.record), None, &finding).faults.into_iter();
+    let all = Blame::of(record, &crate::Analysis::new(record), None, &finding).faults.into_iter();
     all.map(|(fault, relation)| (fault.number(), relation)).collect()
 }
 
@@ -93,15 +93,7 @@ fn a_write_is_gone_when_its_id_is_given_again() {
     ];
     let mut run = drill("set", all);
     let last = Outcome::Ok(Reply::Values(vec![2]));
-    put(
-        &mut run.record,
-        0,
-        Stage::Final,
-        Call::Elements { key: 2 },
-        ms(9.6e3),
-        Some(ms(9.7e3)),
-        last,
-    );
+    put(&mut run, 0, Stage::Final, Call::Elements { key: 2 }, ms(9.6e3), Some(ms(9.7e3)), last);
     run.requests = vec!["insert".into(), "lookup".into()];
     assert_eq!(named(&run, LOST_WRITES), [(1, Relation::Injected)]);
 }
@@ -122,7 +114,7 @@ fn without_a_time_all_faults_are_named() {
     let run = drill("set", vec![]);
     let blame = Blame::of(
         &run,
-        &crate::Analysis::new(&run.record),
+        &crate::Analysis::new(&run),
         None,
         &Finding::new(Code::InvariantViolated, ""),
     );
@@ -138,7 +130,7 @@ fn writes_that_no_read_has_returned_are_missing_for_one_time() {
         all.push((at + 100, Call::Elements { key: 0 }, Outcome::Ok(Reply::Values(vec![]))));
     }
     let run = drill("set", all);
-    let finding = LOST_WRITES.build().check(&run.record);
-    let blame = Blame::of(&run, &crate::Analysis::new(&run.record), None, &finding);
+    let finding = LOST_WRITES.build().check(&run);
+    let blame = Blame::of(&run, &crate::Analysis::new(&run), None, &finding);
     assert_eq!((blame.kind, blame.periods), (Kind::Absence, vec![[ms(2_205.0), ms(8_105.0)]]));
 }

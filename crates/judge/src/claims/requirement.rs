@@ -6,13 +6,12 @@ use crate::times::analysis::Analysis;
 use crate::times::intervals::Intervals;
 use crate::{Budget, Measurement};
 use firedrill_record::history::Record;
-use firedrill_record::history::run::Run;
 use firedrill_record::quantity::Ratio;
 
 /// What a check may look at.
 #[derive(Debug, Clone, Copy)]
 pub struct Drill<'a> {
-    pub run: &'a Run,
+    pub run: &'a Record,
     /// The part of the run's record that the check judges, or what that part might have been without a doubt.
     pub record: &'a Record,
     /// The analysis of `record`.
@@ -28,10 +27,10 @@ pub struct Drill<'a> {
 
 impl<'a> Drill<'a> {
     /// The whole run with its analysis, without other checks.
-    pub fn of(run: &'a Run, whole: &'a Analysis<'a>) -> Drill<'a> {
+    pub fn of(run: &'a Record, whole: &'a Analysis<'a>) -> Drill<'a> {
         Drill {
             run,
-            record: &run.record,
+            record: run,
             analysis: whole,
             whole,
             has_data_loss_check: false,
@@ -46,7 +45,7 @@ impl<'a> Drill<'a> {
     }
 
     /// The same settings for another run.
-    pub fn with_run(self, run: &'a Run, whole: &'a Analysis<'a>) -> Drill<'a> {
+    pub fn with_run(self, run: &'a Record, whole: &'a Analysis<'a>) -> Drill<'a> {
         Drill { run, whole, ..self.with_part(whole) }
     }
 }
@@ -143,7 +142,7 @@ pub trait Requirement {
     }
 
     /// Why it has nothing to judge in a run, if that is no mistake. A base may have it for all of its drills.
-    fn why_not_applicable(&self, _: &Run) -> Option<&'static str> {
+    fn why_not_applicable(&self, _: &Record) -> Option<&'static str> {
         None
     }
 

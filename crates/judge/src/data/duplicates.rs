@@ -97,7 +97,6 @@ mod tests {
     use crate::Analysis;
     use crate::fixtures::{add, done, ms, put, record};
     use firedrill_record::history::Outcome;
-    use firedrill_record::history::run::Run;
 
     /// Judges two inserts, a read of the load, and a final read.
     fn code(of_load: &[i64], last: &[i64], at_most: usize) -> Code {
@@ -109,8 +108,8 @@ mod tests {
         let found = |all: &[i64]| Outcome::Ok(Reply::Values(all.to_vec()));
         add(&mut record, 0, read.clone(), ms(3.0), ms(4.0), found(of_load));
         put(&mut record, 1, Stage::Final, read, ms(5.0), Some(ms(6.0)), found(last));
-        let run = Run::from(record);
-        let analysis = Analysis::new(&run.record);
+        let run = record;
+        let analysis = Analysis::new(&run);
         DuplicatesCheck { at_most }.measure(Drill::of(&run, &analysis)).evaluation.code()
     }
 

@@ -2,15 +2,15 @@
 
 use super::{protection, text};
 use crate::{Code, Measurement};
-use firedrill_record::history::run::Run;
+use firedrill_record::history::Record;
 
 /// Only the writes that a read had shown before are then certainly lost. The others may still be in a queue.
-pub(crate) fn qualify(run: &Run, allowed: u64, mut measured: Measurement) -> Measurement {
-    let Some(reason) = &run.short_wait else { return measured };
+pub(crate) fn qualify(record: &Record, allowed: u64, mut measured: Measurement) -> Measurement {
+    let Some(reason) = &record.short_wait else { return measured };
     if measured.evaluation != Code::LostWrite {
         return measured;
     }
-    let (missing, _) = protection::lost_writes(run, None);
+    let (missing, _) = protection::lost_writes(record, None);
     let certain = missing.iter().filter(|write| write.vanished[0] > write.acknowledged_at).count();
     if certain as u64 > allowed {
         return measured;

@@ -55,7 +55,6 @@ use crate::times::window::first_injection;
 use crate::{Code, Finding, MISSED_START, Measurement};
 use firedrill_record::history::deliveries::{Role, Subscriber, Subscriptions};
 use firedrill_record::history::deploys::DeployFact;
-use firedrill_record::history::run::Run;
 use firedrill_record::history::{DelaySource, Record, Time};
 use firedrill_record::quantity::{Rate, Span};
 use publications::Publications;
@@ -192,14 +191,14 @@ impl MessageCheck {
     }
 
     /// Judges a run. Never panics.
-    pub fn check(&self, run: &Run) -> Finding {
-        self.measure(Drill::of(run, &crate::Analysis::new(&run.record))).into_finding()
+    pub fn check(&self, record: &Record) -> Finding {
+        self.measure(Drill::of(record, &crate::Analysis::new(record))).into_finding()
     }
 }
 
 impl Requirement for MessageCheck {
     fn measure(&self, Drill { run, whole, .. }: Drill) -> Measurement {
-        let record = &run.record;
+        let record = &run;
         if record.header.workload.model != MODEL {
             let model = &record.header.workload.model;
             return Measurement::new(Code::ModelUnsupported, text::other_model(self.name(), model));
@@ -246,19 +245,19 @@ struct Facts<'a> {
 }
 
 /// The restored and added nodes at which no new subscriber has received a message.
-pub(crate) fn untested_nodes(run: &Run) -> Vec<&str> {
-    let Some(all) = &run.subscriptions else { return vec![] };
+pub(crate) fn untested_nodes(record: &Record) -> Vec<&str> {
+    let Some(all) = &record.subscriptions else { return vec![] };
     if all.is_direct {
         return devices::abandoned_nodes(all);
     }
     if all.additional.iter().all(|one| one.server.is_none()) {
         return vec![];
     }
-    newcomers::untested(&Facts::new(run, &run.record, all)).into_keys().collect()
+    newcomers::untested(&Facts::new(record, record, all)).into_keys().collect()
 }
 
 impl<'a> Facts<'a> {
-    fn new(run: &Run, record: &'a Record, subscriptions: &'a Subscriptions) -> Facts<'a> {
+    fn new(run: &Record, record: &'a Record, subscriptions: &'a Subscriptions) -> Facts<'a> {
         let steps = run
             .deploys
             .iter()

@@ -5,8 +5,7 @@ use super::connections::Connections;
 use super::totals::is_member;
 use crate::times::window::Window;
 use firedrill_record::history::deliveries::{Role, Subscriber};
-use firedrill_record::history::run::Run;
-use firedrill_record::history::{FaultSpan, Key, Time};
+use firedrill_record::history::{FaultSpan, Key, Record, Time};
 
 /// Whether a message to the channel was sent and acknowledged between two times.
 fn has_message(facts: &Facts, key: Key, [from, to]: [Time; 2]) -> bool {
@@ -38,15 +37,15 @@ pub(super) fn is_untested(facts: &Facts) -> bool {
 }
 
 /// The faults at whose start no message waited for an offline subscriber.
-pub(crate) fn faults_without_backlog(run: &Run) -> Vec<&FaultSpan> {
-    let Some(subscriptions) = &run.subscriptions else { return vec![] };
-    let facts = Facts::new(run, &run.record, subscriptions);
+pub(crate) fn faults_without_backlog(record: &Record) -> Vec<&FaultSpan> {
+    let Some(subscriptions) = &record.subscriptions else { return vec![] };
+    let facts = Facts::new(record, record, subscriptions);
     let offline = facts.subscribers().map(|(_, one)| one).filter(|one| one.role == Role::Offline);
     let all: Vec<_> =
         offline.flat_map(|one| absences(one).into_iter().map(|times| (one.key, times))).collect();
     let has_backlog = |at: Time| {
         all.iter().any(|(key, [from, to])| at < *to && has_message(&facts, *key, [*from, at]))
     };
-    let windows = Window::all(&run.record).filter(|window| !has_backlog(window.injected.issued));
+    let windows = Window::all(record).filter(|window| !has_backlog(window.injected.issued));
     windows.map(|window| window.fault).collect()
 }

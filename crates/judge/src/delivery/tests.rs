@@ -13,11 +13,12 @@ use crate::fixtures::{add, cases, done, kill, ms, record, unknown, whole};
 use firedrill_record::history::deliveries::{Delivery, Entry, Subscriber, SubscriberEvent};
 use firedrill_record::history::deploys::DeployStep;
 use firedrill_record::history::{Call, FaultSpan, Message, Operation, Outcome};
+use std::sync::Arc;
 
 const LOAD_MS: f64 = 8000.0;
 
 /// A run without a problem: each subscriber loses its connection during the fault, and then catches up.
-fn correct_run(random: &mut ChaCha8Rng) -> Run {
+fn correct_run(random: &mut ChaCha8Rng) -> Record {
     let keys = random.random_range(1..3);
     let each = random.random_range(2..5);
     let mut record = record(MODEL);
@@ -54,8 +55,8 @@ fn correct_run(random: &mut ChaCha8Rng) -> Run {
             }
         }
     }
-    let mut run = Run::from(record);
-    run.subscriptions = Some(all);
+    let mut run = record;
+    run.subscriptions = Some(Arc::new(all));
     run
 }
 
@@ -64,13 +65,13 @@ fn published(operation: &Operation) -> (u32, Message) {
     (key, message)
 }
 
-fn plant(run: &mut Run, fault: u8, random: &mut ChaCha8Rng) {
-    let subscribers = &mut run.subscriptions.as_mut().unwrap().subscribers;
+fn plant(record: &mut Record, fault: u8, random: &mut ChaCha8Rng) {
+    let subscribers = &mut record.subscriptions.as_mut().map(Arc::make_mut).unwrap().subscribers;
     let number = random.random_range(0..subscribers.len());
     let Subscriber { deliveries, events, .. } = &mut subscribers[number];
     let index = random.random_range(1..deliveries.len() - 4);
     let chosen = deliveries[index];
-    let other = &run.record.operations[random.random_range(0..79)];
+    let other = &record.operations[random.random_range(0..79)];
     match fault {
         0 => subscribers
             .iter_mut()
@@ -114,10 +115,10 @@ fn plant(run: &mut Run, fault: u8, random: &mut ChaCha8Rng) {
 }
 
 /// The codes of all violations, straight from the definitions.
-fn naive(run: &Run, spec: &DeliveryCheck) -> BTreeSet<Code> {
-    let operations = &run.record.operations;
+fn naive(record: &Record, spec: &DeliveryCheck) -> BTreeSet<Code> {
+    let operations = &record.operations;
     let mut codes = BTreeSet::new();
-    let subscribers = &run.subscriptions.as_ref().unwrap().subscribers;
+    let subscribers = &record.subscriptions.as_ref().unwrap().subscribers;
     let position = |s: &Subscriber, o: &Operation| {
         s.deliveries.iter().position(|d| (d.key, d.message) == published(o) && d.key == s.key)
     };
@@ -244,13 +245,13 @@ fn three_subscribers_can_disagree_although_no_two_do() {
 /// Judges a correct run with a newcomer at `n1`, which subscribes at 3 s and gets the messages sent in `receives`.
 fn with_newcomer(receives: std::ops::Range<f64>, end: Option<f64>, spec: MessageCheck) -> Finding {
     let mut run = correct_run(&mut ChaCha8Rng::seed_from_u64(1));
-    let all = run.subscriptions.as_mut().unwrap();
+    let all = run.subscriptions.as_mut().map(Arc::make_mut).unwrap();
     all.add(Entry::Newcomer { key: 0, server: "n1".into() });
     let newcomer = &mut all.additional[0];
     let closed = SubscriberEvent::Disconnected { reason: "closed".into(), is_local: false };
     newcomer.events.push((ms(3000.0), SubscriberEvent::Subscribed { node: Some("n1".into()) }));
     newcomer.events.extend(end.map(|at| (ms(at), closed)));
-    for operation in run.record.operations.iter().filter(|operation| operation.outcome.is_ok()) {
+    for operation in run.operations.iter().filter(|operation| operation.outcome.is_ok()) {
         let (key, message) = published(operation);
         if key == 0 && (ms(receives.start)..ms(receives.end)).contains(&operation.invoked) {
             let at = (operation.invoked + Duration::from_millis(20)).max(ms(3000.0));
@@ -295,8 +296,7 @@ fn deploy_excuses_a_silent_connection_only_from_the_step_that_can_have_broken_it
     // A subscriber gets nothing from 400 ms on, and the rollback closes its connection at 2005 ms.
     for (rollback, expected) in [(2000.0, Verdict::Fail), (350.0, Verdict::Pass)] {
         let mut run = correct_run(&mut ChaCha8Rng::seed_from_u64(1));
-        run.record.faults[0] =
-            FaultSpan { fault: "deploy".into(), ..kill(0, ms(300.0), ms(2000.0)) };
+        run.faults[0] = FaultSpan { fault: "deploy".into(), ..kill(0, ms(300.0), ms(2000.0)) };
         let replaced = || DeployFact::Replaced {
             node: "n1".into(),
             before: None,
@@ -307,7 +307,7 @@ fn deploy_excuses_a_silent_connection_only_from_the_step_that_can_have_broken_it
             DeployStep::new(0, false, [300.0, 310.0].map(ms), replaced()),
             DeployStep::new(0, true, [rollback, 2010.0].map(ms), replaced()),
         ];
-        let subscriber = &mut run.subscriptions.as_mut().unwrap().subscribers[0];
+        let subscriber = &mut run.subscriptions.as_mut().map(Arc::make_mut).unwrap().subscribers[0];
         let back = subscriber.events[2].0;
         let silent =
             subscriber.deliveries.iter_mut().filter(|one| (ms(400.0)..back).contains(&one.at));
@@ -321,24 +321,23 @@ fn deploy_excuses_a_silent_connection_only_from_the_step_that_can_have_broken_it
 #[test]
 fn stall_of_the_publishers_prevents_a_pass() {
     let mut run = correct_run(&mut ChaCha8Rng::seed_from_u64(1));
-    let operations = &mut run.record.operations;
+    let operations = &mut run.operations;
     operations.retain(|o| !(ms(6000.0)..ms(6700.0)).contains(&o.invoked));
     let sent: Vec<_> = operations.iter().map(published).collect();
-    for subscriber in &mut run.subscriptions.as_mut().unwrap().subscribers {
+    for subscriber in &mut run.subscriptions.as_mut().map(Arc::make_mut).unwrap().subscribers {
         subscriber.deliveries.retain(|delivery| sent.contains(&(delivery.key, delivery.message)));
     }
-    let code = |run: &Run, millis| {
+    let code = |run: &Record, millis| {
         let within = Span(Duration::from_millis(millis));
         let check = MessageCheck::Delivery(DeliveryCheck { within, ..DeliveryCheck::default() });
-        crate::drill::doubts::decide(&check, Drill::of(run, &crate::Analysis::new(&run.record)))
-            .code
+        crate::drill::doubts::decide(&check, Drill::of(run, &crate::Analysis::new(&run))).code
     };
     assert_eq!(code(&run, 400), Code::Ok);
     for operation in
-        run.record.operations.iter_mut().filter(|o| (ms(6700.0)..ms(7000.0)).contains(&o.invoked))
+        run.operations.iter_mut().filter(|o| (ms(6700.0)..ms(7000.0)).contains(&o.invoked))
     {
         operation.intended = operation.invoked - Duration::from_millis(700);
     }
-    run.record.faults = vec![crate::fixtures::kill(0, ms(5500.0), ms(7500.0))];
+    run.faults = vec![crate::fixtures::kill(0, ms(5500.0), ms(7500.0))];
     assert_eq!([400, 2000].map(|millis| code(&run, millis)), [Code::RunnerBusy; 2]);
 }

@@ -10,8 +10,7 @@ use super::validity::text;
 use crate::times::window::Window;
 use crate::{Code, Finding};
 use firedrill_record::history::cluster::ClusterFact;
-use firedrill_record::history::run::Run;
-use firedrill_record::history::{NodeEvent, NodeEventKind, Time};
+use firedrill_record::history::{NodeEvent, NodeEventKind, Record, Time};
 use firedrill_record::inventory::NodeId;
 
 /// A process that has run for this time has left its crash loop. Docker resets its back-off then, too.
@@ -126,12 +125,11 @@ pub(crate) fn last_changes(events: &[NodeEvent], at: Time) -> BTreeMap<&NodeId, 
 }
 
 /// The failure for the first crash loop of a run. The case of a fault's pods has those that the cluster reports.
-pub(crate) fn judge(run: &Run) -> Option<Finding> {
-    let record = &run.record;
+pub(crate) fn judge(record: &Record) -> Option<Finding> {
     let (fault, heal) = Window::all(record)
         .filter_map(|window| Some((window.fault, window.fault.healed.as_ref()?)))
         .max_by_key(|(_, heal)| heal.issued)?;
-    let crash_loop = run.crash_loops.iter().find(|one| !is_looping_pod(run, &one.node))?;
+    let crash_loop = record.crash_loops.iter().find(|one| !is_looping_pod(record, &one.node))?;
     let node = &crash_loop.node;
     let deaths: Vec<_> = super::validity::deaths(record)
         .into_iter()
@@ -149,8 +147,11 @@ pub(crate) fn judge(run: &Run) -> Option<Finding> {
     Some(finding)
 }
 
-fn is_looping_pod(run: &Run, node: &NodeId) -> bool {
-    run.cluster.iter().any(|one| one.node == *node && matches!(one.fact, ClusterFact::CrashLoop(_)))
+fn is_looping_pod(record: &Record, node: &NodeId) -> bool {
+    record
+        .cluster
+        .iter()
+        .any(|one| one.node == *node && matches!(one.fact, ClusterFact::CrashLoop(_)))
 }
 
 /// A node that does not run at the end of a drill, although the drill has not ended it.
@@ -165,13 +166,13 @@ pub struct DeadNode<'a> {
 }
 
 /// The nodes that keep dying, or that were dead at the end of the load.
-pub fn dead_nodes(run: &Run) -> Vec<DeadNode<'_>> {
-    let events = &run.record.nodes;
-    let Some(load_end) = run.record.load.and_then(|load| load.ended) else { return vec![] };
-    let end = run.crash_loops.iter().map(|one| one.until).fold(load_end, Time::max);
+pub fn dead_nodes(record: &Record) -> Vec<DeadNode<'_>> {
+    let events = &record.nodes;
+    let Some(load_end) = record.load.and_then(|load| load.ended) else { return vec![] };
+    let end = record.crash_loops.iter().map(|one| one.until).fold(load_end, Time::max);
     // The drill does not wait for a node that keeps dying before the first fault, but ends.
-    let has_ended_early = Window::all(&run.record).next().is_none()
-        && run.record.end.as_ref().is_some_and(|end| end.aborted.is_some());
+    let has_ended_early = Window::all(record).next().is_none()
+        && record.end.as_ref().is_some_and(|end| end.aborted.is_some());
     let crashes = Crashes::since(events, Time::ZERO);
     let mut all = vec![];
     for (node, last_change) in last_changes(events, end) {
@@ -182,7 +183,7 @@ pub fn dead_nodes(run: &Run) -> Vec<DeadNode<'_>> {
         let has_early_loop = has_ended_early
             && last_change == last_death
             && crashes.get(node).is_some_and(|crashes| crashes.times.len() > 1);
-        let is_looping = has_early_loop || run.crash_loops.iter().any(|one| one.node == *node);
+        let is_looping = has_early_loop || record.crash_loops.iter().any(|one| one.node == *node);
         let may_restart = was_restarted(events, node) && end < last_death.at + STABLE_TIME;
         let is_restarted_later = events.iter().any(|event| {
             event.node == *node && event.at > end && event.kind == NodeEventKind::Started
@@ -198,6 +199,7 @@ pub fn dead_nodes(run: &Run) -> Vec<DeadNode<'_>> {
 mod tests {
     use super::*;
     use crate::fixtures::{kill, ms, record, whole};
+    use firedrill_record::history::Record;
     use firedrill_record::history::crash_loop::CrashLoop;
 
     const TIMEOUT: Duration = Duration::from_secs(30);
@@ -258,12 +260,12 @@ mod tests {
         assert_eq!(stability(&[5, 11], &[6], 13), Stability::Open(at(41)));
     }
 
-    fn run(deaths: &[u32], starts: &[u32]) -> Run {
+    fn run(deaths: &[u32], starts: &[u32]) -> Record {
         let mut record = record("set");
         whole(&mut record, 50e3);
         record.faults.push(kill(0, at(5), at(10)));
         record.nodes = events("exit code 1", deaths, starts);
-        Run::from(record)
+        record
     }
 
     #[test]
@@ -280,9 +282,9 @@ mod tests {
     #[test]
     fn loop_that_prevents_the_first_fault_is_named() {
         let mut run = run(&[47, 49], &[48]);
-        run.record.faults.clear();
+        run.faults.clear();
         assert_eq!(dead_nodes(&run), []);
-        run.record.end.as_mut().unwrap().aborted = Some("no steady state".into());
+        run.end.as_mut().unwrap().aborted = Some("no steady state".into());
         assert!(dead_nodes(&run)[0].is_looping);
     }
 

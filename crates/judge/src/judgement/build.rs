@@ -25,7 +25,6 @@ use crate::times::heals::Heals;
 use crate::times::intervals::Intervals;
 use crate::{Budget, Check, Code, Finding, Measurement, Names, Scope, ScopedCheck, Spec, spec};
 use firedrill_record::history::Record;
-use firedrill_record::history::run::Run;
 use firedrill_record::inventory::Inventory;
 
 impl Spec {
@@ -95,7 +94,7 @@ impl Spec {
 }
 
 /// Measures a check of writes. If the run reads them by their IDs, the answers to those lookups explain the result.
-fn measure_with_lookups(spec: &Spec, run: &Run, record: &Record, budget: Budget) -> Measurement {
+fn measure_with_lookups(spec: &Spec, run: &Record, record: &Record, budget: Budget) -> Measurement {
     let measured = spec.measure(record, Names::none(), budget);
     if run.reads_by_id() { lookups::explain(record, measured) } else { measured }
 }
@@ -136,8 +135,7 @@ impl Requirement for ScopedCheck {
         let is_part = matches!(self.scope, Scope::Operation(_));
         let is_faulted = self.average().is_some_and(|average| average.when == spec::When::Faulted);
         // A deploy without a rollback counts as a fault until the end of the load.
-        let extended =
-            if is_part && is_faulted { deploys::without_end(run, &run.record) } else { None };
+        let extended = if is_part && is_faulted { deploys::without_end(run, &run) } else { None };
         let of_extended = extended.as_ref().map(Analysis::new);
         let with_phases = if is_part { of_extended.as_ref().unwrap_or(whole) } else { analysis };
         match self.spec.clone() {
@@ -209,19 +207,19 @@ impl Requirement for ScopedCheck {
                 restores::without_expected_losses(run, has_data_loss_check)
         {
             let in_scope = self.scope.select(&reduced)?;
-            Part { record: Some(in_scope.unwrap_or(reduced.record)), remark: Some(remark) }
+            Part { record: Some(in_scope.unwrap_or(reduced)), remark: Some(remark) }
         } else {
             Part { record: self.scope.select(run)?, remark: None }
         };
 
         if let Spec::Recovery(rule) = &self.spec {
-            let record = part.record.as_ref().unwrap_or(&run.record);
+            let record = part.record.as_ref().unwrap_or(&run);
             if let Some(in_steps) = deploys::in_steps(run, record, rule.from) {
                 part.record = Some(in_steps);
             }
         }
         if self.average().is_some_and(|average| average.when == spec::When::Faulted) {
-            let record = part.record.as_ref().unwrap_or(&run.record);
+            let record = part.record.as_ref().unwrap_or(&run);
             if let Some(without_end) = deploys::without_end(run, record) {
                 part.record = Some(without_end);
             }
@@ -235,7 +233,7 @@ impl Requirement for ScopedCheck {
             // The nodes that refuse to serve are not compared.
             let refusing = run.refusing_nodes();
             if !refusing.is_empty() {
-                let record = part.record.get_or_insert_with(|| run.record.clone());
+                let record = part.record.get_or_insert_with(|| run.clone());
                 let inventory = &mut record.header.inventory;
                 let others = inventory.nodes().iter().filter(|node| !refusing.contains(&&node.id));
                 *inventory = Inventory::new(others.cloned().collect());

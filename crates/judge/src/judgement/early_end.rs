@@ -10,29 +10,37 @@ use crate::judgement::key_figures::recovery_rule;
 use crate::service_levels::recovery::Recovery;
 use crate::{Code, RunCheck};
 use firedrill_record::history::action::ActionKind;
-use firedrill_record::history::run::Run;
-use firedrill_record::history::{FaultSpan, Time};
+use firedrill_record::history::{FaultSpan, Record, Time};
 
 /// Says that a fault ended before the plan or the tests were done with it.
-pub(crate) fn ended_early(run: &Run, fault: &FaultSpan, checks: &[RunCheck]) -> Option<Doubt> {
-    if let Some(action) = find(run, ActionKind::Expired { fault: fault.id }) {
+pub(crate) fn ended_early(
+    record: &Record,
+    fault: &FaultSpan,
+    checks: &[RunCheck],
+) -> Option<Doubt> {
+    if let Some(action) = find(record, ActionKind::Expired { fault: fault.id }) {
         return Some((Code::FaultExpired, text::expired(fault, action)));
     }
-    let action = find(run, ActionKind::Heal { fault: fault.id })?;
+    let action = find(record, ActionKind::Heal { fault: fault.id })?;
     let length = cut_short(fault, action.at)?;
-    let loss = loss_by_heal(run, fault, checks, action.at)?;
+    let loss = loss_by_heal(record, fault, checks, action.at)?;
     Some((Code::FaultCutShort, text::cut_short(fault, action, length, &loss)))
 }
 
 /// Says which verdict a drill loses if a person heals a fault at this time. `None`: the drill loses no verdict.
-pub fn loss_by_heal(run: &Run, fault: &FaultSpan, checks: &[RunCheck], at: Time) -> Option<String> {
+pub fn loss_by_heal(
+    record: &Record,
+    fault: &FaultSpan,
+    checks: &[RunCheck],
+    at: Time,
+) -> Option<String> {
     let checks = RunCheck::written(checks);
-    let has_verdicts = !checks.is_empty() || !run.hypotheses.is_empty();
+    let has_verdicts = !checks.is_empty() || !record.hypotheses.is_empty();
     if !has_verdicts || cut_short(fault, at).is_none() {
         return None;
     }
-    let has_clients = run.record.header.workload.has_clients();
-    if has_clients && !Recovery(recovery_rule(checks)).has_survived(&run.record, fault, at) {
+    let has_clients = record.header.workload.has_clients();
+    if has_clients && !Recovery(recovery_rule(checks)).has_survived(record, fault, at) {
         return Some(text::NOT_BACK.into());
     }
     let all = checks.iter().map(|check| check.requirement_and_line().0);

@@ -9,7 +9,7 @@ use crate::{
     judge_all,
 };
 use firedrill_record::history::{
-    Call, DelaySource, NodeEvent, NodeEventKind, Outcome, Record, Sample, SampleValue, Time,
+    Call, DelaySource, NodeEvent, NodeEventKind, Outcome, Record, Time,
 };
 use firedrill_record::quantity::{Ratio, Span};
 
@@ -114,9 +114,7 @@ fn codes_with_drops(until: f64, saturated: f64) -> [Code; 3] {
     let is_dropped = |at: &Time| (ms(6000.0)..ms(until)).contains(at);
     record.dropped = record.operations.iter().map(|o| o.invoked).filter(is_dropped).collect();
     record.operations.retain(|o| !is_dropped(&o.invoked));
-    let probe = Sample::SATURATION.into();
-    let value = SampleValue::Number(0.02);
-    record.samples.push(Sample { probe, at: ms(6000.0), returned: ms(saturated), value });
+    record.add_fact(DelaySource::Runner.fact(ms(6000.0), ms(saturated), Duration::from_millis(20)));
     service_codes(&record)
 }
 
@@ -166,7 +164,7 @@ fn stall_leaves_checks_of_data_without_witnesses() {
         {
             operation.returned = Some(stall.end);
         }
-        record.samples.push(DelaySource::Runner.sample(
+        record.add_fact(DelaySource::Runner.fact(
             stall.start,
             stall.end,
             stall.end.since(stall.start),
@@ -192,7 +190,7 @@ fn with_timeouts(period: [f64; 2], stall: [f64; 2]) -> Record {
         o.outcome = Outcome::Unknown("time-out".into());
         o.returned = Some(o.invoked + Duration::from_secs(1));
     }
-    record.samples.push(DelaySource::Runner.sample(from, until, until.since(from)));
+    record.add_fact(DelaySource::Runner.fact(from, until, until.since(from)));
     record
 }
 
@@ -218,7 +216,7 @@ fn drops_just_after_a_stall_are_excused() {
         let mut record = with_timeouts([6000.0, 6300.0], [6000.0, 7500.0]);
         record.dropped = vec![ms(dropped); 5];
         // Otherwise the burst would excuse all later errors.
-        let mut run = firedrill_record::history::run::Run::from(record);
+        let mut run = record;
         run.tolerated_stall = Duration::from_secs(2);
         let check = serde_json::from_str(r#"{"availability": {"at_least": "100%"}}"#).unwrap();
         let judged = crate::judge_all(&run, &[check], crate::Budget::default(), &|_| None);
@@ -251,9 +249,7 @@ fn codes_with_slow_client(outage: [f64; 2], slow_until: f64, delay: f64) -> [Cod
     for operation in record.operations.iter_mut().filter(|o| (from..until).contains(&o.invoked)) {
         operation.outcome = Outcome::Unknown("no answer".into());
     }
-    let probe = Sample::CLIENT_DELAY.into();
-    let value = SampleValue::Number(delay);
-    record.samples.push(Sample { probe, at: from, returned: ms(slow_until), value });
+    record.add_fact(DelaySource::Client.fact(from, ms(slow_until), Duration::from_secs_f64(delay)));
     service_codes(&record)
 }
 

@@ -16,8 +16,8 @@ use crate::times::client_delay::ClientDelays;
 use crate::times::load::{Load, is_unanswered};
 use crate::times::outages::{Rule, gaps};
 use crate::{Analysis, Case, CaseKind, Code, RunCheck, Scope, Spec, Verdict, analyze};
-use firedrill_record::history::run::{NodeChange, Run};
-use firedrill_record::history::{Record, Time};
+use firedrill_record::history::run::NodeChange;
+use firedrill_record::history::{FaultMark, Record, Time};
 use firedrill_record::quantity::Span;
 
 /// Latency counts from a scheduled start, and timers have a step of 1 ms.
@@ -41,34 +41,34 @@ impl KeyFigures {
     }
 
     /// Like [`KeyFigures::measure`], with the further facts of a run.
-    pub fn of_run(run: &Run, checks: &[RunCheck], cases: &[Case]) -> KeyFigures {
-        analyze(run, |analysis| {
-            let recoveries = analyzed_recoveries(run, analysis, &recovery_rule(checks));
-            KeyFigures::of_analysis(run, analysis, checks, cases, &recoveries)
+    pub fn of_run(record: &Record, checks: &[RunCheck], cases: &[Case]) -> KeyFigures {
+        analyze(record, |analysis| {
+            let recoveries = analyzed_recoveries(record, analysis, &recovery_rule(checks));
+            KeyFigures::of_analysis(record, analysis, checks, cases, &recoveries)
         })
     }
 
     /// Like [`KeyFigures::of_run`], for a caller that already has the run's [`recoveries`].
     pub fn with_recoveries(
-        run: &Run,
+        record: &Record,
         checks: &[RunCheck],
         cases: &[Case],
         recoveries: &Recoveries,
     ) -> KeyFigures {
-        KeyFigures::of_analysis(run, &Analysis::new(&run.record), checks, cases, recoveries)
+        KeyFigures::of_analysis(record, &Analysis::new(record), checks, cases, recoveries)
     }
 
     /// Like [`KeyFigures::with_recoveries`], with the analysis of the run.
     #[doc(hidden)]
     pub fn of_analysis(
-        run: &Run,
+        record: &Record,
         analysis: &Analysis,
         checks: &[RunCheck],
         cases: &[Case],
         recoveries: &Recoveries,
     ) -> KeyFigures {
         let mut figures = KeyFigures::with_times(analysis, checks, cases, recoveries);
-        figures.set_condition(FAULTS, faults(&run.record, &run.changes));
+        figures.set_condition(FAULTS, faults(record, &record.changes));
         figures
     }
 
@@ -107,7 +107,8 @@ impl KeyFigures {
         let lost = judged().filter_map(|(check, case)| lost(check, case)).reduce(f64::max);
         let is_down = figures.get(Metric::Recovery).is_some_and(|time| time.at_least);
         // The speed of people is no figure of the system.
-        let has_repair = record.faults.iter().any(|fault| record.was_repaired(fault.id));
+        let has_repair =
+            record.faults.iter().any(|fault| record.is_marked(fault.id, FaultMark::Repaired));
         figures.comparable = is_comparable(cases, is_down) && !has_repair;
         figures.set(Metric::Loss, lost.map(|count| Figure::new(count, 0.0)));
         figures
@@ -249,7 +250,11 @@ pub fn recovery_times(record: &Record, rule: &spec::Recovery) -> Vec<RecoveryTim
 }
 
 /// Like [`recovery_times`], for a part of a run's record, with the further facts of that run.
-pub fn recovery_times_in(run: &Run, record: &Record, rule: &spec::Recovery) -> Vec<RecoveryTime> {
+pub fn recovery_times_in(
+    run: &Record,
+    record: &Record,
+    rule: &spec::Recovery,
+) -> Vec<RecoveryTime> {
     of_record(record, &Context::of(run), rule).times.into_iter().flatten().collect()
 }
 
@@ -259,7 +264,7 @@ pub fn longest_recovery(record: &Record, rule: &spec::Recovery) -> Option<Figure
 }
 
 /// Like [`longest_recovery`], with the further facts of a run.
-pub fn longest_recovery_in(run: &Run, record: &Record, rule: &spec::Recovery) -> Option<Figure> {
+pub fn longest_recovery_in(run: &Record, record: &Record, rule: &spec::Recovery) -> Option<Figure> {
     longest(&of_record(record, &Context::of(run), rule).times)
 }
 

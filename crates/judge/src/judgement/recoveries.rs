@@ -9,31 +9,34 @@ use crate::service_levels::recovery::{Recoveries, RecoveryTime};
 use crate::spec::{self, Since};
 use crate::times::analysis::Analysis;
 use firedrill_record::history::Record;
-use firedrill_record::history::run::Run;
 
 /// A recovery time, or the number of a fault whose time is unknown.
 type Entry = Result<RecoveryTime, u64>;
 
 /// Measures a run. With regions, it lists the outages of each, and a fault has the times of its slowest region.
-pub fn recoveries(run: &Run, rule: &spec::Recovery) -> Recoveries {
-    regions::analyze(run, |analysis| analyzed_recoveries(run, analysis, rule))
+pub fn recoveries(record: &Record, rule: &spec::Recovery) -> Recoveries {
+    regions::analyze(record, |analysis| analyzed_recoveries(record, analysis, rule))
 }
 
 /// Like [`recoveries`], with the analysis of the run.
-pub fn analyzed_recoveries(run: &Run, analysis: &Analysis, rule: &spec::Recovery) -> Recoveries {
+pub fn analyzed_recoveries(
+    record: &Record,
+    analysis: &Analysis,
+    rule: &spec::Recovery,
+) -> Recoveries {
     if analysis.regions.is_empty() {
-        return of_one_load(run, analysis, rule);
+        return of_one_load(record, analysis, rule);
     }
     let mut all = Recoveries::default();
     let mut parts = vec![];
-    for (region, part, analysis) in regions::parts(run, analysis) {
+    for (region, part, analysis) in regions::parts(record, analysis) {
         let mut own = of_one_load(part, analysis, rule);
         own.outages.iter_mut().for_each(|outage| outage.region = Some(region.name.clone()));
         all.outages.append(&mut own.outages);
         parts.push(own);
     }
     all.outages.sort_by_key(|outage| outage.period());
-    for fault in run.record.faults.iter().map(|fault| fault.number()) {
+    for fault in record.faults.iter().map(|fault| fault.number()) {
         all.times.extend(of_slowest(parts.iter().map(|own| &own.times), fault));
         all.by_earlier_rule.extend(of_slowest(parts.iter().map(|own| &own.by_earlier_rule), fault));
         all.from_injection.extend(of_slowest(parts.iter().map(|own| &own.from_injection), fault));
@@ -42,14 +45,18 @@ pub fn analyzed_recoveries(run: &Run, analysis: &Analysis, rule: &spec::Recovery
 }
 
 /// Measures the record of a run, or a part of it, as one load.
-pub fn recoveries_in(run: &Run, record: &Record, rule: &spec::Recovery) -> Recoveries {
+pub fn recoveries_in(run: &Record, record: &Record, rule: &spec::Recovery) -> Recoveries {
     of_one_load(run, &Analysis::new(record), rule)
 }
 
-pub(crate) fn of_one_load(run: &Run, analysis: &Analysis, rule: &spec::Recovery) -> Recoveries {
-    let context = Context::of(run);
+pub(crate) fn of_one_load(
+    record: &Record,
+    analysis: &Analysis,
+    rule: &spec::Recovery,
+) -> Recoveries {
+    let context = Context::of(record);
     let in_steps = |since| {
-        let steps = in_steps(run, analysis.record, since)?;
+        let steps = in_steps(record, analysis.record, since)?;
         Some(Recoveries::measure(&Analysis::new(&steps), &context, rule))
     };
     let as_recorded = || Recoveries::measure(analysis, &context, rule);

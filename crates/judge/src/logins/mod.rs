@@ -17,8 +17,7 @@ use crate::claims::claim::Claim;
 use crate::claims::requirement::{Drill, Requirement};
 use crate::{Code, Measurement};
 use firedrill_record::history::logins::{Logins, Logout};
-use firedrill_record::history::run::Run;
-use firedrill_record::history::{FaultSpan, Time};
+use firedrill_record::history::{FaultSpan, Record, Time};
 
 /// By how much the lives of two sessions may differ without a fault. Tokens count whole seconds.
 const LIFE_TOLERANCE: Duration = Duration::from_secs(2);
@@ -88,9 +87,9 @@ impl<'a> Unexplained<'a> {
         found
     }
 
-    fn of_run(run: &'a Run) -> Option<Unexplained<'a>> {
-        let faults: Vec<&FaultSpan> = run.record.faults.iter().collect();
-        Some(Unexplained::find(run.logins.as_ref()?, &faults))
+    fn of_run(record: &'a Record) -> Option<Unexplained<'a>> {
+        let faults: Vec<&FaultSpan> = record.faults.iter().collect();
+        Some(Unexplained::find(record.logins.as_ref()?, &faults))
     }
 
     fn count(&self) -> usize {
@@ -123,8 +122,8 @@ impl Requirement for ForcedLoginsCheck {
         true
     }
 
-    fn why_not_applicable(&self, run: &Run) -> Option<&'static str> {
-        if run.logins.is_none() { Some(text::NO_LOGIN) } else { None }
+    fn why_not_applicable(&self, record: &Record) -> Option<&'static str> {
+        if record.logins.is_none() { Some(text::NO_LOGIN) } else { None }
     }
 
     fn measure(&self, Drill { run, .. }: Drill) -> Measurement {
@@ -143,7 +142,7 @@ impl Requirement for ForcedLoginsCheck {
 }
 
 /// Describes the forced logins of a run that has no check for them.
-pub(crate) fn not_tested(run: &Run) -> Option<String> {
-    let found = Unexplained::of_run(run).filter(|found| found.count() > 0)?;
+pub(crate) fn not_tested(record: &Record) -> Option<String> {
+    let found = Unexplained::of_run(record).filter(|found| found.count() > 0)?;
     Some(text::not_tested(&found))
 }

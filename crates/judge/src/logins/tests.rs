@@ -5,10 +5,11 @@ use crate::drill::doubts::decide;
 use crate::fixtures::{kill, ms, record, whole};
 use crate::normal::BackToNormalCheck;
 use crate::{Analysis, Budget, Finding, RunCheck, judge_all};
+use firedrill_record::history::Record;
 use firedrill_record::quantity::Span;
 
 /// Each logout has its time, its age, and the longest life of any session, in seconds.
-fn run(logouts: &[[u32; 3]]) -> Run {
+fn run(logouts: &[[u32; 3]]) -> Record {
     let mut record = record("set");
     whole(&mut record, 90e3);
     record.faults.push(kill(0, ms(20e3), ms(25e3)));
@@ -16,13 +17,13 @@ fn run(logouts: &[[u32; 3]]) -> Run {
         let [at, age, longest_life] = logout.map(|seconds| Duration::from_secs(seconds.into()));
         Logout::new(Time::ZERO + at, age, longest_life)
     });
-    let mut run = Run::from(record);
+    let mut run = record;
     run.logins = Some(Logins::new(10, logouts.collect()));
     run
 }
 
-fn judge(run: &Run, at_most: usize) -> Finding {
-    decide(&ForcedLoginsCheck { at_most }, Drill::of(run, &Analysis::new(&run.record)))
+fn judge(record: &Record, at_most: usize) -> Finding {
+    decide(&ForcedLoginsCheck { at_most }, Drill::of(record, &Analysis::new(record)))
 }
 
 pub(crate) fn all() -> Vec<Finding> {
@@ -52,9 +53,8 @@ fn sessions_that_expire_without_a_fault_are_not_counted() {
 
 #[test]
 fn drill_waits_until_a_session_is_as_old_as_the_rejected_ones() {
-    let time_left = |run: &Run| {
-        time_to_decide(run.logins.as_ref().unwrap(), &[&run.record.faults[0]], ms(35e3))
-    };
+    let time_left =
+        |run: &Record| time_to_decide(run.logins.as_ref().unwrap(), &[&run.faults[0]], ms(35e3));
     let undecided = run(&[[26, 26, 19]]);
     assert_eq!(judge(&undecided, 0).code, Code::TooShort);
     assert!(time_left(&undecided) > Some(Duration::from_secs(20)));

@@ -22,9 +22,9 @@ use crate::drill::crashes::Crashes;
 use crate::times::window::{Window, first_injection, last_active, next_injection};
 use crate::{Code, Measurement};
 use firedrill_record::history::deploys::DeployFact;
-use firedrill_record::history::run::{NodeState, Run};
+use firedrill_record::history::run::NodeState;
 use firedrill_record::history::runbook::Phase;
-use firedrill_record::history::{Change, FaultSpan, NodeEvent, NodeEventKind, Time};
+use firedrill_record::history::{Change, FaultSpan, NodeEvent, NodeEventKind, Record, Time};
 use firedrill_record::inventory::NodeId;
 use firedrill_record::quantity::Span;
 
@@ -92,16 +92,15 @@ struct Observation<'a> {
     joins_primaries: bool,
 }
 
-fn learn(run: &Run) -> NormalTraffic {
-    let Some(first_fault) = first_injection(&run.record) else { return NormalTraffic::default() };
-    NormalTraffic::learn(&run.groups, &run.record.header.inventory, &run.traffic, first_fault)
+fn learn(record: &Record) -> NormalTraffic {
+    let Some(first_fault) = first_injection(record) else { return NormalTraffic::default() };
+    NormalTraffic::learn(&record.groups, &record.header.inventory, &record.traffic, first_fault)
 }
 
-fn calm_times(run: &Run) -> Vec<Calm<'_>> {
-    let record = &run.record;
+fn calm_times(record: &Record) -> Vec<Calm<'_>> {
     let Some(load_end) = record.load.and_then(|load| load.ended) else { return vec![] };
     // The traffic that tests cause ends with them.
-    let tests_end = run.tests.iter().map(|program| program.to).max();
+    let tests_end = record.tests.iter().map(|program| program.to).max();
     let mut all = vec![];
     for Window { fault, .. } in Window::all(record) {
         let Some(heal) = &fault.healed else { continue };
@@ -117,9 +116,9 @@ fn calm_times(run: &Run) -> Vec<Calm<'_>> {
 
 /// The nodes whose links may have changed for good by a time: those that a deploy has given another version, and those
 /// that a runbook has taken out of service.
-fn replaced_nodes(run: &Run, at: Time) -> BTreeSet<NodeId> {
+fn replaced_nodes(record: &Record, at: Time) -> BTreeSet<NodeId> {
     let mut nodes = BTreeSet::new();
-    for step in run.deploys.iter().filter(|step| step.to <= at) {
+    for step in record.deploys.iter().filter(|step| step.to <= at) {
         if let DeployFact::Replaced { node, is_same, .. } = &step.fact {
             if step.is_rollback || *is_same {
                 nodes.remove(node);
@@ -128,33 +127,33 @@ fn replaced_nodes(run: &Run, at: Time) -> BTreeSet<NodeId> {
             }
         }
     }
-    for Window { fault, .. } in Window::all(&run.record) {
-        let steps = run.runbooks.steps.iter().filter(|step| step.fault == fault.id);
+    for Window { fault, .. } in Window::all(record) {
+        let steps = record.runbooks.steps.iter().filter(|step| step.fault == fault.id);
         let done = steps.filter(|step| step.from.is_some_and(|from| from <= at));
         match done.map(|step| step.phase).max() {
             Some(Phase::Failover) => nodes.extend(fault.nodes.iter().cloned()),
             // The record does not say which zone a switchover has left.
-            Some(Phase::Switchover) => nodes.extend(run.record.header.inventory.ids().cloned()),
+            Some(Phase::Switchover) => nodes.extend(record.header.inventory.ids().cloned()),
             _ => {}
         }
     }
     nodes
 }
 
-fn retired_at(run: &Run, normal: &NormalTraffic, at: Time) -> BTreeSet<NodeId> {
-    let faults: Vec<&FaultSpan> = run.record.faults.iter().collect();
-    normal.retired_nodes(&run.record.nodes, &faults, &run.traffic, at)
+fn retired_at(record: &Record, normal: &NormalTraffic, at: Time) -> BTreeSet<NodeId> {
+    let faults: Vec<&FaultSpan> = record.faults.iter().collect();
+    normal.retired_nodes(&record.nodes, &faults, &record.traffic, at)
 }
 
 /// The state of each steady link in each time without a fault, if both of its groups should run then.
-fn observe<'a>(run: &'a Run, normal: &'a NormalTraffic) -> Vec<Observation<'a>> {
-    let changes = run.record.nodes.iter().filter(|event| event.kind == NodeEventKind::Leads);
+fn observe<'a>(record: &'a Record, normal: &'a NormalTraffic) -> Vec<Observation<'a>> {
+    let changes = record.nodes.iter().filter(|event| event.kind == NodeEventKind::Leads);
     let leaders = changes.map(|event| event.node.clone()).collect();
     let mut all = vec![];
-    for calm in calm_times(run) {
-        let retired = retired_at(run, normal, calm.end);
-        let changed = &retired | &replaced_nodes(run, calm.end);
-        let later = run.traffic.within(calm.heal.issued, calm.end);
+    for calm in calm_times(record) {
+        let retired = retired_at(record, normal, calm.end);
+        let changed = &retired | &replaced_nodes(record, calm.end);
+        let later = record.traffic.within(calm.heal.issued, calm.end);
         // A link that is missing as a whole says all about its members.
         let mut not_back = BTreeSet::new();
         for link in normal.steady_links(&leaders) {
@@ -162,7 +161,7 @@ fn observe<'a>(run: &'a Run, normal: &'a NormalTraffic) -> Vec<Observation<'a>> 
             if !normal.has_both_ends(link, &retired) || not_back.contains(&groups) {
                 continue;
             }
-            let state = normal.state(link, &run.traffic, calm.heal, calm.end);
+            let state = normal.state(link, &record.traffic, calm.heal, calm.end);
             if link.member.is_none() && !matches!(state, LinkState::Back(..)) {
                 not_back.insert(groups);
             }
@@ -222,10 +221,10 @@ pub fn dead_nodes(events: &[NodeEvent], origin: Time, end: Time) -> Vec<(NodeId,
 
 /// The failure for the first node that stayed dead for longer than the limit. It needs no link, so it also finds a
 /// worker that only polls now and then.
-fn measure_dead_node(run: &Run, check: &BackToNormalCheck) -> Option<Measurement> {
+fn measure_dead_node(record: &Record, check: &BackToNormalCheck) -> Option<Measurement> {
     let limit = check.within;
-    calm_times(run).into_iter().find_map(|calm| {
-        let (node, since) = dead_nodes(&run.record.nodes, check.origin(calm.heal), calm.end)
+    calm_times(record).into_iter().find_map(|calm| {
+        let (node, since) = dead_nodes(&record.nodes, check.origin(calm.heal), calm.end)
             .into_iter()
             .find(|(_, since)| calm.end.since(*since) > limit.0)?;
         let summary = text::stayed_dead(&node, calm.end.since(since), calm.fault, limit);
@@ -235,9 +234,9 @@ fn measure_dead_node(run: &Run, check: &BackToNormalCheck) -> Option<Measurement
 }
 
 /// The result for the node that has not served for the longest time at the end. `None`: all serve.
-fn measure_failing_node(run: &Run, check: &BackToNormalCheck) -> Option<Measurement> {
-    let calm = calm_times(run).into_iter().find(|calm| calm.is_last)?;
-    let failing = run.failing_nodes.iter().min_by_key(|failing| failing.since)?;
+fn measure_failing_node(record: &Record, check: &BackToNormalCheck) -> Option<Measurement> {
+    let calm = calm_times(record).into_iter().find(|calm| calm.is_last)?;
+    let failing = record.failing_nodes.iter().min_by_key(|failing| failing.since)?;
     let time = failing.until.since(failing.since.max(check.origin(calm.heal)));
     let claim = Claim::at_least(time, check.within.0, Code::TooShort);
     let summary = text::not_serving(failing, time, calm.fault, check.within);
@@ -269,9 +268,9 @@ impl Requirement for BackToNormalCheck {
     }
 }
 
-fn measure_links(run: &Run, check: &BackToNormalCheck) -> Measurement {
-    let normal = learn(run);
-    let observations = observe(run, &normal);
+fn measure_links(record: &Record, check: &BackToNormalCheck) -> Measurement {
+    let normal = learn(record);
+    let observations = observe(record, &normal);
     let judged: Vec<(&Observation, Evaluation)> =
         observations.iter().filter_map(|one| Some((one, one.evaluate(check)?))).collect();
     let (evaluation, worst) = combine(&judged, |(_, evaluation)| *evaluation);
@@ -297,19 +296,19 @@ fn measure_links(run: &Run, check: &BackToNormalCheck) -> Measurement {
 }
 
 /// Whether the traffic of all nodes was measured before the first fault, and no two groups had a steady link.
-pub(crate) fn has_no_links(run: &Run) -> bool {
-    let before = crate::traffic::steady(run);
-    run.record.header.inventory.ids().all(|node| before.measures(node))
-        && !learn(run).links.iter().any(|link| link.is_steady)
+pub(crate) fn has_no_links(record: &Record) -> bool {
+    let before = crate::traffic::steady(record);
+    record.header.inventory.ids().all(|node| before.measures(node))
+        && !learn(record).links.iter().any(|link| link.is_steady)
 }
 
 /// What the check `back-to-normal` could not see in a run that has passed it.
-pub(crate) fn not_tested(run: &Run) -> Option<String> {
-    let normal = learn(run);
+pub(crate) fn not_tested(record: &Record) -> Option<String> {
+    let normal = learn(record);
     if !normal.links.iter().any(|link| link.is_steady) {
         return Some(text::NO_LINK.into());
     }
-    let observations = observe(run, &normal);
+    let observations = observe(record, &normal);
     let mut required = observations.iter().filter(|one| one.is_required);
     if let Some(blind) = required.clone().find(|one| one.state == LinkState::Unmeasured) {
         return Some(text::unmeasured(blind));
@@ -323,40 +322,42 @@ pub(crate) fn not_tested(run: &Run) -> Option<String> {
         });
         let is_restarted = [&one.link.caller, &one.link.server]
             .into_iter()
-            .any(|group| last_end(run, &normal, group).is_some_and(|at| at >= one.calm.end));
+            .any(|group| last_end(record, &normal, group).is_some_and(|at| at >= one.calm.end));
         one.absence() >= Some(NOTABLE_ABSENCE) && (is_last_seen || is_restarted)
     })?;
     Some(text::cut_short(cut_short))
 }
 
 /// When a fault last ended a node of a group.
-fn last_end(run: &Run, normal: &NormalTraffic, group: &str) -> Option<Time> {
+fn last_end(record: &Record, normal: &NormalTraffic, group: &str) -> Option<Time> {
     let ends_member = |window: &Window| {
-        run.changes.iter().any(|change| {
+        record.changes.iter().any(|change| {
             change.fault == window.fault.id
                 && change.state == Some(NodeState::Down)
                 && normal.members(group).any(|node| *node == change.node)
         })
     };
-    Window::all(&run.record).filter(ends_member).map(|window| window.injected.issued).max()
+    Window::all(record).filter(ends_member).map(|window| window.injected.issued).max()
 }
 
 /// One sentence for each link that has not returned after the last heal, and that no check has judged.
 /// `has_check`: whether the scenario has `back-to-normal`.
-pub fn not_returned(run: &Run, has_check: bool) -> Vec<String> {
-    let normal = learn(run);
-    let Some(calm) = calm_times(run).into_iter().find(|calm| calm.is_last) else { return vec![] };
+pub fn not_returned(record: &Record, has_check: bool) -> Vec<String> {
+    let normal = learn(record);
+    let Some(calm) = calm_times(record).into_iter().find(|calm| calm.is_last) else {
+        return vec![];
+    };
     let mut sentences = vec![];
-    for one in observe(run, &normal) {
+    for one in observe(record, &normal) {
         let is_judged = has_check && one.is_required;
         if one.calm.is_last && !is_judged && one.absence() >= Some(NOTABLE_ABSENCE) {
             sentences.push(text::not_returned(&one, one.is_required));
         }
     }
-    let retired = retired_at(run, &normal, calm.end);
-    let after_heal = run.traffic.within(calm.heal.issued, calm.end);
+    let retired = retired_at(record, &normal, calm.end);
+    let after_heal = record.traffic.within(calm.heal.issued, calm.end);
     for link in normal.links.iter().filter(|link| !link.is_steady) {
-        let broken_at = last_end(run, &normal, &link.server);
+        let broken_at = last_end(record, &normal, &link.server);
         if normal.has_both_ends(link, &retired) && !normal.is_connected(link, after_heal, broken_at)
         {
             sentences.push(text::not_connected(link));

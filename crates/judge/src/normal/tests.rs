@@ -6,6 +6,7 @@ use super::*;
 use crate::drill::doubts::decide;
 use crate::fixtures::{kill, ms, record, whole};
 use crate::{Analysis, Finding};
+use firedrill_record::history::Record;
 use firedrill_record::history::failing_node::FailingNode;
 use firedrill_record::history::run::NodeChange;
 use firedrill_record::history::traffic::{Party, Quiet, Reading, Route, TrafficSample, Volume};
@@ -20,14 +21,14 @@ fn route(caller: &str, server: &str) -> Route {
 }
 
 /// A run of 40 s in which each of these routes has data in its seconds.
-fn run(routes: &[(&str, &str, Range<u32>)]) -> Run {
+fn run(routes: &[(&str, &str, Range<u32>)]) -> Record {
     let mut record = record("set");
     whole(&mut record, 40e3);
     let names = ["worker", "db-1", "db-2", "spare", "job-1", "job-2", "job-3"];
     let node =
         |name: &str| Node { id: name.into(), zone: "dc1".into(), endpoints: Default::default() };
     record.header.inventory = Inventory::new(names.map(node).into());
-    let mut run = Run::from(record);
+    let mut run = record;
     add_kill(&mut run, "db-1", 5..10);
     for second in 0..40 {
         let mut reading = Reading::default();
@@ -39,19 +40,19 @@ fn run(routes: &[(&str, &str, Range<u32>)]) -> Run {
     run
 }
 
-fn add_kill(run: &mut Run, node: &str, time: Range<u32>) {
-    let id = run.record.faults.len() as u32;
+fn add_kill(record: &mut Record, node: &str, time: Range<u32>) {
+    let id = record.faults.len() as u32;
     let fault = kill(id, at(time.start), at(time.end));
-    run.record.faults.push(FaultSpan { nodes: vec![node.into()], ..fault });
-    run.changes.push(NodeChange::new(id, node.into(), Some(NodeState::Down), String::new()));
+    record.faults.push(FaultSpan { nodes: vec![node.into()], ..fault });
+    record.changes.push(NodeChange::new(id, node.into(), Some(NodeState::Down), String::new()));
 }
 
-fn judge(run: &Run, within: u64) -> Finding {
+fn judge(record: &Record, within: u64) -> Finding {
     let check = BackToNormalCheck::new(Span::secs(within));
-    decide(&check, Drill::of(run, &Analysis::new(&run.record)))
+    decide(&check, Drill::of(record, &Analysis::new(record)))
 }
 
-fn deaf() -> Run {
+fn deaf() -> Record {
     run(&[("worker", "db-1", 0..5)])
 }
 
@@ -102,8 +103,8 @@ fn later_restart_does_not_hide_a_deaf_worker() {
 
 #[test]
 fn only_a_regular_end_or_the_drill_excuses_a_group() {
-    let code = |mut run: Run, kind| {
-        run.record.nodes.push(NodeEvent { at: at(20), node: "worker".into(), kind });
+    let code = |mut run: Record, kind| {
+        run.nodes.push(NodeEvent { at: at(20), node: "worker".into(), kind });
         judge(&run, 15).code
     };
     let died = |cause: &str| NodeEventKind::Died(cause.into());
@@ -163,12 +164,12 @@ fn pass_names_what_no_check_has_judged() {
 fn dead_node_fails_without_a_link() {
     let event = |second, kind| NodeEvent { at: at(second), node: "worker".into(), kind };
     let mut quiet = run(&[]);
-    quiet.record.nodes.push(event(7, NodeEventKind::Died("exit code 1".into())));
+    quiet.nodes.push(event(7, NodeEventKind::Died("exit code 1".into())));
     assert_eq!(
         judge(&quiet, 20).summary,
         "worker died, and was not back for 30 s after the heal of fault 1: kill n1; limit 20s"
     );
-    quiet.record.nodes.push(event(12, NodeEventKind::Started));
+    quiet.nodes.push(event(12, NodeEventKind::Started));
     assert_eq!(judge(&quiet, 20).code, Code::Ok);
 }
 
@@ -178,7 +179,7 @@ fn only_a_restart_that_lasts_ends_the_time_of_a_dead_node() {
     let crash = |second| event(second, NodeEventKind::Died("exit code 1".into()));
     let code_with_restart_at = |second| {
         let mut quiet = run(&[]);
-        quiet.record.nodes.extend([crash(11), event(second, NodeEventKind::Started), crash(30)]);
+        quiet.nodes.extend([crash(11), event(second, NodeEventKind::Started), crash(30)]);
         judge(&quiet, 20).code
     };
     assert_eq!(code_with_restart_at(29), Code::NotBackToNormal);
@@ -188,21 +189,21 @@ fn only_a_restart_that_lasts_ends_the_time_of_a_dead_node() {
 #[test]
 fn default_fails_only_for_what_stays_missing_after_the_end_of_the_heal() {
     let check = BackToNormalCheck { is_lenient: true, ..BackToNormalCheck::new(Span::secs(10)) };
-    let code = |run: &Run| decide(&check, Drill::of(run, &Analysis::new(&run.record))).code;
+    let code = |run: &Record| decide(&check, Drill::of(run, &Analysis::new(&run))).code;
     assert_eq!(code(&run(&[("worker", "db-1", 0..5), ("worker", "db-1", 25..40)])), Code::Ok);
     assert_eq!(code(&deaf()), Code::NotBackToNormal);
     let mut demoted = run(&[("worker", "spare", 0..5)]);
     for node in ["spare", "worker"] {
         assert_eq!(code(&demoted), Code::NotBackToNormal);
         let kind = NodeEventKind::Leads;
-        demoted.record.nodes.push(NodeEvent { at: at(1), node: node.into(), kind });
+        demoted.nodes.push(NodeEvent { at: at(1), node: node.into(), kind });
     }
     assert_eq!(code(&demoted), Code::Ok);
     let mut moved = vec![("worker", "db-1", 0..5), ("spare", "db-1", 0..5)];
     moved.push(("worker", "spare", 8..40));
     assert_eq!(code(&run(&moved)), Code::Ok);
     let mut slow_heal = deaf();
-    slow_heal.record.faults[0].healed.as_mut().unwrap().effective = at(35);
+    slow_heal.faults[0].healed.as_mut().unwrap().effective = at(35);
     assert_eq!(code(&slow_heal), Code::TooShort);
 }
 
@@ -218,7 +219,7 @@ fn node_has_to_serve_again_within_the_limit() {
 }
 
 /// `job-1` and `job-2` work until the fault, `job-2` also after it, and then there are these routes.
-fn jobs(further: &[(&str, &str, Range<u32>)]) -> Run {
+fn jobs(further: &[(&str, &str, Range<u32>)]) -> Record {
     let routes = [("job-1", "db-1", 0..5), ("job-2", "db-1", 0..5), ("job-2", "db-1", 10..40)];
     run(&[&routes, further].concat())
 }
@@ -234,7 +235,7 @@ fn each_worker_has_to_return() {
     let earlier =
         BackToNormalCheck { ignores_members: true, ..BackToNormalCheck::new(Span::secs(20)) };
     let run = jobs(&[]);
-    assert_eq!(decide(&earlier, Drill::of(&run, &Analysis::new(&run.record))).code, Code::Ok);
+    assert_eq!(decide(&earlier, Drill::of(&run, &Analysis::new(&run))).code, Code::Ok);
 }
 
 #[test]
@@ -247,13 +248,13 @@ fn worker_may_be_idle_for_a_good_reason() {
     }
     for kind in [NodeEventKind::Ended("scaled down".into()), NodeEventKind::Leads] {
         let mut run = jobs(&[]);
-        run.record.nodes.push(NodeEvent { at: at(6), node: "job-1".into(), kind });
+        run.nodes.push(NodeEvent { at: at(6), node: "job-1".into(), kind });
         assert_eq!(judge(&run, 20).code, Code::Ok);
     }
 }
 
 /// `worker` opens 10 connections in each second to `db-1` and to `db-2`, and these numbers after the fault.
-fn balanced(later: [u64; 2]) -> Run {
+fn balanced(later: [u64; 2]) -> Record {
     let mut run = run(&[("worker", "db-1", 0..40), ("worker", "db-2", 0..40)]);
     run.traffic.has_no_cookies = true;
     for (second, sample) in run.traffic.samples.iter_mut().enumerate() {

@@ -9,7 +9,7 @@ use crate::monitoring::alert::AlertUntil;
 use crate::times::window::first_injection;
 use crate::traffic::{self, Share};
 use crate::{Spec, Timeouts};
-use firedrill_record::history::run::{GroupOperation, GroupRecord, Run};
+use firedrill_record::history::run::{GroupOperation, GroupRecord};
 use firedrill_record::history::{
     MemberStatus, Membership, NodeEvent, NodeEventKind, Operation, Record, Stage,
 };
@@ -30,7 +30,7 @@ pub enum Scope {
     All,
     /// The members of this group, as its client saw them.
     Group(String),
-    /// The operations of this [name](Run::operation_name).
+    /// The operations of this [name](Record::operation_name).
     Operation(String),
     /// The data as an application's API showed it, whose reads may miss the writes of this last time.
     VisibleWithin(Duration),
@@ -81,15 +81,15 @@ impl Scope {
     }
 
     /// Returns that part of a run's record. `Ok(None)`: all of it. `Err`: why the run has no such part.
-    pub(super) fn select(&self, run: &Run) -> Result<Option<Record>, String> {
+    pub(super) fn select(&self, record: &Record) -> Result<Option<Record>, String> {
         match self {
             Scope::All => Ok(None),
-            Scope::VisibleWithin(lag) => Ok(api_reads::adapt(&run.record, *lag)),
-            Scope::Group(name) => match run.groups.iter().find(|group| group.name == *name) {
-                Some(group) => Ok(Some(of_group(run, group))),
+            Scope::VisibleWithin(lag) => Ok(api_reads::adapt(record, *lag)),
+            Scope::Group(name) => match record.groups.iter().find(|group| group.name == *name) {
+                Some(group) => Ok(Some(of_group(record, group))),
                 None => Err(unknown_group(name)),
             },
-            Scope::Operation(name) => Ok(Some(of_operation(run, name))),
+            Scope::Operation(name) => Ok(Some(of_operation(record, name))),
         }
     }
 }
@@ -98,23 +98,7 @@ fn unknown_group(name: &str) -> String {
     format!("the run has no group `{name}`")
 }
 
-/// A copy of a record with other operations, and none that were dropped.
-fn with_operations(record: &Record, operations: Vec<Operation>) -> Record {
-    Record {
-        header: record.header.clone(),
-        operations,
-        dropped: vec![],
-        faults: record.faults.clone(),
-        nodes: record.nodes.clone(),
-        samples: record.samples.clone(),
-        load: record.load,
-        steady: record.steady,
-        end: record.end.clone(),
-    }
-}
-
-fn of_group(run: &Run, group: &GroupRecord) -> Record {
-    let record = &run.record;
+fn of_group(record: &Record, group: &GroupRecord) -> Record {
     let operations = match group.client {
         Some(_) => {
             let convert = |(id, GroupOperation { node, at, call, outcome, .. })| Operation {
@@ -133,7 +117,7 @@ fn of_group(run: &Run, group: &GroupRecord) -> Record {
             record.operations.iter().filter(is_kept).cloned().collect()
         }
     };
-    let mut part = with_operations(record, operations);
+    let mut part = record.with_operations(operations);
     let nodes = record.header.inventory.nodes().iter().filter(|n| group.nodes.contains(&n.id));
     part.header.inventory = Inventory::new(nodes.cloned().collect());
     if let Some(client) = &group.client {
@@ -146,7 +130,7 @@ fn of_group(run: &Run, group: &GroupRecord) -> Record {
     }
     if group.client.is_none() && WITHOUT_MEMBERS.contains(&record.header.workload.client.as_str()) {
         part.nodes.retain(|event| !matches!(event.kind, NodeEventKind::Stands { .. }));
-        part.nodes.extend(polls_by_load(run, group));
+        part.nodes.extend(polls_by_load(record, group));
         part.nodes.sort_by_key(|event| event.at);
     }
     part.nodes.retain(|event| group.nodes.contains(&event.node));
@@ -161,10 +145,10 @@ fn of_group(run: &Run, group: &GroupRecord) -> Record {
 }
 
 /// The states of nodes by their shares of the load. They end when the last one that is absent was certainly so.
-fn polls_by_load(run: &Run, group: &GroupRecord) -> Vec<NodeEvent> {
-    let curve = run.record.planned_rate();
-    let first_fault = first_injection(&run.record).unwrap_or_default();
-    let end = run.record.load.and_then(|load| load.ended).unwrap_or(first_fault);
+fn polls_by_load(record: &Record, group: &GroupRecord) -> Vec<NodeEvent> {
+    let curve = record.planned_rate();
+    let first_fault = first_injection(record).unwrap_or_default();
+    let end = record.load.and_then(|load| load.ended).unwrap_or(first_fault);
     let mut polls: Vec<_> = group
         .nodes
         .iter()
@@ -173,7 +157,7 @@ fn polls_by_load(run: &Run, group: &GroupRecord) -> Vec<NodeEvent> {
                 standing: MemberStatus::Unknown(traffic::text::LIGHT_LOAD.into()),
                 after: end,
             };
-            let share = Share::of(node, &run.traffic, curve.as_ref(), [first_fault, end]);
+            let share = Share::of(node, &record.traffic, curve.as_ref(), [first_fault, end]);
             share.map_or_else(
                 || vec![NodeEvent { at: end, node: node.clone(), kind }],
                 |share| share.polls(),
@@ -186,18 +170,17 @@ fn polls_by_load(run: &Run, group: &GroupRecord) -> Vec<NodeEvent> {
 }
 
 /// A dropped operation has no kind, so each kind gets its share of them, rounded up.
-fn of_operation(run: &Run, name: &str) -> Record {
-    let record = &run.record;
+fn of_operation(record: &Record, name: &str) -> Record {
     let load = || record.operations.iter().filter(|o| o.stage == Stage::Load);
     let operations: Vec<_> =
-        load().filter(|o| run.operation_name(&o.call) == name).cloned().collect();
+        load().filter(|o| record.operation_name(&o.call) == name).cloned().collect();
     let count = operations.len();
     let total = load().count().max(1);
     let is_counted =
         |(i, _): &(usize, _)| (i * count).div_ceil(total) < ((i + 1) * count).div_ceil(total);
     let dropped = record.dropped.iter().copied().enumerate().filter(is_counted);
     let dropped = dropped.map(|(_, due)| due).collect();
-    Record { dropped, ..with_operations(record, operations) }
+    Record { dropped, ..record.with_operations(operations) }
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use firedrill_record::history::{Call, NodeEvent, Outcome, Reply};
 
 /// 30 s at 100/s with a fault from 10 s to 12 s. About every tenth operation is a read, at irregular intervals.
 /// Reads fail in this interval of milliseconds.
-fn mixed_run(outage: std::ops::Range<u32>) -> Run {
+fn mixed_run(outage: std::ops::Range<u32>) -> Record {
     let mut record = record("set");
     let mut random = 1_u64;
     for at in (0..30_000).step_by(10) {
@@ -29,9 +29,9 @@ fn mixed_run(outage: std::ops::Range<u32>) -> Run {
     record.into()
 }
 
-fn code(run: &Run, check: &str, scope: Scope) -> Code {
+fn code(record: &Record, check: &str, scope: Scope) -> Code {
     let checks = [ScopedCheck::new(serde_yaml::from_str(check).unwrap(), scope, None)];
-    judge_all(run, &checks.map(RunCheck::Record), Budget::default(), &|_| None)
+    judge_all(record, &checks.map(RunCheck::Record), Budget::default(), &|_| None)
         .cases
         .pop()
         .unwrap()
@@ -68,7 +68,7 @@ fn kind_that_was_not_sent_during_the_fault_is_not_judged() {
     let mut run = mixed_run(0..0);
     let is_sent =
         |o: &Operation| !o.call.is_read() || !(ms(9_000.0)..ms(15_000.0)).contains(&o.invoked);
-    run.record.operations.retain(is_sent);
+    run.operations.retain(is_sent);
     let found = code(&run, "availability: {at_least: 99%, when: faulted}", of("elements"));
     assert_eq!(found, Code::NoOperations);
     let found = code(&run, "latency: {max: 1s, when: faulted}", of("elements"));
@@ -78,14 +78,14 @@ fn kind_that_was_not_sent_during_the_fault_is_not_judged() {
 #[test]
 fn dropped_operations_count_for_each_kind() {
     let mut run = mixed_run(0..0);
-    run.record.dropped.push(ms(11_000.0));
+    run.dropped.push(ms(11_000.0));
     for name in ["insert", "elements"] {
         let found = code(&run, "availability: {at_least: 100%}", of(name));
         assert_eq!(found, Code::AvailabilityTooLow);
     }
 }
 
-fn with_group(change: impl FnOnce(&mut GroupRecord)) -> Run {
+fn with_group(change: impl FnOnce(&mut GroupRecord)) -> Record {
     let mut run = mixed_run(0..0);
     let mut group = GroupRecord::new("db".into(), vec!["n1".into(), "n2".into()], Some("x".into()));
     change(&mut group);

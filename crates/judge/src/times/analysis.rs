@@ -10,7 +10,6 @@ use super::outages::{Kinds, OutageList, Outages, Rule};
 use super::stalls;
 use super::timeline::Timeline;
 use firedrill_record::history::Record;
-use firedrill_record::history::run::Run;
 
 /// The load of a record, with its stalls, its phases, and its outages for each rule.
 #[derive(Debug)]
@@ -19,7 +18,7 @@ pub struct Analysis<'a> {
     /// The load until the end of the plan. `None`: no operation was due.
     pub(crate) load: Option<Load<'a>>,
     /// For each region, the run that has only its load, with the analysis of that.
-    pub(crate) regions: Vec<(&'a Run, Analysis<'a>)>,
+    pub(crate) regions: Vec<(&'a Record, Analysis<'a>)>,
     kinds: Kinds<'a>,
     /// The analysis of the whole load, if that continued after the end of the plan.
     extended: Option<Box<Analysis<'a>>>,
@@ -31,7 +30,7 @@ impl<'a> Analysis<'a> {
     /// Analyzes a record as one load. [`analyze`](crate::analyze) also analyzes the regions of a run.
     pub fn new(record: &'a Record) -> Analysis<'a> {
         let mut analysis = Analysis::of_load(record, Load::from_record(record));
-        if record.end_of_plan().is_some() {
+        if record.end_of_plan.is_some() {
             analysis.extended =
                 Some(Box::new(Analysis::of_load(record, Load::until(record, None))));
         }

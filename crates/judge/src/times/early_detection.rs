@@ -12,7 +12,6 @@ use crate::times::load::{Load, Point};
 use crate::times::outages::NOTICEABLE;
 use crate::times::window::Window;
 use firedrill_record::history::cluster::ClusterFact;
-use firedrill_record::history::run::Run;
 use firedrill_record::history::{NodeEventKind, Noticed, Operation, Outcome, Record, Stage, Time};
 use firedrill_record::inventory::NodeId;
 
@@ -35,19 +34,19 @@ pub struct EarlyDetection<'a> {
 
 impl<'a> EarlyDetection<'a> {
     /// Those of a run.
-    pub fn all(run: &'a Run) -> Vec<EarlyDetection<'a>> {
+    pub fn all(record: &'a Record) -> Vec<EarlyDetection<'a>> {
         let mut all = vec![];
-        for observation in &run.cluster {
+        for observation in &record.cluster {
             let ClusterFact::NotReadyEarly { after, grace_period } = observation.fact else {
                 continue;
             };
-            let mut windows = Window::all(&run.record);
+            let mut windows = Window::all(record);
             let Some(window) = windows.find(|one| one.fault.id == observation.fault) else {
                 continue;
             };
             let node = &observation.node;
             let silent_at = window.injected.issued;
-            let event = run.record.nodes.iter().find(|event| {
+            let event = record.nodes.iter().find(|event| {
                 event.node == *node
                     && event.at >= silent_at
                     && event.kind == NodeEventKind::Noticed(Noticed::NotReady)

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use firedrill_record::history::run::{NodeState, Run};
-use firedrill_record::history::{FaultKind, FaultSpan, NodeEventKind, Time};
+use firedrill_record::history::run::NodeState;
+use firedrill_record::history::{FaultKind, FaultSpan, NodeEventKind, Record, Time};
 use firedrill_record::inventory::NodeId;
 
 const NEVER: Time = Time(u64::MAX);
@@ -38,13 +38,13 @@ pub struct Heals {
 }
 
 impl Heals {
-    pub fn of(run: &Run) -> Heals {
+    pub fn of(record: &Record) -> Heals {
         let mut heals = Heals::default();
-        for fault in &run.record.faults {
-            if let Some(at) = effect_time(run, fault) {
+        for fault in &record.faults {
+            if let Some(at) = effect_time(record, fault) {
                 heals.effects.insert(fault.id, at);
             }
-            if let Some(at) = run.runbooks.failback_end(fault.id) {
+            if let Some(at) = record.runbooks.failback_end(fault.id) {
                 heals.failbacks.insert(fault.id, at);
             }
         }
@@ -64,9 +64,9 @@ impl Heals {
 }
 
 /// Applies [`heal_takes_effect`] to a fault of a run. `None`: it has no heal, or that took effect at once.
-fn effect_time(run: &Run, fault: &FaultSpan) -> Option<Time> {
+fn effect_time(record: &Record, fault: &FaultSpan) -> Option<Time> {
     let heal = fault.healed.as_ref()?.issued;
-    let links = run
+    let links = record
         .traffic
         .faults
         .iter()
@@ -74,40 +74,40 @@ fn effect_time(run: &Run, fault: &FaultSpan) -> Option<Time> {
         .flat_map(|scope| &scope.links)
         .map(|link| (&link.node, link.peer.as_ref().and_then(|peer| peer.node())));
     // A changed node can be an end of many links, so its time is computed in advance.
-    let changed: BTreeMap<&NodeId, Time> = run
+    let changed: BTreeMap<&NodeId, Time> = record
         .changes
         .iter()
         .filter(|change| change.fault == fault.id)
-        .map(|change| (&change.node, runs_at(run, &change.node, heal)))
+        .map(|change| (&change.node, runs_at(record, &change.node, heal)))
         .collect();
     let time_of =
-        |node: &NodeId| changed.get(node).copied().unwrap_or_else(|| runs_at(run, node, heal));
+        |node: &NodeId| changed.get(node).copied().unwrap_or_else(|| runs_at(record, node, heal));
     heal_takes_effect(fault.kind(), changed.keys().copied(), links, time_of)
 }
 
 /// The first time since `at` at which a node may have run.
-fn runs_at(run: &Run, node: &NodeId, at: Time) -> Time {
+fn runs_at(record: &Record, node: &NodeId, at: Time) -> Time {
     let mut earliest = at;
-    if let Some(ended_at) = last_end(run, node, at) {
+    if let Some(ended_at) = last_end(record, node, at) {
         // The event of a start comes late, so the heal that has caused it counts.
-        let started_at = next_start(run, node, ended_at);
-        let cause = heals_of_state(run, node, NodeState::Down, at)
+        let started_at = next_start(record, node, ended_at);
+        let cause = heals_of_state(record, node, NodeState::Down, at)
             .into_iter()
             .filter(|heal| (ended_at..=started_at).contains(heal))
             .max();
         earliest = earliest.max(cause.unwrap_or(started_at));
     }
-    if let Some(heal) = heals_of_state(run, node, NodeState::Paused, at).into_iter().max() {
+    if let Some(heal) = heals_of_state(record, node, NodeState::Paused, at).into_iter().max() {
         // A new process is not paused.
-        let paused_until = heal.min(next_start(run, node, at));
+        let paused_until = heal.min(next_start(record, node, at));
         earliest = earliest.max(paused_until);
     }
     earliest
 }
 
 /// The last time until `at` at which the process of a node ended.
-fn last_end(run: &Run, node: &NodeId, at: Time) -> Option<Time> {
-    run.record
+fn last_end(record: &Record, node: &NodeId, at: Time) -> Option<Time> {
+    record
         .nodes
         .iter()
         .filter(|event| event.node == *node && event.at <= at)
@@ -117,8 +117,8 @@ fn last_end(run: &Run, node: &NodeId, at: Time) -> Option<Time> {
 }
 
 /// The first time since `at` at which a node started or became ready, or else [`NEVER`].
-fn next_start(run: &Run, node: &NodeId, at: Time) -> Time {
-    run.record
+fn next_start(record: &Record, node: &NodeId, at: Time) -> Time {
+    record
         .nodes
         .iter()
         .filter(|event| event.node == *node && event.at >= at)
@@ -129,10 +129,10 @@ fn next_start(run: &Run, node: &NodeId, at: Time) -> Time {
 }
 
 /// The heals of the faults that had provably put a node into this state by `at`. A missing heal is [`NEVER`].
-fn heals_of_state(run: &Run, node: &NodeId, state: NodeState, at: Time) -> Vec<Time> {
+fn heals_of_state(record: &Record, node: &NodeId, state: NodeState, at: Time) -> Vec<Time> {
     let mut heals = vec![];
-    for change in run.changes.iter().filter(|c| c.node == *node && c.state == Some(state)) {
-        if let Some(fault) = run.record.faults.iter().find(|fault| fault.id == change.fault)
+    for change in record.changes.iter().filter(|c| c.node == *node && c.state == Some(state)) {
+        if let Some(fault) = record.faults.iter().find(|fault| fault.id == change.fault)
             && let Some(injected) = &fault.injected
             && injected.unproven.is_none()
             && injected.effective <= at

@@ -127,7 +127,7 @@ pub struct Load<'a> {
 impl<'a> Load<'a> {
     /// Returns the load of a record, or `None` if there is none.
     pub fn from_record(record: &'a Record) -> Option<Load<'a>> {
-        Load::until(record, record.end_of_plan())
+        Load::until(record, record.end_of_plan)
     }
 
     /// Returns the load up to this time, or all of it.
@@ -149,7 +149,7 @@ impl<'a> Load<'a> {
             started_at,
             ended_at,
             stalls: stalls::between(record, points.iter().filter_map(Point::operation)),
-            new_users: Rc::new(record.operations_of_new_users().collect()),
+            new_users: Rc::new(record.new_users.iter().map(|(id, _)| *id).collect()),
             blind: stalls::blind(record),
             quiet: Intervals::default(),
             points,

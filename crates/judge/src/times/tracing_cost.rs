@@ -9,7 +9,6 @@ use crate::times::intervals::{Intervals, length};
 use crate::times::saturation::without_stalls;
 use crate::times::window::Window;
 use firedrill_record::history::disks::DiskFact;
-use firedrill_record::history::run::Run;
 use firedrill_record::history::{Operation, Record, Stage};
 
 /// An operation may also have waited for others, so it can have lost this many times its share of the cost.
@@ -19,7 +18,7 @@ const QUEUEING_FACTOR: u32 = 3;
 const OVERLOAD_SHARE: f64 = 0.8;
 
 /// Returns the best record without the cost. `None`: no node was traced.
-pub fn best_case(run: &Run, record: &Record) -> Option<Record> {
+pub fn best_case(run: &Record, record: &Record) -> Option<Record> {
     let mut best = None;
     for window in Window::all(record) {
         let facts = run.disks.iter().filter(|observation| observation.fault == window.fault.id);

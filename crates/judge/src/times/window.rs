@@ -6,7 +6,7 @@ use crate::times::heals::Heals;
 use crate::times::load::Load;
 use firedrill_record::abilities::TargetLayout;
 use firedrill_record::history::{
-    Change, FaultKind, FaultSpan, NodeEvent, NodeEventKind, Record, Time,
+    Change, FaultKind, FaultMark, FaultSpan, NodeEvent, NodeEventKind, Record, Time,
 };
 use firedrill_record::inventory::NodeId;
 
@@ -49,14 +49,16 @@ impl<'a> Window<'a> {
 
     /// Whether the fault would have ended without firedrill.
     pub fn ends_by_itself(&self) -> bool {
-        if self.record.was_repaired(self.fault.id) {
+        if self.record.is_marked(self.fault.id, FaultMark::Repaired) {
             return true;
         }
-        if self.fault.kind() == FaultKind::Kill && self.record.keeps_pods_down(self.fault.id) {
+        if self.fault.kind() == FaultKind::Kill
+            && self.record.is_marked(self.fault.id, FaultMark::KeepsPodsDown)
+        {
             return self.was_restarted_before_heal();
         }
         let has_ended_nodes = self.is_oom_kill();
-        if self.record.fills_memory(self.fault.id) && !has_ended_nodes {
+        if self.record.is_marked(self.fault.id, FaultMark::FillsMemory) && !has_ended_nodes {
             return true; // the kernel has killed one of several processes, and the heal starts none
         }
         let kind = if has_ended_nodes { FaultKind::Crash } else { self.fault.kind() };
@@ -73,7 +75,7 @@ impl<'a> Window<'a> {
     /// Whether the fault has filled the memory of its nodes so that they ended.
     fn is_oom_kill(&self) -> bool {
         // A parent may end some time after the kernel has killed its child.
-        let is_known = self.record.fills_memory(self.fault.id);
+        let is_known = self.record.is_marked(self.fault.id, FaultMark::FillsMemory);
         let until = if is_known { self.end() } else { self.injected.measured };
         let has_ended = |event: &NodeEvent| {
             matches!(event.kind, NodeEventKind::Ended(_))

@@ -6,21 +6,21 @@ use crate::Code;
 use crate::claims::claim::Doubt;
 use crate::times::analysis::Analysis;
 use crate::times::window::Window;
-use firedrill_record::history::run::{GroupRecord, Run};
+use firedrill_record::history::Record;
+use firedrill_record::history::run::GroupRecord;
 use firedrill_record::history::traffic::{Party, Route};
 
 /// Whether the load reached a group before the first fault. `None`: its traffic was not measured.
-fn is_reached(run: &Run, group: &GroupRecord) -> Option<bool> {
-    let period = steady(run);
-    let has_served_operation = run
-        .record
+fn is_reached(record: &Record, group: &GroupRecord) -> Option<bool> {
+    let period = steady(record);
+    let has_served_operation = record
         .operations
         .iter()
         .filter(|operation| operation.outcome.is_ok())
         .filter_map(|operation| operation.node.as_ref())
         .any(|node| group.nodes.contains(node));
     if has_served_operation
-        || busy_routes(run, period).into_iter().any(|route| shows_use(route, group))
+        || busy_routes(record, period).into_iter().any(|route| shows_use(route, group))
     {
         return Some(true);
     }
@@ -43,44 +43,47 @@ fn shows_use(route: &Route, group: &GroupRecord) -> bool {
 
 /// For each group that is not a part of another one, whether the load has reached it. `None`: its traffic was not
 /// measured.
-pub fn reached_groups(run: &Run) -> Vec<(String, Option<bool>)> {
-    let all = if run.traffic.samples.is_empty() {
-        run.groups.iter().collect()
+pub fn reached_groups(record: &Record) -> Vec<(String, Option<bool>)> {
+    let all = if record.traffic.samples.is_empty() {
+        record.groups.iter().collect()
     } else {
-        whole_groups(run)
+        whole_groups(record)
     };
-    all.into_iter().map(|group| (group.name.clone(), is_reached(run, group))).collect()
+    all.into_iter().map(|group| (group.name.clone(), is_reached(record, group))).collect()
 }
 
-fn required(run: &Run) -> impl Iterator<Item = &GroupRecord> {
-    run.groups.iter().filter(|group| run.traffic.required.names.contains(&group.name))
+fn required(record: &Record) -> impl Iterator<Item = &GroupRecord> {
+    record.groups.iter().filter(|group| record.traffic.required.names.contains(&group.name))
 }
 
 /// A warning for each group that the load must reach, and is not known to have reached so far.
-pub fn unreached_warnings(run: &Run) -> Vec<String> {
-    let warning = |group| match is_reached(run, group) {
+pub fn unreached_warnings(record: &Record) -> Vec<String> {
+    let warning = |group| match is_reached(record, group) {
         Some(true) => None,
-        Some(false) => Some(text::unreached(run, group)),
-        None => Some(text::maybe_unreached(run, group)),
+        Some(false) => Some(text::unreached(record, group)),
+        None => Some(text::maybe_unreached(record, group)),
     };
-    required(run).filter_map(warning).collect()
+    required(record).filter_map(warning).collect()
 }
 
 /// The doubt if a fault has affected a required group that the load did not use. Without the group's traffic, an
 /// operation that did not succeed during that fault is the witness.
-pub(super) fn doubt(run: &Run, analysis: &Analysis) -> Option<Doubt> {
-    let reason = required(run).find_map(|group| {
+pub(super) fn doubt(record: &Record, analysis: &Analysis) -> Option<Doubt> {
+    let reason = required(record).find_map(|group| {
         let affects = |window: &Window| {
-            run.changes.iter().any(|c| c.fault == window.fault.id && group.nodes.contains(&c.node))
+            record
+                .changes
+                .iter()
+                .any(|c| c.fault == window.fault.id && group.nodes.contains(&c.node))
         };
-        let faults: Vec<_> = Window::all(&run.record).filter(affects).collect();
+        let faults: Vec<_> = Window::all(record).filter(affects).collect();
         faults.first()?;
-        if let Some(is_reached) = is_reached(run, group) {
-            return (!is_reached).then(|| text::unreached(run, group));
+        if let Some(is_reached) = is_reached(record, group) {
+            return (!is_reached).then(|| text::unreached(record, group));
         }
         let load = analysis.load.as_ref()?;
         let mut sent = faults.iter().flat_map(|w| load.between(w.injected.issued, w.end()));
-        sent.all(|point| point.is_ok()).then(|| text::maybe_unreached(run, group))
+        sent.all(|point| point.is_ok()).then(|| text::maybe_unreached(record, group))
     });
     Some((Code::LoadMissedGroup, reason?))
 }

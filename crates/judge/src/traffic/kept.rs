@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use firedrill_record::history::run::{NodeState, Run};
+use firedrill_record::history::run::NodeState;
 use firedrill_record::history::traffic::{Party, Quiet, Route, TrafficSample};
-use firedrill_record::history::{FaultSpan, Time};
+use firedrill_record::history::{FaultSpan, Record, Time};
 use firedrill_record::inventory::NodeId;
 
 /// How long data that a node has sent before its fault may still arrive.
@@ -27,18 +27,18 @@ pub struct KeptConnections<'a> {
 /// The connections that were kept from the start of a fault until its heal, or until `end` if that is earlier. The
 /// largest numbers come first.
 pub fn kept_connections<'a>(
-    run: &'a Run,
+    record: &'a Record,
     fault: &FaultSpan,
     end: Time,
 ) -> Vec<KeptConnections<'a>> {
     let Some(injected) = &fault.injected else { return vec![] };
     let end = fault.healed.as_ref().map_or(end, |heal| heal.issued.min(end));
-    let during = run.traffic.within(injected.effective + Quiet::AFTER, end);
+    let during = record.traffic.within(injected.effective + Quiet::AFTER, end);
     let Some(last) = during.0.iter().rfind(|sample| sample.to + READING_TIME <= end) else {
         return vec![];
     };
     let silence = last.to.since(injected.effective + TRANSIT);
-    let earlier = run.traffic.around(Time::ZERO, injected.issued).flows();
+    let earlier = record.traffic.around(Time::ZERO, injected.issued).flows();
 
     let mut counts = BTreeMap::<_, usize>::new();
     for (route, quiet) in &last.reading.quiet {
@@ -46,9 +46,9 @@ pub fn kept_connections<'a>(
             continue;
         }
         let behind = earlier.keys().copied().filter(|other| may_lead_to(route, other, last));
-        let silent = [route].into_iter().chain(behind).find(|one| is_silenced(run, fault, one));
+        let silent = [route].into_iter().chain(behind).find(|one| is_silenced(record, fault, one));
         if let Some(Route { caller: Party::Node(caller), server: Party::Node(server), .. }) = silent
-            && !are_in_one_group(run, caller, server)
+            && !are_in_one_group(record, caller, server)
         {
             *counts.entry((caller, server)).or_default() += quiet.connections;
         }
@@ -68,16 +68,16 @@ fn may_lead_to(route: &Route, earlier: &Route, sample: &TrafficSample) -> bool {
 }
 
 /// Whether a fault keeps the answers of a server from a caller that still runs.
-fn is_silenced(run: &Run, fault: &FaultSpan, route: &Route) -> bool {
+fn is_silenced(record: &Record, fault: &FaultSpan, route: &Route) -> bool {
     let state = |party: &Party| {
-        let mut changes = run.changes.iter().filter(|change| change.fault == fault.id);
+        let mut changes = record.changes.iter().filter(|change| change.fault == fault.id);
         changes.find(|change| Some(&change.node) == party.node())?.state
     };
     match (state(&route.caller), state(&route.server)) {
         (Some(NodeState::Down | NodeState::Paused), _) => false,
         (_, Some(NodeState::Down | NodeState::Paused)) => true,
         (Some(NodeState::CutOff), _) | (_, Some(NodeState::CutOff)) => {
-            let scopes = run.traffic.faults.iter().filter(|scope| scope.fault == fault.id);
+            let scopes = record.traffic.faults.iter().filter(|scope| scope.fault == fault.id);
             scopes.flat_map(|scope| &scope.links).any(|link| link.names(route))
         }
         _ => false,
@@ -85,7 +85,10 @@ fn is_silenced(run: &Run, fault: &FaultSpan, route: &Route) -> bool {
 }
 
 /// Replicas may wait for each other for good, and no user waits with them. Without groups, all nodes are alike.
-fn are_in_one_group(run: &Run, one: &NodeId, other: &NodeId) -> bool {
-    run.groups.is_empty()
-        || run.groups.iter().any(|group| group.nodes.contains(one) && group.nodes.contains(other))
+fn are_in_one_group(record: &Record, one: &NodeId, other: &NodeId) -> bool {
+    record.groups.is_empty()
+        || record
+            .groups
+            .iter()
+            .any(|group| group.nodes.contains(one) && group.nodes.contains(other))
 }

@@ -7,9 +7,8 @@ use crate::times::analysis::Analysis;
 use crate::times::load::{Load, Point};
 use crate::times::outages::Rule;
 use crate::times::window::{Window, first_injection};
-use firedrill_record::history::Time;
-use firedrill_record::history::run::Run;
 use firedrill_record::history::traffic::{Party, Period, Route, Volume};
+use firedrill_record::history::{Record, Time};
 
 /// The messages for each operation that routes must have which were unused before. A cache may answer nine in ten.
 const MESSAGES_MIN: f64 = 0.1;
@@ -32,12 +31,12 @@ const CHECK_RATE_MAX: f64 = 100.0;
 
 /// The routes that carry the load: they have more messages than in the idle second, or larger ones, as when writes
 /// travel with heartbeats. In a drill without a load, all routes with traffic.
-pub(crate) fn busy_routes<'a>(run: &Run, period: Period<'a>) -> Vec<&'a Route> {
+pub(crate) fn busy_routes<'a>(record: &Record, period: Period<'a>) -> Vec<&'a Route> {
     let flows = period.flows();
-    if run.record.operations.is_empty() {
+    if record.operations.is_empty() {
         return flows.into_keys().collect();
     }
-    let comparison = IdleComparison::new(run, period);
+    let comparison = IdleComparison::new(record, period);
     flows
         .into_iter()
         .filter(|(route, volume)| comparison.is_busy(route, *volume))
@@ -57,13 +56,13 @@ struct IdleComparison<'a> {
 }
 
 impl<'a> IdleComparison<'a> {
-    fn new(run: &'a Run, period: Period<'a>) -> IdleComparison<'a> {
-        let idle = Period(run.traffic.idle.as_slice());
+    fn new(record: &'a Record, period: Period<'a>) -> IdleComparison<'a> {
+        let idle = Period(record.traffic.idle.as_slice());
         IdleComparison {
             period,
             seconds: period.length().as_secs_f64(),
-            operations: operations(run, period) as f64,
-            probe_messages: PROBE_MESSAGES * probe_samples(run, period) as f64,
+            operations: operations(record, period) as f64,
+            probe_messages: PROBE_MESSAGES * probe_samples(record, period) as f64,
             idle_flows: idle.flows(),
             idle_seconds: idle.length().as_secs_f64().max(1.0),
         }
@@ -100,9 +99,9 @@ fn message_size(volume: Volume) -> f64 {
 }
 
 /// The routes that were busy in some seconds of a period.
-pub(crate) fn busy_at_times<'a>(run: &Run, period: Period<'a>) -> BTreeSet<&'a Route> {
+pub(crate) fn busy_at_times<'a>(record: &Record, period: Period<'a>) -> BTreeSet<&'a Route> {
     let parts = period.0.windows(BUSY_SAMPLES.min(period.0.len()).max(1));
-    parts.flat_map(|part| busy_routes(run, Period(part))).collect()
+    parts.flat_map(|part| busy_routes(record, Period(part))).collect()
 }
 
 /// Whether a route has messages with this property in nearly each sample.
@@ -114,15 +113,15 @@ fn is_regular(period: Period, route: &Route, is_selected: impl Fn(Volume) -> boo
     (period.0.len() - uses.count()) * BUSY_SAMPLES < period.0.len()
 }
 
-fn probe_samples(run: &Run, period: Period) -> usize {
+fn probe_samples(record: &Record, period: Period) -> usize {
     let Some((first, last)) = period.0.first().zip(period.0.last()) else { return 0 };
-    run.record.probe_samples().filter(|sample| (first.from..last.to).contains(&sample.at)).count()
+    record.probe_samples().filter(|sample| (first.from..last.to).contains(&sample.at)).count()
 }
 
 /// How many operations began in a period.
-pub(super) fn operations(run: &Run, period: Period) -> u64 {
+pub(super) fn operations(record: &Record, period: Period) -> u64 {
     let Some((first, last)) = period.0.first().zip(period.0.last()) else { return 0 };
-    let before = |time| run.record.operations.partition_point(|o| o.invoked < time);
+    let before = |time| record.operations.partition_point(|o| o.invoked < time);
     before(last.to).saturating_sub(before(first.from)) as u64
 }
 
@@ -137,29 +136,29 @@ pub(crate) enum Reach {
 }
 
 /// The samples before the first fault, or all if there are none.
-pub(crate) fn steady(run: &Run) -> Period<'_> {
-    let before = first_injection(&run.record).map(|at| run.traffic.within(Time::ZERO, at));
-    before.filter(|period| !period.0.is_empty()).unwrap_or(run.traffic.all())
+pub(crate) fn steady(record: &Record) -> Period<'_> {
+    let before = first_injection(record).map(|at| record.traffic.within(Time::ZERO, at));
+    before.filter(|period| !period.0.is_empty()).unwrap_or(record.traffic.all())
 }
 
 /// Whether a load that does not use the nodes' addresses has reached them. Compares the steady state with the second
 /// before the load.
-pub(crate) fn reach(run: &Run, analysis: &Analysis) -> Reach {
-    if !run.traffic.is_indirect || !has_node_fault(run) {
+pub(crate) fn reach(record: &Record, analysis: &Analysis) -> Reach {
+    if !record.traffic.is_indirect || !has_node_fault(record) {
         return Reach::Reached;
     }
-    let (Some(idle), Some(load)) = (&run.traffic.idle, &analysis.load) else {
+    let (Some(idle), Some(load)) = (&record.traffic.idle, &analysis.load) else {
         return Reach::Reached;
     };
-    let steady = steady(run);
+    let steady = steady(record);
     let (Some(first), Some(last)) = (steady.0.first(), steady.0.last()) else {
         return Reach::Reached;
     };
     let operations = load.between(first.from, last.to).iter().filter(|p| p.is_ok()).count() as f64;
     let idle = Period(std::slice::from_ref(idle));
-    if has_traffic_of_load(run, steady, idle, operations) || has_felt_fault(load) {
+    if has_traffic_of_load(record, steady, idle, operations) || has_felt_fault(load) {
         Reach::Reached
-    } else if run.record.header.inventory.ids().all(|node| steady.measures(node)) {
+    } else if record.header.inventory.ids().all(|node| steady.measures(node)) {
         Reach::Missed
     } else {
         Reach::Unknown
@@ -167,15 +166,15 @@ pub(crate) fn reach(run: &Run, analysis: &Analysis) -> Reach {
 }
 
 /// Whether a fault other than a command has changed a node. A command may act on any system.
-fn has_node_fault(run: &Run) -> bool {
+fn has_node_fault(record: &Record) -> bool {
     let is_command =
-        |id| run.record.faults.iter().any(|fault| fault.id == id && fault.kind().is_command());
-    run.changes.iter().any(|change| !is_command(change.fault))
+        |id| record.faults.iter().any(|fault| fault.id == id && fault.kind().is_command());
+    record.changes.iter().any(|change| !is_command(change.fault))
 }
 
 /// Whether the traffic between the nodes and other hosts has grown enough from `idle` to `steady` to carry this number
 /// of operations.
-fn has_traffic_of_load(run: &Run, steady: Period, idle: Period, operations: f64) -> bool {
+fn has_traffic_of_load(record: &Record, steady: Period, idle: Period, operations: f64) -> bool {
     let idle_flows = idle.flows();
     let scale = steady.length().div_duration_f64(idle.length());
     let mut on_new_routes = 0.0;
@@ -191,7 +190,7 @@ fn has_traffic_of_load(run: &Run, steady: Period, idle: Period, operations: f64)
         }
         added += volume.messages as f64 - usual as f64 * scale;
     }
-    let of_probes = PROBE_MESSAGES * probe_samples(run, steady) as f64;
+    let of_probes = PROBE_MESSAGES * probe_samples(record, steady) as f64;
     // A route that is in use anyway varies, so it needs a whole message for each operation.
     on_new_routes - of_probes >= MESSAGES_MIN * operations || added >= operations
 }

@@ -20,9 +20,9 @@ use std::time::Duration;
 use crate::claims::claim::Doubt;
 use crate::times::window::Window;
 use crate::{Analysis, Code, Finding};
-use firedrill_record::history::run::{GroupRecord, Run};
+use firedrill_record::history::run::GroupRecord;
 use firedrill_record::history::traffic::{FaultScope, Party, Period, Route, Volume};
-use firedrill_record::history::{FaultSpan, Time};
+use firedrill_record::history::{FaultSpan, Record, Time};
 use firedrill_record::inventory::NodeId;
 pub use groups::{reached_groups, unreached_warnings};
 pub use kept::{KeptConnections, kept_connections};
@@ -36,7 +36,7 @@ const LEAD: Duration = Duration::from_secs(2);
 /// A network fault that was injected.
 #[derive(Debug, Clone, Copy)]
 pub struct NetworkFault<'a> {
-    run: &'a Run,
+    run: &'a Record,
     window: Window<'a>,
     /// The traffic on which it acts.
     pub scope: &'a FaultScope,
@@ -44,12 +44,12 @@ pub struct NetworkFault<'a> {
 
 impl<'a> NetworkFault<'a> {
     /// All network faults of a run whose traffic was measured.
-    pub fn all(run: &'a Run) -> impl Iterator<Item = NetworkFault<'a>> + Clone {
+    pub fn all(run: &'a Record) -> impl Iterator<Item = NetworkFault<'a>> + Clone {
         let is_measured = !run.traffic.samples.is_empty();
         let scopes = if is_measured { run.traffic.faults.as_slice() } else { &[] };
         scopes.iter().filter_map(move |scope| {
-            let fault = run.record.faults.iter().find(|fault| fault.id == scope.fault)?;
-            Some(NetworkFault { run, window: Window::of(&run.record, fault)?, scope })
+            let fault = run.faults.iter().find(|fault| fault.id == scope.fault)?;
+            Some(NetworkFault { run, window: Window::of(run, fault)?, scope })
         })
     }
 
@@ -109,7 +109,7 @@ impl<'a> NetworkFault<'a> {
     pub(crate) fn was_noticed(&self) -> bool {
         let from = self.window.injected.issued;
         let to = self.window.end();
-        let active_faults = Window::all(&self.run.record)
+        let active_faults = Window::all(&self.run)
             .filter(|other| other.injected.issued <= to && other.end() >= from)
             .count();
         if active_faults != 1 {
@@ -117,7 +117,6 @@ impl<'a> NetworkFault<'a> {
         }
         let successes: Vec<Time> = self
             .run
-            .record
             .operations
             .iter()
             .filter(|operation| operation.outcome.is_ok())
@@ -282,29 +281,33 @@ fn is_same_host(server: &Party, caller: &Party) -> bool {
 }
 
 /// The groups that have run, and are not a part of another one, as each service of a Compose project can be.
-pub(crate) fn whole_groups(run: &Run) -> Vec<&GroupRecord> {
-    let has_run = |node| run.traffic.samples.iter().any(|s| !s.reading.stopped.contains(node));
+pub(crate) fn whole_groups(record: &Record) -> Vec<&GroupRecord> {
+    let has_run = |node| record.traffic.samples.iter().any(|s| !s.reading.stopped.contains(node));
     let is_part = |group: &GroupRecord| {
-        let mut larger = run.groups.iter().filter(|other| other.nodes.len() > group.nodes.len());
+        let mut larger = record.groups.iter().filter(|other| other.nodes.len() > group.nodes.len());
         larger.any(|other| group.nodes.iter().all(|node| other.nodes.contains(node)))
     };
-    run.groups.iter().filter(|group| group.nodes.iter().any(has_run) && !is_part(group)).collect()
+    record
+        .groups
+        .iter()
+        .filter(|group| group.nodes.iter().any(has_run) && !is_part(group))
+        .collect()
 }
 
 /// Judges the traffic. `None`: it was not measured.
-pub(crate) fn judge(run: &Run, analysis: &Analysis, has_checks: bool) -> Option<Finding> {
-    let all = run.traffic.all();
-    let faults = NetworkFault::all(run);
-    let unreached = if has_checks { groups::doubt(run, analysis) } else { None };
-    if unreached.is_none() && !run.record.header.inventory.ids().any(|node| all.measures(node)) {
+pub(crate) fn judge(record: &Record, analysis: &Analysis, has_checks: bool) -> Option<Finding> {
+    let all = record.traffic.all();
+    let faults = NetworkFault::all(record);
+    let unreached = if has_checks { groups::doubt(record, analysis) } else { None };
+    if unreached.is_none() && !record.header.inventory.ids().any(|node| all.measures(node)) {
         return None;
     }
 
-    let mut finding = if reach(run, analysis) == Reach::Missed {
-        Finding::new(Code::LoadMissedNodes, text::missed(run))
+    let mut finding = if reach(record, analysis) == Reach::Missed {
+        Finding::new(Code::LoadMissedNodes, text::missed(record))
     } else if let Some((code, summary)) = unreached {
         Finding::new(code, summary)
-    } else if let Some(finding) = unfelt_fault(run, has_checks) {
+    } else if let Some(finding) = unfelt_fault(record, has_checks) {
         finding
     } else {
         Finding::new(Code::Ok, text::total(all, faults.clone()))
@@ -326,8 +329,8 @@ pub(crate) fn judge(run: &Run, analysis: &Analysis, has_checks: bool) -> Option<
 }
 
 /// The finding for the first network fault that the system may not have felt.
-fn unfelt_fault(run: &Run, has_checks: bool) -> Option<Finding> {
-    for fault in NetworkFault::all(run) {
+fn unfelt_fault(record: &Record, has_checks: bool) -> Option<Finding> {
+    for fault in NetworkFault::all(record) {
         let is_planned = has_checks && fault.span().is_planned() && !fault.scope.is_from_search;
         if let Some((code, summary)) = fault.doubt(is_planned) {
             return Some(Finding::new(code, summary).during(Some(fault.span())));

@@ -8,7 +8,7 @@ use crate::{Budget, RunCheck, Scope, ScopedCheck, Spec, judge_all, spec};
 use firedrill_record::history::run::{NodeChange, NodeState};
 use firedrill_record::history::traffic::TrafficObservation::{Background, Idle};
 use firedrill_record::history::traffic::{FaultedLink, Quiet, Reading, TrafficSample};
-use firedrill_record::history::{NodeEvent, NodeEventKind, Outcome};
+use firedrill_record::history::{NodeEvent, NodeEventKind, Outcome, Record};
 use firedrill_record::quantity::{Ratio, Span};
 
 fn party(name: &str) -> Party {
@@ -36,8 +36,8 @@ fn sample(second: u32, flows: &[(Route, u64)]) -> TrafficSample {
 }
 
 /// A drill at 100 operations/s, whose fault cuts n1 off from these peers. The groups are n1, and the other nodes.
-fn run(peers: &[&str], flows: &[(Route, u64)]) -> Run {
-    let mut run = Run::from(passing_record());
+fn run(peers: &[&str], flows: &[(Route, u64)]) -> Record {
+    let mut run = passing_record();
     run.traffic.samples = (0..10).map(|second| sample(second, flows)).collect();
     let mut scope = FaultScope::default();
     let link = |peer: &&str| FaultedLink::new("n1".into(), Some(party(peer)), BTreeSet::new());
@@ -52,22 +52,22 @@ fn run(peers: &[&str], flows: &[(Route, u64)]) -> Run {
 }
 
 /// The code of the case `traffic` with its summary if it did not pass, and otherwise the entries of `not_tested`.
-fn outcome(run: &Run) -> String {
+fn outcome(record: &Record) -> String {
     let rule = spec::Availability { at_least: Ratio::new(0.5), when: spec::When::All };
     let checks = [RunCheck::Record(ScopedCheck::new(Spec::Availability(rule), Scope::All, None))];
-    let judgement = judge_all(run, &checks, Budget::default(), &|_| None);
+    let judgement = judge_all(record, &checks, Budget::default(), &|_| None);
     let finding = &judgement.cases.iter().find(|case| case.name == "traffic").unwrap().finding;
     if finding.code != Code::Ok {
         return format!("{}: {}", finding.code, finding.summary);
     }
     let entries =
-        not_tested::list(run, &crate::Analysis::new(&run.record), &checks, &judgement).into_iter();
+        not_tested::list(record, &crate::Analysis::new(record), &checks, &judgement).into_iter();
     entries.map(|entry| format!("{}: {}", entry.code.name(), entry.summary)).collect()
 }
 
 #[track_caller]
-fn assert_outcome(run: &Run, code: &str, part: &str) {
-    let outcome = outcome(run);
+fn assert_outcome(record: &Record, code: &str, part: &str) {
+    let outcome = outcome(record);
     assert!(outcome.starts_with(code) && outcome.contains(part), "{outcome}");
 }
 
@@ -95,7 +95,7 @@ fn fault_needs_traffic_on_its_links() {
 fn load_must_reach_a_required_group_that_has_a_fault() {
     let drill = |flows: &[(Route, u64)]| {
         let mut run = run(&[], flows);
-        run.record.operations.iter_mut().for_each(|operation| operation.node = None);
+        run.operations.iter_mut().for_each(|operation| operation.node = None);
         run.changes.push(NodeChange::new(0, "n2".into(), Some(NodeState::Degraded), String::new()));
         run.groups[1].client = Some("postgres".into());
         run.traffic.required.names.push("b".into());
@@ -113,13 +113,13 @@ fn load_must_reach_a_required_group_that_has_a_fault() {
     unused.changes.pop();
     assert_eq!(outcome(&unused), "");
     unmeasured.traffic.samples.clear();
-    let operations = &mut unmeasured.record.operations;
+    let operations = &mut unmeasured.operations;
     operations.retain(|operation| operation.outcome.is_ok());
     assert_outcome(&unmeasured, "load-missed-group", "is not measured");
-    let injected = unmeasured.record.faults[0].injected.as_ref().unwrap().effective;
-    let met = unmeasured.record.operations.iter_mut().find(|o| o.invoked > injected).unwrap();
+    let injected = unmeasured.faults[0].injected.as_ref().unwrap().effective;
+    let met = unmeasured.operations.iter_mut().find(|o| o.invoked > injected).unwrap();
     met.outcome = Outcome::Fail("status 500".into());
-    assert_eq!(groups::doubt(&unmeasured, &crate::Analysis::new(&unmeasured.record)), None);
+    assert_eq!(groups::doubt(&unmeasured, &crate::Analysis::new(&unmeasured)), None);
 }
 
 #[test]
@@ -192,12 +192,12 @@ fn load_that_hangs_with_a_fault_has_reached_the_nodes() {
     let with_hang = |time: std::ops::Range<f64>| {
         let mut run = run(&["n2"], &[(route("clients", "n2"), 80), (route("n1", "n2"), 900)]);
         run.traffic.add(Idle(sample(0, &[(route("clients", "n2"), 113)])));
-        for operation in &mut run.record.operations {
+        for operation in &mut run.operations {
             if (ms(time.start)..ms(time.end)).contains(&operation.invoked) {
                 operation.returned = Some(operation.invoked + Duration::from_secs(2));
             }
         }
-        reach(&run, &crate::Analysis::new(&run.record))
+        reach(&run, &crate::Analysis::new(&run))
     };
     assert_eq!(with_hang(3e3..4e3), Reach::Reached);
     assert_eq!([with_hang(0.0..4e3), with_hang(6e3..7e3)], [Reach::Missed; 2]);
@@ -222,7 +222,7 @@ fn node_that_gets_no_request_after_its_return_is_not_tested() {
         let mut run = run(&[], &[(route, 200)]);
         run.changes[0].state = Some(NodeState::Down);
         assert_eq!(outcome(&run), "");
-        let killed_at = run.record.faults[0].injected.as_ref().unwrap().issued;
+        let killed_at = run.faults[0].injected.as_ref().unwrap().issued;
         let later = run.traffic.samples.iter_mut().filter(|sample| sample.from > killed_at);
         later.for_each(|sample| sample.reading.flows.clear());
         assert_outcome(&run, "unused-node", "a node after the fault: n1");
@@ -233,15 +233,15 @@ fn node_that_gets_no_request_after_its_return_is_not_tested() {
 fn outage_that_begins_with_a_fault_shows_that_the_load_reached_the_nodes() {
     let mut run = run(&[], &[(route("clients", "n1"), 100)]);
     run.traffic.add(Idle(sample(0, &[(route("clients", "n1"), 300)])));
-    assert_eq!(reach(&run, &crate::Analysis::new(&run.record)), Reach::Missed);
+    assert_eq!(reach(&run, &crate::Analysis::new(&run)), Reach::Missed);
     let during =
-        run.record.operations.iter_mut().filter(|o| (ms(3000.0)..ms(4500.0)).contains(&o.invoked));
+        run.operations.iter_mut().filter(|o| (ms(3000.0)..ms(4500.0)).contains(&o.invoked));
     during.for_each(|operation| operation.outcome = Outcome::Fail("refused".into()));
-    assert_eq!(reach(&run, &crate::Analysis::new(&run.record)), Reach::Reached);
+    assert_eq!(reach(&run, &crate::Analysis::new(&run)), Reach::Reached);
 }
 
 /// The balancer n1 calls n2 and n3, but not n3 in these seconds. The fault is healed at 5 s.
-fn balanced(without_n3: std::ops::Range<u32>) -> Run {
+fn balanced(without_n3: std::ops::Range<u32>) -> Record {
     let mut run = run(&[], &[]);
     let flows = |second| {
         let load = if without_n3.contains(&second) { 0 } else { 100 };
@@ -253,12 +253,12 @@ fn balanced(without_n3: std::ops::Range<u32>) -> Run {
     };
     run.traffic.samples = (0..20).map(flows).collect();
     run.traffic.add(Background(sample(0, &[(route("n1", "n3"), 1)])));
-    run.record.header.workload.client = "http".into();
+    run.header.workload.client = "http".into();
     // The last sample has no load, and the end of the drill stops each node.
-    run.record.load.as_mut().unwrap().ended = Some(ms(20e3));
+    run.load.as_mut().unwrap().ended = Some(ms(20e3));
     run.traffic.samples.push(sample(20, &[]));
     let kind = NodeEventKind::Ended("signal 15".into());
-    run.record.nodes.push(NodeEvent { at: ms(22e3), node: "n3".into(), kind });
+    run.nodes.push(NodeEvent { at: ms(22e3), node: "n3".into(), kind });
     run
 }
 
@@ -287,9 +287,9 @@ fn member_of_a_group_with_a_leader_needs_no_load_after_a_fault() {
     assert_eq!(outcome(&with_leader("n2")), "");
     assert_outcome(&with_leader("n1"), "unused-node", "n3 got little or none");
     let mut direct = balanced(3..20);
-    direct.record.nodes.push(leads("n1"));
+    direct.nodes.push(leads("n1"));
     assert_outcome(&direct, "unused-node", "n3 got little or none");
-    direct.record.header.workload.client = "postgres".into();
+    direct.header.workload.client = "postgres".into();
     assert_eq!(outcome(&direct), "");
 }
 
@@ -297,13 +297,13 @@ fn member_of_a_group_with_a_leader_needs_no_load_after_a_fault() {
 fn link_is_not_idle_if_operations_failed_during_its_fault() {
     let mut run = run(&["n3"], &[(route("clients", "n1"), 200), (route("n1", "n2"), 50)]);
     assert_outcome(&run, "idle-link", "");
-    run.record.faults[0].healed.iter_mut().for_each(|heal| {
+    run.faults[0].healed.iter_mut().for_each(|heal| {
         heal.issued = ms(8000.0);
         heal.effective = ms(8001.0);
     });
     for time in [ms(3000.0)..ms(4500.0), ms(5500.0)..ms(7000.0)] {
         let mut run = run.clone();
-        let during = run.record.operations.iter_mut().filter(|o| time.contains(&o.invoked));
+        let during = run.operations.iter_mut().filter(|o| time.contains(&o.invoked));
         during.for_each(|operation| operation.outcome = Outcome::Fail("refused".into()));
         assert_eq!(outcome(&run), "", "{time:?}");
     }
@@ -328,15 +328,12 @@ fn reads_during_the_loss_of_a_whole_group_may_come_from_a_cache() {
     let entries = |reads_go_on: bool, leader: Option<NodeEvent>| {
         let mut run = run(&[], &[(route("clients", "n2"), 200), (route("n2", "n1"), 200)]);
         run.changes[0].state = Some(NodeState::Down);
-        let during = run
-            .record
-            .operations
-            .iter_mut()
-            .filter(|o| (ms(3000.0)..ms(5000.0)).contains(&o.invoked));
+        let during =
+            run.operations.iter_mut().filter(|o| (ms(3000.0)..ms(5000.0)).contains(&o.invoked));
         let failed = during.filter(|operation| !(reads_go_on && operation.call.is_read()));
         failed.for_each(|operation| operation.outcome = Outcome::Fail("status 503".into()));
-        run.record.nodes.extend(leader);
-        not_tested::caches::cached_reads(&run, &crate::Analysis::new(&run.record))
+        run.nodes.extend(leader);
+        not_tested::caches::cached_reads(&run, &crate::Analysis::new(&run))
     };
     assert!(entries(true, None).unwrap().ends_with("add a `restart` of b after that fault"));
     assert_eq!(entries(false, None), None);
@@ -350,7 +347,7 @@ pub(crate) fn all() -> Vec<Finding> {
     let elsewhere =
         [(route("n1", "10.0.0.9"), 5), (route("clients", "n2"), 5), (route("n2", "n3"), 5)];
     let mut unused = run(&[], &[]);
-    unused.record.operations.iter_mut().for_each(|operation| operation.node = None);
+    unused.operations.iter_mut().for_each(|operation| operation.node = None);
     unused.traffic.required.names.push("a".into());
     unused.traffic.required.place = "s.yaml:7".into();
     let runs = [
@@ -360,7 +357,7 @@ pub(crate) fn all() -> Vec<Finding> {
         missed,
         unused,
     ];
-    runs.iter().map(|run| judge(run, &crate::Analysis::new(&run.record), true).unwrap()).collect()
+    runs.iter().map(|run| judge(run, &crate::Analysis::new(&run), true).unwrap()).collect()
 }
 
 #[test]
@@ -383,7 +380,7 @@ fn connections_count_as_kept_if_they_are_as_old_as_the_silence() {
         quiet.add(Duration::from_secs(seconds));
         quiet.add(Quiet::AFTER);
         run.traffic.samples[9].reading.quiet.push((route(caller, server), quiet));
-        let fault = FaultSpan { healed: None, ..run.record.faults[0].clone() };
+        let fault = FaultSpan { healed: None, ..run.faults[0].clone() };
         let all = kept_connections(&run, &fault, ms(11e3));
         all.iter()
             .map(|one| format!("{} {} {}", one.caller, one.server, one.count))
@@ -410,7 +407,7 @@ fn caller_on_either_side_of_a_cut_keeps_its_connections() {
         let mut quiet = Quiet::default();
         quiet.add(Duration::from_secs(9));
         run.traffic.samples[9].reading.quiet.push((route(caller, server), quiet));
-        let fault = FaultSpan { healed: None, ..run.record.faults[0].clone() };
+        let fault = FaultSpan { healed: None, ..run.faults[0].clone() };
         assert_eq!(kept_connections(&run, &fault, ms(11e3)).len(), 1, "{caller}");
     }
 }
@@ -418,7 +415,7 @@ fn caller_on_either_side_of_a_cut_keeps_its_connections() {
 #[test]
 fn baseline_tells_a_silent_fault_from_a_plain_one() {
     let mut run = run(&[], &[]);
-    let figures = |run: &Run| crate::claims::figures::KeyFigures::of_run(run, &[], &[]);
+    let figures = |run: &Record| crate::claims::figures::KeyFigures::of_run(run, &[], &[]);
     let plain = figures(&run);
     run.changes[0].is_silent = true;
     let silent = figures(&run);
@@ -427,12 +424,12 @@ fn baseline_tells_a_silent_fault_from_a_plain_one() {
 }
 
 /// Whether a gap prevents the pass of a run.
-fn has_objection(run: &Run) -> bool {
+fn has_objection(record: &Record) -> bool {
     let rule = spec::Availability { at_least: Ratio::new(0.5), when: spec::When::All };
     let checks = [RunCheck::Record(ScopedCheck::new(Spec::Availability(rule), Scope::All, None))];
-    let judgement = judge_all(run, &checks, Budget::default(), &|_| None);
+    let judgement = judge_all(record, &checks, Budget::default(), &|_| None);
     assert_eq!(judgement.verdict, crate::Verdict::Pass);
-    let gaps = not_tested::list(run, &crate::Analysis::new(&run.record), &checks, &judgement);
+    let gaps = not_tested::list(record, &crate::Analysis::new(record), &checks, &judgement);
     gaps.iter().any(|gap| gap.objection.is_some())
 }
 

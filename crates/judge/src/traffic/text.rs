@@ -5,9 +5,9 @@ use std::fmt::Display;
 
 use super::NetworkFault;
 use crate::describe::{self, count};
-use firedrill_record::history::FaultSpan;
-use firedrill_record::history::run::{GroupRecord, Run};
+use firedrill_record::history::run::GroupRecord;
 use firedrill_record::history::traffic::{Party, Period, Route, Volume};
+use firedrill_record::history::{FaultSpan, Record};
 use firedrill_record::shorten;
 
 /// How many nodes or peers a sentence names.
@@ -58,28 +58,28 @@ pub(super) fn matched(fault: &NetworkFault) -> String {
     format!("{}: matched {}", describe::fault(fault.span()), amount(fault))
 }
 
-pub(super) fn missed(run: &Run) -> String {
-    let setting = match run.record.header.workload.client.as_str() {
+pub(super) fn missed(record: &Record) -> String {
+    let setting = match record.header.workload.client.as_str() {
         "exec" => "let the client use the addresses that it gets from firedrill",
         _ => "correct `url`, or remove it",
     };
     format!("the load caused no traffic at any node, so it went to another system; {setting}")
 }
 
-pub(super) fn unreached(run: &Run, GroupRecord { name, .. }: &GroupRecord) -> String {
+pub(super) fn unreached(record: &Record, GroupRecord { name, .. }: &GroupRecord) -> String {
     format!(
         "the load does not use {name}, so the drill cannot pass; change the request at {} to one \
          that needs {name}, or remove {name} from `reaches`",
-        run.traffic.required.place
+        record.traffic.required.place
     )
 }
 
-pub(super) fn maybe_unreached(run: &Run, GroupRecord { name, .. }: &GroupRecord) -> String {
+pub(super) fn maybe_unreached(record: &Record, GroupRecord { name, .. }: &GroupRecord) -> String {
     format!(
         "the traffic of {name} is not measured, so only an error during its fault can show that \
          the load uses it; make sure that the request at {} needs {name}, and then remove {name} \
          from `reaches`",
-        run.traffic.required.place
+        record.traffic.required.place
     )
 }
 

@@ -42,4 +42,3 @@ pub(crate) fn placement(origin: &Origin, pod: &PodState, used: &UsedPods) -> Opt
         used_pods: used.evicted_from(&pod.machine),
     })
 }
-

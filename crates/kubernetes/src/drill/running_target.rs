@@ -56,12 +56,7 @@ impl RunningTarget {
         let context = || shared.clone();
         let routing = || routes.clone();
         let (needs_agents, forwards) = Default::default();
-        let network = Arc::new(PodNetwork {
-            context: context(),
-            routing: routing(),
-            needs_agents,
-            
-        });
+        let network = Arc::new(PodNetwork { context: context(), routing: routing(), needs_agents });
         let backends =
             Arc::new(Backends { context: context(), routing: routing(), book, forwards });
         RunningTarget {

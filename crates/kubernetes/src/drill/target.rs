@@ -488,7 +488,6 @@ impl Network for Kubernetes {
         })
     }
 
-
     fn agent<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<Arc<Agent>>> {
         Box::pin(async { Agents::running(&*self.handle.up().ok()?.context, node).await })
     }

@@ -1,7 +1,7 @@
 //! The calls that nodes have made to their dependencies. Of a call's content, only hashes and the drill's own values
 //! are kept.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use schemars::JsonSchema;
@@ -216,6 +216,8 @@ pub enum CallObservation {
     Watch { to: String, key: Option<IdempotencyKey> },
     /// The `fault` at this position of the plan is the `rule` with this ID, for the calls `to` a dependency.
     Rule { fault: u32, rule: u32, to: String },
+    /// The fault at this position of the plan makes calls slow, and does not let them fail.
+    Slow(u32),
     /// The name by which callers get `to` a dependency is not found while these `nodes` are down.
     Names { to: String, nodes: Vec<NodeId> },
     /// What was seen at a `node`.
@@ -232,6 +234,8 @@ pub struct Calls {
     pub watches: BTreeMap<String, Option<IdempotencyKey>>,
     /// The rule and the dependency of each fault `dependency`, by its position in the plan.
     pub rules: BTreeMap<u32, (u32, String)>,
+    /// Those of these faults that make calls slow, and do not let them fail.
+    pub slow_faults: BTreeSet<u32>,
     /// The nodes of each dependency whose names are not found while they are down.
     pub named_nodes: BTreeMap<String, Vec<NodeId>>,
     /// The facts, each with its caller.
@@ -246,6 +250,7 @@ impl Calls {
         match observation {
             CallObservation::Watch { to, key } => drop(self.watches.insert(to, key)),
             CallObservation::Rule { fault, rule, to } => drop(self.rules.insert(fault, (rule, to))),
+            CallObservation::Slow(fault) => drop(self.slow_faults.insert(fault)),
             CallObservation::Names { to, nodes } => drop(self.named_nodes.insert(to, nodes)),
             CallObservation::Facts { node, facts } => {
                 self.facts.extend(facts.into_iter().map(|fact| (node.clone(), fact)));

@@ -35,7 +35,6 @@ impl fmt::Display for LineError {
     }
 }
 
-
 /// A history that cannot be read.
 #[derive(Debug, thiserror::Error)]
 pub enum ForeignError {

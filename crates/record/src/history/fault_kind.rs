@@ -97,14 +97,3 @@ impl FaultKind {
         matches!(self, Self::Command | Self::Event)
     }
 }
-
-/// The first word in the description of a fault `dependency` that delays each answer.
-#[doc(hidden)]
-pub const DELAY_CALLS: &str = "delay";
-/// The same for one that holds each call until its heal.
-#[doc(hidden)]
-pub const HOLD_CALLS: &str = "hold";
-
-pub(super) fn describes_slow_calls(what: &str) -> bool {
-    matches!(what.split(' ').next(), Some(DELAY_CALLS | HOLD_CALLS))
-}

@@ -7,6 +7,7 @@
 //! process. An incomplete last line is ignored. Files that end in `.zst` are compressed with Zstandard.
 
 mod compression;
+mod facts;
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -21,8 +22,8 @@ use serde::{Deserialize, Serialize};
 
 use super::packed::open;
 use super::{
-    Call, End, FaultSpan, Header, LoadSpan, NodeEvent, Operation, Outcome, Process, Record, Sample,
-    Stage, Steady, Time, message,
+    Call, End, Fact, FaultSpan, Header, LoadSpan, NodeEvent, Operation, Outcome, Process, Record,
+    Sample, Stage, Steady, Time, message,
 };
 use crate::inventory::NodeId;
 pub use compression::compress;
@@ -252,6 +253,10 @@ impl Writer {
     pub fn sample(&self, sample: &Sample) {
         self.put(&Line::Sample(sample.clone()));
     }
+    /// Records a fact.
+    pub fn fact(&self, fact: &Fact) {
+        self.put(&Line::Sample(facts::encode(fact)));
+    }
     /// Records the start or the end of the load. A later line replaces earlier ones.
     pub fn load(&self, span: LoadSpan) {
         self.put(&Line::Load(span));
@@ -283,7 +288,7 @@ pub struct Invocation {
     pub call: Call,
 }
 
-/// Reads a record, compressed or not.
+/// Reads a history, compressed or not. [`Record::read`] also reads the other files of a run.
 pub fn read(path: &Path) -> Result<Record, HistoryError> {
     let text = open(path);
     parse(path, text.map_err(|source| HistoryError::Io { path: path.to_path_buf(), source })?)
@@ -313,7 +318,7 @@ pub(super) fn read_rest(path: &Path, beginning: Beginning) -> Result<(Record, u6
     }
 }
 
-/// Writes a record as the lines of a history. Reading them returns an equal record.
+/// Writes a record as the lines of a history. They lack the facts of a run's other files.
 pub fn write_lines(record: &Record, out: &mut dyn Write) -> std::io::Result<()> {
     let mut out = std::io::BufWriter::with_capacity(1 << 16, out);
     let mut put = |line: &Line| -> std::io::Result<()> {
@@ -326,6 +331,7 @@ pub fn write_lines(record: &Record, out: &mut dyn Write) -> std::io::Result<()> 
     record.faults.iter().try_for_each(|f| put(&Line::Fault(Box::new(f.clone()))))?;
     record.nodes.iter().try_for_each(|n| put(&Line::Node(n.clone())))?;
     record.samples.iter().try_for_each(|s| put(&Line::Sample(s.clone())))?;
+    record.facts().iter().try_for_each(|fact| put(&Line::Sample(facts::encode(fact))))?;
     for o in &record.operations {
         put(&Line::Invoke(Invoke {
             id: o.id,
@@ -494,7 +500,10 @@ fn add(record: &mut Record, shared: &mut Shared, line: Line) -> Result<(), Strin
             None => record.faults.push(*span),
         },
         Line::Node(event) => record.nodes.push(event),
-        Line::Sample(sample) => record.samples.push(sample),
+        Line::Sample(sample) => match facts::decode(&sample) {
+            Some(fact) => record.add_fact(fact),
+            None => record.samples.push(sample),
+        },
         Line::Load(span) => record.load = Some(span),
         Line::Steady(steady) => record.steady = Some(steady),
         Line::End(end) => record.end = Some(end),

@@ -1,7 +1,7 @@
 //! The record of a drill: the operations and their results, the faults, and when all of it happened.
 //!
-//! [`Record`] is the form in memory, [`file`](mod@file) the form on disk. A record contains facts only; checks derive
-//! the verdicts.
+//! [`Record`] is the form in memory, [`file`](mod@file) and [`run`] are the form on disk. A record contains facts only;
+//! checks derive the verdicts.
 
 pub mod action;
 pub mod calls;
@@ -9,12 +9,12 @@ pub mod cluster;
 pub mod crash_loop;
 pub mod deliveries;
 pub mod deploys;
-mod detail;
 pub mod disks;
 pub mod encoding;
 mod entries;
 mod error;
 mod events;
+mod fact;
 pub mod failing_node;
 mod fault_kind;
 pub mod file;
@@ -42,8 +42,8 @@ mod time;
 pub mod traffic;
 pub mod transactions;
 
-pub use detail::{Delay, DelaySource, Detail, END_OF_PLAN, Timing};
-pub use fault_kind::{DELAY_CALLS, FaultKind, HOLD_CALLS};
+pub use fact::{Delay, DelaySource, Detail, Fact, FaultMark, ProbeDetail, Timing};
+pub use fault_kind::FaultKind;
 pub use membership::{Members, Membership};
 pub use operation::{
     Call, Key, Message, OPENING_BALANCE, Operation, Outcome, Process, Reply, Stage, Step,
@@ -56,4 +56,3 @@ pub use record::{
 };
 pub use sample::{Sample, SampleValue};
 pub use time::{LoadClock, Time};
-

@@ -167,7 +167,6 @@ impl Outcome {
             _ => self == other,
         }
     }
-
 }
 
 /// The purpose of an operation.

@@ -39,5 +39,4 @@ impl Noticed {
             Noticed::Restarted(cause) => format!("did not answer, and is restarted ({cause})"),
         }
     }
-
 }

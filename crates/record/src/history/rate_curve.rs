@@ -1,10 +1,8 @@
 //! The planned rate of a load over time.
-//!
-//! The record has it as samples: the corners of the scenario's curve, and each time at which a surge multiplied it.
 
 use std::time::Duration;
 
-use super::{Sample, SampleValue, Time};
+use super::Time;
 
 /// A rate that is linear between its corners, and constant before the first and after the last.
 #[derive(Debug, Clone, PartialEq)]
@@ -19,11 +17,6 @@ struct Corner {
 }
 
 impl RateCurve {
-    /// The name of the samples of the corners. Their value is in operations per second.
-    pub const CORNER: &'static str = "firedrill: planned rate";
-    /// The name of the samples that multiply the rate from their time on.
-    pub const FACTOR: &'static str = "firedrill: rate factor";
-
     /// Creates a curve from corners in the order of their times. Two at the same time are a step. `None`: there is
     /// none, or a rate is not positive.
     pub fn new(corners: impl IntoIterator<Item = (Time, f64)>) -> Option<RateCurve> {
@@ -37,21 +30,6 @@ impl RateCurve {
         let is_valid =
             all.is_sorted_by_key(|corner| corner.at) && all.iter().all(|corner| corner.rate > 0.0);
         (is_valid && !all.is_empty()).then_some(RateCurve(all))
-    }
-
-    /// Reads the curve of a record. `None`: its rate is constant.
-    pub fn from_samples(samples: &[Sample]) -> Option<RateCurve> {
-        let named = |name: &'static str| {
-            samples.iter().filter(move |sample| sample.probe == name).filter_map(|sample| {
-                match sample.value {
-                    SampleValue::Number(value) => Some((sample.at, value)),
-                    _ => None,
-                }
-            })
-        };
-        named(Self::FACTOR).try_fold(RateCurve::new(named(Self::CORNER))?, |curve, (at, factor)| {
-            curve.multiplied(at, factor)
-        })
     }
 
     /// The times and rates of its corners.

@@ -1,22 +1,43 @@
 //! The record of a drill: facts with their times. It contains everything that is needed to judge the drill again
 //! later.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use super::FaultKind;
-use super::fault_kind::describes_slow_calls;
+use super::action::Action;
+use super::calls::Calls;
+use super::cluster::ClusterObservation;
+use super::crash_loop::CrashLoop;
+use super::deliveries::Subscriptions;
+use super::deploys::DeployStep;
+use super::disks::{DiskFact, DiskObservation};
+use super::failing_node::FailingNode;
+use super::geography::Geography;
+use super::invariant::InvariantResult;
+use super::logins::Logins;
+use super::mildness::MildFault;
 use super::orchestrator::Noticed;
-use super::{Operation, Sample, Time};
+use super::protection::{AccessCall, Observation};
+use super::run::{GroupRecord, NodeChange, ShortWait, Stage, Step};
+use super::runbook::Runbooks;
+use super::scaling::SizeSample;
+use super::spared::Spared;
+use super::test_programs::TestProgram;
+use super::traffic::Traffic;
+use super::{Call, Delay, FaultMark, Operation, ProbeDetail, Sample, Time};
 use crate::abilities::TargetLayout;
 use crate::inventory::{Inventory, NodeId};
 use crate::parallel;
 use crate::quantity::{Rate, Ratio, Span};
 
-/// All facts of a drill.
-#[derive(Debug, Clone, PartialEq)]
+/// All facts of a drill. Later versions add fields, so build one with `..Record::empty(header)`. A fact that a stored
+/// run lacks has its default.
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct Record {
     /// The scenario, the system and the workload.
     pub header: Header,
@@ -37,6 +58,83 @@ pub struct Record {
     pub steady: Option<Steady>,
     /// The end of the drill. `None`: the runner died before.
     pub end: Option<End>,
+    /// When the load would have ended, if the drill continued to observe. Figures of the load exclude the time after it.
+    pub end_of_plan: Option<Time>,
+    /// When the drill decided that the check `recovery` also judges the load after the end of the plan.
+    pub outage_watch: Option<Time>,
+    /// The corners of the scenario's curve of rates, in operations per second. Empty: the rate is constant.
+    pub rate_corners: Vec<(Time, f64)>,
+    /// The factors by which surges and their ends have multiplied the rate.
+    pub rate_factors: Vec<(Time, f64)>,
+    /// The times in which firedrill itself was slow, in order for each source.
+    pub delays: Vec<Delay>,
+    /// The IDs and the starts of the operations that opened a connection of their own, with a full handshake.
+    pub new_users: Vec<(u64, Time)>,
+    /// What is known about faults in addition to their spans.
+    pub fault_marks: Vec<(u32, FaultMark, Time)>,
+    /// What is known about probes in addition to their samples.
+    pub probe_details: Vec<ProbeDetail>,
+    /// The stages that the drill reached, each with its start, in order.
+    pub stages: Vec<(Time, Stage)>,
+    /// The commands of `setup`, `initialize` and `teardown`, in order.
+    pub steps: Vec<Step>,
+    /// Remarks that limit what the figures mean.
+    pub notes: Vec<String>,
+    /// The groups of nodes.
+    pub groups: Vec<GroupRecord>,
+    /// The names of the requests of the model `requests` and of a set that is [read by id](Record::reads_by_id), in the
+    /// order of their [kinds](Call::kind).
+    pub requests: Vec<String>,
+    /// The observations of the subscribers, for the model `messages`. Copies of a record share them.
+    pub subscriptions: Option<Arc<Subscriptions>>,
+    /// What the injections changed on each node.
+    pub changes: Vec<NodeChange>,
+    /// What people did during the drill, in order.
+    pub actions: Vec<Action>,
+    /// What people expect of the faults, by their positions in the plan.
+    pub hypotheses: BTreeMap<u32, String>,
+    /// Backups, restores, erasures and searches for clear text, in the order of their ends.
+    pub protection: Vec<Observation>,
+    /// The sizes of the groups, in order, if the rate changes or a check needs them.
+    pub sizes: Vec<SizeSample>,
+    /// The traffic of the nodes.
+    pub traffic: Traffic,
+    /// Why the clients did not use the address of their Kubernetes Service, for the whole run or a part of it.
+    pub service_imitated: Option<String>,
+    /// What the losses of zones left running there.
+    pub spared: Vec<Spared>,
+    /// Power losses, stalled disks and damaged files, in order.
+    pub disks: Vec<DiskObservation>,
+    /// The steps of deploys and of their rollbacks, in the order of their ends.
+    pub deploys: Vec<DeployStep>,
+    /// The calls of nodes to their dependencies.
+    pub calls: Calls,
+    /// The longest stall of the runner that the user accepts in a pass.
+    pub tolerated_stall: Duration,
+    /// The steps of failovers, switchovers and failbacks.
+    pub runbooks: Runbooks,
+    /// The regions, the entries and the links.
+    pub geography: Geography,
+    /// The results of the checks `invariant` after the load.
+    pub invariants: Vec<InvariantResult>,
+    /// Why the final reads have waited only briefly for missing writes.
+    pub short_wait: Option<ShortWait>,
+    /// The programs of `tests`.
+    pub tests: Vec<TestProgram>,
+    /// Lost and drained Kubernetes nodes, and pods that did not start again.
+    pub cluster: Vec<ClusterObservation>,
+    /// For each `every`, the positions of its faults in the plan, in order.
+    pub series: Vec<Vec<u32>>,
+    /// The nodes that kept dying after the last heal.
+    pub crash_loops: Vec<CrashLoop>,
+    /// The nodes that no longer served at the end of the load.
+    pub failing_nodes: Vec<FailingNode>,
+    /// The faults that the target made milder than the real event.
+    pub mild_faults: Vec<MildFault>,
+    /// `None`: the users do not log in.
+    pub logins: Option<Logins>,
+    /// The value of `inject` of each fault by its position, if people could ask for faults.
+    pub fault_texts: BTreeMap<u32, String>,
 }
 
 impl Record {
@@ -53,49 +151,83 @@ impl Record {
             operations.sort_by_key(|o| o.invoked);
             operations.iter_mut().zip(0..).for_each(|(operation, id)| operation.id = id);
         }
-        let workload = WorkloadFacts {
-            client: String::new(),
-            model: model.to_string(),
-            workers: 0,
-            rate: Rate::ONE,
-            keys: 0,
-            timeout: Span::default(),
-        };
-        let header = Header {
-            run: String::new(),
-            scenario: String::new(),
-            file: String::new(),
-            config: None,
-            labels: BTreeMap::new(),
-            seed: 0,
-            plan_digest: String::new(),
-            target: String::new(),
-            version: String::new(),
-            began: String::new(),
-            inventory: Inventory::default(),
-            workload,
-        };
-        Record { operations, ..Record::empty(header) }
+        let mut record = Record { operations, ..Record::default() };
+        record.header.workload.model = model.to_string();
+        record
     }
 
     /// Creates the record of a drill that has just started.
     pub fn empty(header: Header) -> Record {
-        Record {
-            header,
-            operations: vec![],
-            dropped: vec![],
-            faults: vec![],
-            nodes: vec![],
-            samples: vec![],
-            load: None,
-            steady: None,
-            end: None,
+        Record { header, ..Record::default() }
+    }
+
+    /// A copy with other operations, and none that were dropped. It has only the facts of the history's file.
+    pub fn with_operations(&self, operations: Vec<Operation>) -> Record {
+        let mut part = Record {
+            operations,
+            faults: self.faults.clone(),
+            nodes: self.nodes.clone(),
+            samples: self.samples.clone(),
+            load: self.load,
+            steady: self.steady,
+            end: self.end.clone(),
+            ..Record::empty(self.header.clone())
+        };
+        part.extend(self.facts());
+        part
+    }
+
+    /// The nodes that did right not to run on a damaged file.
+    pub fn refusing_nodes(&self) -> Vec<&NodeId> {
+        let is_damaged = |down: &&DiskObservation| {
+            let mut same =
+                self.disks.iter().filter(|o| (o.fault, &o.node) == (down.fault, &down.node));
+            same.any(|other| matches!(other.fact, DiskFact::Damaged { .. }))
+        };
+        let down = self.disks.iter().filter(|one| matches!(one.fact, DiskFact::Down { .. }));
+        down.filter(is_damaged).map(|one| &one.node).collect()
+    }
+
+    /// Whether each write of a set was read by its id. It then is the only element of a set whose key is that element.
+    /// A read with another element has found another value under the id.
+    pub fn reads_by_id(&self) -> bool {
+        self.header.workload.model == "set" && !self.requests.is_empty()
+    }
+
+    /// The name of a call, as in the history, or for the model `requests`, the name of its request.
+    pub fn operation_name(&self, call: &Call) -> Cow<'_, str> {
+        if self.header.workload.model == "requests" || self.reads_by_id() {
+            let index = call.kind() as usize;
+            let unnamed = || format!("request {}", index + 1).into();
+            return self.requests.get(index).map_or_else(unnamed, Cow::from);
         }
+        if self.header.workload.model == "access"
+            && let Some(call) = AccessCall::of(call)
+        {
+            return call.name().into();
+        }
+        Cow::from(match call {
+            Call::Read { .. } => "read",
+            Call::Write { .. } => "write",
+            Call::Cas { .. } => "cas",
+            Call::Add { .. } => "add",
+            Call::Total { .. } => "total",
+            Call::Insert { .. } => "insert",
+            Call::Elements { .. } => "elements",
+            Call::Enqueue { .. } => "enqueue",
+            Call::Dequeue { .. } => "dequeue",
+            Call::Append { .. } if self.header.workload.model == "messages" => "publish",
+            Call::Append { .. } => "append",
+            Call::ReadLog { .. } => "read-log",
+            Call::Transfer { .. } => "transfer",
+            Call::Balances => "balances",
+            Call::Txn { .. } => "txn",
+        })
     }
 }
 
 /// The description of a drill.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Header {
     /// The unique name of the run, which is also the name of its folder.
     pub run: String,
@@ -153,17 +285,23 @@ pub struct WorkloadFacts {
 /// The name of the client and of the model in the record of a drill without a workload.
 const NONE: &str = "none";
 
-impl WorkloadFacts {
-    /// Describes a drill on real traffic, without clients of its own. Earlier versions can read it, too.
-    pub fn none() -> WorkloadFacts {
+impl Default for WorkloadFacts {
+    fn default() -> WorkloadFacts {
         WorkloadFacts {
-            client: NONE.into(),
-            model: NONE.into(),
+            client: String::new(),
+            model: String::new(),
             workers: 0,
             rate: Rate::ONE,
             keys: 0,
             timeout: Span::default(),
         }
+    }
+}
+
+impl WorkloadFacts {
+    /// Describes a drill on real traffic, without clients of its own.
+    pub fn none() -> WorkloadFacts {
+        WorkloadFacts { client: NONE.into(), model: NONE.into(), ..WorkloadFacts::default() }
     }
 
     /// Whether the drill had clients.
@@ -199,12 +337,6 @@ impl FaultSpan {
     /// Returns its kind.
     pub fn kind(&self) -> FaultKind {
         FaultKind::of(&self.fault)
-    }
-
-    /// For a fault `dependency`, whether it makes calls slow, and does not let them fail. Only `what` records that.
-    #[doc(hidden)]
-    pub fn slows_calls(&self) -> bool {
-        self.kind() == FaultKind::Dependency && describes_slow_calls(&self.what)
     }
 
     /// Returns the position in the plan, from 1, for display.
@@ -332,8 +464,6 @@ impl MemberStatus {
             _ => false,
         }
     }
-
-
 }
 
 /// The duration of the load. All operations of [`super::Stage::Load`] start within it.

@@ -1,38 +1,35 @@
-//! A whole run: its [`Record`], and all facts for which the record has no place.
+//! The file `run.jsonl`, with the facts of a [`Record`] that are not in `history.jsonl`, and their types.
 //!
-//! Programs build and match the record's types, and read `history.jsonl` line by line, so neither can grow. New kinds
-//! of facts go here instead: as a field of [`Run`], and as a line of `run.jsonl`. Readers skip lines that they do not
-//! know.
+//! Programs read the history line by line, so it gets no new kinds of lines. This file does: its readers skip lines
+//! that they do not know.
 
-use std::borrow::Cow;
-use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
 use super::action::Action;
-use super::calls::{CallObservation, Calls};
+use super::calls::CallObservation;
 use super::cluster::ClusterObservation;
 use super::crash_loop::CrashLoop;
 use super::deliveries::Subscriptions;
 use super::deploys::DeployStep;
-use super::disks::{DiskFact, DiskObservation};
+use super::disks::DiskObservation;
 use super::failing_node::FailingNode;
 use super::file::{self, Beginning, Filter, HistoryError};
-use super::geography::{Geography, GeographyFact};
+use super::geography::GeographyFact;
 use super::invariant::InvariantResult;
 use super::logins::Logins;
 use super::mildness::MildFault;
-use super::protection::{AccessCall, Observation};
-use super::runbook::{RunbookFact, Runbooks};
+use super::protection::Observation;
+use super::runbook::RunbookFact;
 use super::scaling::SizeSample;
 use super::spared::Spared;
 use super::test_programs::TestProgram;
-use super::traffic::{Traffic, TrafficObservation};
+use super::traffic::TrafficObservation;
 use super::{Call, NodeEvent, Outcome, Record, Time, entries, partial};
 use crate::inventory::NodeId;
 use crate::quantity::Span;
@@ -43,76 +40,6 @@ pub const HISTORY_FILE: &str = "history.jsonl";
 pub const RUN_FILE: &str = "run.jsonl";
 /// The notes of runs that have no [`RUN_FILE`].
 const NOTES_FILE: &str = "notes.json";
-
-/// All that firedrill recorded about a run.
-#[derive(Debug, Clone, PartialEq)]
-#[non_exhaustive]
-pub struct Run {
-    /// The operations, faults, node events and samples.
-    pub record: Record,
-    /// The stages that the drill reached, each with its start, in order.
-    pub stages: Vec<(Time, Stage)>,
-    /// The commands of `setup`, `initialize` and `teardown`, in order.
-    pub steps: Vec<Step>,
-    /// Remarks that limit what the figures mean.
-    pub notes: Vec<String>,
-    /// The groups of nodes.
-    pub groups: Vec<GroupRecord>,
-    /// The names of the requests of the model `requests` and of a set that is [read by id](Run::reads_by_id), in the
-    /// order of their [kinds](Call::kind).
-    pub requests: Vec<String>,
-    /// The observations of the subscribers, for the model `messages`.
-    pub subscriptions: Option<Subscriptions>,
-    /// What the injections changed on each node. Runs of earlier releases do not have this.
-    pub changes: Vec<NodeChange>,
-    /// What people did during the drill, in order.
-    pub actions: Vec<Action>,
-    /// What people expect of the faults, by their positions in the plan.
-    pub hypotheses: BTreeMap<u32, String>,
-    /// Backups, restores, erasures and searches for clear text, in the order of their ends.
-    pub protection: Vec<Observation>,
-    /// The sizes of the groups, in order, if the rate changes or a check needs them.
-    pub sizes: Vec<SizeSample>,
-    /// The traffic of the nodes.
-    pub traffic: Traffic,
-    /// Why the clients did not use the address of their Kubernetes Service, for the whole run or a part of it.
-    pub service_imitated: Option<String>,
-    /// What the losses of zones left running there.
-    pub spared: Vec<Spared>,
-    /// Power losses, stalled disks and damaged files, in order.
-    pub disks: Vec<DiskObservation>,
-    /// The steps of deploys and of their rollbacks, in the order of their ends.
-    pub deploys: Vec<DeployStep>,
-    /// The calls of nodes to their dependencies.
-    pub calls: Calls,
-    /// The longest stall of the runner that the user accepts in a pass.
-    pub tolerated_stall: Duration,
-    /// The steps of failovers, switchovers and failbacks.
-    pub runbooks: Runbooks,
-    /// The regions, the entries and the links.
-    pub geography: Geography,
-    /// The results of the checks `invariant` after the load.
-    pub invariants: Vec<InvariantResult>,
-    /// Why the final reads have waited only briefly for missing writes.
-    pub short_wait: Option<ShortWait>,
-    /// The programs of `tests`.
-    pub tests: Vec<TestProgram>,
-    /// Lost and drained Kubernetes nodes, and pods that did not start again.
-    pub cluster: Vec<ClusterObservation>,
-    /// For each `every`, the positions of its faults in the plan, in order. Runs up to 0.1.3 do not have this.
-    pub series: Vec<Vec<u32>>,
-    /// The nodes that kept dying after the last heal. Runs up to 0.1.4 do not have this.
-    pub crash_loops: Vec<CrashLoop>,
-    /// The nodes that no longer served at the end of the load. Runs up to 0.1.5 do not have this.
-    pub failing_nodes: Vec<FailingNode>,
-    /// The faults that the target made milder than the real event. Runs up to 0.1.4 do not have this.
-    pub mild_faults: Vec<MildFault>,
-    /// `None`: the users do not log in, or the run is from 0.1.4 or earlier.
-    pub logins: Option<Logins>,
-    /// The value of `inject` of each fault by its position, if people could ask for faults. Runs up to 0.1.4 do not
-    /// have this.
-    pub fault_texts: BTreeMap<u32, String>,
-}
 
 /// Why the final reads have waited only briefly for missing writes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -329,7 +256,7 @@ pub enum Entry {
     Deploy(DeployStep),
     /// An observation about calls to dependencies.
     Calls(CallObservation),
-    /// See [`Run::tolerated_stall`].
+    /// See [`Record::tolerated_stall`].
     ToleratedStall(Span),
     /// A fact about a failover.
     Runbook(RunbookFact),
@@ -337,13 +264,13 @@ pub enum Entry {
     Geography(GeographyFact),
     /// The result of an invariant.
     Invariant(InvariantResult),
-    /// See [`Run::short_wait`].
+    /// See [`Record::short_wait`].
     ShortWait(ShortWait),
     /// The state of a program of `tests`.
     Test(TestProgram),
     /// A fact about a pod of a fault.
     Cluster(ClusterObservation),
-    /// See [`Run::series`].
+    /// See [`Record::series`].
     Series(Vec<u32>),
     /// A node keeps dying.
     CrashLoop(CrashLoop),
@@ -351,89 +278,38 @@ pub enum Entry {
     FailingNode(FailingNode),
     /// A fault is milder than the real event.
     MildFault(MildFault),
-    /// See [`Run::logins`].
+    /// See [`Record::logins`].
     Logins(Logins),
-    /// See [`Run::fault_texts`].
+    /// See [`Record::fault_texts`].
     FaultText(u32, String),
 }
 
-impl From<Record> for Run {
-    fn from(record: Record) -> Run {
-        Run {
-            record,
-            stages: vec![],
-            steps: vec![],
-            notes: vec![],
-            groups: vec![],
-            requests: vec![],
-            subscriptions: None,
-            changes: vec![],
-            actions: vec![],
-            hypotheses: BTreeMap::new(),
-            protection: vec![],
-            sizes: vec![],
-            traffic: Traffic::default(),
-            service_imitated: None,
-            spared: vec![],
-            disks: vec![],
-            deploys: vec![],
-            calls: Calls::default(),
-            tolerated_stall: Duration::ZERO,
-            runbooks: Runbooks::default(),
-            geography: Geography::default(),
-            invariants: vec![],
-            short_wait: None,
-            tests: vec![],
-            cluster: vec![],
-            series: vec![],
-            crash_loops: vec![],
-            failing_nodes: vec![],
-            mild_faults: vec![],
-            logins: None,
-            fault_texts: BTreeMap::new(),
-        }
-    }
-}
-
-impl Run {
-    /// The nodes that did right not to run on a damaged file.
-    pub fn refusing_nodes(&self) -> Vec<&NodeId> {
-        let is_damaged = |down: &&DiskObservation| {
-            let mut same =
-                self.disks.iter().filter(|o| (o.fault, &o.node) == (down.fault, &down.node));
-            same.any(|other| matches!(other.fact, DiskFact::Damaged { .. }))
-        };
-        let down = self.disks.iter().filter(|one| matches!(one.fact, DiskFact::Down { .. }));
-        down.filter(is_damaged).map(|one| &one.node).collect()
+impl Record {
+    /// Reads a history, and the other facts from the same folder. The first runs had only the history.
+    pub fn read(history: &Path) -> Result<Record, HistoryError> {
+        Record::read_rest(history, Beginning::default()).map(|(run, _)| run)
     }
 
-    /// Reads a history, and the other facts from the same folder. Runs of earlier releases have only the history.
-    pub fn read(history: &Path) -> Result<Run, HistoryError> {
-        Run::read_rest(history, Beginning::default()).map(|(run, _)| run)
-    }
-
-    /// Like [`Run::read`], for a history whose beginning has been read before. Also returns the length of its lines.
+    /// Like [`Record::read`], for a history whose beginning has been read before. Also returns the length of its lines.
     #[doc(hidden)]
-    pub fn read_rest(history: &Path, beginning: Beginning) -> Result<(Run, u64), HistoryError> {
-        let (record, bytes) = file::read_rest(history, beginning)?;
-        let mut run = Run::from(record);
-        run.subscriptions = Subscriptions::read(history)?;
+    pub fn read_rest(history: &Path, beginning: Beginning) -> Result<(Record, u64), HistoryError> {
+        let (mut run, bytes) = file::read_rest(history, beginning)?;
+        run.subscriptions = Subscriptions::read(history)?.map(Arc::new);
         run.read_entries(history)?;
         Ok((run, bytes))
     }
 
-    /// Like [`Run::read`], but keeps the intact part of damaged files. Also returns the first error, if there was one.
-    pub fn read_intact(history: &Path) -> Result<(Run, Option<HistoryError>), HistoryError> {
-        let (record, damage) = match file::read(history) {
+    /// Like [`Record::read`], but keeps the intact part of damaged files. Also returns the first error, if there was one.
+    pub fn read_intact(history: &Path) -> Result<(Record, Option<HistoryError>), HistoryError> {
+        let (mut run, damage) = match file::read(history) {
             Ok(record) => (record, None),
             Err(error) => match partial::read(history, &error) {
                 Some(record) => (record, Some(error)),
                 None => return Err(error),
             },
         };
-        let mut run = Run::from(record);
         let damage = damage.or(run.read_entries(history).err());
-        let read = Subscriptions::read(history).map(|all| run.subscriptions = all);
+        let read = Subscriptions::read(history).map(|all| run.subscriptions = all.map(Arc::new));
         Ok((run, damage.or(read.err())))
     }
 
@@ -447,7 +323,20 @@ impl Run {
             }
             Err(source) => return Err(HistoryError::Io { path, source }),
         }
+        if self.calls.slow_faults.is_empty() {
+            self.find_slow_faults();
+        }
         Ok(())
+    }
+
+    /// Runs up to 0.1.5 show only in the description of a fault that it makes calls slow.
+    fn find_slow_faults(&mut self) {
+        for fault in &self.faults {
+            let is_slow = matches!(fault.what.split(' ').next(), Some("delay" | "hold"));
+            if is_slow && self.calls.rules.contains_key(&fault.id) {
+                self.calls.slow_faults.insert(fault.id);
+            }
+        }
     }
 
     fn add(&mut self, entry: Entry) {
@@ -497,43 +386,6 @@ impl Run {
 
     fn group(&mut self, name: &str) -> Option<&mut GroupRecord> {
         self.groups.iter_mut().find(|group| group.name == name)
-    }
-
-    /// Whether each write of a set was read by its id. It then is the only element of a set whose key is that element.
-    /// A read with another element has found another value under the id.
-    pub fn reads_by_id(&self) -> bool {
-        self.record.header.workload.model == "set" && !self.requests.is_empty()
-    }
-
-    /// The name of a call, as in the history, or for the model `requests`, the name of its request.
-    pub fn operation_name(&self, call: &Call) -> Cow<'_, str> {
-        if self.record.header.workload.model == "requests" || self.reads_by_id() {
-            let index = call.kind() as usize;
-            let unnamed = || format!("request {}", index + 1).into();
-            return self.requests.get(index).map_or_else(unnamed, Cow::from);
-        }
-        if self.record.header.workload.model == "access"
-            && let Some(call) = AccessCall::of(call)
-        {
-            return call.name().into();
-        }
-        Cow::from(match call {
-            Call::Read { .. } => "read",
-            Call::Write { .. } => "write",
-            Call::Cas { .. } => "cas",
-            Call::Add { .. } => "add",
-            Call::Total { .. } => "total",
-            Call::Insert { .. } => "insert",
-            Call::Elements { .. } => "elements",
-            Call::Enqueue { .. } => "enqueue",
-            Call::Dequeue { .. } => "dequeue",
-            Call::Append { .. } if self.record.header.workload.model == "messages" => "publish",
-            Call::Append { .. } => "append",
-            Call::ReadLog { .. } => "read-log",
-            Call::Transfer { .. } => "transfer",
-            Call::Balances => "balances",
-            Call::Txn { .. } => "txn",
-        })
     }
 }
 
@@ -595,7 +447,7 @@ mod tests {
             writer.write(&Entry::Step(step.clone())).unwrap();
         }
         writer.file.write_all(b"{\"note\": \"cut o").unwrap();
-        let run = Run::read(&history(folder.path())).unwrap();
+        let run = Record::read(&history(folder.path())).unwrap();
         assert_eq!(run.stages, [(Time(0), Stage::Setup)]);
         assert_eq!((run.steps, run.notes), (vec![ended, running], vec![]));
     }
@@ -608,26 +460,26 @@ mod tests {
             File::options().append(true).open(&path).unwrap().write_all(text.as_bytes()).unwrap();
         };
         let beginning = || {
-            let (run, bytes) = Run::read_rest(&path, Beginning::default()).unwrap();
-            Beginning { record: Some(run.record), bytes }
+            let (run, bytes) = Record::read_rest(&path, Beginning::default()).unwrap();
+            Beginning { record: Some(run), bytes }
         };
         append("{\"d\":1}\n{\"d");
         let first = beginning();
         append("\":2}\n");
-        assert_eq!(Run::read_rest(&path, first).unwrap().0.record.dropped, [Time(1), Time(2)]);
+        assert_eq!(Record::read_rest(&path, first).unwrap().0.dropped, [Time(1), Time(2)]);
 
         let second = beginning();
         append("damaged\n");
-        let error = Run::read_rest(&path, second).unwrap_err();
-        assert_eq!(error.to_string(), Run::read(&path).unwrap_err().to_string());
+        let error = Record::read_rest(&path, second).unwrap_err();
+        assert_eq!(error.to_string(), Record::read(&path).unwrap_err().to_string());
     }
 
     #[test]
     fn older_runs_keep_their_notes() {
         let folder = tempfile::tempdir().unwrap();
         let history = history(folder.path());
-        assert_eq!(Run::read(&history).unwrap().notes, [""; 0]);
+        assert_eq!(Record::read(&history).unwrap().notes, [""; 0]);
         fs::write(folder.path().join(NOTES_FILE), r#"["a"]"#).unwrap();
-        assert_eq!(Run::read(&history).unwrap().notes, ["a"]);
+        assert_eq!(Record::read(&history).unwrap().notes, ["a"]);
     }
 }

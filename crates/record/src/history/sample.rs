@@ -18,13 +18,19 @@ pub struct Sample {
     pub value: SampleValue,
 }
 
+/// The start of the name of a probe that asks Prometheus and Alertmanager why an alert does not arrive.
+const DIAGNOSIS: &str = "diagnosis of ";
+
 impl Sample {
-    /// The name of the samples that mark a time, from `at` to `returned`, in which the runner could not keep up with
-    /// the load. Their value is the delay that it may have added to each operation, in seconds.
-    pub const SATURATION: &'static str = "firedrill: saturated";
-    /// The name of the samples that mark a time in which the program of an `exec` client was slow or did not run.
-    /// Their value is the delay that it may have added to each operation, in seconds.
-    pub const CLIENT_DELAY: &'static str = "firedrill: client delay";
+    /// The name of the probe that diagnoses an alert.
+    pub fn diagnosis_of(alert: &str) -> String {
+        format!("{DIAGNOSIS}{alert}")
+    }
+
+    /// Whether the probe of this name diagnoses an alert.
+    pub fn is_diagnosis(probe: &str) -> bool {
+        probe.starts_with(DIAGNOSIS)
+    }
 }
 
 /// The result of a probe.

@@ -5,18 +5,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::axis::Axis;
 use super::rates::{complete, load_time, rate, stacked};
 use super::row::Row;
+use firedrill_record::history::Record;
 use firedrill_record::history::calls::{Acceptance, Answer, DependencyCall, Protocol};
-use firedrill_record::history::run::Run;
 
 const ERROR_COLOURS: [&str; 3] = ["red", "brown", "ink"];
 
-pub(super) fn rows(axis: &Axis, run: &Run, limit: usize) -> Vec<Row> {
-    let faulted = run.calls.rules.values().map(|(_, name)| name);
-    let names: BTreeSet<_> = run.calls.watches.keys().chain(faulted).collect();
-    let load = load_time(&run.record);
+pub(super) fn rows(axis: &Axis, record: &Record, limit: usize) -> Vec<Row> {
+    let faulted = record.calls.rules.values().map(|(_, name)| name);
+    let names: BTreeSet<_> = record.calls.watches.keys().chain(faulted).collect();
+    let load = load_time(record);
     let chart = |name: &String| {
         let mut kinds = BTreeMap::<_, Vec<usize>>::new();
-        for (_, call) in run
+        for (_, call) in record
             .calls
             .to(name)
             .into_iter()
@@ -32,7 +32,8 @@ pub(super) fn rows(axis: &Axis, run: &Run, limit: usize) -> Vec<Row> {
                 rate(axis, &name, colour.or_else(|| errors.next())?, events)?,
             ))
         });
-        let which = if run.calls.watches.contains_key(name) { "Calls" } else { "Affected calls" };
+        let which =
+            if record.calls.watches.contains_key(name) { "Calls" } else { "Affected calls" };
         Row::Chart(stacked(&format!("{which} to {name}"), series.collect(), vec![]))
     };
     names.into_iter().take(limit).map(chart).collect()

@@ -4,10 +4,10 @@ use serde_json::{Value, json};
 
 use crate::layout::millis;
 use firedrill_judge::deploys::{Deploy, describe_step, phases};
-use firedrill_record::history::run::Run;
+use firedrill_record::history::Record;
 
 /// An entry for each deploy.
-pub(super) fn deploys(run: &Run) -> Vec<Value> {
+pub(super) fn deploys(record: &Record) -> Vec<Value> {
     let entry = |deploy: Deploy| {
         let rows = phases(&deploy).into_iter().map(|phase| {
             let [p50, p99] = phase.latency_ms.map(|all| all.map(millis)).unwrap_or_default();
@@ -22,5 +22,5 @@ pub(super) fn deploys(run: &Run) -> Vec<Value> {
         let fault = deploy.fault;
         json!({"number": fault.number(), "what": fault.what, "phases": rows, "steps": steps})
     };
-    Deploy::all(run).map(entry).collect()
+    Deploy::all(record).map(entry).collect()
 }

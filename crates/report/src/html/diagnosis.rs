@@ -10,7 +10,6 @@ use crate::layout::{count, instant, millis};
 use crate::logs::{Excerpt, NewPattern, Severity};
 use firedrill_consistency::describe;
 use firedrill_consistency::names::Names;
-use firedrill_record::history::run::Run;
 use firedrill_record::history::{Operation, Record, Time};
 use firedrill_record::shorten;
 
@@ -29,27 +28,27 @@ fn entry(record: &Record, Excerpt { at, node, text, severity }: &Excerpt) -> Val
 }
 
 /// The story of each of the first violations of a case.
-pub(super) fn stories(case: &CaseReport, run: &Run, diagnosis: &Diagnosis) -> Vec<Value> {
+pub(super) fn stories(case: &CaseReport, record: &Record, diagnosis: &Diagnosis) -> Vec<Value> {
     let story = |operation: &Operation| {
         let mentions = diagnosis.mentions(operation).into_iter();
         json!({
-            "title": if run.requests.is_empty() {
+            "title": if record.requests.is_empty() {
                 describe::call(&operation.call, &Names::default())
             } else {
-                run.operation_name(&operation.call).into()
+                record.operation_name(&operation.call).into()
             },
-            "at": time(&run.record, operation.invoked),
-            "facts": diagnosis.story(run, operation),
+            "at": time(record, operation.invoked),
+            "facts": diagnosis.story(record, operation),
             "trace": diagnosis.trace_link(operation),
             "has_value": diagnosis.exchanges.get(&operation.id).map(|e| !e.value.is_empty()),
-            "entries": mentions.map(|excerpt| entry(&run.record, excerpt)).collect::<Vec<_>>(),
+            "entries": mentions.map(|excerpt| entry(record, excerpt)).collect::<Vec<_>>(),
         })
     };
-    diagnosis::violations(case, &run.record).into_iter().map(story).collect()
+    diagnosis::violations(case, record).into_iter().map(story).collect()
 }
 
 /// The first operation of each kind of error, and the slowest ones if they have traces.
-pub(super) fn errors(Run { record, .. }: &Run, diagnosis: &Diagnosis) -> Vec<Value> {
+pub(super) fn errors(record: &Record, diagnosis: &Diagnosis) -> Vec<Value> {
     let errors = diagnosis::errors(record, Time::ZERO).into_iter();
     let errors = errors.map(|kind| (count(kind.count), kind.reason.to_string(), kind.first));
     let slowest = diagnosis::slowest(record).into_iter();
@@ -71,7 +70,7 @@ pub(super) fn errors(Run { record, .. }: &Run, diagnosis: &Diagnosis) -> Vec<Val
 }
 
 /// The new patterns by node, and the sample with the changes of faults. `limit`: the maximum length of lists.
-pub(super) fn logs(Run { record, .. }: &Run, diagnosis: &Diagnosis, limit: usize) -> Option<Value> {
+pub(super) fn logs(record: &Record, diagnosis: &Diagnosis, limit: usize) -> Option<Value> {
     let logs = &diagnosis.logs;
     if logs.sample.is_empty() {
         return None;

@@ -10,7 +10,6 @@ use super::rates::{complete, load_time, rate, stacked};
 use crate::from_record::generalize_reason;
 use crate::layout::{count, millis, number};
 use firedrill_record::history::deliveries::{SubscriberEvent, Subscriptions};
-use firedrill_record::history::run::Run;
 use firedrill_record::history::{Outcome, RateCurve, Record, Stage, Time};
 use firedrill_record::quantity::Level;
 
@@ -37,7 +36,7 @@ struct Load<'a> {
 /// `is_live`: an operation without an answer may still get one.
 fn count_operations<'a>(axis: &Axis, record: &'a Record, is_live: bool) -> Load<'a> {
     let start = record.load.map_or(Time(u64::MAX), |load| load.began);
-    let end = record.end_of_plan().unwrap_or(Time(u64::MAX));
+    let end = record.end_of_plan.unwrap_or(Time(u64::MAX));
     let mut load = Load { latencies: vec![vec![]; axis.intervals], ..Load::default() };
     let all = record.operations.iter().filter(|o| o.stage == Stage::Load);
     for operation in all.filter(|o| !is_live || o.returned.is_some()) {
@@ -65,21 +64,21 @@ fn count_operations<'a>(axis: &Axis, record: &'a Record, is_live: bool) -> Load<
 }
 
 /// The first chart shows the successful operations.
-pub(super) fn charts(axis: &Axis, page: Page, run: &Run, is_live: bool) -> Vec<Chart> {
-    let workload = &run.record.header.workload;
+pub(super) fn charts(axis: &Axis, page: Page, record: &Record, is_live: bool) -> Vec<Chart> {
+    let workload = &record.header.workload;
     if !workload.has_clients() {
         return vec![];
     }
-    let load = count_operations(axis, &run.record, is_live);
-    let time = load_time(&run.record);
+    let load = count_operations(axis, record, is_live);
+    let time = load_time(record);
     let offered = workload.rate.per_second();
-    let curve = run.record.planned_rate();
+    let curve = record.planned_rate();
     let offered: Vec<_> = curve
         .is_none()
         .then(|| (offered, format!("planned {}/s", number(offered))))
         .into_iter()
         .collect();
-    let comparison = curve.map(|curve| offered_and_useful(axis, &run.record, &curve));
+    let comparison = curve.map(|curve| offered_and_useful(axis, record, &curve));
     let uncounted = "before or after the plan";
     let successes = [("successful", "blue", load.ok), (uncounted, "grey", load.uncounted)].map(
         |(name, colour, events)| Some(complete(axis, time, rate(axis, name, colour, events)?)),
@@ -101,7 +100,7 @@ pub(super) fn charts(axis: &Axis, page: Page, run: &Run, is_live: bool) -> Vec<C
         latency(page, load.latencies),
     ];
     charts.splice(1..1, comparison);
-    charts.extend(run.subscriptions.iter().flat_map(|all| deliveries(axis, time, all)));
+    charts.extend(record.subscriptions.iter().flat_map(|all| deliveries(axis, time, all)));
     charts
 }
 

@@ -53,7 +53,7 @@ use crate::layout::date;
 use crate::outcome::Outcome;
 use crate::{ReportError, RunReport, plain};
 use firedrill_core::secret::scrub;
-use firedrill_record::history::run::Run;
+use firedrill_record::history::Record;
 pub use probes::Threshold;
 pub(crate) use summary::sentence;
 
@@ -92,7 +92,7 @@ pub struct Page<'a> {
     /// The result.
     pub report: &'a RunReport,
     /// The record. `None`: there is none, so the page has no timeline.
-    pub run: Option<&'a Run>,
+    pub run: Option<&'a Record>,
     /// The limits to draw into the charts.
     pub thresholds: &'a [Threshold],
     /// What the system has answered and logged. `None`: the page has none of that, and no output of commands.

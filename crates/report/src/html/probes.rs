@@ -8,8 +8,7 @@ use super::axis::Axis;
 use super::chart::{Chart, Series, Style};
 use super::lane::{Bar, Lane};
 use super::row::Row;
-use firedrill_record::history::run::Run;
-use firedrill_record::history::{DelaySource, Sample, SampleValue, Time};
+use firedrill_record::history::{DelaySource, Record, Sample, SampleValue, Time};
 use firedrill_record::quantity::Level;
 
 /// The beginnings of the names of an alert's samples.
@@ -36,9 +35,9 @@ pub struct Threshold {
 }
 
 /// The charts, and then the lanes, of at most `limit` probes and of firedrill's own delays.
-pub(super) fn rows(axis: &Axis, page: Page, run: &Run, limit: usize) -> Vec<Row> {
+pub(super) fn rows(axis: &Axis, page: Page, record: &Record, limit: usize) -> Vec<Row> {
     let mut by_name: BTreeMap<&str, Vec<&Sample>> = BTreeMap::new();
-    for sample in run.record.probe_samples() {
+    for sample in record.probe_samples() {
         by_name.entry(&sample.probe).or_default().push(sample);
     }
     let hidden = by_name.len().saturating_sub(limit);
@@ -54,7 +53,7 @@ pub(super) fn rows(axis: &Axis, page: Page, run: &Run, limit: usize) -> Vec<Row>
         }
     }
     for (by, text) in [(DelaySource::Runner, "runner busy"), (DelaySource::Client, "client slow")] {
-        let bars: Vec<Bar> = delay_times(run, by)
+        let bars: Vec<Bar> = delay_times(record, by)
             .into_iter()
             .map(|time| Bar::new(axis, time, "degraded", text))
             .collect();
@@ -75,9 +74,9 @@ pub(super) fn rows(axis: &Axis, page: Page, run: &Run, limit: usize) -> Vec<Row>
 }
 
 /// The start and the end of each delay of a source, in seconds. Delays that touch are merged.
-fn delay_times(run: &Run, by: DelaySource) -> Vec<(f64, f64)> {
+fn delay_times(record: &Record, by: DelaySource) -> Vec<(f64, f64)> {
     let mut times: Vec<(f64, f64)> = vec![];
-    for delay in run.record.delays(by) {
+    for delay in record.delays(by) {
         // Generators report each delay, however short.
         if by != DelaySource::Runner && delay.length < CLIENT_DELAY_MIN {
             continue;

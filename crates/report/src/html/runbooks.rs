@@ -8,12 +8,11 @@ use super::axis::Axis;
 use super::lane::{Bar, Lane};
 use crate::layout::{date, millis};
 use firedrill_judge::runbooks::describe_state;
-use firedrill_record::history::Time;
-use firedrill_record::history::run::Run;
 use firedrill_record::history::runbook::{Phase, StepRecord, StepState};
+use firedrill_record::history::{Record, Time};
 
 /// A lane for each step that has started.
-pub(super) fn lanes(axis: &Axis, run: &Run) -> impl Iterator<Item = Lane> {
+pub(super) fn lanes(axis: &Axis, record: &Record) -> impl Iterator<Item = Lane> {
     let lane = |step: &StepRecord| {
         let from = step.from?.as_secs_f64();
         let to = step.to.map_or(axis.end(), Time::as_secs_f64);
@@ -31,12 +30,12 @@ pub(super) fn lanes(axis: &Axis, run: &Run) -> impl Iterator<Item = Lane> {
         let text = format!("{}: {}{remark}", step.name, millis((to - from).max(0.0) * 1e3));
         Lane::captioned(label, vec![Bar::new(axis, (from, to), class, &text)]).pop()
     };
-    run.runbooks.steps.iter().filter_map(lane)
+    record.runbooks.steps.iter().filter_map(lane)
 }
 
 /// An entry for each fault with steps.
-pub(super) fn tables(page: Page, run: &Run) -> Vec<Value> {
-    let began = run.record.header.began.parse::<Timestamp>().ok();
+pub(super) fn tables(page: Page, record: &Record) -> Vec<Value> {
+    let began = record.header.began.parse::<Timestamp>().ok();
     let utc =
         |at: Option<Time>| Some(date(&began?.checked_add(at?.since(Time::ZERO)).ok()?.to_string()));
     let row = |step: &StepRecord| {
@@ -50,8 +49,8 @@ pub(super) fn tables(page: Page, run: &Run) -> Vec<Value> {
         let result = page.quoting(&result);
         json!({"step": step, "from": from, "status": status, "result": result})
     };
-    let all = run.record.faults.iter().filter_map(|fault| {
-        let steps = run.runbooks.steps.iter().filter(|step| step.fault == fault.id);
+    let all = record.faults.iter().filter_map(|fault| {
+        let steps = record.runbooks.steps.iter().filter(|step| step.fault == fault.id);
         let has_fence =
             steps.clone().any(|step| step.phase == Phase::Failover && !step.fenced.is_empty());
         let has_open_way = steps.clone().any(|step| step.could_reach_lost_zone);

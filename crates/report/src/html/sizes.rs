@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use super::axis::Axis;
 use super::chart::{Chart, Series, Style};
 use super::row::Row;
-use firedrill_record::history::run::Run;
+use firedrill_record::history::Record;
 use firedrill_record::history::scaling::{ALL_NODES, GroupSize, SizeSample};
 use firedrill_record::quantity::Level;
 
-pub(super) fn rows(axis: &Axis, run: &Run, limit: usize) -> Vec<Row> {
+pub(super) fn rows(axis: &Axis, record: &Record, limit: usize) -> Vec<Row> {
     let mut groups: BTreeMap<&str, Vec<&SizeSample>> = BTreeMap::new();
-    run.sizes.iter().for_each(|sample| groups.entry(&sample.group).or_default().push(sample));
+    record.sizes.iter().for_each(|sample| groups.entry(&sample.group).or_default().push(sample));
     // Only the groups of checks have a desired size.
     groups.retain(|_, all| all.iter().any(|s| s.size != all[0].size || s.size.desired.is_some()));
     groups

@@ -13,10 +13,9 @@ use crate::{CaseReport, RunReport, Status, explain};
 use firedrill_core::secret::scrub;
 use firedrill_judge::blame::is_loss;
 use firedrill_judge::{CaseKind, Code};
-use firedrill_record::history::Stage;
-use firedrill_record::history::run::Run;
 use firedrill_record::history::runbook::is_only_unfinished;
 use firedrill_record::history::test_programs::CASE_SEPARATOR;
+use firedrill_record::history::{Record, Stage};
 use firedrill_record::shorten;
 
 /// How many drawings of a check a page has.
@@ -92,7 +91,11 @@ pub(super) fn own_faults(case: &CaseReport, report: &RunReport) -> String {
 }
 
 /// When a failure arose, in seconds. Without a blame, when its last operation began, or its fault was injected.
-pub(super) fn time_of(case: &CaseReport, report: &RunReport, run: &Run) -> Option<(f64, f64)> {
+pub(super) fn time_of(
+    case: &CaseReport,
+    report: &RunReport,
+    record: &Record,
+) -> Option<(f64, f64)> {
     if let Some(blame) = &case.blame
         && let Some([from, _]) = blame.times_s.first()
         && let Some([_, to]) = blame.times_s.last()
@@ -101,7 +104,7 @@ pub(super) fn time_of(case: &CaseReport, report: &RunReport, run: &Run) -> Optio
     }
     // The time of a write does not say when it was lost.
     if !is_loss(case.code)
-        && let Some(at) = last_invocation(case, run)
+        && let Some(at) = last_invocation(case, record)
     {
         return Some((at, at));
     }
@@ -111,8 +114,8 @@ pub(super) fn time_of(case: &CaseReport, report: &RunReport, run: &Run) -> Optio
 }
 
 /// When the last of a case's operations of the load began, in seconds.
-fn last_invocation(case: &CaseReport, run: &Run) -> Option<f64> {
-    let operations = &run.record.operations;
+fn last_invocation(case: &CaseReport, record: &Record) -> Option<f64> {
+    let operations = &record.operations;
     case.operations
         .iter()
         .filter_map(|id| operations.binary_search_by_key(id, |operation| operation.id).ok())
@@ -176,7 +179,7 @@ fn describe_case(case: &CaseReport, page: Page, limit: usize) -> Value {
         "explanation": report.explanation(case),
         "when": when(case, page),
         "evidence": evidence,
-        "facts": diagnosed.map(|(run, found)| found.facts(case, &run.record)),
+        "facts": diagnosed.map(|(run, found)| found.facts(case, &run)),
         "stories": diagnosed.map_or(vec![], |(run, found)| stories(case, run, found)),
         "drawings": drawings.collect::<Vec<_>>(),
     })

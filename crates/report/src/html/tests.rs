@@ -4,10 +4,12 @@ use super::*;
 use crate::logs::{Line, Search};
 use crate::{CaseReport, Headline, Limit, Status, fixtures};
 use firedrill_core::exchange::Exchange;
-use firedrill_record::history::{LoadSpan, Operation, Outcome, Sample, SampleValue, Stage, Time};
+use firedrill_record::history::{
+    LoadSpan, Operation, Outcome, Record, Sample, SampleValue, Stage, Time,
+};
 
-fn render_run(report: &RunReport, run: &Run, diagnosis: Option<&Diagnosis>) -> String {
-    page(Page { report, run: Some(run), thresholds: &[], diagnosis, warnings: &[] }).unwrap()
+fn render_run(report: &RunReport, record: &Record, diagnosis: Option<&Diagnosis>) -> String {
+    page(Page { report, run: Some(record), thresholds: &[], diagnosis, warnings: &[] }).unwrap()
 }
 
 #[test]
@@ -22,7 +24,7 @@ fn texts_of_users_and_servers_stay_text() {
     record.samples.push(Sample { probe: text.into(), at, returned: at, value });
     let mut report = RunReport { description: text.into(), ..fixtures::failed() };
     report.cases.iter_mut().for_each(|case| case.summary = text.into());
-    let run = Run::from(record);
+    let run = record;
     let mut found = Diagnosis::default();
     let lines = [text, "login with p<a>ss&word-1"]
         .map(|text| Line { at: Time(11_000_000_000), text: text.as_bytes() });
@@ -69,7 +71,7 @@ fn verdict_is_one_sentence() {
 }
 
 /// 50 operations/s from 2.1 s to 12.5 s. Those from 6 s to 9 s are answered at 9 s.
-fn frozen_run() -> Run {
+fn frozen_run() -> Record {
     let mut record = fixtures::record();
     let first = record.operations.iter().find(|o| o.outcome.is_ok()).unwrap().clone();
     let operation = |id: u64| {
@@ -138,7 +140,7 @@ fn first_tile_is_the_failed_check() {
 #[test]
 fn first_screen_says_when_the_service_was_bad() {
     let mut run = frozen_run();
-    run.record.dropped = vec![Time(7_000_000_000), Time(8_500_000_000)];
+    run.dropped = vec![Time(7_000_000_000), Time(8_500_000_000)];
     let finding = firedrill_judge::Finding::new(firedrill_judge::Code::AvailabilityTooLow, "bad");
     let name = "service".into();
     let kind = firedrill_judge::CaseKind::Check;

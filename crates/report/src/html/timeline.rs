@@ -11,11 +11,10 @@ use crate::causes::first_clause;
 use firedrill_judge::key_figures::{self, Metric, RecoveryTime};
 use firedrill_judge::spec::Since;
 use firedrill_judge::test_programs;
-use firedrill_record::history::LoadClock;
 use firedrill_record::history::Time;
-use firedrill_record::history::run::Run;
 use firedrill_record::history::test_programs::{SuiteResult, TestOutcome, TestProgram};
 use firedrill_record::history::{FaultSpan, Stage};
+use firedrill_record::history::{LoadClock, Record};
 
 /// An interval has about this many operations, so that the charts show more than chance.
 const OPERATIONS_PER_INTERVAL: f64 = 20.0;
@@ -37,47 +36,51 @@ pub(super) struct Timeline {
 }
 
 /// `limit`: the maximum number of rows of each kind. `None`: nothing was observed.
-pub(super) fn timeline(page: Page, run: &Run, limit: usize, is_live: bool) -> Option<Timeline> {
-    let axis = axis(run)?;
-    let faults = run.record.faults.iter().filter_map(|fault| fault_bar(&axis, fault));
+pub(super) fn timeline(
+    page: Page,
+    record: &Record,
+    limit: usize,
+    is_live: bool,
+) -> Option<Timeline> {
+    let axis = axis(record)?;
+    let faults = record.faults.iter().filter_map(|fault| fault_bar(&axis, fault));
     let faults: Vec<Bar> = faults.collect();
-    let outages = merged(outages(&axis, page, run));
+    let outages = merged(outages(&axis, page, record));
     let bands = merged(faults.iter().map(|bar| (bar.left, bar.left + bar.width)).collect());
     let recoveries = page.report.recoveries.iter().map(|time| recovery_bar(&axis, time));
     let lanes = |label, bars| Lane::captioned(label, bars).into_iter().take(limit).map(Row::Lane);
-    let mut charts = load::charts(&axis, page, run, is_live).into_iter().map(Row::Chart);
+    let mut charts = load::charts(&axis, page, record, is_live).into_iter().map(Row::Chart);
     let mut rows: Vec<_> = charts.next().into_iter().collect();
     rows.extend(lanes("Faults", faults));
     rows.extend(
-        run.tests.iter().filter_map(|test| test_lane(&axis, test)).take(limit).map(Row::Lane),
+        record.tests.iter().filter_map(|test| test_lane(&axis, test)).take(limit).map(Row::Lane),
     );
     rows.extend(lanes("Recovery time", recoveries.collect()));
-    rows.extend(super::runbooks::lanes(&axis, run).take(limit).map(Row::Lane));
-    rows.extend(lanes("Problems", problems(&axis, page, run)));
+    rows.extend(super::runbooks::lanes(&axis, record).take(limit).map(Row::Lane));
+    rows.extend(lanes("Problems", problems(&axis, page, record)));
     let marks = page.diagnosis.map(|found| super::diagnosis::marks(&axis, found));
     let marks = marks.filter(|marks| !marks.is_empty());
     rows.extend(marks.map(|marks| Row::Lane(Lane::new("New in logs", marks))));
     rows.extend(charts);
-    rows.extend(lanes("People", people::bars(&axis, run)));
-    rows.extend(super::calls::rows(&axis, run, limit));
-    rows.extend(super::sizes::rows(&axis, run, limit));
-    rows.extend(probes::rows(&axis, page, run, limit));
-    rows.extend(nodes::rows(&axis, run, limit));
+    rows.extend(lanes("People", people::bars(&axis, record)));
+    rows.extend(super::calls::rows(&axis, record, limit));
+    rows.extend(super::sizes::rows(&axis, record, limit));
+    rows.extend(probes::rows(&axis, page, record, limit));
+    rows.extend(nodes::rows(&axis, record, limit));
     let from = LoadClock::seconds(axis.from);
     let origin = LoadClock::origin().map_or("drill", |_| "load");
     Some(Timeline { axis, from, origin, ticks: axis.ticks(), bands, outages, rows })
 }
 
 /// Covers the load, the tests, the faults, the samples and the deliveries, but not the nodes' start and end.
-fn axis(run: &Run) -> Option<Axis> {
-    let record = &run.record;
+fn axis(record: &Record) -> Option<Axis> {
     let load = record.operations.iter().filter(|o| o.stage == Stage::Load);
     let load = load.flat_map(|o| [o.invoked, o.returned.unwrap_or(o.invoked)]);
     let changes = record.faults.iter().flat_map(|f| [&f.injected, &f.healed]).flatten();
-    let subscribers = run.subscriptions.iter().flat_map(|all| &all.subscribers);
-    let tests = run.tests.iter().filter(|test| test.runs > 0);
+    let subscribers = record.subscriptions.iter().flat_map(|all| &all.subscribers);
+    let tests = record.tests.iter().filter(|test| test.runs > 0);
     let times = load
-        .chain(run.actions.iter().map(|action| action.at))
+        .chain(record.actions.iter().map(|action| action.at))
         .chain(tests.flat_map(|test| [test.from, test.to.max(test.from)]))
         .chain(record.dropped.iter().copied())
         .chain(changes.flat_map(|change| [change.issued, change.effective]))
@@ -125,8 +128,9 @@ fn test_lane(axis: &Axis, program: &TestProgram) -> Option<Lane> {
 }
 
 /// The outages in percent of the axis.
-fn outages(axis: &Axis, page: Page, run: &Run) -> Vec<(f64, f64)> {
-    let by_default_rule = || key_figures::recoveries(run, &key_figures::recovery_rule(&[])).outages;
+fn outages(axis: &Axis, page: Page, record: &Record) -> Vec<(f64, f64)> {
+    let by_default_rule =
+        || key_figures::recoveries(record, &key_figures::recovery_rule(&[])).outages;
     let all = page.report.outages.clone().unwrap_or_else(by_default_rule);
     let bands = all.iter().map(|outage| {
         let from = axis.position(outage.start_s[1]);
@@ -155,11 +159,11 @@ fn recovery_bar(axis: &Axis, time: &RecoveryTime) -> Bar {
     Bar::new(axis, (time.from_s, time.period().1.as_secs_f64()), "recovery", &text)
 }
 
-fn problems(axis: &Axis, page: Page, run: &Run) -> Vec<Bar> {
+fn problems(axis: &Axis, page: Page, record: &Record) -> Vec<Bar> {
     let failed = page.report.cases.iter().filter(|case| case.status == Status::Fail);
     let failed = failed.filter(|case| page.report.failed_case_of(case).is_none());
     let failed = failed.filter_map(|case| {
-        let time = summary::time_of(case, page.report, run)?;
+        let time = summary::time_of(case, page.report, record)?;
         Some(Bar::new(axis, time, "problem", &format!("{} failed", case.name)))
     });
     let end = axis.end() - axis.step / 2.0;

@@ -21,7 +21,7 @@ use crate::{BlameReport, plain};
 use entries::Entry;
 use firedrill_core::transcript::mask;
 use firedrill_judge::crashes;
-use firedrill_record::history::run::{Run, Stage};
+use firedrill_record::history::run::Stage;
 use firedrill_record::history::{self, FaultSpan, Record, Time};
 use firedrill_record::shorten;
 use node_patterns::NodePatterns;
@@ -202,8 +202,7 @@ fn active_time(fault: &FaultSpan) -> Option<(u32, [f64; 2])> {
 
 impl Search {
     /// A search for these texts, and for new patterns at any time.
-    pub fn new(run: &Run, mut texts: Vec<Wanted>) -> Search {
-        let record = &run.record;
+    pub fn new(record: &Record, mut texts: Vec<Wanted>) -> Search {
         texts.sort();
         texts.dedup_by(|a, b| a.text == b.text);
         let searcher = if texts.is_empty() {
@@ -225,12 +224,12 @@ impl Search {
             (Some(start), Some(&injection)) => start..injection,
             _ => Time::default()..Time::default(),
         };
-        let end = run
+        let end = record
             .stages
             .iter()
             .find(|(_, stage)| matches!(stage, Stage::Cleanup | Stage::Restore))
             .map_or(Time(u64::MAX), |(at, _)| *at);
-        let deaths = crashes::dead_nodes(run)
+        let deaths = crashes::dead_nodes(record)
             .into_iter()
             .map(|dead| (dead.node.to_string(), dead.died_at))
             .collect();

@@ -13,7 +13,7 @@ use firedrill_http::client::Access;
 use firedrill_judge::{Spec, spec};
 use firedrill_probe::alerts::{Alerts, Subject};
 use firedrill_probe::instances::Selector;
-use firedrill_record::history::Detail;
+use firedrill_record::history::Sample;
 use firedrill_scenario::Scenario;
 
 /// How often the state of an alert is asked for.
@@ -69,7 +69,7 @@ pub(super) fn probes(scenario: &Scenario) -> impl Iterator<Item = Result<Probing
             continue;
         };
         let [state, others, _] = sample_names(scenario, spec);
-        all.insert(Detail::Diagnosis.of(&state), (spec, url, Subject::Diagnosis));
+        all.insert(Sample::diagnosis_of(&state), (spec, url, Subject::Diagnosis));
         if spec.no_other_alerts {
             all.insert(others, (spec, url, Subject::Others));
         }

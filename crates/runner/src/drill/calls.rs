@@ -17,7 +17,7 @@ use super::monitor::Monitor;
 use super::reconcile::Reconciler;
 use crate::error::Abort;
 use firedrill_agent::calls::Report;
-use firedrill_core::condition::{Condition, Watch};
+use firedrill_core::condition::{CallAction, Condition, Watch};
 use firedrill_core::event::EventKind;
 use firedrill_judge::calls::CallsCheck;
 use firedrill_record::history::Time;
@@ -114,6 +114,9 @@ impl<'a> Calls<'a> {
                 rule: rule.id(),
                 to: rule.to.name.clone(),
             });
+            if matches!(rule.action, CallAction::Pass | CallAction::Hang) {
+                self.observe(CallObservation::Slow(fault));
+            }
         }
     }
 

@@ -16,7 +16,7 @@ use super::traffic::TrafficRecorder;
 use super::whole_system::{Missing, WholeSystem};
 use firedrill_core::event::EventKind;
 use firedrill_judge::{OutageWatch, logins};
-use firedrill_record::history::{END_OF_PLAN, Sample, SampleValue, Time};
+use firedrill_record::history::{Fact, Time};
 use firedrill_workload::client::Driver;
 
 /// The time that a check `recovery` allows after the plan, in multiples of its limit. The fifth outage fails it.
@@ -108,7 +108,7 @@ impl Extension<'_> {
         }
         if !self.state.is_watching {
             self.state.is_watching = true;
-            self.context.emit(EventKind::Sample(Sample::of_watch_for_outages(now)));
+            self.context.emit(EventKind::Fact(Fact::OutageWatch(now)));
             self.end_plan(timeline, now, left);
         }
         true
@@ -125,9 +125,7 @@ impl Extension<'_> {
     fn record_end_of_plan(&self, timeline: &mut Timeline, at: Time) -> bool {
         let is_new = timeline.end_plan(at);
         if is_new {
-            let probe = END_OF_PLAN.into();
-            let end = Sample { probe, at, returned: at, value: SampleValue::Holds };
-            self.context.emit(EventKind::Sample(end));
+            self.context.emit(EventKind::Fact(Fact::EndOfPlan(at)));
         }
         is_new
     }

@@ -20,10 +20,10 @@ use super::timeline::Timeline;
 use super::traffic::TrafficRecorder;
 use crate::error::{Abort, GroupError};
 use firedrill_core::event::EventKind;
-use firedrill_record::history::Sample;
 use firedrill_record::history::runbook::Phase;
 use firedrill_record::history::traffic::TrafficObservation;
 use firedrill_record::history::{Change, FaultKind, FaultSpan};
+use firedrill_record::history::{Fact, FaultMark};
 use firedrill_record::inventory::{Inventory, NodeId};
 use firedrill_scenario::fault::{Effect, Leader, Leaders, Procedure, Spec};
 use firedrill_scenario::plan::PlannedFault;
@@ -154,7 +154,11 @@ impl Faults<'_> {
         }
         self.observers.traffic.record_shortcomings(id, &effect.conditions);
         if effect.conditions.values().any(|condition| condition.is_out_of_memory) {
-            self.context.emit(EventKind::Sample(Sample::of_filled_memory(id, self.context.now())));
+            self.context.emit(EventKind::Fact(Fact::Fault(
+                id,
+                FaultMark::FillsMemory,
+                self.context.now(),
+            )));
         }
         self.context.emit(EventKind::Injecting { id, what: effect.what.clone() });
         self.observers.probes.all().for_each(|probe| probe.mark_fault(true));

@@ -19,8 +19,8 @@ use crate::error::Abort;
 use firedrill_core::event::EventKind;
 use firedrill_core::wait;
 use firedrill_judge::{Budget, Case, CaseKind, Code, RunCheck, Verdict, judge_all};
-use firedrill_record::history::run::{Run, ShortWait, Stage};
-use firedrill_record::history::{Membership, Time, WorkloadFacts};
+use firedrill_record::history::run::{ShortWait, Stage};
+use firedrill_record::history::{Membership, Record, Time, WorkloadFacts};
 use firedrill_record::inventory::NodeId;
 use firedrill_workload::{Sink, engine, final_reads};
 
@@ -214,7 +214,10 @@ impl FinalReads<'_> {
         let history = self.context.history();
         let checks = checks.to_vec();
         let judge = move || {
-            Some(judge_all(&Run::read(&history).ok()?, &checks, Budget::default(), &|_| None).cases)
+            Some(
+                judge_all(&Record::read(&history).ok()?, &checks, Budget::default(), &|_| None)
+                    .cases,
+            )
         };
         tokio::task::spawn_blocking(judge).await.ok().flatten().unwrap_or_default()
     }

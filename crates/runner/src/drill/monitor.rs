@@ -15,14 +15,12 @@ use crate::exchanges::Exchanges;
 use firedrill_core::event::{EventKind, Progress};
 use firedrill_core::exchange::Exchange;
 use firedrill_judge::MISSED_START;
-use firedrill_record::history::Process;
 use firedrill_record::history::calls::{Value, value_of};
 use firedrill_record::history::deliveries;
 use firedrill_record::history::file::Invocation;
 use firedrill_record::history::geography::GeographyFact;
-use firedrill_record::history::{
-    Call, DelaySource, Outcome, Record, Reply, Sample, Stage, Steady, Time,
-};
+use firedrill_record::history::{Call, DelaySource, Outcome, Record, Reply, Stage, Steady, Time};
+use firedrill_record::history::{Fact, Process};
 use firedrill_record::inventory::{NodeId, Region};
 use firedrill_record::quantity::Ratio;
 use firedrill_workload::final_reads::Acknowledged;
@@ -425,7 +423,7 @@ impl Sink for Monitor {
         let Some(&(.., invoked)) = figures.in_flight.get(&id) else { return };
         figures.new_users.insert(id);
         drop(figures);
-        self.bus.emit(EventKind::Sample(Sample::of_new_user(id, invoked)));
+        self.bus.emit(EventKind::Fact(Fact::NewUser(id, invoked)));
     }
 
     fn exchanged(&self, id: u64, exchange: Exchange, outcome: &Outcome, latency: Duration) {
@@ -452,11 +450,11 @@ impl Sink for Monitor {
     }
 
     fn saturated(&self, at: Time, returned: Time, delay: Duration) {
-        self.bus.emit(EventKind::Sample(DelaySource::Runner.sample(at, returned, delay)));
+        self.bus.emit(EventKind::Fact(DelaySource::Runner.fact(at, returned, delay)));
     }
 
     fn client_delayed(&self, at: Time, returned: Time, delay: Duration) {
-        self.bus.emit(EventKind::Sample(DelaySource::Client.sample(at, returned, delay)));
+        self.bus.emit(EventKind::Fact(DelaySource::Client.fact(at, returned, delay)));
     }
 }
 

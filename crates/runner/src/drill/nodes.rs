@@ -187,8 +187,8 @@ pub(super) fn watch_client_path(context: &Context, target: &dyn Target) {
         while let Some(notice) = notices.recv().await {
             bus.emit(match notice {
                 ClientNotice::Delay { from, to, length } => {
-                    let sample = DelaySource::Client.sample(clock.at(from), clock.at(to), length);
-                    EventKind::Sample(sample)
+                    let delay = DelaySource::Client.fact(clock.at(from), clock.at(to), length);
+                    EventKind::Fact(delay)
                 }
                 ClientNotice::ServiceImitated(reason) => EventKind::ServiceImitated(reason),
                 ClientNotice::Note(note) => EventKind::Note(note),

@@ -14,7 +14,7 @@ use super::monitor::Monitor;
 use crate::error::Abort;
 use firedrill_core::event::EventKind;
 use firedrill_judge::scaling::Demand;
-use firedrill_record::history::{Change, Evidence, RateCurve, Sample, SampleValue, Time};
+use firedrill_record::history::{Change, Evidence, Fact, RateCurve, Time};
 use firedrill_record::inventory::NodeId;
 use firedrill_record::quantity::Rate;
 use firedrill_scenario::plan::PlannedFault;
@@ -68,14 +68,10 @@ impl<'a> LoadRate<'a> {
     pub fn start(&mut self, options: &Options, start: Time) {
         let corners = options.corners.iter().map(|(at, rate)| (start + *at, *rate));
         let Some(curve) = RateCurve::new(corners) else { return };
-        curve.corners().for_each(|(at, rate)| self.record(RateCurve::CORNER, at, rate));
+        curve
+            .corners()
+            .for_each(|(at, rate)| self.context.emit(EventKind::Fact(Fact::RateCorner(at, rate))));
         self.pace = Some(Arc::new(Pace::new(curve, options.retries)));
-    }
-
-    fn record(&self, name: &str, at: Time, value: f64) {
-        let probe = name.into();
-        let value = SampleValue::Number(value);
-        self.context.emit(EventKind::Sample(Sample { probe, at, returned: at, value }));
     }
 
     /// The planned rate over time, with the surges so far. `None`: it is constant.
@@ -135,7 +131,7 @@ impl<'a> LoadRate<'a> {
         let Some(pace) = self.pace.as_ref() else { return change };
         let effective = pace.multiply(self.context.now(), factor);
         self.remote.iter().for_each(|remote| remote.follow(&pace.curve()));
-        self.record(RateCurve::FACTOR, effective, factor);
+        self.context.emit(EventKind::Fact(Fact::RateFactor(effective, factor)));
         // Generators report their starts later.
         self.context.clock.sleep_until(effective + self.monitor.lag()).await;
         let from = self.context.now();

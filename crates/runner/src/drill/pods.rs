@@ -9,7 +9,7 @@ use super::traffic::TrafficRecorder;
 use firedrill_core::condition::Condition;
 use firedrill_core::event::EventKind;
 use firedrill_record::history::cluster::{ClusterFact, ClusterObservation};
-use firedrill_record::history::{FaultSpan, Sample};
+use firedrill_record::history::{Fact, FaultMark, FaultSpan};
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::fault::Effect;
 use firedrill_scenario::plan::PlannedFault;
@@ -49,8 +49,8 @@ impl Pods<'_> {
         for node in &fault.nodes {
             for fact in cluster.take_facts(node) {
                 if fact == ClusterFact::KeptDown {
-                    let sample = Sample::of_pods_kept_down(fault.id, self.context.now());
-                    self.context.emit(EventKind::Sample(sample));
+                    let mark = Fact::Fault(fault.id, FaultMark::KeepsPodsDown, self.context.now());
+                    self.context.emit(EventKind::Fact(mark));
                 }
                 self.record(fault.id, node, fact);
             }

@@ -74,8 +74,7 @@ struct Sampler {
 impl Sampler {
     fn reading(&self, probe: &str, at: Time, returned: Time, reading: Reading) {
         if let Some(age) = reading.age {
-            self.bus
-                .emit(EventKind::Sample(Sample { returned, ..Detail::Age.sample(probe, at, age) }));
+            self.bus.emit(EventKind::Fact(Detail::Age.fact_of_sample(probe, at, returned, age)));
         }
         for value in reading.values.iter().cloned() {
             self.bus.emit(EventKind::Sample(Sample { probe: probe.into(), at, returned, value }));
@@ -93,8 +92,8 @@ impl Sampler {
         let name = &probing.name;
         if self.samples.with(name, |series| std::mem::replace(&mut series.timing, timing)) != timing
         {
-            for sample in timing.samples(name, self.clock.now()) {
-                self.bus.emit(EventKind::Sample(sample));
+            for fact in timing.facts(name, self.clock.now()) {
+                self.bus.emit(EventKind::Fact(fact));
             }
         }
     }
@@ -122,7 +121,7 @@ impl Sampler {
                 |value: &_| matches!(value, SampleValue::Fails(_) | SampleValue::Unknown(_));
             if stall > MISSED_START && reading.values.iter().any(is_error) {
                 let length = self.clock.now().since(at);
-                self.bus.emit(EventKind::Sample(Detail::Stall.sample(name, at, length)));
+                self.bus.emit(EventKind::Fact(Detail::Stall.fact(name, at, length)));
                 tick.reset_immediately();
                 continue;
             }
@@ -150,7 +149,7 @@ impl Sampler {
             let length = stall.max(due.elapsed());
             if length > MISSED_START && due.elapsed() > STALL_RESOLUTION {
                 let began = self.clock.now() - length;
-                self.bus.emit(EventKind::Sample(Detail::Stall.sample(name, began, length)));
+                self.bus.emit(EventKind::Fact(Detail::Stall.fact(name, began, length)));
             }
         }
     }

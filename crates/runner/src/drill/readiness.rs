@@ -259,7 +259,7 @@ impl Readiness<'_> {
             let name = &guard.limits.name;
             let unguarded =
                 self.samples.with(name, |series| guard.unguarded(series, counts_from, now));
-            context.emit(EventKind::Sample(Detail::Unguarded.sample(name, now, unguarded)));
+            context.emit(EventKind::Fact(Detail::Unguarded.fact(name, now, unguarded)));
         }
     }
 }

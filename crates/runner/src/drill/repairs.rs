@@ -7,7 +7,7 @@ use super::nodes::NodeStates;
 use super::timeline::Timeline;
 use firedrill_core::event::EventKind;
 use firedrill_record::history::action::ActionKind;
-use firedrill_record::history::{FaultSpan, NodeEventKind, Sample, Time};
+use firedrill_record::history::{Fact, FaultMark, FaultSpan, NodeEventKind, Time};
 use firedrill_record::inventory::NodeId;
 use firedrill_target::Target;
 
@@ -35,7 +35,7 @@ impl<'a> Repairs<'a> {
                 for node in &span.nodes {
                     self.target.accept_repair(node).await;
                 }
-                self.context.emit(EventKind::Sample(Sample::of_repair(span.id, now)));
+                self.context.emit(EventKind::Fact(Fact::Fault(span.id, FaultMark::Repaired, now)));
                 self.context.record_action(None, ActionKind::Repaired { fault: span.id });
             }
         }

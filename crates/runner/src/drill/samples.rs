@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 
 use firedrill_judge::spec;
-use firedrill_record::history::{Detail, SampleValue, Time, Timing};
+use firedrill_record::history::{Sample, SampleValue, Time, Timing};
 use firedrill_record::quantity::Level;
 
 /// A sample that takes longer than this suggests that the previous one is out of date.
@@ -86,7 +86,7 @@ impl Samples {
     /// Returns the latest sample of each probe; of several series, the highest.
     pub fn latest(&self) -> Vec<(String, SampleValue)> {
         let all = self.lock();
-        let probes = all.iter().filter(|(name, _)| Detail::Diagnosis.probe(name).is_none());
+        let probes = all.iter().filter(|(name, _)| !Sample::is_diagnosis(name));
         let last =
             probes.filter_map(|(name, series)| Some((name, series.readings.last()?.1.last()?)));
         last.map(|(name, value)| (name.clone(), value.clone())).collect()

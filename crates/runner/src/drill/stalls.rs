@@ -39,9 +39,9 @@ impl<'a> Stalls<'a> {
         if now.since(previous) > MISSED_START {
             self.stall_end = Some(now);
             // With a load, its engine records that.
-            let sample = DelaySource::Runner.sample(previous, now, now.since(previous));
+            let delay = DelaySource::Runner.fact(previous, now, now.since(previous));
             if self.monitor.is_none() {
-                self.context.emit(EventKind::Sample(sample));
+                self.context.emit(EventKind::Fact(delay));
             }
         }
     }

@@ -16,8 +16,8 @@ use firedrill_agent::open_files;
 use firedrill_core::event::EventKind;
 use firedrill_judge::Code;
 use firedrill_judge::delivery::MessageCheck;
-use firedrill_record::history::Time;
-use firedrill_record::history::run::{Run, Stage};
+use firedrill_record::history::run::Stage;
+use firedrill_record::history::{Record, Time};
 use firedrill_record::inventory::NodeId;
 use firedrill_workload::client::Driver;
 use firedrill_workload::messages::{self, NEWCOMERS_PER_SERVER, Subscribers};
@@ -189,8 +189,8 @@ impl<'a> Audience<'a> {
         let check = check.clone();
         let now = self.context.now();
         let judge = move || {
-            let mut run = Run::read(&history).ok()?;
-            run.subscriptions.as_mut()?.drained = Some(now);
+            let mut run = Record::read(&history).ok()?;
+            run.subscriptions.as_mut().map(Arc::make_mut)?.drained = Some(now);
             Some(check.check(&run).code)
         };
         tokio::task::spawn_blocking(judge).await.ok().flatten() == Some(Code::NotDrained)

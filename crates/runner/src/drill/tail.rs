@@ -3,9 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use firedrill_record::history::{
-    Call, LoadSpan, Operation, Outcome, Process, Record, Reply, Sample, Time,
-};
+use firedrill_record::history::{Call, LoadSpan, Operation, Outcome, Process, Record, Reply, Time};
 use firedrill_record::quantity::Rate;
 
 /// An operation that has waited for this long may be hanging.
@@ -60,7 +58,7 @@ impl Tail {
         let operations = attempts.iter().copied().filter_map(Attempt::to_operation).collect();
         let mut record = Record::of_operations("requests", operations);
         let of_new_users = record.operations.iter().filter(|one| one.process == NEW_USER);
-        record.samples = of_new_users.map(|one| Sample::of_new_user(one.id, one.invoked)).collect();
+        record.new_users = of_new_users.map(|one| (one.id, one.invoked)).collect();
         let dropped = attempts.iter().filter(|attempt| attempt.kind.is_none());
         record.dropped = dropped.map(|attempt| attempt.due).collect();
         record.load = Some(LoadSpan { began, ended: Some(now) });

@@ -15,12 +15,11 @@ use firedrill_core::event::EventKind;
 use firedrill_judge::normal::BackToNormalCheck;
 use firedrill_judge::traffic::{Share, unreached_warnings};
 use firedrill_record::history::mildness::MildFault;
-use firedrill_record::history::run::Run;
 use firedrill_record::history::traffic::{
     FaultScope, FaultedLink, Party, Reading, RequiredGroups, Traffic, TrafficObservation,
     TrafficSample,
 };
-use firedrill_record::history::{Call, FaultSpan, RateCurve, Time};
+use firedrill_record::history::{Call, FaultSpan, RateCurve, Record, Time};
 use firedrill_record::inventory::{AddressBook, NodeId};
 use firedrill_target::{Target, ZoneLoss};
 
@@ -200,7 +199,7 @@ impl<'a> TrafficRecorder<'a> {
             return;
         }
         let history = self.context.history();
-        let read = move || Run::read(&history).map(|run| unreached_warnings(&run));
+        let read = move || Record::read(&history).map(|run| unreached_warnings(&run));
         // The verdict reports a record that cannot be read.
         if let Ok(Ok(warnings)) = tokio::task::spawn_blocking(read).await {
             warnings.iter().for_each(|warning| tracing::warn!("{warning}"));

@@ -9,7 +9,6 @@ use super::{At, Effect, Nodes, Selector, names};
 use crate::Dependency;
 use crate::error::{DependencyError as Invalid, FaultError};
 use firedrill_core::condition::{self, CallAction, CallFault, Calls, Condition, Response, Server};
-use firedrill_record::history::{DELAY_CALLS, HOLD_CALLS};
 use firedrill_record::inventory::NodeId;
 use firedrill_record::quantity::{Ratio, Span};
 
@@ -180,8 +179,8 @@ impl DependencyFault {
                 format!("answer {calls} with {status} after {latency}")
             }
             (Some(status), None) => format!("answer {calls} with {status}"),
-            (None, Some(latency)) => format!("{DELAY_CALLS} {calls} by {latency}"),
-            _ if self.hang => format!("{HOLD_CALLS} {calls}"),
+            (None, Some(latency)) => format!("delay {calls} by {latency}"),
+            _ if self.hang => format!("hold {calls}"),
             _ if self.reset => format!("reset {calls}"),
             _ => format!("lose the answers to {calls}"),
         }

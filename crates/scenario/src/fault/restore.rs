@@ -109,7 +109,6 @@ impl Restore {
     }
 }
 
-
 impl JsonSchema for Restore {
     fn schema_name() -> Cow<'static, str> {
         "Restore".into()

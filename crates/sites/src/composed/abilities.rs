@@ -74,7 +74,6 @@ impl Network for Sites {
         })
     }
 
-
     fn reveals_silent_end(&self, node: &NodeId) -> bool {
         let is_container =
             self.find(node).is_ok_and(|(site, _)| site.target.orchestrator().is_none());

@@ -17,7 +17,8 @@ use crate::cli::terminal::{self, Show};
 use firedrill_core::runtime::Runtime;
 use firedrill_explore::TRIALS;
 use firedrill_explore::{Doubt, Exploration, Proposal, Search, Space, Topology, Trial, report};
-use firedrill_record::history::run::{Run, find_history};
+use firedrill_record::history::Record;
+use firedrill_record::history::run::find_history;
 use firedrill_record::quantity::Span;
 use firedrill_report::plural;
 use firedrill_runner::consent::Programs;
@@ -194,7 +195,7 @@ impl Trials<'_> {
             self.state.seconds,
         );
         let history = find_history(&self.folder.path.join(&trial.folder));
-        if let Some(run) = history.and_then(|history| Run::read(&history).ok()) {
+        if let Some(run) = history.and_then(|history| Record::read(&history).ok()) {
             trial.add_run(self.space, &run);
         }
         if self.show != Show::Nothing {

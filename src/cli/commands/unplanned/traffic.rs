@@ -14,8 +14,9 @@ use crate::cli::terminal::Show;
 use crate::cli::{CliError, UsageError, terminal};
 use firedrill_core::condition::Condition;
 use firedrill_record::abilities::TargetKind;
+use firedrill_record::history::Record;
 use firedrill_record::history::action::ActionKind;
-use firedrill_record::history::run::{Run, find_history};
+use firedrill_record::history::run::find_history;
 use firedrill_record::inventory::NodeId;
 use firedrill_record::quantity::Span;
 use firedrill_report::{plain, traffic};
@@ -76,7 +77,7 @@ pub fn measure(
     let ended = drill.launch(prepared, agents_for, vec![], companion)?;
     let Some((report, folder)) = ended else { return Ok(Exit::Invalid) };
     let history = folder.and_then(|folder| find_history(&folder));
-    let run = history.map(|path| Run::read(&path)).transpose().map_err(CliError::failed)?;
+    let run = history.map(|path| Record::read(&path)).transpose().map_err(CliError::failed)?;
     let tables = run.as_ref().and_then(traffic::text);
     terminal::data(tables.as_deref().unwrap_or_default())?;
     if tables.is_none() || report.aborted.is_some() || !report.left_behind.is_empty() {

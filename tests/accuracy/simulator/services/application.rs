@@ -7,7 +7,6 @@ use std::sync::{Arc, Mutex};
 
 use firedrill::condition::{Condition, Life};
 use firedrill::drill::Options;
-use firedrill::history::run::Run;
 use firedrill::history::traffic::{Party, Reading, Route, Volume};
 use firedrill::inventory::NodeId;
 use firedrill_judge::not_tested;
@@ -18,6 +17,7 @@ use crate::simulator::dice::Dice;
 use crate::simulator::drill::{self, Drill};
 use crate::simulator::truth::Reality;
 use crate::simulator::{self, Millis, NEVER, Simulation, store};
+use firedrill::history::Record;
 
 const FAULT_AT: Millis = 4_000.0;
 
@@ -233,7 +233,7 @@ impl Simulation for Setup {
         // A link that has only health checks gives a pass, which must say that it has not tested the link.
         let untested = not_tested::list(
             &drill.run,
-            &firedrill_judge::Analysis::new(&drill.run.record),
+            &firedrill_judge::Analysis::new(&drill.run),
             &drill.checks,
             &drill::judge(&drill.run, &drill.checks),
         );
@@ -258,8 +258,8 @@ impl Simulation for Setup {
         Setup { within: stricter(self.within), ..self.clone() }
     }
 
-    fn worsen(&self, run: &mut Run, _: &[usize]) -> &'static str {
-        for sample in &mut run.traffic.samples {
+    fn worsen(&self, record: &mut Record, _: &[usize]) -> &'static str {
+        for sample in &mut record.traffic.samples {
             sample.reading.flows.retain(|(route, _)| route.caller != Party::Clients);
         }
         "no traffic of the clients"

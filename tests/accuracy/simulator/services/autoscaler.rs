@@ -5,7 +5,6 @@ use std::sync::Arc;
 use firedrill::check::RunCheck;
 use firedrill::check::scaling::ScalingCheck;
 use firedrill::drill::Options;
-use firedrill::history::run::Run;
 use firedrill::history::scaling::{ALL_NODES, GroupSize};
 use serde_json::json;
 
@@ -15,6 +14,7 @@ use crate::simulator::dice::Dice;
 use crate::simulator::drill::{self, Drill};
 use crate::simulator::truth::Reality;
 use crate::simulator::{self, Millis, NEVER, Simulation};
+use firedrill::history::Record;
 
 /// The interval at which firedrill counts the nodes.
 const COUNT_INTERVAL: Millis = 500.0;
@@ -138,9 +138,9 @@ impl Simulation for Setup {
         Setup { within, back_within, ..self.clone() }
     }
 
-    fn worsen(&self, run: &mut Run, _: &[usize]) -> &'static str {
-        let healed_at = run.record.faults[0].healed.as_ref().unwrap().issued;
-        run.sizes.retain(|sample| sample.at < healed_at);
+    fn worsen(&self, record: &mut Record, _: &[usize]) -> &'static str {
+        let healed_at = record.faults[0].healed.as_ref().unwrap().issued;
+        record.sizes.retain(|sample| sample.at < healed_at);
         "no counts after the heal"
     }
 }

@@ -7,8 +7,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use firedrill::drill::Options;
 use firedrill::history::protection::AccessCall;
-use firedrill::history::run::Run;
-use firedrill::history::{Call, Key, Outcome, Reply, Stage};
+use firedrill::history::{Call, Key, Outcome, Record, Reply, Stage};
 use firedrill::target::provider::backups_in;
 
 use super::platform::{Behavior, MARK, Platform};
@@ -319,8 +318,8 @@ impl Simulation for Setup {
         Setup { at_most: stricter(self.at_most), ..self.clone() }
     }
 
-    fn worsen(&self, run: &mut Run, _: &[usize]) -> &'static str {
-        for read in run.record.operations.iter_mut().filter(|read| read.stage != Stage::Load) {
+    fn worsen(&self, record: &mut Record, _: &[usize]) -> &'static str {
+        for read in record.operations.iter_mut().filter(|read| read.stage != Stage::Load) {
             read.outcome = Outcome::Fail("no route to host".into());
         }
         "failed final reads"

@@ -8,8 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use firedrill::history::deliveries::{Listing, Stored};
-use firedrill::history::run::Run;
-use firedrill::history::{Call, Key, Message, Reply};
+use firedrill::history::{Call, Key, Message, Record, Reply};
 use firedrill::inventory::NodeId;
 use firedrill::workload::Error;
 use firedrill::workload::client::subscriber::{History, Inbox, Subscriber};
@@ -439,7 +438,7 @@ impl Simulation for Setup {
         }
     }
 
-    fn worsen(&self, run: &mut Run, _: &[usize]) -> &'static str {
-        super::blind_subscribers(run)
+    fn worsen(&self, record: &mut Record, _: &[usize]) -> &'static str {
+        super::blind_subscribers(record)
     }
 }

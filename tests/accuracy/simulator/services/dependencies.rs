@@ -7,8 +7,7 @@ use std::sync::{Arc, Mutex};
 use firedrill::condition::{CallAction, CallFault, Condition};
 use firedrill::drill::Options;
 use firedrill::history::calls::{Acceptance, Answer, CallFact, DependencyCall, Value, value_of};
-use firedrill::history::run::Run;
-use firedrill::history::{Call, Reply, Time};
+use firedrill::history::{Call, Record, Reply, Time};
 use firedrill::inventory::NodeId;
 
 use super::platform::{Behavior, Platform};
@@ -305,12 +304,16 @@ impl Simulation for Setup {
         Setup { at_most: (self.at_most * 0.6).max(1.0), ..self.clone() }
     }
 
-    fn worsen(&self, run: &mut Run, _: &[usize]) -> &'static str {
-        let from = run.record.faults[0].injected.as_ref().unwrap().effective + duration(200.0);
-        run.calls.facts.retain(|(_, fact)| !matches!(fact, CallFact::Call(call) if call.at > from));
-        run.calls
+    fn worsen(&self, record: &mut Record, _: &[usize]) -> &'static str {
+        let from = record.faults[0].injected.as_ref().unwrap().effective + duration(200.0);
+        record
+            .calls
             .facts
-            .push((NodeId::new("api"), CallFact::Gap { from, until: run.calls.ended.unwrap() }));
+            .retain(|(_, fact)| !matches!(fact, CallFact::Call(call) if call.at > from));
+        record
+            .calls
+            .facts
+            .push((NodeId::new("api"), CallFact::Gap { from, until: record.calls.ended.unwrap() }));
         "an agent that dies during the fault"
     }
 }

@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use firedrill::condition::Condition;
-use firedrill::history::Outcome;
-use firedrill::history::run::Run;
 use firedrill::history::traffic::{Party, Reading, Route, Volume};
+use firedrill::history::{Outcome, Record};
 use firedrill::inventory::NodeId;
 use firedrill::target::versions::RunningVersion;
 
@@ -212,8 +211,8 @@ impl Simulation for Setup {
         self.clone()
     }
 
-    fn worsen(&self, run: &mut Run, _: &[usize]) -> &'static str {
-        for operation in run.record.operations.iter_mut().rev().take(50) {
+    fn worsen(&self, record: &mut Record, _: &[usize]) -> &'static str {
+        for operation in record.operations.iter_mut().rev().take(50) {
             operation.outcome = Outcome::Fail("no route to host".into());
         }
         "more failed operations"

@@ -4,8 +4,7 @@ use std::collections::HashMap;
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
 
-use firedrill::history::run::Run;
-use firedrill::history::{Call, Key, Message, Reply};
+use firedrill::history::{Call, Key, Message, Record, Reply};
 use firedrill::workload::Error;
 use firedrill::workload::client::subscriber::{Inbox, Subscriber};
 use futures::future::BoxFuture;
@@ -269,7 +268,7 @@ impl Simulation for Setup {
         }
     }
 
-    fn worsen(&self, run: &mut Run, _: &[usize]) -> &'static str {
-        super::blind_subscribers(run)
+    fn worsen(&self, record: &mut Record, _: &[usize]) -> &'static str {
+        super::blind_subscribers(record)
     }
 }

@@ -5,8 +5,7 @@ use std::sync::{Arc, Mutex};
 use firedrill::agent::disks::protocol::{Done, Hold, Order};
 use firedrill::condition::{Condition, Life};
 use firedrill::history::disks::DiskFact;
-use firedrill::history::run::Run;
-use firedrill::history::{Call, Key, Outcome, Reply, Stage};
+use firedrill::history::{Call, Key, Outcome, Record, Reply, Stage};
 use firedrill::inventory::NodeId;
 
 use super::platform::{Behavior, Platform};
@@ -219,8 +218,8 @@ impl Simulation for Setup {
         self.clone()
     }
 
-    fn worsen(&self, run: &mut Run, _: &[usize]) -> &'static str {
-        for read in run.record.operations.iter_mut().filter(|read| read.stage != Stage::Load) {
+    fn worsen(&self, record: &mut Record, _: &[usize]) -> &'static str {
+        for read in record.operations.iter_mut().filter(|read| read.stage != Stage::Load) {
             read.outcome = Outcome::Fail("no route to host".into());
         }
         "failed final reads"

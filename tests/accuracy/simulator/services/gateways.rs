@@ -7,8 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use firedrill::condition::Condition;
-use firedrill::history::run::Run;
-use firedrill::history::{Call, Key, Message, Reply};
+use firedrill::history::{Call, Key, Message, Record, Reply};
 use firedrill::inventory::NodeId;
 use firedrill::target::versions::RunningVersion;
 use firedrill::workload::Error;
@@ -157,7 +156,7 @@ impl Simulation for Setup {
         self.clone()
     }
 
-    fn worsen(&self, run: &mut Run, _: &[usize]) -> &'static str {
-        super::blind_subscribers(run)
+    fn worsen(&self, record: &mut Record, _: &[usize]) -> &'static str {
+        super::blind_subscribers(record)
     }
 }

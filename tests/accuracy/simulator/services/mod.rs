@@ -22,12 +22,12 @@ pub mod shops;
 mod suites;
 pub mod workers;
 
-use firedrill::history::run::Run;
-
 use super::dice::Dice;
 use super::drill::Interference;
 use super::truth::{Reality, Truth};
 use super::{Millis, NEVER};
+use firedrill::history::Record;
+use std::sync::Arc;
 
 /// The time from an order until the runner has confirmed it, and the rounding of timers.
 const TOLERANCE: Millis = 10.0;
@@ -123,9 +123,9 @@ fn stricter(limit: Millis) -> Millis {
 }
 
 /// Removes all that the regular subscribers have observed since the first fault, and names this change.
-fn blind_subscribers(run: &mut Run) -> &'static str {
-    let injected_at = run.record.faults[0].injected.as_ref().unwrap().issued;
-    for subscriber in &mut run.subscriptions.as_mut().unwrap().subscribers {
+fn blind_subscribers(record: &mut Record) -> &'static str {
+    let injected_at = record.faults[0].injected.as_ref().unwrap().issued;
+    for subscriber in &mut record.subscriptions.as_mut().map(Arc::make_mut).unwrap().subscribers {
         subscriber.events.retain(|(at, _)| *at < injected_at);
         subscriber.deliveries.retain(|delivery| delivery.at < injected_at);
     }

@@ -5,8 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use firedrill::drill::Options;
-use firedrill::history::SampleValue;
-use firedrill::history::run::Run;
+use firedrill::history::{Record, SampleValue};
 use firedrill::probe::{self, Probe, Reading};
 use futures::future::BoxFuture;
 
@@ -200,8 +199,8 @@ impl Simulation for Setup {
         Setup { limits: Times { errors, fires, resolves }, ..self.clone() }
     }
 
-    fn worsen(&self, run: &mut Run, _: &[usize]) -> &'static str {
-        for sample in run.record.samples.iter_mut().filter(|sample| sample.probe == METRIC) {
+    fn worsen(&self, record: &mut Record, _: &[usize]) -> &'static str {
+        for sample in record.samples.iter_mut().filter(|sample| sample.probe == METRIC) {
             if sample.value == SampleValue::Number(1.0) {
                 sample.value = SampleValue::Unknown("no data".into());
             }

@@ -3,8 +3,7 @@
 use std::sync::{Arc, Mutex};
 
 use firedrill::condition::{Condition, Life};
-use firedrill::history::run::Run;
-use firedrill::history::{Call, Outcome, Reply};
+use firedrill::history::{Call, Outcome, Record, Reply};
 use firedrill::inventory::NodeId;
 
 use super::platform::{Behavior, Platform};
@@ -210,9 +209,9 @@ checks: [{{recovery: {{within: {limit}ms}}}}]
         Setup { limit: stricter(self.limit), ..self.clone() }
     }
 
-    fn worsen(&self, run: &mut Run, _: &[usize]) -> &'static str {
-        let injected_at = run.record.faults[0].injected.as_ref().unwrap().issued;
-        let later = run.record.operations.iter_mut().filter(|one| one.invoked > injected_at);
+    fn worsen(&self, record: &mut Record, _: &[usize]) -> &'static str {
+        let injected_at = record.faults[0].injected.as_ref().unwrap().issued;
+        let later = record.operations.iter_mut().filter(|one| one.invoked > injected_at);
         later
             .step_by(150)
             .for_each(|operation| operation.outcome = Outcome::Fail("status 503".into()));

@@ -10,8 +10,7 @@ use crate::simulator::drill::{self, Drill};
 use crate::simulator::truth::{Reality, Truth};
 use crate::simulator::{self, Millis, NEVER, Simulation};
 use firedrill::condition::Condition;
-use firedrill::history::run::Run;
-use firedrill::history::{Call, Key, Outcome, Reply};
+use firedrill::history::{Call, Key, Outcome, Record, Reply};
 use firedrill::inventory::NodeId;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -170,9 +169,9 @@ checks:
         Setup { limit: stricter(self.limit), ..self.clone() }
     }
 
-    fn worsen(&self, run: &mut Run, _: &[usize]) -> &'static str {
-        let healed_at = run.record.faults[0].healed.as_ref().unwrap().issued;
-        for operation in run.record.operations.iter_mut().filter(|one| one.invoked > healed_at) {
+    fn worsen(&self, record: &mut Record, _: &[usize]) -> &'static str {
+        let healed_at = record.faults[0].healed.as_ref().unwrap().issued;
+        for operation in record.operations.iter_mut().filter(|one| one.invoked > healed_at) {
             operation.outcome = Outcome::Unknown("time-out".into());
         }
         "no answer after the heal"

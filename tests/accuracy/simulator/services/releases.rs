@@ -6,7 +6,6 @@ use std::sync::{Arc, OnceLock};
 use firedrill::check::key_figures::KeyFigures;
 use firedrill::check::regression::{Baseline, RegressionCheck};
 use firedrill::check::{RunCheck, Verdict};
-use firedrill::history::run::Run;
 use firedrill_core::condition::{Condition, Life};
 use firedrill_record::inventory::NodeId;
 use serde_json::json;
@@ -18,6 +17,7 @@ use crate::simulator::dice::Dice;
 use crate::simulator::drill::{self, Drill, Interference};
 use crate::simulator::truth::{Reality, Truth};
 use crate::simulator::{self, Millis, NEVER, Simulation, duration};
+use firedrill::history::Record;
 
 /// By which factor the latency of a release varies.
 const NOISE: f64 = 1.04;
@@ -60,7 +60,7 @@ impl Simulation for Setup {
         let baseline = Baseline::new(earlier.iter().map(|latency| {
             let Drill { run, checks, .. } = drill_release(&schedule, *latency, None);
             let cases = drill::judge(&run, &checks).cases;
-            (format!("{latency}"), KeyFigures::measure(&run.record, &checks, &cases))
+            (format!("{latency}"), KeyFigures::measure(&run, &checks, &cases))
         }));
         let is_slower = dice.chance(0.6);
         let latency = dice.between(usual, usual * if is_slower { 10.0 } else { NOISE });
@@ -104,8 +104,8 @@ impl Simulation for Setup {
         Setup { tolerance_percent: super::stricter(self.tolerance_percent), ..self.clone() }
     }
 
-    fn worsen(&self, run: &mut Run, _: &[usize]) -> &'static str {
-        for operation in &mut run.record.operations {
+    fn worsen(&self, record: &mut Record, _: &[usize]) -> &'static str {
+        for operation in &mut record.operations {
             operation.returned = operation.returned.map(|at| at + duration(self.latency));
         }
         "twice the latency"
@@ -134,7 +134,7 @@ fn drill_failover(schedule: &Schedule, time: Millis) -> KeyFigures {
     let release = Arc::new(Failover { time, killed_at: OnceLock::new() });
     let start = |options: &mut _| Platform::new(options, release);
     let Drill { run, checks, .. } = drill::run(&schedule.yaml_of_service(), None, start, |_| ()).0;
-    KeyFigures::measure(&run.record, &checks, &drill::judge(&run, &checks).cases)
+    KeyFigures::measure(&run, &checks, &drill::judge(&run, &checks).cases)
 }
 
 #[test]

@@ -4,8 +4,7 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex};
 
 use firedrill::condition::{Condition, Life};
-use firedrill::history::run::Run;
-use firedrill::history::{Call, Key, Outcome, Reply};
+use firedrill::history::{Call, Key, Outcome, Record, Reply};
 use firedrill::inventory::NodeId;
 
 use super::platform::{Behavior, Platform};
@@ -225,9 +224,9 @@ checks: [{{recovery: {{within: {limit}ms}}}}, {{data-loss: {{at_most: {rpo}}}}}]
         Setup { limit: stricter(self.limit), ..self.clone() }
     }
 
-    fn worsen(&self, run: &mut Run, _: &[usize]) -> &'static str {
-        let healed_at = run.record.faults[0].healed.as_ref().unwrap().issued;
-        for operation in run.record.operations.iter_mut().filter(|one| one.invoked > healed_at) {
+    fn worsen(&self, record: &mut Record, _: &[usize]) -> &'static str {
+        let healed_at = record.faults[0].healed.as_ref().unwrap().issued;
+        for operation in record.operations.iter_mut().filter(|one| one.invoked > healed_at) {
             operation.outcome = Outcome::Unknown("time-out".into());
         }
         "no answer after the heal"

@@ -5,9 +5,8 @@ use std::sync::{Arc, Mutex};
 
 use firedrill::condition::{Condition, Life};
 use firedrill::drill::Options;
-use firedrill::history::Time;
 use firedrill::history::logins::{Logins, Logout};
-use firedrill::history::run::Run;
+use firedrill::history::{Record, Time};
 use firedrill::inventory::NodeId;
 
 use super::platform::{Behavior, Platform};
@@ -115,7 +114,7 @@ impl Simulation for Setup {
         let system = Arc::new(System(self.clone(), Mutex::default()));
         let start = |options: &mut Options| Platform::new(options, system.clone());
         let (drill, ()) = drill::run(&self.yaml(), None, start, |_| ());
-        let ended_at = drill.run.record.load.unwrap().ended.unwrap().as_secs_f64() * 1e3;
+        let ended_at = drill.run.load.unwrap().ended.unwrap().as_secs_f64() * 1e3;
         let (_, _, rejections) = system.replay(ended_at);
         let younger_than = |limit| rejections.iter().filter(|(_, age)| *age <= limit).count();
         // A user shows the life of a session only to within its pause.
@@ -128,8 +127,8 @@ impl Simulation for Setup {
         self.clone()
     }
 
-    fn worsen(&self, run: &mut Run, _: &[usize]) -> &'static str {
-        let logouts = &mut run.logins.as_mut().unwrap().logouts;
+    fn worsen(&self, record: &mut Record, _: &[usize]) -> &'static str {
+        let logouts = &mut record.logins.as_mut().unwrap().logouts;
         logouts.extend(logouts.clone());
         "twice the logouts"
     }

@@ -11,8 +11,7 @@ use crate::simulator::drill::{self, Drill};
 use crate::simulator::truth::{Reality, Truth};
 use crate::simulator::{self, Millis, NEVER, Simulation};
 use firedrill::condition::{Condition, Life};
-use firedrill::history::run::Run;
-use firedrill::history::{Call, Key, Outcome, Reply, Stage};
+use firedrill::history::{Call, Key, Outcome, Record, Reply, Stage};
 use firedrill::inventory::NodeId;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -173,11 +172,11 @@ checks:
         Setup { within: stricter(self.within), ..self.clone() }
     }
 
-    fn worsen(&self, run: &mut Run, _: &[usize]) -> &'static str {
-        for read in run.record.operations.iter_mut().filter(|one| one.stage == Stage::Final) {
+    fn worsen(&self, record: &mut Record, _: &[usize]) -> &'static str {
+        for read in record.operations.iter_mut().filter(|one| one.stage == Stage::Final) {
             read.outcome = Outcome::Fail("status 429".into());
         }
-        run.invariants.clear();
+        record.invariants.clear();
         "no answer after the load"
     }
 }
@@ -215,7 +214,7 @@ mod tests {
                 assert_eq!(all[index].code, code, "{setup:?}");
                 let blame = Blame::of(
                     &drill.run,
-                    &firedrill_judge::Analysis::new(&drill.run.record),
+                    &firedrill_judge::Analysis::new(&drill.run),
                     drill.checks[index].as_record(),
                     &all[index],
                 );
@@ -233,7 +232,7 @@ mod tests {
             let setup =
                 Setup { defect: None, settle: 0.0, delay: 50_000.0, check, ..Setup::draw(1) };
             let (drill, _) = setup.run();
-            let record = &drill.run.record;
+            let record = &drill.run;
             let waited = record.end.as_ref().unwrap().at.since(record.load.unwrap().ended.unwrap());
             assert_eq!(
                 (findings(&drill)[0].code, waited.as_secs() < 25),

@@ -5,8 +5,7 @@ use std::sync::Arc;
 use super::platform::{Behavior, Platform};
 use crate::simulator::{Millis, drill};
 use firedrill::check::Code;
-use firedrill::history::FaultSpan;
-use firedrill::history::run::Run;
+use firedrill::history::{FaultSpan, Record};
 
 const ENDLESS: &str = "faults: [{every: 5s..20s, for: 2s..5s, inject: {kill: {nodes: db}}}]";
 const ONCE: &str = "faults: [{at: 10s, for: 5s, inject: {kill: {nodes: db}}}]";
@@ -27,7 +26,7 @@ impl Behavior for Suite {
 }
 
 /// Returns the run, and the codes of the cases that have not passed. `fields`: those of the test.
-fn run(seconds: f64, exit_code: i64, fields: &str, rest: &str) -> (Run, Vec<Code>) {
+fn run(seconds: f64, exit_code: i64, fields: &str, rest: &str) -> (Record, Vec<Code>) {
     let yaml = format!(
         "name: simulated
 seed: 7
@@ -42,8 +41,8 @@ tests: [{{run: [sh, suite], in: api, {fields}}}]
     (drill.run, codes.filter(|code| !matches!(code, Code::Ok | Code::NotApplicable)).collect())
 }
 
-fn load_seconds(run: &Run) -> f64 {
-    let load = run.record.load.unwrap();
+fn load_seconds(record: &Record) -> f64 {
+    let load = record.load.unwrap();
     load.ended.unwrap().since(load.began).as_secs_f64()
 }
 
@@ -51,18 +50,18 @@ fn load_seconds(run: &Run) -> f64 {
 fn same_faults_go_on_for_as_long_as_the_suite_and_keep_their_length() {
     let (longest, _) = run(300.0, 0, "", ENDLESS);
     // Each pause counts from the end of a heal, so faults start later than planned.
-    let began = longest.record.load.unwrap().began;
+    let began = longest.load.unwrap().began;
     let start = |fault: &FaultSpan| fault.injected.as_ref().unwrap().issued.since(began);
     for seconds in (21..90).step_by(3).map(f64::from) {
         let (run, codes) = run(seconds, 0, "", ENDLESS);
         assert_eq!(codes, []);
-        let due = longest.record.faults.iter().filter(|one| start(one).as_secs_f64() < seconds);
+        let due = longest.faults.iter().filter(|one| start(one).as_secs_f64() < seconds);
         assert_eq!(
-            run.record.faults.iter().collect::<Vec<_>>(),
+            run.faults.iter().collect::<Vec<_>>(),
             due.into_iter().collect::<Vec<_>>(),
             "{seconds} s"
         );
-        let last = run.record.faults.last().unwrap();
+        let last = run.faults.last().unwrap();
         let end = seconds.max((start(last) + last.planned_for).as_secs_f64());
         assert!((end..end + 0.3).contains(&load_seconds(&run)), "{seconds} s");
     }
@@ -101,5 +100,5 @@ fn workload_keeps_its_time_to_recover() {
 workload: {client: store, model: set, rate: 20/s}
 checks: [{recovery: {within: 3s}}]";
     let (run, codes) = run(26.0, 0, "", rest);
-    assert_eq!((codes, run.record.faults.len(), load_seconds(&run).round()), (vec![], 2, 40.0));
+    assert_eq!((codes, run.faults.len(), load_seconds(&run).round()), (vec![], 2, 40.0));
 }

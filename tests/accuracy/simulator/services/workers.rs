@@ -7,9 +7,8 @@ use std::sync::{Arc, Mutex};
 use firedrill::check::Code;
 use firedrill::condition::{Condition, Life};
 use firedrill::drill::Options;
-use firedrill::history::NodeEventKind;
-use firedrill::history::run::Run;
 use firedrill::history::traffic::{Party, Reading, Route, Volume};
+use firedrill::history::{NodeEventKind, Record};
 use firedrill::inventory::NodeId;
 
 use super::platform::{Behavior, Platform};
@@ -214,9 +213,9 @@ impl Simulation for Setup {
         Setup { within: stricter(self.within), ..self.clone() }
     }
 
-    fn worsen(&self, run: &mut Run, _: &[usize]) -> &'static str {
-        let injected_at = run.record.faults[0].injected.as_ref().unwrap().issued;
-        for sample in run.traffic.samples.iter_mut().filter(|sample| sample.from > injected_at) {
+    fn worsen(&self, record: &mut Record, _: &[usize]) -> &'static str {
+        let injected_at = record.faults[0].injected.as_ref().unwrap().issued;
+        for sample in record.traffic.samples.iter_mut().filter(|sample| sample.from > injected_at) {
             sample.reading.flows.clear();
         }
         "no traffic after the first fault"
@@ -244,7 +243,7 @@ fn default_check_finds_a_deaf_worker_and_prolongs_no_healthy_drill() {
         let yaml = format!("{head}checks: [availability: {{at_least: 1%}}, {checks}]");
         let (Drill { run, checks }, _) = setup.drill_of(&yaml);
         let codes = drill::judge(&run, &checks).cases.into_iter().map(|case| case.finding.code);
-        (codes.filter(|code| *code != Code::Ok).collect::<Vec<_>>(), run.record.load.unwrap().ended)
+        (codes.filter(|code| *code != Code::Ok).collect::<Vec<_>>(), run.load.unwrap().ended)
     };
     assert_eq!(result(None, ""), result(None, "back-to-normal: null, lost-writes: null"));
     assert_eq!(result(Some(Defect::Deaf), "").0, [Code::NotBackToNormal]);

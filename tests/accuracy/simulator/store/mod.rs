@@ -10,8 +10,7 @@ mod scenario;
 mod system;
 mod truth;
 
-use firedrill::history::run::Run;
-use firedrill::history::{Outcome, Stage};
+use firedrill::history::{Outcome, Record, Stage};
 
 use super::drill::{self, Drill};
 use super::truth::Reality;
@@ -42,7 +41,7 @@ impl Simulation for Setup {
             |options| Platform::new(self, options.plan.inventory.clone()),
             Platform::finish,
         );
-        let facts = Facts::new(self, &drill.run.record, &cluster, &requests);
+        let facts = Facts::new(self, &drill.run, &cluster, &requests);
         let checks = self.scenario.checks.iter();
         let reality = Reality {
             truths: checks.map(|check| (check.name(), facts.truth(*check))).collect(),
@@ -62,22 +61,22 @@ impl Simulation for Setup {
         Setup { scenario: Scenario { checks, ..self.scenario.clone() }, ..self.clone() }
     }
 
-    fn worsen(&self, run: &mut Run, checks: &[usize]) -> &'static str {
+    fn worsen(&self, record: &mut Record, checks: &[usize]) -> &'static str {
         if checks.iter().all(|index| self.scenario.checks[*index].judges_service()) {
-            time_out_operations(run, &self.scenario);
+            time_out_operations(record, &self.scenario);
             "more time-outs"
         } else {
-            fail_final_reads(run);
+            fail_final_reads(record);
             "failed final reads"
         }
     }
 }
 
 /// Turns the successes of the first second after each injection into time-outs.
-fn time_out_operations(run: &mut Run, scenario: &Scenario) {
-    let injections = run.record.faults.iter().filter_map(|fault| fault.injected.as_ref());
+fn time_out_operations(record: &mut Record, scenario: &Scenario) {
+    let injections = record.faults.iter().filter_map(|fault| fault.injected.as_ref());
     let periods: Vec<_> = injections.map(|at| at.issued..at.issued + duration(1_000.0)).collect();
-    for operation in &mut run.record.operations {
+    for operation in &mut record.operations {
         let is_selected = periods.iter().any(|period| period.contains(&operation.invoked));
         if is_selected && operation.stage == Stage::Load && operation.outcome.is_ok() {
             operation.outcome = timed_out(scenario.timeout);
@@ -87,8 +86,8 @@ fn time_out_operations(run: &mut Run, scenario: &Scenario) {
     }
 }
 
-fn fail_final_reads(run: &mut Run) {
-    for read in run.record.operations.iter_mut().filter(|read| read.stage != Stage::Load) {
+fn fail_final_reads(record: &mut Record) {
+    for read in record.operations.iter_mut().filter(|read| read.stage != Stage::Load) {
         read.outcome = Outcome::Fail("no route to host".into());
     }
 }
@@ -102,7 +101,7 @@ fn injection_waits_for_the_load_after_a_stall_and_keeps_its_overlap() {
     setup.scenario.nodes = 3;
     setup.scenario.rate = 50.0;
     setup.interference = Some(drill::Interference::RunnerStall { at: 8_500.0, length: 600.0 });
-    let faults = setup.run().0.run.record.faults;
+    let faults = setup.run().0.run.faults;
     let times = [&faults[1].injected, &faults[0].healed, &faults[1].healed];
     let tenths = times.map(|change| change.as_ref().unwrap().issued.0 / 100_000_000);
     assert_eq!(tenths, [101, 103, 141]);

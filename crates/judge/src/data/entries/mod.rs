@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, HashSet};
 
 use crate::claims::measurement::Measurement;
 use firedrill_consistency::legend;
-use firedrill_record::history::run::Run;
 use firedrill_record::history::{Key, Operation, Outcome, Record, Reply, Stage};
 use firedrill_record::inventory::{EntryPoint, Inventory, Node};
 
@@ -24,26 +23,28 @@ fn answers(record: &Record, is_selected: impl Fn(&Operation) -> bool) -> Answers
 }
 
 /// The last answers of all entries.
-pub fn last_reads(run: &Run) -> impl Iterator<Item = &Operation> {
-    run.geography
+pub fn last_reads(record: &Record) -> impl Iterator<Item = &Operation> {
+    record
+        .geography
         .entries
         .iter()
-        .flat_map(|entry| answers(&run.record, |o| is_at(entry, o)).into_values())
+        .flat_map(|entry| answers(record, |o| is_at(entry, o)).into_values())
 }
 
 /// The entries that have not answered for each key.
-pub fn unread(run: &Run) -> impl Iterator<Item = &EntryPoint> {
-    let keys = answers(&run.record, |o| o.stage == Stage::Final).len();
-    run.geography
+pub fn unread(record: &Record) -> impl Iterator<Item = &EntryPoint> {
+    let keys = answers(record, |o| o.stage == Stage::Final).len();
+    record
+        .geography
         .entries
         .iter()
-        .filter(move |entry| answers(&run.record, |o| is_at(entry, o)).len() < keys)
+        .filter(move |entry| answers(record, |o| is_at(entry, o)).len() < keys)
 }
 
 /// Applies `measure` to the record. If the data of any entry differs from the final reads, also applies it to the data
 /// of each entry that has answered. Returns the first of the worst results.
 pub fn measure_losses(
-    run: &Run,
+    run: &Record,
     record: &Record,
     measure: impl Fn(&Record) -> Measurement,
 ) -> Measurement {
@@ -131,16 +132,16 @@ fn common_elements<'a>(record: &Record, entries: impl Iterator<Item = &'a Answer
 
 /// The record whose replicas are the servers at which the client `http` has read. Those without an answer are left
 /// out, as long as two remain.
-pub fn as_replicas(run: &Run) -> Option<Record> {
+pub fn as_replicas(run: &Record) -> Option<Record> {
     let entries = &run.geography.entries;
-    if entries.is_empty() || run.record.header.workload.client != "http" {
+    if entries.is_empty() || run.header.workload.client != "http" {
         return None;
     }
     let unread: Vec<_> = unread(run).collect();
     let kept =
         entries.iter().filter(|entry| !unread.contains(entry) || entries.len() < unread.len() + 2);
     let servers = kept.flat_map(|entry| entry.servers.clone());
-    let mut record = run.record.clone();
+    let mut record = run.clone();
     record.header.inventory = Inventory::new(
         servers.map(|id| Node { id, zone: String::new(), endpoints: [].into() }).collect(),
     );

@@ -87,7 +87,6 @@ pub(crate) mod tests {
     use crate::Finding;
     use crate::fixtures::ms;
     use firedrill_record::history::invariant::InvariantResult;
-    use firedrill_record::history::run::Run;
 
     pub(crate) fn all() -> Vec<Finding> {
         let check: InvariantCheck = serde_json::from_str(r#"{"run": ["./compare"]}"#).unwrap();
@@ -95,14 +94,14 @@ pub(crate) mod tests {
         let outcomes =
             [InvariantOutcome::Holds, violated, InvariantOutcome::NotRun("no such program".into())];
         let judge = |outcome| {
-            let mut run = Run::from(crate::fixtures::record("requests"));
+            let mut run = crate::fixtures::record("requests");
             run.invariants.push(InvariantResult::new(
                 "compare".into(),
                 [ms(0.0), ms(2e3)],
                 3,
                 outcome,
             ));
-            check.measure(Drill::of(&run, &crate::Analysis::new(&run.record))).into_finding()
+            check.measure(Drill::of(&run, &crate::Analysis::new(&run))).into_finding()
         };
         outcomes.map(judge).into()
     }

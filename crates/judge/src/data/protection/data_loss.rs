@@ -14,8 +14,7 @@ use super::{failback, restores};
 use crate::claims::claim::Claim;
 use crate::{Code, Measurement, Verdict};
 use firedrill_record::history::protection::Observation;
-use firedrill_record::history::run::Run;
-use firedrill_record::history::{Key, Outcome, Stage, Time};
+use firedrill_record::history::{Key, Outcome, Record, Stage, Time};
 use firedrill_record::quantity::Span;
 
 /// Without a loss, a restore counts only if clients wrote within this time before it, or within the limit. After a
@@ -27,21 +26,21 @@ const IDLE_MAX: Duration = Duration::from_secs(5);
 const HANG_MARGIN: Duration = Duration::from_secs(1);
 
 /// Judges each fault, and returns the worst result, with the lost writes of all faults as a figure.
-pub(super) fn check(run: &Run, spec: &DataLoss) -> Measurement {
-    let faults = injected(&run.record);
-    let of_system = writes::follow(run, &faults, None);
+pub(super) fn check(record: &Record, spec: &DataLoss) -> Measurement {
+    let faults = injected(record);
+    let of_system = writes::follow(record, &faults, None);
     if let Some(Missing { write, .. }) = of_system.missing.iter().find(|m| m.faults.is_none()) {
         let measured = Measurement::new(Code::LostWrite, text::lost_without_fault(write));
-        return measured.with_operations(&run.record, [write.operation]);
+        return measured.with_operations(record, [write.operation]);
     }
 
     let mut results = vec![];
     for &fault in &faults {
         if fault.is_copy() {
-            let of_copy = writes::follow(run, &faults, Some(fault));
-            results.push(judge(run, &of_copy, fault, spec));
+            let of_copy = writes::follow(record, &faults, Some(fault));
+            results.push(judge(record, &of_copy, fault, spec));
         } else {
-            results.push(judge_with_failback(run, &faults, &of_system, fault, spec));
+            results.push(judge_with_failback(record, &faults, &of_system, fault, spec));
         }
     }
     let Some(mut worst) = results.iter().max_by_key(|result| severity(result)).cloned() else {
@@ -61,24 +60,24 @@ pub(super) fn check(run: &Run, spec: &DataLoss) -> Measurement {
         .take(20)
         .map(|other| other.summary.clone())
         .collect();
-    worst.with_evidence(text::unequal_nodes(&writes::items_by_node(run))).with_evidence(others)
+    worst.with_evidence(text::unequal_nodes(&writes::items_by_node(record))).with_evidence(others)
 }
 
 /// Judges a fault of the system itself. A write that its failback has lost fails it, whatever the limit is.
 fn judge_with_failback(
-    run: &Run,
+    record: &Record,
     faults: &[Injected],
     writes: &Writes,
     fault: Injected,
     spec: &DataLoss,
 ) -> Measurement {
-    let measured = judge(run, writes, fault, spec);
-    let lost = failback::lost_writes(run, faults, writes, fault);
+    let measured = judge(record, writes, fault, spec);
+    let lost = failback::lost_writes(record, faults, writes, fault);
     let Some(first) = lost.first() else { return measured };
     let summary = text::lost_in_failback(fault, lost.len(), first);
     let mut failed = Measurement::new(Code::LostInFailback, summary);
     failed.figures = measured.figures;
-    failed.during(Some(fault.span)).with_operations(&run.record, [first.operation])
+    failed.during(Some(fault.span)).with_operations(record, [first.operation])
 }
 
 /// The key by which the results of faults are compared. The worst result has the greatest key.
@@ -171,30 +170,31 @@ fn find_hole<'a>(lost: &[&Missing<'a>], kept: &[Write<'a>]) -> Option<[Write<'a>
 }
 
 /// Judges the loss of one fault.
-fn judge(run: &Run, writes: &Writes, fault: Injected, spec: &DataLoss) -> Measurement {
+fn judge(record: &Record, writes: &Writes, fault: Injected, spec: &DataLoss) -> Measurement {
     if fault.is_disaster() && fault.span.injected.iter().any(|change| change.unproven.is_some()) {
         return Measurement::new(Code::FaultNotProven, text::not_restored(fault))
             .during(Some(fault.span));
     }
     let loss = measure(writes, fault, Attribution::FirstFault);
-    let mut measured = if let Some(violation) = find_violation(run, writes, &loss, spec.at_most) {
+    let mut measured = if let Some(violation) = find_violation(record, writes, &loss, spec.at_most)
+    {
         violation
     } else if let Some(key) = writes.unread.first() {
-        return unread(run, fault, *key).during(Some(fault.span));
+        return unread(record, fault, *key).during(Some(fault.span));
     } else {
         let worst = measure(writes, fault, Attribution::LastFault);
-        judge_within_limit(run, &loss, &worst, spec)
+        judge_within_limit(record, &loss, &worst, spec)
     };
 
     if is_restore(fault) {
-        measured = measured.with_evidence(text::causes(run, &loss));
+        measured = measured.with_evidence(text::causes(record, &loss));
     }
     let shows_oldest = measured.evaluation.is_violation() && loss.hole.is_none();
     let oldest = if shows_oldest { loss.missing.first() } else { None };
     let ms = |time: Duration| time.as_secs_f64() * 1e3;
     measured
         .during(Some(fault.span))
-        .with_operations(&run.record, oldest.map(|write| write.operation))
+        .with_operations(record, oldest.map(|write| write.operation))
         .with_figure("data_loss_ms", ms(loss.time))
         .with_figure("data_loss_resolution_ms", ms(loss.resolution))
         .with_figure("lost_writes", loss.missing.len() as f64)
@@ -206,11 +206,16 @@ fn is_restore(fault: Injected) -> bool {
 }
 
 /// Reports a hole in the data, or a loss that exceeds the limit.
-fn find_violation(run: &Run, writes: &Writes, loss: &Loss, limit: Span) -> Option<Measurement> {
+fn find_violation(
+    record: &Record,
+    writes: &Writes,
+    loss: &Loss,
+    limit: Span,
+) -> Option<Measurement> {
     if let Some(hole) = loss.hole {
         let measured = Measurement::new(Code::HoleInData, text::hole(loss, hole))
             .about(format!("k{}", hole[0].key))
-            .with_operations(&run.record, hole.map(|write| write.operation));
+            .with_operations(record, hole.map(|write| write.operation));
         return Some(measured);
     }
     let exceeds_limit = loss.time > limit.0 || limit.0.is_zero() && !loss.missing.is_empty();
@@ -228,7 +233,7 @@ fn find_violation(run: &Run, writes: &Writes, loss: &Loss, limit: Span) -> Optio
 
 /// Decides whether a loss within the limit proves that the limit holds. `worst`: the loss if each missing write counts
 /// for the last fault that may have lost it.
-fn judge_within_limit(run: &Run, loss: &Loss, worst: &Loss, spec: &DataLoss) -> Measurement {
+fn judge_within_limit(record: &Record, loss: &Loss, worst: &Loss, spec: &DataLoss) -> Measurement {
     let fault = loss.fault;
     let limit = spec.at_most;
     let summary = text::loss(loss, limit);
@@ -244,21 +249,21 @@ fn judge_within_limit(run: &Run, loss: &Loss, worst: &Loss, spec: &DataLoss) -> 
     if is_restore(fault) && loss.missing.is_empty() && loss.resolution > limit.0.max(IDLE_MAX) {
         return Measurement::new(Code::TooUncertain, text::idle(loss));
     }
-    if facts::loads_nothing(run, fault) {
+    if facts::loads_nothing(record, fault) {
         return Measurement::new(Code::DataNotDestroyed, text::nothing_loaded(fault));
     }
-    if restores::is_unexplained(run, fault, newest_kept.operation.invoked) {
+    if restores::is_unexplained(record, fault, newest_kept.operation.invoked) {
         return Measurement::new(Code::DataNotDestroyed, text::not_destroyed(fault));
     }
     // A slow restore must not improve the result.
-    let copy_age = if fault.is_copy() { writes::age_of_newer_copy(run, fault) } else { None };
+    let copy_age = if fault.is_copy() { writes::age_of_newer_copy(record, fault) } else { None };
     if let Some(age) = copy_age
         && age > limit.0
     {
         return Measurement::new(Code::TooUncertain, text::newer_copy(fault, age));
     }
 
-    let (claim, summary) = match unlucky_loss(run, loss, spec) {
+    let (claim, summary) = match unlucky_loss(record, loss, spec) {
         Some(unlucky) => {
             (Claim::new(unlucky.best, unlucky.worst, limit.0), summary + &text::unlucky(unlucky))
         }
@@ -270,13 +275,13 @@ fn judge_within_limit(run: &Run, loss: &Loss, worst: &Loss, spec: &DataLoss) -> 
 
 /// The loss if the fault had come just before the end of a backup. `None`: the drill has no schedule, or the restore
 /// had data that no backup can have.
-fn unlucky_loss(run: &Run, loss: &Loss, spec: &DataLoss) -> Option<UnluckyLoss> {
+fn unlucky_loss(record: &Record, loss: &Loss, spec: &DataLoss) -> Option<UnluckyLoss> {
     let interval = spec.backup_interval?.0;
     if !is_restore(loss.fault) {
         return None;
     }
-    let backups: Vec<_> = facts::backups(run).filter(|one| one.from < loss.fault.to).collect();
-    let interrupted = interrupted_backups(run, loss.fault.to);
+    let backups: Vec<_> = facts::backups(record).filter(|one| one.from < loss.fault.to).collect();
+    let interrupted = interrupted_backups(record, loss.fault.to);
     // A backup counts only when it is complete, and its data may be as old as its start.
     let longest = backups.iter().map(|one| one.to.since(one.from)).max().unwrap_or_default();
 
@@ -297,7 +302,7 @@ fn unlucky_loss(run: &Run, loss: &Loss, spec: &DataLoss) -> Option<UnluckyLoss> 
     };
 
     // A backup of a lagging replica is older still. Its data ends between the newest kept and the oldest missing write.
-    let start = facts::latest_backup(run, loss.fault.span).unwrap_or(latest).from;
+    let start = facts::latest_backup(record, loss.fault.span).unwrap_or(latest).from;
     let least_lag = lag(start, loss.missing.first());
     let most_lag = lag(start, loss.newest_kept.as_ref());
     let best = (interval + least_lag).max(loss.time);
@@ -328,8 +333,9 @@ fn unlucky_loss(run: &Run, loss: &Loss, spec: &DataLoss) -> Option<UnluckyLoss> 
 }
 
 /// The times of the backups that began before `before` and were interrupted.
-fn interrupted_backups(run: &Run, before: Time) -> Vec<Range<Time>> {
-    run.protection
+fn interrupted_backups(record: &Record, before: Time) -> Vec<Range<Time>> {
+    record
+        .protection
         .iter()
         .filter_map(|observation| match observation {
             Observation::BackupInterrupted { from, to } if *from < before => Some(*from..*to),
@@ -373,15 +379,15 @@ fn stale_backups_in_a_row<'a>(
 }
 
 /// A restored system that answers none of the final reads has failed.
-fn unread(run: &Run, fault: Injected, key: Key) -> Measurement {
-    let after = || run.record.operations.iter().filter(|o| o.invoked >= fault.to);
+fn unread(record: &Record, fault: Injected, key: Key) -> Measurement {
+    let after = || record.operations.iter().filter(|o| o.invoked >= fault.to);
     let error = after().rfind(|o| o.stage == Stage::Final).map(|o| &o.outcome);
-    let is_aborted = run.record.end.as_ref().is_none_or(|end| end.aborted.is_some());
+    let is_aborted = record.end.as_ref().is_none_or(|end| end.aborted.is_some());
     let is_dead = fault.to < Time(u64::MAX) && !is_aborted && !after().any(|o| o.outcome.is_ok());
     match error {
         Some(Outcome::Fail(why) | Outcome::Unknown(why)) if fault.is_disaster() && is_dead => {
             Measurement::new(Code::RestoreFailed, text::unreadable(fault, why))
-                .with_evidence(text::backup_of(run, fault))
+                .with_evidence(text::backup_of(record, fault))
         }
         _ => {
             Measurement::new(Code::NotReadAtEnd, text::unread(fault, key)).about(format!("k{key}"))

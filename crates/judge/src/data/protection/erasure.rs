@@ -8,8 +8,7 @@ use crate::claims::claim::Claim;
 use crate::operations::reply;
 use crate::{Code, Measurement};
 use firedrill_record::history::protection::{Observation, Source};
-use firedrill_record::history::run::Run;
-use firedrill_record::history::{Call, Key, Outcome, Reply, Time};
+use firedrill_record::history::{Call, Key, Outcome, Record, Reply, Time};
 use firedrill_record::quantity::Span;
 
 /// A read of a set.
@@ -20,8 +19,8 @@ struct Read<'a> {
     elements: &'a [i64],
 }
 
-fn reads(run: &Run) -> Vec<Read<'_>> {
-    let of_clients = run.record.operations.iter().filter_map(|o| {
+fn reads(record: &Record) -> Vec<Read<'_>> {
+    let of_clients = record.operations.iter().filter_map(|o| {
         let (&Call::Elements { key }, Reply::Values(elements)) = (&o.call, reply(o)?) else {
             return None;
         };
@@ -33,7 +32,7 @@ fn reads(run: &Run) -> Vec<Read<'_>> {
             elements,
         })
     });
-    let others = run.protection.iter().filter_map(|observation| match observation {
+    let others = record.protection.iter().filter_map(|observation| match observation {
         Observation::ErasureRead { source, from, key, found: elements }
         | Observation::Read {
             source,
@@ -57,10 +56,10 @@ struct Removals<'a> {
     failures: Vec<(Time, &'a str)>,
 }
 
-fn removals(run: &Run) -> Removals<'_> {
+fn removals(record: &Record) -> Removals<'_> {
     let mut erased = BTreeMap::new();
     let mut failures = vec![];
-    for observation in &run.protection {
+    for observation in &record.protection {
         match observation {
             Observation::Removal { key, element, to, outcome: Outcome::Ok(_), .. } => {
                 erased.entry((*key, *element)).or_insert(*to);
@@ -76,10 +75,10 @@ fn removals(run: &Run) -> Removals<'_> {
     Removals { erased, failures }
 }
 
-pub(super) fn check(run: &Run, within: Span) -> Measurement {
-    let faults = injected(&run.record);
-    let reads = reads(run);
-    let removals = removals(run);
+pub(super) fn check(record: &Record, within: Span) -> Measurement {
+    let faults = injected(record);
+    let reads = reads(record);
+    let removals = removals(record);
     let erased_count = removals.erased.len();
     let sightings = sightings(&faults, &reads, &removals, within);
     let measured = if let Some(first) = sightings.first() {
@@ -88,7 +87,7 @@ pub(super) fn check(run: &Run, within: Span) -> Measurement {
             .about(format!("k{}", first.key))
             .during(first.fault.map(|fault| fault.span))
             .with_evidence(sightings.iter().skip(1).take(10).map(text::sighting))
-    } else if let Some(doubt) = find_doubt(run, &faults, &reads, &removals, within) {
+    } else if let Some(doubt) = find_doubt(record, &faults, &reads, &removals, within) {
         doubt
     } else {
         Measurement::new(
@@ -135,7 +134,7 @@ fn sightings<'a>(
 
 /// Why the reads prove nothing, although they saw no erased element.
 fn find_doubt(
-    run: &Run,
+    record: &Record,
     faults: &[Injected],
     reads: &[Read],
     Removals { erased, failures }: &Removals,
@@ -155,16 +154,16 @@ fn find_doubt(
         let summary = text::untested(text::REMOVAL, *fault);
         return Some(Measurement::new(Code::TooShort, summary).during(Some(fault.span)));
     }
-    if has_altered_element(run, reads) {
+    if has_altered_element(record, reads) {
         return Some(Measurement::new(Code::TooUncertain, text::ALTERED));
     }
-    if has_empty_restore(run, faults) {
+    if has_empty_restore(record, faults) {
         return Some(Measurement::new(Code::NoSuccess, text::EMPTY_RESTORE));
     }
     if have_ceased(faults, erased.values().copied(), failures.iter().map(|(at, _)| *at)) {
         return Some(Measurement::new(Code::NoSuccess, text::ceased(text::REMOVAL, last_error)));
     }
-    let fault = facts::harmless_restore(run, faults, &lives(run, erased))?;
+    let fault = facts::harmless_restore(record, faults, &lives(record, erased))?;
     Some(Measurement::new(Code::TooShort, text::harmless_restore(text::REMOVAL, fault)))
 }
 
@@ -208,8 +207,8 @@ fn is_tested(
 }
 
 /// When each erased element was inserted, and when it was erased.
-fn lives(run: &Run, erased: &BTreeMap<(Key, i64), Time>) -> Vec<(Time, Time)> {
-    run.record
+fn lives(record: &Record, erased: &BTreeMap<(Key, i64), Time>) -> Vec<(Time, Time)> {
+    record
         .operations
         .iter()
         .filter_map(|operation| {
@@ -220,8 +219,8 @@ fn lives(run: &Run, erased: &BTreeMap<(Key, i64), Time>) -> Vec<(Time, Time)> {
 }
 
 /// Whether a read has an element that was never inserted into its set. It may be an erased one in another form.
-fn has_altered_element(run: &Run, reads: &[Read]) -> bool {
-    let inserted = run.record.operations.iter().filter_map(|operation| match operation.call {
+fn has_altered_element(record: &Record, reads: &[Read]) -> bool {
+    let inserted = record.operations.iter().filter_map(|operation| match operation.call {
         Call::Insert { key, element } => Some((key, element)),
         _ => None,
     });
@@ -232,9 +231,9 @@ fn has_altered_element(run: &Run, reads: &[Read]) -> bool {
 }
 
 /// Whether no element has outlasted a disaster, so that none could have come back.
-fn has_empty_restore(run: &Run, faults: &[Injected]) -> bool {
+fn has_empty_restore(record: &Record, faults: &[Injected]) -> bool {
     faults.iter().rfind(|fault| fault.is_disaster()).is_some_and(|disaster| {
-        writes::follow(run, faults, None)
+        writes::follow(record, faults, None)
             .surviving
             .iter()
             .all(|write| write.acknowledged_at > disaster.from)

@@ -5,8 +5,7 @@ use std::time::Duration;
 use super::Injected;
 use super::writes::Write;
 use firedrill_record::history::protection::{Observation, Source};
-use firedrill_record::history::run::Run;
-use firedrill_record::history::{FaultSpan, Key, Operation, Time};
+use firedrill_record::history::{FaultSpan, Key, Operation, Record, Time};
 
 /// What one fault lost.
 pub(super) struct Loss<'a> {
@@ -87,8 +86,8 @@ pub struct Step<'a> {
     pub error: Option<&'a str>,
 }
 
-pub(super) fn backups(run: &Run) -> impl Iterator<Item = Backup<'_>> {
-    let all = run.protection.iter().filter_map(|observation| match observation {
+pub(super) fn backups(record: &Record) -> impl Iterator<Item = Backup<'_>> {
+    let all = record.protection.iter().filter_map(|observation| match observation {
         Observation::Backup { from, to, error: None, files } => Some((*from, *to, files)),
         _ => None,
     });
@@ -96,14 +95,14 @@ pub(super) fn backups(run: &Run) -> impl Iterator<Item = Backup<'_>> {
 }
 
 /// The last backup that succeeded before a fault.
-pub(super) fn latest_backup<'a>(run: &'a Run, fault: &FaultSpan) -> Option<Backup<'a>> {
+pub(super) fn latest_backup<'a>(record: &'a Record, fault: &FaultSpan) -> Option<Backup<'a>> {
     let at = fault.injected.as_ref()?.issued;
-    backups(run).filter(|backup| backup.to <= at).last()
+    backups(record).filter(|backup| backup.to <= at).last()
 }
 
 /// Whether a restore may have used an archive that is out of sight, and the last change of the backup folder.
-pub(super) fn destruction(run: &Run, id: u32) -> Option<(bool, Option<Time>)> {
-    run.protection.iter().find_map(|observation| match observation {
+pub(super) fn destruction(record: &Record, id: u32) -> Option<(bool, Option<Time>)> {
+    record.protection.iter().find_map(|observation| match observation {
         Observation::Destroyed { fault, has_writes, archived_at, keeps } if *fault == id => {
             Some((*has_writes && (*keeps || archived_at.is_none()), *archived_at))
         }
@@ -115,19 +114,19 @@ pub(super) fn destruction(run: &Run, id: u32) -> Option<(bool, Option<Time>)> {
 }
 
 /// Whether a restore gave the nodes no data.
-pub(super) fn loads_nothing(run: &Run, fault: Injected) -> bool {
-    run.protection.contains(&Observation::NothingLoaded { fault: fault.span.id })
+pub(super) fn loads_nothing(record: &Record, fault: Injected) -> bool {
+    record.protection.contains(&Observation::NothingLoaded { fault: fault.span.id })
 }
 
 /// A restore whose backup has nothing that was taken away before the fault, so that nothing could come back. `lives`:
 /// when each element or credential was created, and when it was taken away.
 pub(super) fn harmless_restore<'a>(
-    run: &Run,
+    record: &Record,
     faults: &[Injected<'a>],
     lives: &[(Time, Time)],
 ) -> Option<Injected<'a>> {
     faults.iter().copied().filter(|fault| fault.is_disaster() || fault.is_copy()).find(|fault| {
-        latest_backup(run, fault.span).is_some_and(|backup| {
+        latest_backup(record, fault.span).is_some_and(|backup| {
             !lives
                 .iter()
                 .any(|(from, to)| *from < backup.from && (backup.to..fault.from).contains(to))

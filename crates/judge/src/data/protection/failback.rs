@@ -5,19 +5,18 @@ use std::ops::Range;
 
 use super::Injected;
 use super::writes::{Missing, Write, Writes};
-use firedrill_record::history::run::Run;
 use firedrill_record::history::runbook::Phase;
-use firedrill_record::history::{FaultKind, NodeEventKind, Time};
+use firedrill_record::history::{FaultKind, NodeEventKind, Record, Time};
 use firedrill_record::inventory::NodeId;
 
 /// The missing writes of the time in which the fault's nodes were away, the oldest first.
 pub(super) fn lost_writes<'a>(
-    run: &Run,
+    record: &Record,
     all: &[Injected],
     writes: &Writes<'a>,
     fault: Injected,
 ) -> Vec<Write<'a>> {
-    let times = [out_of_reach(run, fault), fenced(run, fault)];
+    let times = [out_of_reach(record, fault), fenced(record, fault)];
     let is_inside = |write: &Write| {
         times
             .iter()
@@ -41,24 +40,24 @@ pub(super) fn lost_writes<'a>(
     lost
 }
 
-fn out_of_reach(run: &Run, fault: Injected) -> Option<Range<Time>> {
+fn out_of_reach(record: &Record, fault: Injected) -> Option<Range<Time>> {
     let injected = fault.span.injected.as_ref().filter(|change| change.unproven.is_none())?;
-    let end =
-        next_start(run, &fault.span.nodes, injected.issued).min(fault.span.healed.as_ref()?.issued);
-    run.runbooks.out_of_reach.contains(&fault.span.id).then_some(injected.measured..end)
+    let end = next_start(record, &fault.span.nodes, injected.issued)
+        .min(fault.span.healed.as_ref()?.issued);
+    record.runbooks.out_of_reach.contains(&fault.span.id).then_some(injected.measured..end)
 }
 
 /// From the last fence around a node of the fault, until a fenced node starts.
-fn fenced(run: &Run, fault: Injected) -> Option<Range<Time>> {
-    let steps = run.runbooks.of(fault.span.id, Phase::Failover);
+fn fenced(record: &Record, fault: Injected) -> Option<Range<Time>> {
+    let steps = record.runbooks.of(fault.span.id, Phase::Failover);
     let last = steps
         .filter(|step| step.fenced.iter().any(|node| fault.span.nodes.contains(node)))
         .last()?;
-    last.to.map(|from| from..next_start(run, &last.fenced, from))
+    last.to.map(|from| from..next_start(record, &last.fenced, from))
 }
 
-fn next_start(run: &Run, nodes: &[NodeId], after: Time) -> Time {
-    let starts = run.record.nodes.iter().filter(|event| {
+fn next_start(record: &Record, nodes: &[NodeId], after: Time) -> Time {
+    let starts = record.nodes.iter().filter(|event| {
         event.kind == NodeEventKind::Started && event.at >= after && nodes.contains(&event.node)
     });
     starts.map(|event| event.at).min().unwrap_or(Time(u64::MAX))

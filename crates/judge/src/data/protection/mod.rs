@@ -28,7 +28,6 @@ use serde::Deserialize;
 use crate::claims::requirement::{Drill, Requirement};
 use crate::{Code, Finding, Measurement};
 use firedrill_record::history::protection::Place;
-use firedrill_record::history::run::Run;
 use firedrill_record::history::{FaultKind, FaultSpan, Record, Time};
 use firedrill_record::quantity::Span;
 
@@ -148,8 +147,8 @@ impl ProtectionCheck {
     }
 
     /// Judges a run.
-    pub fn check(&self, run: &Run) -> Finding {
-        self.measure(Drill::of(run, &crate::Analysis::new(&run.record))).into_finding()
+    pub fn check(&self, record: &Record) -> Finding {
+        self.measure(Drill::of(record, &crate::Analysis::new(record))).into_finding()
     }
 }
 
@@ -159,7 +158,7 @@ impl Requirement for ProtectionCheck {
     }
 
     fn measure(&self, Drill { run, .. }: Drill) -> Measurement {
-        let model = run.record.header.workload.model.as_str();
+        let model = run.header.workload.model.as_str();
         match self {
             _ if !self.models().contains(&model) => {
                 Measurement::new(Code::ModelUnsupported, text::other_model(self, model))
@@ -203,9 +202,9 @@ pub(crate) struct LostWrite {
 
 /// The writes that a set, a log or a list has lost, and when those were acknowledged that it has kept. With `fault`,
 /// only that one's losses count. Otherwise those of disasters count only if there are no others.
-pub(crate) fn lost_writes(run: &Run, fault: Option<u32>) -> (Vec<LostWrite>, Vec<Time>) {
+pub(crate) fn lost_writes(record: &Record, fault: Option<u32>) -> (Vec<LostWrite>, Vec<Time>) {
     let writes::Writes { surviving, mut missing, mut newest, replaced, .. } =
-        writes::follow(run, &injected(&run.record), None);
+        writes::follow(record, &injected(record), None);
     let acknowledged: HashMap<_, _> = surviving
         .iter()
         .chain(missing.iter().map(|one| &one.write))

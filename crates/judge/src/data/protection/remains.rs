@@ -8,8 +8,7 @@ use std::time::Duration;
 use super::{Deadline, injected, text, writes};
 use crate::{Code, Measurement};
 use firedrill_record::history::protection::{Observation, Place};
-use firedrill_record::history::run::Run;
-use firedrill_record::history::{Key, Outcome, Time};
+use firedrill_record::history::{Key, Outcome, Record, Time};
 
 /// The share of the existing elements that a search must find. If it misses more, it may also miss an erased one. A few
 /// are split by the limits of pages.
@@ -18,16 +17,17 @@ const VISIBLE_MIN: f64 = 0.9;
 const WRITE_DELAY: Duration = Duration::from_secs(1);
 
 /// Adds the searches of storage to the measurement about the API.
-pub(super) fn add(run: &Run, check: &Deadline, of_api: Measurement) -> Measurement {
+pub(super) fn add(record: &Record, check: &Deadline, of_api: Measurement) -> Measurement {
     let mut erased: HashMap<(Key, i64), Time> = HashMap::new();
-    for observation in &run.protection {
+    for observation in &record.protection {
         if let Observation::Removal { key, element, to, outcome: Outcome::Ok(_), .. } = observation
         {
             erased.entry((*key, *element)).or_insert(*to);
         }
     }
     let places: BTreeSet<_> = check.places.iter().copied().collect();
-    let of_storage = places.iter().filter_map(|place| judge(run, *place, &erased, check.within.0));
+    let of_storage =
+        places.iter().filter_map(|place| judge(record, *place, &erased, check.within.0));
     let mut all: Vec<_> = [of_api].into_iter().chain(of_storage).collect();
     let figures: Vec<_> = all.iter().flat_map(|measured| measured.figures.clone()).collect();
     all.sort_by_key(|measured| std::cmp::Reverse(measured.evaluation.rank()));
@@ -42,18 +42,18 @@ pub(super) fn add(run: &Run, check: &Deadline, of_api: Measurement) -> Measureme
 
 /// Returns why a place does not pass.
 fn judge(
-    run: &Run,
+    record: &Record,
     place: Place,
     erased: &HashMap<(Key, i64), Time>,
     within: Duration,
 ) -> Option<Measurement> {
-    let existing = writes::follow(run, &injected(&run.record), None).surviving;
+    let existing = writes::follow(record, &injected(record), None).surviving;
     let mut found = BTreeSet::new();
     let mut first = None;
     let mut unread = None;
     let mut blind = None;
     let mut is_tested = false;
-    for observation in &run.protection {
+    for observation in &record.protection {
         let Observation::Remains { place: searched, from, removed, others, skipped } = observation
         else {
             continue;

@@ -8,8 +8,7 @@ use crate::claims::claim::Claim;
 use crate::operations::{latest_effect, may_take_effect};
 use crate::{Code, Measurement};
 use firedrill_record::history::protection::AccessCall;
-use firedrill_record::history::run::Run;
-use firedrill_record::history::{Key, Stage, Time};
+use firedrill_record::history::{Key, Record, Stage, Time};
 use firedrill_record::inventory::NodeId;
 use firedrill_record::quantity::Span;
 
@@ -30,12 +29,12 @@ struct Access<'a> {
 }
 
 impl<'a> Access<'a> {
-    fn of(run: &'a Run, within: Span) -> Access<'a> {
+    fn of(record: &'a Record, within: Span) -> Access<'a> {
         let mut granted = BTreeMap::new();
         let mut revoked = HashMap::new();
         let mut maybe_revoked = BTreeSet::new();
         let mut uses = vec![];
-        for operation in &run.record.operations {
+        for operation in &record.operations {
             let is_ok = operation.outcome.is_ok();
             let at = latest_effect(operation);
             match AccessCall::of(&operation.call) {
@@ -112,7 +111,7 @@ struct Refusals<'a> {
 }
 
 impl<'a> Refusals<'a> {
-    fn of(run: &Run, faults: &[Injected], access: &Access<'a>) -> Refusals<'a> {
+    fn of(record: &Record, faults: &[Injected], access: &Access<'a>) -> Refusals<'a> {
         let granted = &access.granted;
         let refused: Vec<Use<'a>> = access
             .last_uses
@@ -128,7 +127,7 @@ impl<'a> Refusals<'a> {
             .collect();
         let (after_backup, lost): (Vec<_>, Vec<_>) = refused
             .into_iter()
-            .partition(|used| is_after_backup(run, faults, &kept, granted[&used.credential]));
+            .partition(|used| is_after_backup(record, faults, &kept, granted[&used.credential]));
         let last_disaster = faults.iter().rfind(|fault| fault.is_disaster());
         let is_empty_restore = !after_backup.is_empty()
             && last_disaster.is_some_and(|disaster| kept.iter().all(|at| *at > disaster.from));
@@ -146,10 +145,10 @@ fn count_credentials<'a>(uses: impl Iterator<Item = Use<'a>>) -> usize {
     uses.map(|used| used.credential).collect::<BTreeSet<_>>().len()
 }
 
-pub(super) fn check(run: &Run, within: Span) -> Measurement {
-    let faults = injected(&run.record);
-    let access = Access::of(run, within);
-    let refusals = Refusals::of(run, &faults, &access);
+pub(super) fn check(record: &Record, within: Span) -> Measurement {
+    let faults = injected(record);
+    let access = Access::of(record, within);
+    let refusals = Refusals::of(record, &faults, &access);
     let accepted_count = access.accepted_count();
     let lost_count = refusals.lost_count();
     let after_backup_count = count_credentials(refusals.after_backup.iter().copied());
@@ -157,7 +156,7 @@ pub(super) fn check(run: &Run, within: Span) -> Measurement {
     let mut violations = violations(&faults, &access, &refusals, within).into_iter();
     let measured = if let Some(first) = violations.next() {
         first.with_evidence(violations.map(|other| other.summary))
-    } else if let Some(doubt) = find_doubt(run, &faults, &access, &refusals) {
+    } else if let Some(doubt) = find_doubt(record, &faults, &access, &refusals) {
         doubt
     } else {
         let summary = text::revoked(
@@ -212,12 +211,12 @@ fn violation(code: Code, summary: String, used: &Use, cause: Option<Injected>) -
 
 /// Why the uses prove nothing, although they show no violation.
 fn find_doubt(
-    run: &Run,
+    record: &Record,
     faults: &[Injected],
     access: &Access,
     refusals: &Refusals,
 ) -> Option<Measurement> {
-    let error = text::last_error(&run.record);
+    let error = text::last_error(record);
     if access.late_uses.is_empty() || access.granted.is_empty() {
         let summary = text::no_revocation(access.revoked.len(), error);
         return Some(Measurement::new(Code::NoSuccess, summary));
@@ -236,8 +235,7 @@ fn find_doubt(
     if refusals.is_empty_restore {
         return Some(Measurement::new(Code::NoSuccess, text::NO_GRANT_RESTORED));
     }
-    let failed_revocations = run
-        .record
+    let failed_revocations = record
         .operations
         .iter()
         .filter(|operation| !operation.outcome.is_ok())
@@ -246,17 +244,17 @@ fn find_doubt(
     if have_ceased(faults, access.revoked.values().copied(), failed_revocations) {
         return Some(Measurement::new(Code::NoSuccess, text::ceased(text::REVOCATION, error)));
     }
-    let fault = facts::harmless_restore(run, faults, &access.lives)?;
+    let fault = facts::harmless_restore(record, faults, &access.lives)?;
     Some(Measurement::new(Code::TooShort, text::harmless_restore(text::REVOCATION, fault)))
 }
 
 /// Whether a grant of this time came between a backup and the disaster that restored it. With continuous archiving, the
 /// backup ends at the newest of the grants that were `kept`.
-fn is_after_backup(run: &Run, faults: &[Injected], kept: &[Time], granted_at: Time) -> bool {
+fn is_after_backup(record: &Record, faults: &[Injected], kept: &[Time], granted_at: Time) -> bool {
     faults.iter().filter(|fault| fault.is_disaster()).any(|disaster| {
         let destroyed_at = disaster.span.healed.as_ref().map_or(disaster.to, |heal| heal.issued);
         let newest = kept.iter().copied().filter(|at| *at < disaster.from).max();
-        let backup = facts::latest_backup(run, disaster.span).map(|backup| backup.from);
+        let backup = facts::latest_backup(record, disaster.span).map(|backup| backup.from);
         (backup.or(newest).unwrap_or_default()..destroyed_at).contains(&granted_at)
     })
 }

@@ -8,8 +8,9 @@ use crate::data::entries;
 use crate::operations::{client_operations, latest_effect, reply};
 use firedrill_consistency::legend;
 use firedrill_record::history::protection::{Observation, Source};
-use firedrill_record::history::run::Run;
-use firedrill_record::history::{Call, Key, Message, Operation, Outcome, Reply, Stage, Step, Time};
+use firedrill_record::history::{
+    Call, Key, Message, Operation, Outcome, Record, Reply, Stage, Step, Time,
+};
 
 /// An acknowledged write.
 #[derive(Debug, Clone, Copy)]
@@ -90,8 +91,8 @@ fn found(call: &Call, reply: &Reply) -> Vec<(Key, bool, Vec<i64>)> {
 }
 
 /// The elements that a removal has taken, or may have.
-pub(super) fn removed(run: &Run) -> HashSet<(Key, i64)> {
-    let all = run.protection.iter().filter_map(|observation| match observation {
+pub(super) fn removed(record: &Record) -> HashSet<(Key, i64)> {
+    let all = record.protection.iter().filter_map(|observation| match observation {
         Observation::Removal { outcome: Outcome::Fail(_), .. } => None,
         Observation::Removal { key, element, .. } => Some((*key, *element)),
         _ => None,
@@ -101,23 +102,23 @@ pub(super) fn removed(run: &Run) -> HashSet<(Key, i64)> {
 
 /// Follows the writes to the end of the run, or with `copy`, those before that fault into its copy.
 pub(super) fn follow<'a>(
-    run: &'a Run,
+    record: &'a Record,
     faults: &[Injected<'a>],
     copy: Option<Injected<'a>>,
 ) -> Writes<'a> {
     let answers = match copy {
-        Some(copy) => answers_of_copy(run, copy),
-        None => answers_of_system(run),
+        Some(copy) => answers_of_copy(record, copy),
+        None => answers_of_system(record),
     };
     let mut reads_of_keys = reads_by_key(answers);
     let mut all = Writes::default();
-    for (key, writes) in writes_by_key(run, copy) {
+    for (key, writes) in writes_by_key(record, copy) {
         let reads = reads_of_keys.remove(&key).unwrap_or_default();
         let Some(last_read) = reads.iter().rfind(|read| read.is_last) else {
             all.unread.push(key);
             continue;
         };
-        if run.reads_by_id()
+        if record.reads_by_id()
             && let Some(other) = replacing_key(&reads)
         {
             all.replaced.insert(key, other);
@@ -152,10 +153,10 @@ pub(super) fn follow<'a>(
 }
 
 /// The acknowledged writes that no removal may have undone. With `copy`, only those before that fault.
-fn writes_by_key<'a>(run: &'a Run, copy: Option<Injected>) -> BTreeMap<Key, Vec<Write<'a>>> {
-    let removed = removed(run);
+fn writes_by_key<'a>(record: &'a Record, copy: Option<Injected>) -> BTreeMap<Key, Vec<Write<'a>>> {
+    let removed = removed(record);
     let mut by_key = BTreeMap::<Key, Vec<Write>>::new();
-    for operation in client_operations(&run.record) {
+    for operation in client_operations(record) {
         let acknowledged_at = latest_effect(operation);
         if reply(operation).is_none() || copy.is_some_and(|copy| acknowledged_at >= copy.from) {
             continue;
@@ -194,9 +195,9 @@ impl<'a> Answer<'a> {
 }
 
 /// The answers of the copy that a fault restored.
-fn answers_of_copy<'a>(run: &'a Run, copy: Injected) -> Vec<Answer<'a>> {
+fn answers_of_copy<'a>(record: &'a Record, copy: Injected) -> Vec<Answer<'a>> {
     let mut answers = vec![];
-    for observation in &run.protection {
+    for observation in &record.protection {
         if let Observation::Read { source, from, to, call, reply } = observation
             && *source == Source::Copy(copy.span.id)
         {
@@ -207,23 +208,22 @@ fn answers_of_copy<'a>(run: &'a Run, copy: Injected) -> Vec<Answer<'a>> {
 }
 
 /// The answers of the system, of its replicas and of its entries.
-fn answers_of_system(run: &Run) -> Vec<Answer<'_>> {
+fn answers_of_system(record: &Record) -> Vec<Answer<'_>> {
     // The final reads are repeated when the entries have caught up.
-    let latest_final_reads: HashMap<_, _> = run
-        .record
+    let latest_final_reads: HashMap<_, _> = record
         .operations
         .iter()
         .filter(|operation| operation.stage == Stage::Final && operation.outcome.is_ok())
         .map(|operation| (legend::key(&operation.call), operation.id))
         .collect();
     let mut answers = vec![];
-    for operation in client_operations(&run.record) {
+    for operation in client_operations(record) {
         let is_last = operation.stage == Stage::Final
-            && (run.geography.entries.is_empty()
+            && (record.geography.entries.is_empty()
                 || latest_final_reads.get(&legend::key(&operation.call)) == Some(&operation.id));
         answers.extend(Answer::of(operation, is_last));
     }
-    for observation in &run.protection {
+    for observation in &record.protection {
         let Observation::Read { source, from, to, call, reply } = observation else { continue };
         let is_last = match source {
             Source::System => false,
@@ -232,7 +232,7 @@ fn answers_of_system(run: &Run) -> Vec<Answer<'_>> {
         };
         answers.push(Answer { from: *from, to: *to, call, reply, is_last });
     }
-    answers.extend(entries::last_reads(run).filter_map(|operation| Answer::of(operation, true)));
+    answers.extend(entries::last_reads(record).filter_map(|operation| Answer::of(operation, true)));
     answers
 }
 
@@ -335,10 +335,10 @@ fn causes<'a>(
 }
 
 /// How old the newest write of a copy was when its restore ended, if that write came after the start of the restore.
-pub(super) fn age_of_newer_copy(run: &Run, copy: Injected) -> Option<Duration> {
+pub(super) fn age_of_newer_copy(record: &Record, copy: Injected) -> Option<Duration> {
     let mut items = HashSet::new();
     let mut ended = copy.from;
-    for observation in &run.protection {
+    for observation in &record.protection {
         match observation {
             Observation::Read { source: Source::Copy(id), call, reply, .. }
                 if *id == copy.span.id =>
@@ -357,16 +357,16 @@ pub(super) fn age_of_newer_copy(run: &Run, copy: Injected) -> Option<Duration> {
             _ => {}
         }
     }
-    let later = client_operations(&run.record).filter(|operation| operation.invoked > copy.from);
+    let later = client_operations(record).filter(|operation| operation.invoked > copy.from);
     let restored =
         later.filter(|operation| written(&operation.call).iter().any(|item| items.contains(item)));
     Some(ended.since(restored.map(|operation| operation.invoked).max()?))
 }
 
 /// How many items each node of an application has at the end.
-pub(super) fn items_by_node(run: &Run) -> BTreeMap<&str, usize> {
+pub(super) fn items_by_node(record: &Record) -> BTreeMap<&str, usize> {
     let mut all = BTreeMap::new();
-    for observation in &run.protection {
+    for observation in &record.protection {
         if let Observation::Read { source: Source::Replica(node), call, reply, .. } = observation {
             let counts = found(call, reply).into_iter().map(|(.., items)| items.len());
             *all.entry(node.as_str()).or_default() += counts.sum::<usize>();

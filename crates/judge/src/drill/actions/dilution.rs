@@ -9,7 +9,6 @@ use crate::claims::requirement::{Average, Drill};
 use crate::spec::When;
 use crate::times::intervals::{Intervals, length};
 use firedrill_record::history::action::ActionKind;
-use firedrill_record::history::run::Run;
 use firedrill_record::history::{LoadSpan, Record, Time};
 
 /// A step may be this late without any action. It waits for the proof of the step before it.
@@ -24,10 +23,10 @@ pub(crate) fn needed_time(
     measured: &Measurement,
     evaluate: impl Fn(&Record) -> Evaluation,
 ) -> Option<Duration> {
-    let LoadSpan { began, ended } = run.record.load?;
+    let LoadSpan { began, ended } = run.load?;
     let ended = ended?;
     let added = added(run, began, ended)?;
-    let has_plan = run.record.faults.iter().any(|f| f.is_planned());
+    let has_plan = run.faults.iter().any(|f| f.is_planned());
     // Faults on demand lengthen this phase wherever they are.
     let counts_demanded = when == When::Faulted && has_plan;
     let is_added =
@@ -65,24 +64,22 @@ pub(crate) fn needed_time(
 }
 
 /// Whether a fault on demand is active at this time, and no planned one.
-fn has_only_demanded_faults(run: &Run, at: Time) -> bool {
-    let active = || {
-        run.record.faults.iter().filter(|f| overlap::span(f).is_some_and(|span| span.contains(&at)))
-    };
+fn has_only_demanded_faults(record: &Record, at: Time) -> bool {
+    let active =
+        || record.faults.iter().filter(|f| overlap::span(f).is_some_and(|span| span.contains(&at)));
     active().any(|f| !f.is_planned()) && !active().any(|f| f.is_planned())
 }
 
 /// The intervals by which planned injections and heals, and the end, came later than the plan has them. `None`: no
 /// action changed any time.
-fn added(run: &Run, began: Time, end: Time) -> Option<Intervals> {
+fn added(record: &Record, began: Time, end: Time) -> Option<Intervals> {
     use ActionKind::{Hold, Inject, InjectNow, WaitEnded};
-    let mut kinds = run.actions.iter().map(|action| &action.kind);
+    let mut kinds = record.actions.iter().map(|action| &action.kind);
     if !kinds.any(|kind| matches!(kind, Hold | Inject { .. } | InjectNow { .. } | WaitEnded { .. }))
     {
         return None;
     }
-    let (planned, demanded): (Vec<_>, Vec<_>) =
-        run.record.faults.iter().partition(|f| f.is_planned());
+    let (planned, demanded): (Vec<_>, Vec<_>) = record.faults.iter().partition(|f| f.is_planned());
     let changes = planned.iter().flat_map(|fault| {
         [(&fault.injected, fault.planned_at), (&fault.healed, fault.planned_at + fault.planned_for)]
     });
@@ -101,15 +98,15 @@ fn added(run: &Run, began: Time, end: Time) -> Option<Intervals> {
         demanded.iter().filter_map(|fault| Some(fault.healed.as_ref()?.effective.since(last)));
     let on_demand =
         if planned.is_empty() { Duration::ZERO } else { heals.max().unwrap_or_default() };
-    all.push(end - held(run, last, end).max(on_demand)..end);
+    all.push(end - held(record, last, end).max(on_demand)..end);
     Some(all.into_iter().filter(|time| length(time) > SLACK).collect())
 }
 
 /// How long the plan was held between two times.
-pub(super) fn held(run: &Run, from: Time, to: Time) -> Duration {
-    let holds = run.actions.iter().filter(|action| action.kind == ActionKind::Hold);
+pub(super) fn held(record: &Record, from: Time, to: Time) -> Duration {
+    let holds = record.actions.iter().filter(|action| action.kind == ActionKind::Hold);
     let lengths = holds.map(|hold| {
-        let mut later = run.actions.iter().filter(|action| action.at >= hold.at);
+        let mut later = record.actions.iter().filter(|action| action.at >= hold.at);
         let next = later.find(|a| matches!(a.kind, ActionKind::Continue | ActionKind::Finish));
         next.map_or(to, |action| action.at.min(to)).since(hold.at.max(from))
     });

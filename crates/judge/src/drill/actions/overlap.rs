@@ -4,8 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use firedrill_record::history::action::ActionKind;
-use firedrill_record::history::run::Run;
-use firedrill_record::history::{FaultSpan, Time};
+use firedrill_record::history::{FaultSpan, Record, Time};
 
 /// When a fault was active.
 pub(super) fn span(fault: &FaultSpan) -> Option<Range<Time>> {
@@ -29,10 +28,12 @@ pub(super) fn is_lost(a: &FaultSpan, b: &FaultSpan) -> bool {
 }
 
 /// Each fault that a person started during an earlier one, against the plan, with that one and their overlap.
-pub(super) fn unplanned(run: &Run) -> impl Iterator<Item = (&FaultSpan, &FaultSpan, Duration)> {
-    let faults = &run.record.faults;
+pub(super) fn unplanned(
+    record: &Record,
+) -> impl Iterator<Item = (&FaultSpan, &FaultSpan, Duration)> {
+    let faults = &record.faults;
     let is_moved = |f: &&FaultSpan| {
-        run.actions.iter().any(|a| a.kind == ActionKind::InjectNow { fault: f.id })
+        record.actions.iter().any(|a| a.kind == ActionKind::InjectNow { fault: f.id })
     };
     faults.iter().filter(is_moved).flat_map(move |fault| {
         faults.iter().filter(move |other| other.id < fault.id).filter_map(move |other| {

@@ -31,7 +31,7 @@ fn judged(actions: &[(u64, ActionKind)]) -> Vec<Case> {
         healed: at.map(|at| change(at + 10)),
     };
     let faults = [(0, Some(10)), (1, Some(30)), (2, None)].map(fault).into();
-    let mut run = Run::from(Record { faults, ..Record::of_operations("register", vec![]) });
+    let mut run = Record { faults, ..Record::of_operations("register", vec![]) };
     run.hypotheses = (0..3).map(|id| (id, "nobody is logged out".into())).collect();
     let action =
         |(at, kind): &(u64, ActionKind)| Action::new(second(*at), Some("ops".into()), kind.clone());
@@ -88,7 +88,7 @@ fn outage(actions: &[(u64, ActionKind)], spec: Spec) -> Code {
             if is_down { Outcome::Fail("down".into()) } else { Outcome::Ok(Reply::Value(None)) };
         Operation::new(0, Call::Read { key: 0 }, at, Some(Time(at.0 + 1_000)), outcome)
     });
-    let mut run = Run::from(Record::of_operations("register", operations.collect()));
+    let mut run = Record::of_operations("register", operations.collect());
     let change = |at| {
         Some(Change {
             issued: second(at),
@@ -104,7 +104,7 @@ fn outage(actions: &[(u64, ActionKind)], spec: Spec) -> Code {
     let injected = change(10);
     let healed = change(12);
     let planned_at = Duration::from_secs(10);
-    run.record.faults.push(FaultSpan {
+    run.faults.push(FaultSpan {
         id: 0,
         fault,
         what,
@@ -115,8 +115,8 @@ fn outage(actions: &[(u64, ActionKind)], spec: Spec) -> Code {
         injected,
         healed,
     });
-    run.record.load = Some(LoadSpan { began: Time::ZERO, ended: Some(second(60)) });
-    run.record.header.workload.rate = "10/s".parse().unwrap();
+    run.load = Some(LoadSpan { began: Time::ZERO, ended: Some(second(60)) });
+    run.header.workload.rate = "10/s".parse().unwrap();
     run.actions =
         actions.iter().map(|(at, kind)| Action::new(second(*at), None, kind.clone())).collect();
     let check = RunCheck::Record(ScopedCheck::new(spec, Scope::All, None));
@@ -157,7 +157,7 @@ fn delayed(planned_at: u64, spec: &str) -> Code {
         record.samples.push(Sample { probe: "page".into(), at, returned: at, value });
     }
     record.faults.push(planned(0, planned_at, 50));
-    let mut run = Run::from(record);
+    let mut run = record;
     run.actions.push(Action::new(second(50), None, ActionKind::InjectNow { fault: 0 }));
     let check = ScopedCheck::new(serde_json::from_str(spec).unwrap(), Scope::All, None);
     let mut cases = judge_all(&run, &[RunCheck::Record(check)], Budget::default(), &|_| None).cases;
@@ -182,7 +182,7 @@ fn wait_dilutes_neither_probes_nor_percentiles() {
 #[test]
 fn drill_needs_its_faults_and_their_planned_overlap() {
     let has = |code, faults, kind| {
-        let mut run = Run::from(Record { faults, ..fixtures::record("register") });
+        let mut run = Record { faults, ..fixtures::record("register") };
         run.actions.push(Action::new(second(5), Some("ops".into()), kind));
         let check = RunCheck::Record(ScopedCheck::new(Spec::Linearizable, Scope::All, None));
         let cases = judge_all(&run, &[check], Budget::default(), &|_| None).cases;
@@ -225,13 +225,13 @@ fn merged_faults_and_faults_on_demand_dilute_no_share() {
         let mut record = fixtures::record("register");
         fixtures::whole(&mut record, 40e3);
         record.faults = vec![planned(0, 20, 20), second_fault];
-        let mut run = Run::from(record);
+        let mut run = record;
         run.actions.push(Action::new(second(5), None, ActionKind::InjectNow { fault: 1 }));
         let average = Average { when, share: Some(("availability_percent", Ratio::new(least))) };
         let finding =
             crate::judgement::judge_tests::met().with_figure("availability_percent", percent);
         dilution::needed_time(
-            Drill::of(&run, &crate::Analysis::new(&run.record)),
+            Drill::of(&run, &crate::Analysis::new(&run)),
             average,
             &finding,
             |_| finding.evaluation,
@@ -253,7 +253,7 @@ fn served(mut faults: Vec<FaultSpan>, action: ActionKind, kind: CaseKind) -> Opt
         let proof = Evidence { node: "n1".into(), measured: "m".into() };
         fault.healed.iter_mut().for_each(|heal| heal.evidence = vec![proof.clone()]);
     }
-    let mut run = Run::from(Record { faults, ..fixtures::record("register") });
+    let mut run = Record { faults, ..fixtures::record("register") };
     run.actions.push(Action::new(second(20), Some("firedrill".into()), action));
     let check = RunCheck::Record(ScopedCheck::new(Spec::Linearizable, Scope::All, None));
     let cases = judge_all(&run, &[check], Budget::default(), &|_| None).cases;
@@ -270,24 +270,16 @@ fn served_drill_needs_a_fault() {
 #[test]
 fn heal_after_the_service_is_back_cuts_nothing_short() {
     let loss = |healed_at, spec| {
-        let mut run = Run::from(crate::judgement::judge_tests::passing_record());
-        let down = run
-            .record
-            .operations
-            .iter_mut()
-            .filter(|o| (second(3)..second(4)).contains(&o.invoked));
+        let mut run = crate::judgement::judge_tests::passing_record();
+        let down =
+            run.operations.iter_mut().filter(|o| (second(3)..second(4)).contains(&o.invoked));
         down.for_each(|operation| operation.outcome = Outcome::Fail("down".into()));
-        let fault = &mut run.record.faults[0];
+        let fault = &mut run.faults[0];
         fault.healed = None;
         fault.planned_for = Duration::from_secs(30);
-        run.record.operations.retain(|operation| operation.invoked < second(healed_at));
+        run.operations.retain(|operation| operation.invoked < second(healed_at));
         let checks = [RunCheck::Record(ScopedCheck::new(spec, Scope::All, None))];
-        crate::judgement::early_end::loss_by_heal(
-            &run,
-            &run.record.faults[0],
-            &checks,
-            second(healed_at),
-        )
+        crate::judgement::early_end::loss_by_heal(&run, &run.faults[0], &checks, second(healed_at))
     };
     let recovery = || Spec::Recovery(spec::Recovery::within(Span::secs(10)));
     assert_eq!(loss(4, recovery()).as_deref(), Some(text::NOT_BACK));

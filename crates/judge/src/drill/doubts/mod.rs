@@ -82,7 +82,7 @@ impl Doubts<'_> {
         let run = self.drill.run;
         let average = self.check.average();
         // An average over a part of the drill says nothing about the whole.
-        let is_aborted = run.record.end.as_ref().is_some_and(|end| end.aborted.is_some());
+        let is_aborted = run.end.as_ref().is_some_and(|end| end.aborted.is_some());
         if is_aborted && average.is_some() {
             return Some((Code::TooShort, text::ABORTED.into()));
         }
@@ -126,7 +126,7 @@ impl Doubts<'_> {
 
     /// Returns the longest of the stalls that can have hidden a violation.
     fn hiding_stall(&self) -> Option<Duration> {
-        let whole = &self.drill.run.record;
+        let whole = &self.drill.run;
         let stalls = &self.stalls;
         if self.check.subject() == Subject::Service {
             let worst = saturation::worst_case(self.drill.analysis.load.as_ref()?, stalls)?;
@@ -155,7 +155,7 @@ impl Doubts<'_> {
 
     /// Why a violation may say nothing about the system.
     fn of_failure(&self) -> Option<Doubt> {
-        let whole = &self.drill.run.record;
+        let whole = &self.drill.run;
         if self.check.subject() == Subject::Service {
             if !whole.faults.is_empty() && Window::all(whole).next().is_none() {
                 return Some((Code::FaultNotInjected, text::NONE_INJECTED.into()));
@@ -209,7 +209,7 @@ impl Doubts<'_> {
         let long_stalls = self.stalls.iter().filter(|stall| length(stall) > run.tolerated_stall);
         let stalls: Intervals = long_stalls.into_iter().collect();
         let errors = run.calls.proxy_errors();
-        let clients = ClientDelays::from_record(&run.record);
+        let clients = ClientDelays::from_record(&run);
         let reason = if is_explained_by(&|record| saturation::without_stalls(record, &stalls)) {
             text::changed_drill(record, &stalls)
         } else if is_explained_by(&|record| proxy_errors::best_case(&errors, record)) {

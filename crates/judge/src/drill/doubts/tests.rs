@@ -8,11 +8,10 @@ use crate::judgement::judge_tests::passing_record;
 use crate::{Budget, RunCheck};
 use firedrill_record::history::calls::{CallFact, ProxyError};
 use firedrill_record::history::disks::{DiskFact, DiskObservation};
-use firedrill_record::history::run::Run;
 use firedrill_record::history::{DelaySource, Outcome};
 
 /// The runner stalls, and the operations that are due in `errors` fail. Times are in milliseconds.
-fn stalled(stall: Range<f64>, errors: Range<f64>) -> Run {
+fn stalled(stall: Range<f64>, errors: Range<f64>) -> Record {
     let mut record = passing_record();
     let from = ms(stall.start);
     let to = ms(stall.end);
@@ -25,13 +24,18 @@ fn stalled(stall: Range<f64>, errors: Range<f64>) -> Run {
             operation.outcome = Outcome::Fail("status 429".into());
         }
     }
-    record.samples.push(DelaySource::Runner.sample(from, to, to.since(from)));
+    record.add_fact(DelaySource::Runner.fact(from, to, to.since(from)));
     record.into()
 }
 
-fn code(run: &Run, check: &str) -> Code {
+fn code(record: &Record, check: &str) -> Code {
     let checks: [RunCheck; 1] = [serde_json::from_str(check).unwrap()];
-    crate::judge_all(run, &checks, Budget::default(), &|_| None).cases.pop().unwrap().finding.code
+    crate::judge_all(record, &checks, Budget::default(), &|_| None)
+        .cases
+        .pop()
+        .unwrap()
+        .finding
+        .code
 }
 
 #[test]
@@ -48,7 +52,7 @@ fn only_a_long_stall_between_successes_can_hide_slower_answers() {
 fn stall_that_ends_with_a_heal_hides_nothing_after_it() {
     let code = |stall| {
         let mut run = stalled(stall, 0.0..0.0);
-        run.record.faults = vec![kill(0, ms(3000.0), ms(7000.0))];
+        run.faults = vec![kill(0, ms(3000.0), ms(7000.0))];
         code(&run, r#"{"availability": {"at_least": "99%"}}"#)
     };
     assert_eq!([code(6500.0..7000.0), code(7000.0..7500.0)], [Code::Ok, Code::RunnerBusy]);
@@ -57,9 +61,9 @@ fn stall_that_ends_with_a_heal_hides_nothing_after_it() {
 #[test]
 fn many_short_stalls_leave_too_little_of_the_load() {
     let mut run = stalled(6000.0..6700.0, 0.0..0.0);
-    let other = stalled(8000.0..8700.0, 0.0..0.0).record;
-    run.record.operations[800..870].clone_from_slice(&other.operations[800..870]);
-    run.record.samples.extend(other.samples);
+    let other = stalled(8000.0..8700.0, 0.0..0.0);
+    run.operations[800..870].clone_from_slice(&other.operations[800..870]);
+    run.samples.extend(other.samples);
     assert_eq!(code(&run, r#"{"availability": {"at_least": "99%"}}"#), Code::RunnerBusy);
 }
 
@@ -67,7 +71,7 @@ fn many_short_stalls_leave_too_little_of_the_load() {
 fn data_needs_witnesses_for_most_of_each_fault() {
     let code = |stall, healed| {
         let mut run = stalled(stall, 0.0..0.0);
-        run.record.faults = vec![kill(0, ms(3000.0), ms(healed))];
+        run.faults = vec![kill(0, ms(3000.0), ms(healed))];
         code(&run, r#""linearizable""#)
     };
     let passes = Code::Ok;
@@ -99,7 +103,7 @@ fn errors_fail_unless_the_burst_after_a_stall_can_have_caused_them() {
 fn late_heal_prevents_a_verdict_unless_the_stall_is_tolerated() {
     let mut run = stalled(4400.0..5000.0, 3000.0..5600.0);
     let check = r#"{"recovery": {"within": "1s", "from": "heal"}}"#;
-    run.record.faults[0].planned_for = Duration::from_millis(1400);
+    run.faults[0].planned_for = Duration::from_millis(1400);
     assert_eq!(code(&run, check), Code::RunnerBusy);
     run.tolerated_stall = Duration::from_secs(1);
     assert_eq!(code(&run, check), Code::Ok);
@@ -122,7 +126,7 @@ fn error_of_a_proxy_excuses_only_the_operations_that_it_can_have_cost() {
 #[test]
 fn each_late_refusal_finds_its_operation_although_a_slower_one_began_earlier() {
     let mut run = stalled(0.0..0.0, 6995.0..7015.0);
-    let slow = run.record.operations.iter_mut().find(|o| !o.outcome.is_ok()).unwrap();
+    let slow = run.operations.iter_mut().find(|o| !o.outcome.is_ok()).unwrap();
     slow.returned = Some(ms(7210.0));
     let fact = |at| CallFact::ProxyError { at: ms(at), error: ProxyError::LateRefusal };
     run.calls.facts.extend([7011.0, 7200.0].map(|at| ("n1".into(), fact(at))));
@@ -132,8 +136,8 @@ fn each_late_refusal_finds_its_operation_although_a_slower_one_began_earlier() {
 #[test]
 fn cost_of_tracing_explains_only_as_much_as_it_can_have_caused() {
     let code = |latency: f64, cost_ms| {
-        let mut run = Run::from(passing_record());
-        let operations = run.record.operations.iter_mut();
+        let mut run = passing_record();
+        let operations = run.operations.iter_mut();
         for operation in operations.filter(|o| (ms(3100.0)..ms(4900.0)).contains(&o.invoked)) {
             operation.returned = Some(operation.invoked + Duration::from_secs_f64(latency / 1e3));
         }

@@ -8,9 +8,9 @@ use std::time::Duration;
 use self::usage::Usage;
 use crate::times::window::Window;
 use crate::{Case, CaseKind, Code, Finding};
-use firedrill_record::history::run::{NodeState, Run};
+use firedrill_record::history::run::NodeState;
 use firedrill_record::history::test_programs::{SuiteCase, SuiteResult, TestOutcome, TestProgram};
-use firedrill_record::history::{Change, FaultSpan};
+use firedrill_record::history::{Change, FaultSpan, Record};
 
 pub use text::describe;
 
@@ -21,14 +21,14 @@ const REPORT_DELAY: Duration = Duration::from_secs(1);
 
 /// One case for each program. If it ran in several nodes, the worst result counts. The cases of their own reports
 /// follow.
-pub(crate) fn cases(run: &Run) -> Vec<Case> {
+pub(crate) fn cases(record: &Record) -> Vec<Case> {
     let mut cases: Vec<Case> = vec![];
-    for program in &run.tests {
+    for program in &record.tests {
         let case = Case {
             name: format!("test {}", program.name),
             kind: CaseKind::Check,
             line: program.line,
-            finding: judge(run, program).about(program.label()),
+            finding: judge(record, program).about(program.label()),
             seconds: program.to.since(program.from).as_secs_f64(),
         };
         match cases.iter_mut().find(|other| other.name == case.name) {
@@ -38,20 +38,20 @@ pub(crate) fn cases(run: &Run) -> Vec<Case> {
         }
     }
     // If its tests overlap, the case of the program says why they have no result.
-    for program in run.tests.iter().filter(|program| !has_failed_with_overlap(program)) {
+    for program in record.tests.iter().filter(|program| !has_failed_with_overlap(program)) {
         cases.extend(program.cases.iter().map(|case| Case {
             name: program.label_of(case),
             kind: CaseKind::Check,
             line: program.line,
-            finding: judge_case(run, case).about(program.label_of(case)),
+            finding: judge_case(record, case).about(program.label_of(case)),
             seconds: case.duration.as_secs_f64(),
         }));
     }
     cases
 }
 
-fn judge_case(run: &Run, case: &SuiteCase) -> Finding {
-    let faults = faults_of_case(run, case);
+fn judge_case(record: &Record, case: &SuiteCase) -> Finding {
+    let faults = faults_of_case(record, case);
     match case.result {
         SuiteResult::Passed => Finding::pass(text::case_passed(faults.as_deref())),
         SuiteResult::Skipped => Finding::new(Code::NotApplicable, text::CASE_SKIPPED),
@@ -65,24 +65,24 @@ fn has_failed_with_overlap(program: &TestProgram) -> bool {
     program.refused_requests > 0 && program.outcome != TestOutcome::Exited(0)
 }
 
-fn judge(run: &Run, program: &TestProgram) -> Finding {
+fn judge(record: &Record, program: &TestProgram) -> Finding {
     if has_failed_with_overlap(program) {
         let summary = format!("{}; {}", text::refused(program), describe(program));
         return Finding::new(Code::TestsOverlap, summary);
     }
-    let faults = program.cases.iter().filter_map(|case| faults_of_case(run, case));
+    let faults = program.cases.iter().filter_map(|case| faults_of_case(record, case));
     let tested = faults.filter(|faults| !faults.is_empty()).count();
-    let mut finding = judge_exit(run, program);
+    let mut finding = judge_exit(record, program);
     finding.summary += &text::own_report(program, tested);
-    let spared = spared_cases(run, program);
-    if !spared.is_empty() && !is_mostly_spared(run, program) {
+    let spared = spared_cases(record, program);
+    if !spared.is_empty() && !is_mostly_spared(record, program) {
         finding.summary += &text::spared_cases(&spared);
     }
     finding
 }
 
 /// The passed cases that have met no fault, of a program that asks for faults.
-fn spared_cases<'a>(run: &Run, program: &'a TestProgram) -> Vec<&'a SuiteCase> {
+fn spared_cases<'a>(record: &Record, program: &'a TestProgram) -> Vec<&'a SuiteCase> {
     if program.fault_requests.is_none_or(|count| count == 0) {
         return vec![];
     }
@@ -90,28 +90,28 @@ fn spared_cases<'a>(run: &Run, program: &'a TestProgram) -> Vec<&'a SuiteCase> {
         .cases
         .iter()
         .filter(|case| case.result == SuiteResult::Passed)
-        .filter(|case| faults_of_case(run, case).is_some_and(|faults| faults.is_empty()))
+        .filter(|case| faults_of_case(record, case).is_some_and(|faults| faults.is_empty()))
         .collect()
 }
 
-fn is_mostly_spared(run: &Run, program: &TestProgram) -> bool {
+fn is_mostly_spared(record: &Record, program: &TestProgram) -> bool {
     let all = program.cases.iter().filter(|case| case.result != SuiteResult::Skipped).count();
-    2 * spared_cases(run, program).len() > all
+    2 * spared_cases(record, program).len() > all
 }
 
-fn judge_exit(run: &Run, program: &TestProgram) -> Finding {
+fn judge_exit(record: &Record, program: &TestProgram) -> Finding {
     let code = match program.outcome {
         TestOutcome::Exited(0) => {
-            return Finding::pass(text::passed(program, faults_met(run, program).len()));
+            return Finding::pass(text::passed(program, faults_met(record, program).len()));
         }
         TestOutcome::Exited(_) | TestOutcome::TimedOut => Code::TestFailed,
         TestOutcome::NotStarted(_) => Code::TestNotStarted,
         _ => Code::TestNotFinished,
     };
-    let finding = if let Some(fault) = fault_that_ended(run, program) {
+    let finding = if let Some(fault) = fault_that_ended(record, program) {
         Finding::new(Code::TestNotFinished, text::ended_by(program, fault)).during(Some(fault))
     } else if code == Code::TestFailed {
-        Finding::new(code, text::failed(&run.record, program))
+        Finding::new(code, text::failed(record, program))
     } else {
         Finding::new(code, describe(program))
     };
@@ -123,7 +123,7 @@ fn judge_exit(run: &Run, program: &TestProgram) -> Finding {
 }
 
 /// The fault that has ended a program together with the node in which it ran.
-fn fault_that_ended<'a>(run: &'a Run, program: &TestProgram) -> Option<&'a FaultSpan> {
+fn fault_that_ended<'a>(record: &'a Record, program: &TestProgram) -> Option<&'a FaultSpan> {
     let node = program.node.as_ref()?;
     let is_own_result = match program.outcome {
         TestOutcome::Exited(code) => !KILLED.contains(&code),
@@ -132,56 +132,56 @@ fn fault_that_ended<'a>(run: &'a Run, program: &TestProgram) -> Option<&'a Fault
     let is_cause = |window: &Window| {
         let is_active =
             window.injected.issued <= program.to && program.to - REPORT_DELAY <= window.end();
-        let mut changes = run.changes.iter().filter(|change| change.fault == window.fault.id);
+        let mut changes = record.changes.iter().filter(|change| change.fault == window.fault.id);
         let is_down = changes.any(|one| one.node == *node && one.state == Some(NodeState::Down));
         is_active && (is_down || !is_own_result && window.fault.nodes.contains(node))
     };
-    Window::all(&run.record).find(is_cause).map(|window| window.fault)
+    Window::all(record).find(is_cause).map(|window| window.fault)
 }
 
 /// The proven faults that were in effect while a program ran.
-fn faults_met<'a>(run: &'a Run, program: &TestProgram) -> Vec<Window<'a>> {
+fn faults_met<'a>(record: &'a Record, program: &TestProgram) -> Vec<Window<'a>> {
     let is_met = |window: &Window| {
         window.injected.unproven.is_none()
             && window.injected.effective < program.to
             && program.from < window.end()
     };
-    Window::all(&run.record).filter(is_met).collect()
+    Window::all(record).filter(is_met).collect()
 }
 
 /// The faults of a case's time, if that is known. A case may fail at the very start of an injection.
-fn faults_of_case<'a>(run: &'a Run, case: &SuiteCase) -> Option<Vec<Window<'a>>> {
+fn faults_of_case<'a>(record: &'a Record, case: &SuiteCase) -> Option<Vec<Window<'a>>> {
     let [from, to] = case.time?;
     let is_met = |window: &Window| {
         let Change { issued, effective, .. } = *window.injected;
         let start = if case.result == SuiteResult::Failed { issued } else { effective };
         start < to && from < window.end()
     };
-    Some(Window::all(&run.record).filter(is_met).collect())
+    Some(Window::all(record).filter(is_met).collect())
 }
 
 /// Whether a program has used the system during any fault. `None`: it has met none.
-fn usage_of(run: &Run, program: &TestProgram) -> Option<Usage> {
-    faults_met(run, program).iter().map(|fault| usage::during(run, program, fault)).max()
+fn usage_of(record: &Record, program: &TestProgram) -> Option<Usage> {
+    faults_met(record, program).iter().map(|fault| usage::during(record, program, fault)).max()
 }
 
 /// The programs that should have met a fault, and have this usage.
-fn with_usage(run: &Run, usage: Option<Usage>) -> Vec<&TestProgram> {
-    run.tests.iter().filter(|one| one.expects_faults && usage_of(run, one) == usage).collect()
+fn with_usage(record: &Record, usage: Option<Usage>) -> Vec<&TestProgram> {
+    record.tests.iter().filter(|one| one.expects_faults && usage_of(record, one) == usage).collect()
 }
 
 /// The doubt about a drill whose programs have all succeeded, and have not used the system during a fault.
-pub(crate) fn missing_fault(run: &Run) -> Option<Finding> {
-    let last_end = run.tests.iter().map(|program| program.to).max()?;
-    let has_succeeded = run.tests.iter().all(|one| one.outcome == TestOutcome::Exited(0));
-    let without_fault = with_usage(run, None).len();
-    let without_use = with_usage(run, Some(Usage::Unused)).len();
-    if !has_succeeded || without_fault + without_use < run.tests.len() {
+pub(crate) fn missing_fault(record: &Record) -> Option<Finding> {
+    let last_end = record.tests.iter().map(|program| program.to).max()?;
+    let has_succeeded = record.tests.iter().all(|one| one.outcome == TestOutcome::Exited(0));
+    let without_fault = with_usage(record, None).len();
+    let without_use = with_usage(record, Some(Usage::Unused)).len();
+    if !has_succeeded || without_fault + without_use < record.tests.len() {
         return None;
     }
     let summary = if without_use > 0 {
         text::NO_USE.into()
-    } else if run.tests.iter().all(|one| one.fault_requests == Some(0)) {
+    } else if record.tests.iter().all(|one| one.fault_requests == Some(0)) {
         text::NO_REQUEST.into()
     } else {
         text::no_fault(last_end)
@@ -190,7 +190,7 @@ pub(crate) fn missing_fault(run: &Run) -> Option<Finding> {
 }
 
 /// Names the programs of a passed drill that may have been spared by all faults.
-pub(crate) fn not_tested(run: &Run) -> Option<String> {
+pub(crate) fn not_tested(record: &Record) -> Option<String> {
     let sentences = [
         (None, text::without_fault as fn(&[&TestProgram]) -> String),
         (Some(Usage::Unused), text::without_use),
@@ -198,19 +198,19 @@ pub(crate) fn not_tested(run: &Run) -> Option<String> {
     ];
     let mut found = vec![];
     for (usage, sentence) in sentences {
-        let mut programs = with_usage(run, usage);
+        let mut programs = with_usage(record, usage);
         // A program that asks for faults says by itself that it is using the system.
         programs.retain(|one| usage != Some(Usage::Unknown) || one.fault_requests.is_none());
         if !programs.is_empty() {
             found.push(sentence(&programs));
         }
     }
-    for program in &run.tests {
+    for program in &record.tests {
         if program.refused_requests > 0 {
             found.push(format!("{}: {}", program.label(), text::refused(program)));
         }
-        if usage_of(run, program).is_some() && is_mostly_spared(run, program) {
-            found.push(text::mostly_spared(program, &spared_cases(run, program)));
+        if usage_of(record, program).is_some() && is_mostly_spared(record, program) {
+            found.push(text::mostly_spared(program, &spared_cases(record, program)));
         }
     }
     (!found.is_empty()).then(|| found.join("; "))
@@ -228,7 +228,7 @@ pub(crate) mod tests {
             program.outcome = outcome;
             program.to = ms(2e3);
             program.expects_faults = true;
-            let mut run = Run::from(record("requests"));
+            let mut run = record("requests");
             run.tests.push(program);
             missing_fault(&run).unwrap_or_else(|| cases(&run).remove(0).finding)
         };
@@ -242,8 +242,8 @@ pub(crate) mod tests {
     #[test]
     fn cases_without_a_fault_are_named_or_listed() {
         let with_spared = |count: usize| {
-            let mut run = Run::from(record("requests"));
-            run.record.faults.push(crate::fixtures::kill(0, ms(5e3), ms(6e3)));
+            let mut run = record("requests");
+            run.faults.push(crate::fixtures::kill(0, ms(5e3), ms(6e3)));
             let mut program = TestProgram::default();
             program.outcome = TestOutcome::Exited(0);
             program.to = ms(9e3);

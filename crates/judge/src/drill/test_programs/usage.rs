@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use crate::times::intervals::length;
 use crate::times::window::Window;
-use firedrill_record::history::run::{NodeState, Run};
+use firedrill_record::history::run::NodeState;
 use firedrill_record::history::test_programs::TestProgram;
 use firedrill_record::history::traffic::{Party, TrafficSample};
-use firedrill_record::history::{NodeEventKind, Time};
+use firedrill_record::history::{NodeEventKind, Record, Time};
 
 /// A request that was sent this long before a fault may still wait during it.
 const LEAD: Duration = Duration::from_secs(1);
@@ -26,13 +26,13 @@ pub(super) enum Usage {
     Used,
 }
 
-pub(super) fn during(run: &Run, program: &TestProgram, fault: &Window) -> Usage {
+pub(super) fn during(record: &Record, program: &TestProgram, fault: &Window) -> Usage {
     // A command may act on anything, such as the program's own files.
-    if program.node.is_some() || fault.fault.kind().is_command() || !shows_programs(run) {
+    if program.node.is_some() || fault.fault.kind().is_command() || !shows_programs(record) {
         return Usage::Unknown;
     }
     let time = fault.time();
-    let samples = run.traffic.around(program.from, program.to).0;
+    let samples = record.traffic.around(program.from, program.to).0;
     let of_programs = || samples.iter().filter(|sample| has_caller(sample, is_program));
     if of_programs().any(|sample| sample.from < time.end && sample.to > time.start - LEAD)
         && of_programs().any(|sample| sample.to > time.start)
@@ -47,41 +47,41 @@ pub(super) fn during(run: &Run, program: &TestProgram, fault: &Window) -> Usage 
         !within.any(|sample| has_caller(sample, |caller| caller.node().is_none()))
     };
     let returned_by = heal.effective + length(&time).clamp(RETURN_TIME[0], RETURN_TIME[1]);
-    let is_unused = if sees_attempts(run, fault) {
+    let is_unused = if sees_attempts(record, fault) {
         is_silent(time.start - LEAD, time.end)
     } else if program.to > returned_by {
         is_silent(program.from, returned_by)
     } else {
         // It has succeeded after the heal, and no attempt has ever reached a node.
-        let seen_from = heal.effective + unseen_after_heal(run, fault);
+        let seen_from = heal.effective + unseen_after_heal(record, fault);
         program.to >= seen_from && is_silent(program.from, program.to)
     };
     if is_unused { Usage::Unused } else { Usage::Unknown }
 }
 
 /// How long after its heal the traffic of a fault's nodes may be missing.
-fn unseen_after_heal(run: &Run, fault: &Window) -> Duration {
-    let has_agent = |node| run.record.header.layout().abilities_at(node).has_containers;
+fn unseen_after_heal(record: &Record, fault: &Window) -> Duration {
+    let has_agent = |node| record.header.layout().abilities_at(node).has_containers;
     if fault.fault.nodes.iter().any(has_agent) { AGENT_START } else { Duration::ZERO }
 }
 
 /// Whether the nodes of a fault still get each connection.
-fn sees_attempts(run: &Run, fault: &Window) -> bool {
-    let changes = run.changes.iter().filter(|change| change.fault == fault.fault.id);
+fn sees_attempts(record: &Record, fault: &Window) -> bool {
+    let changes = record.changes.iter().filter(|change| change.fault == fault.fault.id);
     let mut states = changes.filter_map(|change| change.state).peekable();
     states.peek().is_some() && states.all(|state| state == NodeState::Degraded)
 }
 
 /// Whether the traffic was measured, and firedrill had no clients of its own, which look the same.
-fn shows_programs(run: &Run) -> bool {
-    let mut events = run.record.nodes.iter().chain(run.groups.iter().flat_map(|one| &one.events));
-    let has_own_clients = run.record.header.workload.has_clients()
-        || run.record.probe_samples().next().is_some()
+fn shows_programs(record: &Record) -> bool {
+    let mut events = record.nodes.iter().chain(record.groups.iter().flat_map(|one| &one.events));
+    let has_own_clients = record.header.workload.has_clients()
+        || record.probe_samples().next().is_some()
         || events.any(|event| event.kind == NodeEventKind::Leads);
     let is_whole = |sample: &TrafficSample| {
         sample.reading.unmeasured.is_empty() && sample.reading.stopped.is_empty()
     };
-    !has_own_clients && run.traffic.samples.iter().any(is_whole)
+    !has_own_clients && record.traffic.samples.iter().any(is_whole)
 }
 
 fn is_program(caller: &Party) -> bool {
@@ -112,10 +112,10 @@ mod tests {
         end: f64,
         target: &str,
     ) -> Usage {
-        let mut run = Run::from(record("requests"));
-        run.record.header.workload.client = "none".into();
-        run.record.header.target = target.into();
-        run.record.faults.push(kill(0, ms(3500.0), ms(5500.0)));
+        let mut run = record("requests");
+        run.header.workload.client = "none".into();
+        run.header.target = target.into();
+        run.faults.push(kill(0, ms(3500.0), ms(5500.0)));
         run.changes.push(NodeChange::new(0, "n1".into(), Some(state), String::new()));
         for second in 0..20 {
             let mut reading = Reading::default();
@@ -127,7 +127,7 @@ mod tests {
         }
         let mut program = TestProgram::default();
         program.to = ms(end);
-        during(&run, &program, &Window::all(&run.record).next().unwrap())
+        during(&run, &program, &Window::all(&run).next().unwrap())
     }
 
     #[test]

@@ -13,8 +13,7 @@ use super::Facts;
 use super::measures::Expected;
 use crate::times::load::Point;
 use firedrill_record::history::calls::{DependencyCall, value_of};
-use firedrill_record::history::run::Run;
-use firedrill_record::history::{Operation, Time};
+use firedrill_record::history::{Operation, Record, Time};
 
 /// How long after the start of its operation a call may come, without counting as an irregularity. A service needs a
 /// moment to make its call.
@@ -74,13 +73,13 @@ fn delay(facts: &Facts, all: &[&Operation]) -> Duration {
 
 /// The kinds of operations in the steady state. A combination of kinds is a mask with one bit for each.
 struct Kinds<'a> {
-    run: &'a Run,
+    run: &'a Record,
     /// The first [`KINDS_MAX`] names, sorted.
     names: Vec<Cow<'a, str>>,
 }
 
 impl<'a> Kinds<'a> {
-    fn of(run: &'a Run, steady: &[&Operation]) -> Kinds<'a> {
+    fn of(run: &'a Record, steady: &[&Operation]) -> Kinds<'a> {
         let names: BTreeSet<_> = steady.iter().map(|one| run.operation_name(&one.call)).collect();
         Kinds { run, names: names.into_iter().take(KINDS_MAX).collect() }
     }

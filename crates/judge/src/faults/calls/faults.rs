@@ -3,8 +3,8 @@
 use super::text;
 use crate::times::window::Window;
 use crate::{Case, CaseKind, Code, Finding};
+use firedrill_record::history::Record;
 use firedrill_record::history::calls::DependencyCall;
-use firedrill_record::history::run::Run;
 use firedrill_record::inventory::NodeId;
 
 /// A fault `dependency` that was injected.
@@ -17,14 +17,14 @@ pub(super) struct CallFault<'a> {
 }
 
 impl<'a> CallFault<'a> {
-    pub fn all(run: &'a Run) -> Vec<CallFault<'a>> {
+    pub fn all(record: &'a Record) -> Vec<CallFault<'a>> {
         let fault = |window: Window<'a>| {
-            let (rule, to) = run.calls.rules.get(&window.fault.id)?;
-            let mut calls = run.calls.to(to);
+            let (rule, to) = record.calls.rules.get(&window.fault.id)?;
+            let mut calls = record.calls.to(to);
             calls.retain(|(_, call)| (window.injected.issued..=window.end()).contains(&call.at));
             Some(CallFault { window, to, rule: *rule, calls })
         };
-        Window::all(&run.record).filter_map(fault).collect()
+        Window::all(record).filter_map(fault).collect()
     }
 
     /// The calls that it has affected.
@@ -34,8 +34,8 @@ impl<'a> CallFault<'a> {
 }
 
 /// One case for each of these faults. The random faults of one entry need calls as a whole.
-pub(crate) fn cases(run: &Run) -> Vec<Case> {
-    let all = CallFault::all(run);
+pub(crate) fn cases(record: &Record) -> Vec<Case> {
+    let all = CallFault::all(record);
     let case = |one: &CallFault| {
         let fault = one.window.fault;
         let count = one.matched().count();
@@ -51,9 +51,9 @@ pub(crate) fn cases(run: &Run) -> Vec<Case> {
             skipped.map(|(node, call)| (Code::CallsUnreadable, text::unreadable(node, call)));
         let doubt = doubt.or_else(|| {
             (!has_met)
-                .then(|| (Code::NoCalls, text::unmatched(one.to, one.calls.len(), &run.calls)))
+                .then(|| (Code::NoCalls, text::unmatched(one.to, one.calls.len(), &record.calls)))
         });
-        let resets = run.calls.resets(one.to, one.window.injected.issued, one.window.end());
+        let resets = record.calls.resets(one.to, one.window.injected.issued, one.window.end());
         let (code, summary) = doubt.unwrap_or((Code::Ok, text::matched(one.to, count, resets)));
         Case {
             name: format!("fault {} {}: calls", fault.number(), fault.fault),

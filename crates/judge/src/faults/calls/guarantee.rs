@@ -26,8 +26,7 @@ fn writes<'a>(facts: &Facts<'a>) -> Vec<Write<'a>> {
             keys.extend(key);
         }
     }
-    let load =
-        facts.run.record.operations.iter().filter(|operation| operation.stage == Stage::Load);
+    let load = facts.run.operations.iter().filter(|operation| operation.stage == Stage::Load);
     let write = |operation: &'a Operation| {
         Some(Write {
             operation,
@@ -39,7 +38,7 @@ fn writes<'a>(facts: &Facts<'a>) -> Vec<Write<'a>> {
 
 /// When the call for an acknowledged write is due. A fault during the wait starts it again at its heal.
 fn deadline(facts: &Facts, acknowledged: Time) -> Time {
-    let record = &facts.run.record;
+    let record = &facts.run;
     let within = facts.check.within();
     let start = last_active(record, acknowledged)
         .map_or(acknowledged, |window| window.end().min(facts.ended));
@@ -113,7 +112,7 @@ fn hidden_duplicates(facts: &Facts, writes: &[Write]) -> Option<Doubt> {
 /// Whether the observation ended so soon after a fault or a write that a repetition may still have followed.
 fn has_ended_early(facts: &Facts, writes: &[Write]) -> bool {
     let needed = facts.check.observation(has_lost_answers(facts));
-    Window::all(&facts.run.record).any(|window| facts.ended.since(window.end()) < needed)
+    Window::all(&facts.run).any(|window| facts.ended.since(window.end()) < needed)
         || writes.iter().any(|write| facts.ended < write.operation.invoked + facts.check.within())
 }
 
@@ -219,7 +218,7 @@ pub(super) fn judge(facts: &Facts, guarantee: DeliveryGuarantee) -> Measurement 
         missing_witness(facts, acknowledged)
     };
 
-    let record = &facts.run.record;
+    let record = &facts.run;
     let examples = &violations[..violations.len().min(text::EXAMPLES_MAX)];
     let fault = examples.iter().find_map(|write| {
         let end = write.calls.last().map_or(facts.ended, |call| call.ended);

@@ -31,9 +31,9 @@ use crate::times::load::Load;
 use crate::times::window::Window;
 use crate::{Code, Measurement};
 pub(crate) use faults::cases;
-use firedrill_record::history::Time;
 use firedrill_record::history::calls::{DependencyCall, IdempotencyKey, Protocol};
-use firedrill_record::history::run::{NodeState, Run};
+use firedrill_record::history::run::NodeState;
+use firedrill_record::history::{Record, Time};
 use firedrill_record::quantity::{Rate, Span};
 
 /// The longest pause before a repetition that a drill waits for, unless `within` is longer. Many libraries cap their
@@ -134,7 +134,7 @@ const NAMELESS_MIN: Duration = Duration::from_secs(1);
 /// The calls to one dependency during a load.
 struct Facts<'a> {
     check: &'a CallsCheck,
-    run: &'a Run,
+    run: &'a Record,
     load: &'a Load<'a>,
     /// The HTTP requests, or else the connections, in the order of their starts.
     calls: Vec<&'a DependencyCall>,
@@ -225,7 +225,7 @@ impl<'a> Facts<'a> {
     /// that go on in that time show that it needs no lookup, or finds another node.
     fn doubt_of_names(&self) -> Option<Doubt> {
         let nodes = self.run.calls.named_nodes.get(&self.check.to)?;
-        for window in Window::all(&self.run.record) {
+        for window in Window::all(&self.run) {
             let mut changes = self.run.changes.iter().filter(|one| one.fault == window.fault.id);
             let is_down =
                 changes.any(|one| one.state == Some(NodeState::Down) && nodes.contains(&one.node));
@@ -240,23 +240,23 @@ impl<'a> Facts<'a> {
 }
 
 /// The calls of members that an autoscaler has added are not seen.
-fn added_members(run: &Run) -> Option<Doubt> {
+fn added_members(record: &Record) -> Option<Doubt> {
     let first_size = |group: &String| {
-        run.sizes.iter().find(|first| first.group == *group).map(|first| first.size.created)
+        record.sizes.iter().find(|first| first.group == *group).map(|first| first.size.created)
     };
     let grown =
-        run.sizes.iter().find(|sample| Some(sample.size.created) > first_size(&sample.group))?;
+        record.sizes.iter().find(|sample| Some(sample.size.created) > first_size(&sample.group))?;
     Some((Code::CallsMissed, text::grown(&grown.group)))
 }
 
 /// The connections to a dependency that has no HTTP, each as a call.
-fn connections(run: &Run, to: &str) -> Option<Vec<DependencyCall>> {
+fn connections(record: &Record, to: &str) -> Option<Vec<DependencyCall>> {
     let call = |at| {
         let mut call = DependencyCall::default();
         call.at = at;
         call
     };
-    Some(run.calls.connections(to)?.into_iter().map(call).collect())
+    Some(record.calls.connections(to)?.into_iter().map(call).collect())
 }
 
 /// The result of a count of violations. A doubt replaces the summary of a pass.
@@ -346,7 +346,7 @@ impl Requirement for CallsCheck {
             parts.push(guarantee::judge(&facts, guarantee));
         }
         if let Some(limit) = self.at_most
-            && !drill.run.record.faults.is_empty()
+            && !drill.run.faults.is_empty()
         {
             parts.push(judge_at_most(&facts, drill, limit));
         }

@@ -3,9 +3,9 @@
 use super::*;
 use crate::fixtures::{add, done, kill, ms, record, whole};
 use crate::{Budget, Finding, RunCheck};
-use firedrill_record::history::Call;
 use firedrill_record::history::calls::{Acceptance, Answer, CallFact};
 use firedrill_record::history::run::NodeChange;
+use firedrill_record::history::{Call, Record};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -13,12 +13,12 @@ const SECOND: Duration = Duration::from_secs(1);
 type Attempt = (f64, u16);
 
 /// Ten writes a second for 10 s. Those from 5 s to 6 s cause these calls, and the others one that succeeds.
-fn run(attempts: &[Attempt], change: impl Fn(&mut DependencyCall, f64)) -> Run {
-    let mut run = Run::from(record("set"));
+fn run(attempts: &[Attempt], change: impl Fn(&mut DependencyCall, f64)) -> Record {
+    let mut run = record("set");
     for element in 0..100 {
         let at = 100.0 * f64::from(element);
         let write = Call::Insert { key: 0, element: element.into() };
-        add(&mut run.record, 0, write, ms(at), ms(at + 1.0), done());
+        add(&mut run, 0, write, ms(at), ms(at + 1.0), done());
         for (delay, status) in if (50..60).contains(&element) { attempts } else { &[(0.0, 200)] } {
             let mut call = DependencyCall::default();
             call.to = "push".into();
@@ -33,17 +33,17 @@ fn run(attempts: &[Attempt], change: impl Fn(&mut DependencyCall, f64)) -> Run {
             run.calls.facts.push(("n1".into(), CallFact::Call(call)));
         }
     }
-    whole(&mut run.record, 1e4);
-    run.record.faults.push(kill(0, ms(5e3), ms(6e3)));
+    whole(&mut run, 1e4);
+    run.faults.push(kill(0, ms(5e3), ms(6e3)));
     run.calls.watches.insert("push".into(), None);
     run.calls.ended = Some(ms(2e4));
     run
 }
 
-fn judge(fields: &str, run: &Run) -> Finding {
+fn judge(fields: &str, record: &Record) -> Finding {
     let check = serde_json::from_str(&format!(r#"{{"calls": {{"to": "push", {fields}}}}}"#));
     let checks: [RunCheck; 1] = [check.unwrap()];
-    crate::judge_all(run, &checks, Budget::default(), &|_| None).cases.pop().unwrap().finding
+    crate::judge_all(record, &checks, Budget::default(), &|_| None).cases.pop().unwrap().finding
 }
 
 pub(crate) fn all() -> Vec<Finding> {
@@ -124,10 +124,9 @@ fn stall_before_a_fault_prevents_a_pass_unless_it_is_tolerated() {
     let mut run = run(&[(0.0, 200)], |_, _| ());
     let once = r#""guarantee": "exactly-once""#;
     assert_eq!(judge(once, &run).code, Code::Ok);
-    let resumed = run.record.faults[0].injected.as_ref().unwrap().issued;
+    let resumed = run.faults[0].injected.as_ref().unwrap().issued;
     let stopped = resumed - Duration::from_millis(600);
-    for late in run.record.operations.iter_mut().filter(|o| (stopped..resumed).contains(&o.invoked))
-    {
+    for late in run.operations.iter_mut().filter(|o| (stopped..resumed).contains(&o.invoked)) {
         late.invoked = resumed;
         late.returned = Some(resumed + Duration::from_millis(1));
     }
@@ -159,7 +158,7 @@ fn connections_count_where_there_is_no_http() {
     let mut run = pool(500, 1.0, true);
     assert!(judge(factor, &run).summary.contains("or give a rate"));
     // Without a pool, each operation opens a connection.
-    for operation in &run.record.operations {
+    for operation in &run.operations {
         let to = "push".into();
         let at = operation.invoked;
         run.calls.facts.push(("n1".into(), CallFact::Connection { to, at, has_data: true }));
@@ -170,7 +169,7 @@ fn connections_count_where_there_is_no_http() {
 #[test]
 fn failed_writes_are_counted_apart() {
     let mut run = run(&[(0.0, 200), (500.0, 200)], |_, _| ());
-    for operation in &mut run.record.operations[50..60] {
+    for operation in &mut run.operations[50..60] {
         operation.outcome = crate::fixtures::unknown();
     }
     let summary = judge(r#""guarantee": "exactly-once""#, &run).summary;
@@ -188,8 +187,8 @@ fn failed_writes_are_counted_apart() {
 #[test]
 fn no_pass_for_the_time_in_which_a_dependency_had_no_name() {
     let mut run = run(&[], |_, _| ());
-    run.record.faults = vec![kill(0, ms(4e3), ms(5.9e3))];
-    let node = run.record.faults[0].nodes[0].clone();
+    run.faults = vec![kill(0, ms(4e3), ms(5.9e3))];
+    let node = run.faults[0].nodes[0].clone();
     let state = Some(NodeState::Down);
     run.changes.push(NodeChange::new(0, node.clone(), state, String::new()));
     let limit = r#""at_most": "20/s""#;

@@ -10,8 +10,7 @@ mod usage;
 use crate::times::window::Window;
 use crate::{Case, CaseKind, Code, Finding};
 use firedrill_record::history::deploys::{DeployFact, DeployStep};
-use firedrill_record::history::run::Run;
-use firedrill_record::history::{FaultKind, FaultSpan, NodeEventKind, Time};
+use firedrill_record::history::{FaultKind, FaultSpan, NodeEventKind, Record, Time};
 use firedrill_record::inventory::NodeId;
 pub use phases::{Phase, phases};
 pub use steps::in_steps;
@@ -25,7 +24,7 @@ pub const VERSIONS_CASE_SUFFIX: &str = ": versions";
 /// A deploy that has made at least one step.
 #[derive(Debug, Clone)]
 pub struct Deploy<'a> {
-    run: &'a Run,
+    run: &'a Record,
     /// Its fault.
     pub fault: &'a FaultSpan,
     /// Its steps, in the order of their ends.
@@ -65,8 +64,8 @@ struct Failure<'a> {
 
 impl<'a> Deploy<'a> {
     /// All deploys of a run.
-    pub fn all(run: &'a Run) -> impl Iterator<Item = Deploy<'a>> {
-        let all = run.record.faults.iter().map(move |fault| {
+    pub fn all(run: &'a Record) -> impl Iterator<Item = Deploy<'a>> {
+        let all = run.faults.iter().map(move |fault| {
             let steps = run.deploys.iter().filter(|step| step.fault == fault.id).collect();
             Deploy { run, fault, steps }
         });
@@ -138,7 +137,7 @@ impl<'a> Deploy<'a> {
             .filter(|later| later.fact == deleted && later.from >= step.from)
             .map(|later| later.from)
             .fold(next, Time::min);
-        let ended = self.run.record.nodes.iter().find_map(|event| match &event.kind {
+        let ended = self.run.nodes.iter().find_map(|event| match &event.kind {
             NodeEventKind::Died(how)
                 if event.node == *node && (step.from..next).contains(&event.at) =>
             {
@@ -162,7 +161,7 @@ impl<'a> Deploy<'a> {
 
     /// The faults that can keep a correct version from running. Another deploy and a surge are normal operation.
     fn other_faults(&self) -> impl Iterator<Item = Window<'a>> {
-        Window::all(&self.run.record)
+        Window::all(&self.run)
             .filter(|other| !matches!(other.fault.kind(), FaultKind::Deploy | FaultKind::Surge))
     }
 
@@ -187,13 +186,13 @@ impl<'a> Deploy<'a> {
 }
 
 /// When the next replacement of a step's node starts.
-fn until(run: &Run, step: &DeployStep) -> Time {
-    let own = run.deploys.iter().filter(|other| other.node() == step.node());
+fn until(record: &Record, step: &DeployStep) -> Time {
+    let own = record.deploys.iter().filter(|other| other.node() == step.node());
     own.map(|other| other.from).filter(|at| *at > step.from).min().unwrap_or(Time(u64::MAX))
 }
 
 /// One case for each deploy.
-pub(crate) fn cases(run: &Run, has_checks: bool, has_deaths_check: bool) -> Vec<Case> {
+pub(crate) fn cases(record: &Record, has_checks: bool, has_deaths_check: bool) -> Vec<Case> {
     let case = |deploy: Deploy| {
         let fault = deploy.fault;
         let phases = phases(&deploy);
@@ -220,5 +219,5 @@ pub(crate) fn cases(run: &Run, has_checks: bool, has_deaths_check: bool) -> Vec<
             seconds: 0.0,
         }
     };
-    Deploy::all(run).map(case).collect()
+    Deploy::all(record).map(case).collect()
 }

@@ -26,7 +26,7 @@ pub struct Phase {
 
 /// The phases of a deploy in order. Empty if the run has no load.
 pub fn phases(deploy: &Deploy) -> Vec<Phase> {
-    let record = &deploy.run.record;
+    let record = &deploy.run;
     let (Some(load), Some(first)) = (Load::from_record(record), deploy.steps.first()) else {
         return vec![];
     };
@@ -61,7 +61,7 @@ pub fn phases(deploy: &Deploy) -> Vec<Phase> {
 
 /// Whether some nodes of the same group keep the old version.
 fn is_part_of_group(Deploy { run, fault, .. }: &Deploy) -> bool {
-    let header = &run.record.header;
+    let header = &run.header;
     let groups =
         run.groups.iter().filter(|group| fault.nodes.iter().all(|n| group.nodes.contains(n)));
     let all = (run.groups.is_empty() && header.layout().is_local())

@@ -5,13 +5,12 @@ use crate::spec::Since;
 use crate::times::analysis::Analysis;
 use crate::times::outages::{NOTICEABLE, Rule, Symptom};
 use firedrill_record::history::deploys::DeployStep;
-use firedrill_record::history::run::Run;
 use firedrill_record::history::{Change, FaultSpan, Record};
 
 /// Returns a record in which each further replacement is a fault with the number of its deploy, so that a recovery time
 /// includes no pause. The start of the rollback is the heal of those of the rollout. `record` is that of the run, or a
 /// part of it. A slow `command` starts when it takes effect. `None`: the record needs no change.
-pub fn in_steps(run: &Run, record: &Record, since: Since) -> Option<Record> {
+pub fn in_steps(run: &Record, record: &Record, since: Since) -> Option<Record> {
     let mut faults = record.faults.clone();
     if since == Since::Injection {
         for deploy in Deploy::all(run) {
@@ -89,7 +88,7 @@ fn start_commands_at_their_effect(faults: &mut [FaultSpan], record: &Record) {
 
 /// Returns a record in which a deploy without a rollback lasts until the end of the load, because the new version does.
 /// `None`: the record needs no change.
-pub(crate) fn without_end(run: &Run, record: &Record) -> Option<Record> {
+pub(crate) fn without_end(run: &Record, record: &Record) -> Option<Record> {
     let kept: Vec<_> =
         Deploy::all(run).filter(Deploy::is_kept).map(|deploy| deploy.fault.id).collect();
     if kept.is_empty() {

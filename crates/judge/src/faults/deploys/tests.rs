@@ -4,14 +4,15 @@ use super::*;
 use crate::fixtures::{add, done, kill, ms, record, whole};
 use firedrill_record::history::deliveries::{Entry, SubscriberEvent, Subscriptions};
 use firedrill_record::history::traffic::TrafficSample;
-use firedrill_record::history::{Call, NodeEvent, Outcome};
+use firedrill_record::history::{Call, NodeEvent, Outcome, Record};
+use std::sync::Arc;
 
 fn replaced(node: &str, is_same: bool) -> DeployFact {
     DeployFact::Replaced { node: node.into(), before: None, after: "app:2".into(), is_same }
 }
 
 /// Replaces n1 at 2 s and n2 at 4 s, and rolls both back at 6 s. `server` chooses the node of each of 100 operations.
-fn run(server: fn(usize) -> &'static str) -> Run {
+fn run(server: fn(usize) -> &'static str) -> Record {
     let mut record = record("set");
     for index in 0..100 {
         let at = 100.0 * index as f64;
@@ -30,7 +31,7 @@ fn run(server: fn(usize) -> &'static str) -> Run {
     record.header.target = "docker".into();
     let nodes = vec!["n1".into(), "n2".into()];
     record.faults.push(FaultSpan { fault: "deploy".into(), nodes, ..kill(0, ms(2e3), ms(6e3)) });
-    let mut run = Run::from(record);
+    let mut run = record;
     run.traffic.samples = (0..10)
         .map(|second| {
             TrafficSample::new(
@@ -53,20 +54,20 @@ fn run(server: fn(usize) -> &'static str) -> Run {
     run
 }
 
-fn balanced() -> Run {
+fn balanced() -> Record {
     run(|index| ["n1", "n2"][index % 2])
 }
 
-fn with_step(index: usize, fact: DeployFact) -> Run {
+fn with_step(index: usize, fact: DeployFact) -> Record {
     let mut run = balanced();
     run.deploys[index].fact = fact;
     run
 }
 
-fn with_death(at: f64) -> Run {
+fn with_death(at: f64) -> Record {
     let mut run = balanced();
     let kind = NodeEventKind::Died("exit code 1".into());
-    run.record.nodes.push(NodeEvent { at: ms(at), node: "n1".into(), kind });
+    run.nodes.push(NodeEvent { at: ms(at), node: "n1".into(), kind });
     run
 }
 
@@ -75,7 +76,7 @@ pub(crate) fn all() -> Vec<Finding> {
     let cause = "it ended (exit code 1); the end of its log:\n  bad file".to_string();
     let not_ready = || DeployFact::NotReady { node: "n1".into(), cause: cause.clone() };
     let mut overlapped = with_step(0, not_ready());
-    overlapped.record.faults.push(kill(1, ms(1e3), ms(3e3)));
+    overlapped.faults.push(kill(1, ms(1e3), ms(3e3)));
     let all = [
         balanced(),
         run(|_| "n2"),
@@ -135,7 +136,7 @@ fn errors_belong_to_the_phase_of_their_start() {
 fn deaths_after_another_fault_or_with_their_own_check_are_not_charged_to_the_version() {
     let mut run = with_death(5e3);
     assert_eq!(cases(&run, true, true)[0].finding.code, Code::Ok);
-    run.record.faults.push(kill(1, ms(4.5e3), ms(4.6e3)));
+    run.faults.push(kill(1, ms(4.5e3), ms(4.6e3)));
     assert_eq!(cases(&run, true, false)[0].finding.code, Code::Ok);
 }
 
@@ -150,7 +151,7 @@ fn version_is_the_same_only_if_no_node_has_changed() {
 #[test]
 fn node_that_answers_only_with_errors_is_not_in_use() {
     let mut run = balanced();
-    for operation in run.record.operations[21..60].iter_mut() {
+    for operation in run.operations[21..60].iter_mut() {
         operation.outcome = Outcome::Fail("500".into());
     }
     assert_eq!(cases(&run, true, false)[0].finding.code, Code::VersionUnused);
@@ -174,7 +175,7 @@ fn version_that_accepts_no_subscriber_is_not_tested_by_publishers() {
     let subscribed = |at| (ms(at), SubscriberEvent::Subscribed { node: Some("n1".into()) });
     for (times, code) in [([0.0, 7e3, 8e3], Code::VersionUnused), ([0.0, 3e3, 8e3], Code::Ok)] {
         all.subscribers[0].events = times.map(subscribed).into();
-        run.subscriptions = Some(all.clone());
+        run.subscriptions = Some(Arc::new(all.clone()));
         assert_eq!(cases(&run, true, false)[0].finding.code, code);
     }
 }

@@ -8,9 +8,8 @@ use super::{Deploy, Requirement, text, until};
 use crate::traffic::busy_at_times;
 use firedrill_record::history::deliveries::SubscriberEvent;
 use firedrill_record::history::deploys::{DeployFact, DeployStep};
-use firedrill_record::history::run::Run;
 use firedrill_record::history::traffic::{Party, Route};
-use firedrill_record::history::{NodeEventKind, Operation, Stage, Time};
+use firedrill_record::history::{NodeEventKind, Operation, Record, Stage, Time};
 use firedrill_record::inventory::NodeId;
 
 /// The last part of a node's time in one version, in which it must still be in use. Until then, a load balancer may
@@ -32,19 +31,19 @@ enum Use {
 /// A node, and the time in which it ran one version.
 type Term<'a> = (&'a NodeId, Range<Time>);
 
-fn use_of(run: &Run, (node, time): &Term) -> Use {
-    let operations = &run.record.operations;
+fn use_of(record: &Record, (node, time): &Term) -> Use {
+    let operations = &record.operations;
     let later = &operations[operations.partition_point(|o| o.invoked < time.start)..];
     let mut sent =
         later.iter().take_while(|o| o.invoked < time.end).filter(|o| o.stage == Stage::Load);
-    let period = run.traffic.within(time.start, time.end);
+    let period = record.traffic.within(time.start, time.end);
     let is_own = |o: &Operation| o.node.as_ref() == Some(node);
     // Clients that choose the node themselves send health checks to one that has failed.
     let is_direct = operations.iter().any(|o| o.stage == Stage::Load && is_own(o));
     let is_load = |route: &&Route| {
         route.peer_of(node).is_some_and(|peer| !is_direct || *peer != Party::Clients)
     };
-    let is_busy = || busy_at_times(run, period).iter().any(is_load);
+    let is_busy = || busy_at_times(record, period).iter().any(is_load);
     if sent.clone().any(|o| is_own(o) && o.outcome.is_ok()) || is_busy() {
         return Use::Used;
     }
@@ -52,7 +51,7 @@ fn use_of(run: &Run, (node, time): &Term) -> Use {
         return Use::Unused;
     }
     // A time without a whole sample is too short, if the node is measured otherwise.
-    if period.measures(node) || period.0.is_empty() && run.traffic.all().measures(node) {
+    if period.measures(node) || period.0.is_empty() && record.traffic.all().measures(node) {
         return Use::Unused;
     }
     if sent.next().is_none() && !operations.is_empty() {
@@ -62,14 +61,14 @@ fn use_of(run: &Run, (node, time): &Term) -> Use {
 }
 
 /// When the node of a step ran the version that the step gave it.
-fn term<'a>(run: &Run, step: &'a DeployStep) -> Option<Term<'a>> {
+fn term<'a>(record: &Record, step: &'a DeployStep) -> Option<Term<'a>> {
     let node = step.node()?;
-    let mut events = run.record.nodes.iter().filter(|e| e.node == *node && e.at >= step.from);
+    let mut events = record.nodes.iter().filter(|e| e.node == *node && e.at >= step.from);
     let from = match step.fact {
         DeployFact::Replaced { .. } => step.to,
         _ => events.find(|event| event.kind == NodeEventKind::Ready)?.at,
     };
-    Some((node, from..until(run, step)))
+    Some((node, from..until(record, step)))
 }
 
 /// The requirements that apply to a deploy, each with what the record shows of it.
@@ -108,12 +107,12 @@ fn uses<'a>(deploy: &Deploy<'a>) -> Vec<(Requirement<'a>, Use)> {
 }
 
 /// The most use that any of these nodes had in the part of its term that lies within `time`.
-fn most_use(run: &Run, terms: &[Term], time: &Range<Time>) -> Use {
+fn most_use(record: &Record, terms: &[Term], time: &Range<Time>) -> Use {
     let mut most = Use::Unused;
     for (node, term) in terms {
         let part = term.start.max(time.start)..term.end.min(time.end);
         if !part.is_empty() {
-            most = most.max(use_of(run, &(*node, part)));
+            most = most.max(use_of(record, &(*node, part)));
         }
     }
     most
@@ -129,9 +128,9 @@ fn paused_time(deploy: &Deploy) -> Option<Range<Time>> {
 }
 
 /// Whether one of these nodes has accepted a subscriber in its time. That may be just before it counts as ready.
-fn has_subscription(run: &Run, terms: &[Term]) -> bool {
+fn has_subscription(record: &Record, terms: &[Term]) -> bool {
     let subscribers =
-        run.subscriptions.iter().flat_map(|all| all.subscribers.iter().chain(&all.additional));
+        record.subscriptions.iter().flat_map(|all| all.subscribers.iter().chain(&all.additional));
     subscribers.flat_map(|subscriber| &subscriber.events).any(|(at, event)| {
         let SubscriberEvent::Subscribed { node: Some(name) } = event else { return false };
         terms.iter().any(|(node, time)| {
@@ -148,7 +147,7 @@ fn last_uses<'a>(deploy: &Deploy<'a>) -> Vec<(Requirement<'a>, Use)> {
     let run = deploy.run;
     let start = deploy.steps.first().map_or(Time::ZERO, |step| step.from);
     let was_used = |node| use_of(run, &(node, start - LAST_PART..start)) == Use::Used;
-    if run.record.header.layout().is_orchestrated(&deploy.fault.nodes)
+    if run.header.layout().is_orchestrated(&deploy.fault.nodes)
         || !deploy.fault.nodes.iter().all(was_used)
     {
         return vec![];
@@ -168,7 +167,7 @@ fn last_uses<'a>(deploy: &Deploy<'a>) -> Vec<(Requirement<'a>, Use)> {
 /// The last part of a term before the end of the load, and before any other fault. `None`: such a fault leaves less
 /// than [`LAST_PART`] of the term.
 fn last_part(deploy: &Deploy, term: &Range<Time>) -> Option<Range<Time>> {
-    let load_end = deploy.run.record.load.and_then(|load| load.ended).unwrap_or(Time::ZERO);
+    let load_end = deploy.run.load.and_then(|load| load.ended).unwrap_or(Time::ZERO);
     let mut end = term.end.min(load_end);
     let first_other_fault = deploy
         .other_faults()
@@ -205,7 +204,6 @@ fn failed_requests<'a>(deploy: &Deploy<'a>, requirement: Requirement) -> Vec<&'a
     let terms: Vec<_> = terms.filter(|(node, _)| only.is_none_or(|only| only == *node)).collect();
     let sent: Vec<_> = deploy
         .run
-        .record
         .operations
         .iter()
         .filter(|o| {
@@ -218,8 +216,8 @@ fn failed_requests<'a>(deploy: &Deploy<'a>, requirement: Requirement) -> Vec<&'a
 }
 
 /// The replaced nodes whose use the record does not show.
-pub(crate) fn unmeasured_nodes(run: &Run) -> BTreeSet<&NodeId> {
-    let unknown = Deploy::all(run)
+pub(crate) fn unmeasured_nodes(record: &Record) -> BTreeSet<&NodeId> {
+    let unknown = Deploy::all(record)
         .filter(|deploy| uses(deploy).iter().any(|(_, used)| *used == Use::Unknown));
     unknown.flat_map(|deploy| &deploy.fault.nodes).collect()
 }

@@ -12,8 +12,9 @@ use crate::drill::doubts::decide;
 use crate::times::window::Window;
 use crate::{Case, CaseKind, Code, Finding, Scope, ScopedCheck, Spec, Verdict, legend};
 use firedrill_record::history::disks::DiskFact;
-use firedrill_record::history::run::Run;
-use firedrill_record::history::{FaultSpan, Key, NodeEventKind, Operation, Outcome, Stage, Time};
+use firedrill_record::history::{
+    FaultSpan, Key, NodeEventKind, Operation, Outcome, Record, Stage, Time,
+};
 use firedrill_record::inventory::NodeId;
 
 /// The end of the names of these cases.
@@ -22,17 +23,22 @@ pub const DISKS_CASE_SUFFIX: &str = ": disks";
 /// The facts of one fault.
 type Facts<'a> = [(&'a NodeId, &'a DiskFact)];
 
-fn facts<'a>(run: &'a Run, fault: &FaultSpan) -> Vec<(&'a NodeId, &'a DiskFact)> {
-    run.disks.iter().filter(|one| one.fault == fault.id).map(|one| (&one.node, &one.fact)).collect()
+fn facts<'a>(record: &'a Record, fault: &FaultSpan) -> Vec<(&'a NodeId, &'a DiskFact)> {
+    record
+        .disks
+        .iter()
+        .filter(|one| one.fault == fault.id)
+        .map(|one| (&one.node, &one.fact))
+        .collect()
 }
 
 /// One case for each of these faults that was injected. `checks_data`: a check judges what the system has stored.
-pub(crate) fn cases(run: &Run, checks_data: bool) -> Vec<Case> {
+pub(crate) fn cases(record: &Record, checks_data: bool) -> Vec<Case> {
     let case = |fault: &FaultSpan| {
-        let facts = facts(run, fault);
-        let mut finding = judge(run, &facts, checks_data)?;
+        let facts = facts(record, fault);
+        let mut finding = judge(record, &facts, checks_data)?;
         if finding.verdict != Verdict::Fail
-            && let Some(failure) = unreadable(run, fault)
+            && let Some(failure) = unreadable(record, fault)
         {
             finding = failure;
         }
@@ -45,11 +51,11 @@ pub(crate) fn cases(run: &Run, checks_data: bool) -> Vec<Case> {
             seconds: 0.0,
         })
     };
-    run.record.faults.iter().filter_map(case).collect()
+    record.faults.iter().filter_map(case).collect()
 }
 
 /// `None`: the fault did not get far enough, which its other cases say.
-fn judge(run: &Run, facts: &Facts, checks_data: bool) -> Option<Finding> {
+fn judge(record: &Record, facts: &Facts, checks_data: bool) -> Option<Finding> {
     let mut lost = None::<Vec<_>>;
     let mut syncs = None;
     let mut damaged = vec![];
@@ -73,7 +79,7 @@ fn judge(run: &Run, facts: &Facts, checks_data: bool) -> Option<Finding> {
     }
     if !damaged.is_empty() {
         return Some(
-            wrong_replica(run, &damaged).unwrap_or_else(|| Finding::pass(text::damaged(facts))),
+            wrong_replica(record, &damaged).unwrap_or_else(|| Finding::pass(text::damaged(facts))),
         );
     }
     // A power loss also tests the service of nodes that store nothing.
@@ -106,8 +112,7 @@ fn judge(run: &Run, facts: &Facts, checks_data: bool) -> Option<Finding> {
 }
 
 /// Finds data that only errors answered at the end, while the same node or system answered other operations.
-fn unreadable(run: &Run, fault: &FaultSpan) -> Option<Finding> {
-    let record = &run.record;
+fn unreadable(record: &Record, fault: &FaultSpan) -> Option<Finding> {
     let healed = fault.healed.as_ref()?.effective;
     if record.end.as_ref()?.aborted.is_some() {
         return None;
@@ -173,36 +178,37 @@ fn has_answered(operations: &[&Operation], replica: Option<&NodeId>, since: Time
 
 /// Compares the replicas of damaged nodes with the system's answers, also if the scenario has no `convergence`. Another
 /// node may have answered all other reads.
-fn wrong_replica(run: &Run, damaged: &[&NodeId]) -> Option<Finding> {
-    let mut run = run.clone();
+fn wrong_replica(record: &Record, damaged: &[&NodeId]) -> Option<Finding> {
+    let mut record = record.clone();
     let is_damaged = |node: &Option<NodeId>| node.as_ref().is_some_and(|n| damaged.contains(&n));
-    run.record.operations.retain(|read| read.stage != Stage::Replica || is_damaged(&read.node));
+    record.operations.retain(|read| read.stage != Stage::Replica || is_damaged(&read.node));
     let check = ScopedCheck::new(Spec::Convergence, Scope::All, None);
-    let finding = decide(&check, Drill::of(&run, &crate::Analysis::new(&run.record)));
+    let finding = decide(&check, Drill::of(&record, &crate::Analysis::new(&record)));
     (finding.verdict == Verdict::Fail).then_some(finding)
 }
 
 /// Whether a power loss came right after a write, and so tested whether that was synced.
-pub(crate) fn tests_syncs(run: &Run, fault: &FaultSpan) -> Option<bool> {
-    facts(run, fault).into_iter().find_map(|(_, fact)| match fact {
+pub(crate) fn tests_syncs(record: &Record, fault: &FaultSpan) -> Option<bool> {
+    facts(record, fault).into_iter().find_map(|(_, fact)| match fact {
         DiskFact::Lost { follows_write, .. } => Some(*follows_write),
         _ => None,
     })
 }
 
 /// Whether writes succeeded while syncs failed, and no power loss came during that time.
-pub(crate) fn hides_failed_syncs(run: &Run) -> bool {
-    for window in Window::all(&run.record).filter(|window| fails_syncs(run, window.fault)) {
+pub(crate) fn hides_failed_syncs(record: &Record) -> bool {
+    for window in Window::all(record).filter(|window| fails_syncs(record, window.fault)) {
         let end = window.fault.healed.as_ref().map_or(window.end(), |heal| heal.issued);
         let time = window.injected.effective..end;
-        let has_acknowledged_write = run.record.operations.iter().any(|o| {
+        let has_acknowledged_write = record.operations.iter().any(|o| {
             o.outcome.is_ok()
                 && !o.call.is_read()
                 && time.contains(&o.invoked)
                 && o.returned.is_some_and(|at| time.contains(&at))
         });
-        let has_power_loss = Window::all(&run.record)
-            .any(|other| time.contains(&other.injected.issued) && is_power_loss(run, other.fault));
+        let has_power_loss = Window::all(record).any(|other| {
+            time.contains(&other.injected.issued) && is_power_loss(record, other.fault)
+        });
         if has_acknowledged_write && !has_power_loss {
             return true;
         }
@@ -210,17 +216,19 @@ pub(crate) fn hides_failed_syncs(run: &Run) -> bool {
     false
 }
 
-fn fails_syncs(run: &Run, fault: &FaultSpan) -> bool {
-    facts(run, fault).iter().any(|(_, fact)| matches!(fact, DiskFact::Syncs { failed: true, .. }))
+fn fails_syncs(record: &Record, fault: &FaultSpan) -> bool {
+    facts(record, fault)
+        .iter()
+        .any(|(_, fact)| matches!(fact, DiskFact::Syncs { failed: true, .. }))
 }
 
-fn is_power_loss(run: &Run, fault: &FaultSpan) -> bool {
-    facts(run, fault).iter().any(|(_, fact)| matches!(fact, DiskFact::Lost { .. }))
+fn is_power_loss(record: &Record, fault: &FaultSpan) -> bool {
+    facts(record, fault).iter().any(|(_, fact)| matches!(fact, DiskFact::Lost { .. }))
 }
 
 /// The nodes that have used asynchronous I/O while an agent held back their syncs.
-pub(crate) fn nodes_with_async_io(run: &Run) -> Vec<&NodeId> {
-    run.disks.iter().filter(|one| has_async_io(&one.fact)).map(|one| &one.node).collect()
+pub(crate) fn nodes_with_async_io(record: &Record) -> Vec<&NodeId> {
+    record.disks.iter().filter(|one| has_async_io(&one.fact)).map(|one| &one.node).collect()
 }
 
 fn has_async_io(fact: &DiskFact) -> bool {
@@ -229,29 +237,29 @@ fn has_async_io(fact: &DiskFact) -> bool {
 
 /// The damaged nodes that run again, and whose data no client has read. `is_checked`: a check judges what the clients
 /// read at the end.
-pub(crate) fn unread_nodes(run: &Run, is_checked: bool) -> Vec<&NodeId> {
+pub(crate) fn unread_nodes(record: &Record, is_checked: bool) -> Vec<&NodeId> {
     let has = |node: &NodeId, test: fn(&DiskFact) -> bool| {
-        run.disks.iter().any(|one| one.node == *node && test(&one.fact))
+        record.disks.iter().any(|one| one.node == *node && test(&one.fact))
     };
     let is_compared = |node: &NodeId| {
-        let mut reads = run.record.operations.iter().filter(|read| read.stage == Stage::Replica);
+        let mut reads = record.operations.iter().filter(|read| read.stage == Stage::Replica);
         reads.any(|read| read.node.as_ref() == Some(node) && read.outcome.is_ok())
     };
     let is_unread = |node: &&NodeId| {
-        let is_read = is_compared(node) || is_checked && answers_at_end(run, node);
+        let is_read = is_compared(node) || is_checked && answers_at_end(record, node);
         has(node, |fact| matches!(fact, DiskFact::Damaged { .. }))
             && !has(node, |fact| matches!(fact, DiskFact::Down { .. }))
             && !is_read
     };
-    run.record.header.inventory.ids().filter(is_unread).collect()
+    record.header.inventory.ids().filter(is_unread).collect()
 }
 
 /// Whether a node is alone in its group, or is the last one that has led it.
-fn answers_at_end(run: &Run, node: &NodeId) -> bool {
-    let groups = run.groups.iter().filter(|group| group.nodes.contains(node));
+fn answers_at_end(record: &Record, node: &NodeId) -> bool {
+    let groups = record.groups.iter().filter(|group| group.nodes.contains(node));
     let group = groups.map(|group| group.nodes.clone()).min_by_key(Vec::len);
-    let peers = group.unwrap_or_else(|| run.record.header.inventory.ids().cloned().collect());
-    let mut leaders = run.record.nodes.iter().filter(|event| event.kind == NodeEventKind::Leads);
+    let peers = group.unwrap_or_else(|| record.header.inventory.ids().cloned().collect());
+    let mut leaders = record.nodes.iter().filter(|event| event.kind == NodeEventKind::Leads);
     peers.len() == 1
         || leaders.rfind(|event| peers.contains(&event.node)).is_some_and(|last| last.node == *node)
 }

@@ -3,28 +3,28 @@
 use super::*;
 use crate::fixtures::{add, done, kill, ms, record, whole};
 use firedrill_record::history::disks::{DamageKind, DiskObservation};
-use firedrill_record::history::{Call, NodeEvent, Outcome, Reply};
+use firedrill_record::history::{Call, NodeEvent, Outcome, Record, Reply};
 use firedrill_record::inventory::{Inventory, Node};
 
 /// A run of two nodes with one write, and a fault with these facts about n1.
-fn run(facts: &[DiskFact]) -> Run {
+fn run(facts: &[DiskFact]) -> Record {
     let mut record = record("set");
     let node = |id: &str| Node { id: id.into(), zone: "a".into(), endpoints: Default::default() };
     record.header.inventory = Inventory::new(vec![node("n1"), node("n2")]);
     add(&mut record, 0, Call::Insert { key: 0, element: 1 }, ms(1e3), ms(2e3), done());
     whole(&mut record, 1e4);
     record.faults.push(kill(0, ms(5e3), ms(6e3)));
-    let mut run = Run::from(record);
+    let mut run = record;
     run.disks.extend(facts.iter().map(|fact| DiskObservation::new(0, "n1".into(), fact.clone())));
     run
 }
 
-fn read(run: &mut Run, stage: Stage, elements: &[i64]) {
+fn read(record: &mut Record, stage: Stage, elements: &[i64]) {
     let reply = Outcome::Ok(Reply::Values(elements.into()));
-    let at = run.record.operations.len();
+    let at = record.operations.len();
     let from = 11e3 + 10.0 * at as f64;
-    add(&mut run.record, 1, Call::Elements { key: 0 }, ms(from), ms(from + 1.0), reply);
-    let read = &mut run.record.operations[at];
+    add(record, 1, Call::Elements { key: 0 }, ms(from), ms(from + 1.0), reply);
+    let read = &mut record.operations[at];
     read.stage = stage;
     read.node = (stage == Stage::Replica).then(|| "n1".into());
 }
@@ -37,8 +37,8 @@ fn with_unreadable_key(has_other_answer: bool) -> Finding {
     let mut run = run(&[damaged()]);
     for at in [11e3, 11.1e3] {
         let error = Outcome::Fail("database disk image is malformed".into());
-        add(&mut run.record, 1, Call::Elements { key: 1 }, ms(at), ms(at + 1.0), error);
-        run.record.operations.last_mut().unwrap().stage = Stage::Final;
+        add(&mut run, 1, Call::Elements { key: 1 }, ms(at), ms(at + 1.0), error);
+        run.operations.last_mut().unwrap().stage = Stage::Final;
     }
     if has_other_answer {
         read(&mut run, Stage::Final, &[1]);
@@ -110,7 +110,7 @@ fn damaged_node_is_unread_unless_it_leads_at_the_end() {
     assert_eq!(unread_nodes(&run, true).len(), 1);
     for (node, unread) in [("n1", 0), ("n2", 1)] {
         let kind = NodeEventKind::Leads;
-        run.record.nodes.push(NodeEvent { at: ms(7e3), node: node.into(), kind });
+        run.nodes.push(NodeEvent { at: ms(7e3), node: node.into(), kind });
         assert_eq!((unread_nodes(&run, true).len(), unread_nodes(&run, false).len()), (unread, 1));
     }
 }

@@ -15,23 +15,23 @@ use crate::times::load::Load;
 use crate::times::window::Window;
 use crate::{Case, CaseKind, Code, Finding};
 use firedrill_record::history::cluster::{ClusterFact, LostPod};
-use firedrill_record::history::run::Run;
-use firedrill_record::history::{FaultSpan, NodeEventKind, Noticed, Time};
+use firedrill_record::history::{FaultSpan, NodeEventKind, Noticed, Record, Time};
 use firedrill_record::inventory::NodeId;
 
 fn facts<'a>(
-    run: &'a Run,
+    record: &'a Record,
     fault: &FaultSpan,
 ) -> impl Iterator<Item = (&'a NodeId, &'a ClusterFact)> {
     let id = fault.id;
-    run.cluster.iter().filter(move |one| one.fault == id).map(|one| (&one.node, &one.fact))
+    record.cluster.iter().filter(move |one| one.fault == id).map(|one| (&one.node, &one.fact))
 }
 
 /// One case for each fault that has shown a defect of its pods, or has spared them too much for a verdict.
-pub(crate) fn cases(run: &Run) -> Vec<Case> {
+pub(crate) fn cases(record: &Record) -> Vec<Case> {
     let case = |window: Window| {
         let fault = window.fault;
-        let findings = facts(run, fault).filter_map(|(node, fact)| judge(run, window, node, fact));
+        let findings =
+            facts(record, fault).filter_map(|(node, fact)| judge(record, window, node, fact));
         // The first of the worst ones.
         let finding = findings.min_by_key(|finding| Reverse(finding.verdict))?;
         Some(Case {
@@ -42,13 +42,13 @@ pub(crate) fn cases(run: &Run) -> Vec<Case> {
             seconds: 0.0,
         })
     };
-    Window::all(&run.record).filter_map(case).collect()
+    Window::all(record).filter_map(case).collect()
 }
 
-fn judge(run: &Run, window: Window, node: &NodeId, fact: &ClusterFact) -> Option<Finding> {
+fn judge(record: &Record, window: Window, node: &NodeId, fact: &ClusterFact) -> Option<Finding> {
     let finding = match fact {
         // A budget does right to refuse while another fault keeps pods down.
-        ClusterFact::DrainBlocked(reason) if !is_injected_during_other_fault(run, window) => {
+        ClusterFact::DrainBlocked(reason) if !is_injected_during_other_fault(record, window) => {
             Finding::new(Code::DrainBlocked, text::drain_blocked(node, reason))
         }
         ClusterFact::CrashLoop(state) => {
@@ -65,25 +65,25 @@ fn judge(run: &Run, window: Window, node: &NodeId, fact: &ClusterFact) -> Option
 }
 
 /// Whether another fault had victims at the end of this one's injection.
-fn is_injected_during_other_fault(run: &Run, window: Window) -> bool {
-    let mut others = Window::all(&run.record).filter(|other| other.fault.id != window.fault.id);
+fn is_injected_during_other_fault(record: &Record, window: Window) -> bool {
+    let mut others = Window::all(record).filter(|other| other.fault.id != window.fault.id);
     others.any(|other| {
         !other.fault.nodes.is_empty() && other.time().contains(&window.injected.effective)
     })
 }
 
 /// Adds the cluster's delay to a failure of the service, if that explains it.
-pub(crate) fn explain_delay(run: &Run, analysis: &Analysis, finding: &mut Finding) {
-    if run.cluster.is_empty() {
+pub(crate) fn explain_delay(record: &Record, analysis: &Analysis, finding: &mut Finding) {
+    if record.cluster.is_empty() {
         return;
     }
     let Some(load) = &analysis.load else { return };
-    let mut windows = Window::all(&run.record);
+    let mut windows = Window::all(record);
     let explanation = windows.find_map(|window| {
         if finding.fault.is_some_and(|id| id != window.fault.id) {
             return None;
         }
-        delay(run, load, window)
+        delay(record, load, window)
     });
     if let Some(explanation) = explanation {
         finding.summary += &explanation;
@@ -92,8 +92,8 @@ pub(crate) fn explain_delay(run: &Run, analysis: &Analysis, finding: &mut Findin
 
 /// Describes how the cluster's delay explains the errors after the loss of a machine: the service waited for the
 /// replacement of its last pod, or for the cluster to notice the loss. `None`: neither explains them.
-fn delay(run: &Run, load: &Load, window: Window) -> Option<String> {
-    let lost: Vec<(&NodeId, &LostPod)> = facts(run, window.fault)
+fn delay(record: &Record, load: &Load, window: Window) -> Option<String> {
+    let lost: Vec<(&NodeId, &LostPod)> = facts(record, window.fault)
         .filter_map(|(node, fact)| match fact {
             ClusterFact::MachineLost(pod) => Some((node, pod)),
             _ => None,
@@ -109,7 +109,7 @@ fn delay(run: &Run, load: &Load, window: Window) -> Option<String> {
         if lost_replicas < pod.replicas {
             continue;
         }
-        let ready_at = first_notice(run, node, Noticed::Ready, start..heal).unwrap_or(heal);
+        let ready_at = first_notice(record, node, Noticed::Ready, start..heal).unwrap_or(heal);
         if has_errors(load, just_before(ready_at), ready_at) {
             return Some(text::waits_for_replacement(pod));
         }
@@ -117,7 +117,7 @@ fn delay(run: &Run, load: &Load, window: Window) -> Option<String> {
 
     let noticed_at = lost
         .iter()
-        .map(|(node, _)| first_notice(run, node, Noticed::NotReady, start..heal).unwrap_or(heal))
+        .map(|(node, _)| first_notice(record, node, Noticed::NotReady, start..heal).unwrap_or(heal))
         .max()?;
     if !has_errors(load, just_before(noticed_at), noticed_at) {
         return None;
@@ -138,9 +138,14 @@ fn has_errors(load: &Load, from: Time, to: Time) -> bool {
 }
 
 /// When the cluster first noticed this state of a node within `time`.
-fn first_notice(run: &Run, node: &NodeId, noticed: Noticed, time: Range<Time>) -> Option<Time> {
+fn first_notice(
+    record: &Record,
+    node: &NodeId,
+    noticed: Noticed,
+    time: Range<Time>,
+) -> Option<Time> {
     let kind = NodeEventKind::Noticed(noticed);
-    run.record
+    record
         .nodes
         .iter()
         .find(|event| time.contains(&event.at) && event.node == *node && event.kind == kind)
@@ -148,8 +153,8 @@ fn first_notice(run: &Run, node: &NodeId, noticed: Noticed, time: Range<Time>) -
 }
 
 /// Says why the losses of machines were milder than real ones. `checks_data`: a check would notice a lost write.
-pub(crate) fn not_imitated(run: &Run, checks_data: bool) -> Option<String> {
-    run.cluster.iter().find_map(|one| match &one.fact {
+pub(crate) fn not_imitated(record: &Record, checks_data: bool) -> Option<String> {
+    record.cluster.iter().find_map(|one| match &one.fact {
         ClusterFact::NotImitated(reason) => Some(text::not_imitated(&one.node, reason)),
         ClusterFact::NotReadyEarly { after, grace_period } => {
             Some(text::not_ready_early(&one.node, *after, *grace_period))
@@ -161,8 +166,8 @@ pub(crate) fn not_imitated(run: &Run, checks_data: bool) -> Option<String> {
 }
 
 /// Names what the drains have left on their machines.
-pub(crate) fn spared_by_drains(run: &Run) -> Option<String> {
-    let spared: BTreeSet<_> = run
+pub(crate) fn spared_by_drains(record: &Record) -> Option<String> {
+    let spared: BTreeSet<_> = record
         .cluster
         .iter()
         .filter_map(|one| match &one.fact {

@@ -4,11 +4,11 @@ use super::*;
 use crate::fixtures::{add, done, kill, ms, record, whole};
 use crate::{Budget, RunCheck, Scope, ScopedCheck, Spec, judge_all, spec};
 use firedrill_record::history::cluster::ClusterObservation;
-use firedrill_record::history::{Call, NodeEvent, Outcome, Sample};
+use firedrill_record::history::{Call, Fact, FaultMark, NodeEvent, Outcome, Record};
 use firedrill_record::quantity::Span;
 
 /// A run of 60 s on Kubernetes that kills n1 from 5 s to 45 s. Each third operation fails from then until this second.
-fn run(errors_until: u32, facts: &[ClusterFact]) -> Run {
+fn run(errors_until: u32, facts: &[ClusterFact]) -> Record {
     let mut record = record("set");
     record.header.target = "kubernetes".into();
     record.header.workload.rate = firedrill_record::quantity::Rate::per_second_of(10.0).unwrap();
@@ -23,7 +23,7 @@ fn run(errors_until: u32, facts: &[ClusterFact]) -> Run {
     record.faults.push(kill(0, ms(5e3), ms(45e3)));
     let kind = NodeEventKind::Noticed(Noticed::NotReady);
     record.nodes.push(NodeEvent { at: ms(19e3), node: "n1".into(), kind });
-    let mut run = Run::from(record);
+    let mut run = record;
     run.cluster
         .extend(facts.iter().map(|fact| ClusterObservation::new(0, "n1".into(), fact.clone())));
     run
@@ -35,20 +35,20 @@ fn lost(replicas: usize, toleration: Option<u64>) -> ClusterFact {
 }
 
 /// Like [`run`], with a probe that makes n1 not ready at 9 s, which is 10 s too soon.
-fn run_with_early_probe(errors_until: u32) -> Run {
+fn run_with_early_probe(errors_until: u32) -> Record {
     let fact = ClusterFact::NotReadyEarly { after: Span::secs(4), grace_period: Span::secs(14) };
     let mut run = run(errors_until, &[lost(3, None), fact]);
-    run.record.nodes[0].at = ms(9e3);
+    run.nodes[0].at = ms(9e3);
     run
 }
 
-fn recovery(run: &Run, within: u64) -> Finding {
-    check(run, Spec::Recovery(spec::Recovery::within(Span::secs(within))))
+fn recovery(record: &Record, within: u64) -> Finding {
+    check(record, Spec::Recovery(spec::Recovery::within(Span::secs(within))))
 }
 
-fn check(run: &Run, spec: Spec) -> Finding {
+fn check(record: &Record, spec: Spec) -> Finding {
     let check = RunCheck::Record(ScopedCheck::new(spec, Scope::All, None));
-    judge_all(run, &[check], Budget::default(), &|_| None).cases.pop().unwrap().finding
+    judge_all(record, &[check], Budget::default(), &|_| None).cases.pop().unwrap().finding
 }
 
 pub(crate) fn all() -> Vec<Finding> {
@@ -103,7 +103,7 @@ fn early_probe_does_not_matter_for_the_systems_own_failover() {
 #[test]
 fn missing_time_ends_with_the_fault() {
     let mut run = run_with_early_probe(10);
-    run.record.faults[0] = kill(0, ms(5e3), ms(12e3));
+    run.faults[0] = kill(0, ms(5e3), ms(12e3));
     assert_eq!([7, 10].map(|within| recovery(&run, within).code), [Code::LossTooMild, Code::Ok]);
 }
 
@@ -136,18 +136,18 @@ fn failure_names_the_delay_that_explains_it() {
 fn heal_of_a_pod_that_was_kept_down_is_help() {
     let mut run = run(45, &[]);
     assert_eq!(recovery(&run, 50).code, Code::Ok, "a controller has replaced it");
-    run.record.samples.push(Sample::of_pods_kept_down(0, ms(5e3)));
+    run.add_fact(Fact::Fault(0, FaultMark::KeepsPodsDown, ms(5e3)));
     assert_eq!(recovery(&run, 50).code, Code::EndedByHeal);
-    assert_eq!(run.record.probe_samples().count(), 0);
+    assert_eq!(run.probe_samples().count(), 0);
 }
 
 #[test]
 fn heal_of_an_oom_kill_is_no_help() {
     let mut run = run(45, &[]);
-    run.record.faults[0].fault = "memory-stress".into();
+    run.faults[0].fault = "memory-stress".into();
     assert_eq!(recovery(&run, 50).code, Code::EndedByHeal, "the heal has freed the memory");
     let kind = NodeEventKind::Ended("signal 9 (OOMKilled)".into());
-    run.record.nodes.insert(0, NodeEvent { at: ms(5e3), node: "n1".into(), kind });
+    run.nodes.insert(0, NodeEvent { at: ms(5e3), node: "n1".into(), kind });
     assert_eq!(recovery(&run, 50).code, Code::Ok, "the kubelet restarts the container");
 }
 
@@ -155,7 +155,7 @@ fn heal_of_an_oom_kill_is_no_help() {
 fn blocked_drain_fails_unless_another_fault_keeps_pods_down() {
     let mut run = run(0, &[ClusterFact::DrainBlocked("the budget".into())]);
     assert_eq!(cases(&run)[0].finding.code, Code::DrainBlocked);
-    run.record.faults.push(kill(1, ms(4e3), ms(9e3)));
+    run.faults.push(kill(1, ms(4e3), ms(9e3)));
     assert!(cases(&run).is_empty());
 }
 
@@ -182,8 +182,8 @@ fn time_in_which_a_drain_waits_for_a_budget_is_no_outage() {
         ("kill", 0, Code::TooUncertain),
     ] {
         let mut run = run(errors_until, &[]);
-        run.record.faults[0].fault = fault.into();
-        run.record.faults[0].injected.as_mut().unwrap().effective = ms(16e3);
+        run.faults[0].fault = fault.into();
+        run.faults[0].injected.as_mut().unwrap().effective = ms(16e3);
         assert_eq!(recovery(&run, 5).code, code, "{fault}, {errors_until}");
     }
 }

@@ -10,7 +10,7 @@ use serde::Deserialize;
 use crate::claims::claim::{Claim, combine};
 use crate::claims::requirement::{Drill, Requirement};
 use crate::{Case, CaseKind, Code, Finding, Measurement};
-use firedrill_record::history::run::Run;
+use firedrill_record::history::Record;
 use firedrill_record::history::runbook::{Phase, Primaries, StepRecord, StepState};
 use firedrill_record::quantity::Span;
 pub use text::{describe_primaries, describe_state, describe_step};
@@ -38,8 +38,8 @@ impl Requirement for OnePrimaryCheck {
         true
     }
 
-    fn why_not_applicable(&self, run: &Run) -> Option<&'static str> {
-        if run.runbooks.primaries.is_empty() { Some(text::NO_PRIMARY) } else { None }
+    fn why_not_applicable(&self, record: &Record) -> Option<&'static str> {
+        if record.runbooks.primaries.is_empty() { Some(text::NO_PRIMARY) } else { None }
     }
 
     fn measure(&self, Drill { run, .. }: Drill) -> Measurement {
@@ -61,23 +61,23 @@ impl Requirement for OnePrimaryCheck {
     }
 }
 
-pub(crate) fn cases(run: &Run) -> impl Iterator<Item = Case> {
-    let steps = &run.runbooks.steps;
+pub(crate) fn cases(record: &Record) -> impl Iterator<Item = Case> {
+    let steps = &record.runbooks.steps;
     // A runbook that leads back must leave one primary at once, and does not need the check `one-primary`.
     let is_led_back =
         steps.iter().any(|step| step.phase != Phase::Failover && step.state == StepState::Done);
-    let primaries = run.runbooks.primaries.iter().filter(move |_| is_led_back);
-    steps.iter().map(|step| step_case(run, step)).chain(primaries.map(primaries_case))
+    let primaries = record.runbooks.primaries.iter().filter(move |_| is_led_back);
+    steps.iter().map(|step| step_case(record, step)).chain(primaries.map(primaries_case))
 }
 
-fn step_case(run: &Run, step: &StepRecord) -> Case {
+fn step_case(record: &Record, step: &StepRecord) -> Case {
     let code = match step.state {
         StepState::Done => Code::Ok,
         StepState::Failed(_) => Code::RunbookFailed,
         // The case of its fault, or that of the drill's end, says why.
         _ => Code::NotApplicable,
     };
-    let fault = run.record.faults.iter().find(|fault| fault.id == step.fault);
+    let fault = record.faults.iter().find(|fault| fault.id == step.fault);
     let finding =
         Finding::new(code, describe_step(step)).during(fault).with_evidence(text::evidence(step));
     let seconds = step.from.zip(step.to).map_or(0.0, |(from, to)| to.since(from).as_secs_f64());
@@ -106,14 +106,15 @@ fn primaries_case(primaries: &Primaries) -> Case {
 
 /// Returns a run in which each heal lasts until the end of its failback, because only then is the system whole again.
 /// `None`: it needs no change.
-pub(crate) fn through_failbacks(run: &Run) -> Option<Run> {
-    run.record.faults.iter().find_map(|fault| run.runbooks.failback_end(fault.id))?;
-    let mut run = run.clone();
-    for fault in &mut run.record.faults {
-        if let Some((heal, end)) = fault.healed.as_mut().zip(run.runbooks.failback_end(fault.id)) {
+pub(crate) fn through_failbacks(record: &Record) -> Option<Record> {
+    record.faults.iter().find_map(|fault| record.runbooks.failback_end(fault.id))?;
+    let mut record = record.clone();
+    for fault in &mut record.faults {
+        if let Some((heal, end)) = fault.healed.as_mut().zip(record.runbooks.failback_end(fault.id))
+        {
             heal.effective = end;
             heal.measured = end;
         }
     }
-    Some(run)
+    Some(record)
 }

@@ -3,10 +3,10 @@
 use super::*;
 use crate::fixtures::{add, done, kill, ms, put, record, unknown, whole};
 use crate::{Budget, judge_all};
-use firedrill_record::history::{Call, Outcome, Reply, Stage};
+use firedrill_record::history::{Call, Outcome, Record, Reply, Stage};
 
 /// A minute of inserts, with a fault from 10 s to 20 s. Each element is its time in ms, and takes `latency`.
-fn drill(latency: f64, fails: impl Fn(f64) -> bool, is_lost: impl Fn(i64) -> bool) -> Run {
+fn drill(latency: f64, fails: impl Fn(f64) -> bool, is_lost: impl Fn(i64) -> bool) -> Record {
     let mut record = record("set");
     whole(&mut record, 60e3);
     record.faults.push(kill(0, ms(10e3), ms(20e3)));
@@ -25,12 +25,12 @@ fn drill(latency: f64, fails: impl Fn(f64) -> bool, is_lost: impl Fn(i64) -> boo
     }
     let kept = Outcome::Ok(Reply::Values(elements.filter(|element| !is_lost(*element)).collect()));
     put(&mut record, 0, Stage::Final, Call::Elements { key: 0 }, ms(65e3), Some(ms(66e3)), kept);
-    Run::from(record)
+    record
 }
 
-fn judge(run: &Run, check: &str) -> Finding {
+fn judge(record: &Record, check: &str) -> Finding {
     let checks = [serde_json::from_str(check).unwrap()];
-    judge_all(run, &checks, Budget::default(), &|_| None).cases.pop().unwrap().finding
+    judge_all(record, &checks, Budget::default(), &|_| None).cases.pop().unwrap().finding
 }
 
 fn step(phase: Phase, state: StepState, [from, to]: [f64; 2]) -> StepRecord {
@@ -42,14 +42,14 @@ fn step(phase: Phase, state: StepState, [from, to]: [f64; 2]) -> StepRecord {
 }
 
 /// The writes from 12 s to 14 s are lost.
-fn loss(change: fn(&mut Run)) -> Finding {
+fn loss(change: fn(&mut Record)) -> Finding {
     let mut run = drill(2.0, |_| false, |element| (12_000..14_000).contains(&element));
     change(&mut run);
     judge(&run, r#"{"data-loss": {"at_most": "5s"}}"#)
 }
 
 pub(crate) fn all() -> Vec<Finding> {
-    let mut run = Run::from(record("set"));
+    let mut run = record("set");
     let states = [StepState::Done, StepState::Failed("no quorum".into()), StepState::Planned];
     run.runbooks.steps = states.map(|state| step(Phase::Failback, state, [0.0, 2e3])).into();
     run.runbooks
@@ -78,14 +78,14 @@ fn loss_in_the_failback_has_arisen_after_its_writes() {
     let mut run = drill(2.0, |_| false, |element| (12_000..14_000).contains(&element));
     run.runbooks.out_of_reach = [0].into();
     let finding = judge(&run, r#"{"data-loss": {"at_most": "5s"}}"#);
-    let blame = crate::blame::Blame::of(&run, &crate::Analysis::new(&run.record), None, &finding);
+    let blame = crate::blame::Blame::of(&run, &crate::Analysis::new(&run), None, &finding);
     assert_eq!((finding.code, blame.periods.len()), (Code::LostInFailback, 1));
     assert!(blame.periods[0][0] > ms(13_900.0), "{:?}", blame.periods);
 }
 
 #[test]
 fn limit_covers_the_writes_of_an_old_primary_until_its_fence() {
-    fn fence(run: &mut Run, at: f64) {
+    fn fence(run: &mut Record, at: f64) {
         let mut step = step(Phase::Failover, StepState::Done, [at; 2]);
         step.fenced = vec!["n1".into()];
         run.runbooks.steps.push(step);
@@ -114,7 +114,7 @@ fn each_outage_of_the_way_back_has_its_own_limit() {
             |at| outages.iter().any(|(from, to)| (*from..*to).contains(&at)),
             |_| false,
         );
-        let code = |run: &Run| judge(run, r#"{"recovery": {"within": "5s"}}"#).code;
+        let code = |run: &Record| judge(run, r#"{"recovery": {"within": "5s"}}"#).code;
         let automatic = code(&run);
         run.runbooks.steps.push(step(Phase::Failback, StepState::Done, [20e3, 45e3]));
         assert_eq!([automatic, code(&run)], expected, "{outages:?}");

@@ -20,7 +20,6 @@ use crate::claims::requirement::{Drill, Requirement, Subject};
 use crate::claims::return_time::{Period, Seen};
 use crate::drill::doubts::decide;
 use crate::{Code, Finding, Measurement};
-use firedrill_record::history::run::Run;
 use firedrill_record::history::scaling::{ALL_NODES, GroupSize, Obstacle, SizeSample};
 use firedrill_record::history::{FaultKind, RateCurve, Record, Time};
 use firedrill_record::quantity::Span;
@@ -92,16 +91,17 @@ impl ScalingCheck {
     }
 
     /// Judges a run.
-    pub fn check(&self, run: &Run) -> Finding {
-        decide(self, Drill::of(run, &crate::Analysis::new(&run.record)))
+    pub fn check(&self, record: &Record) -> Finding {
+        decide(self, Drill::of(record, &crate::Analysis::new(record)))
     }
 
-    fn judge(&self, Run { record, sizes, .. }: &Run) -> Measurement {
+    fn judge(&self, record: &Record) -> Measurement {
         let curve = record.planned_rate();
         let Some(demand) = Demand::find(curve.as_ref(), record.faults.iter()) else {
             return Measurement::new(Code::Undecided, text::NO_DEMAND);
         };
-        let Some(course) = self.course(sizes, demand).filter(|course| !course.samples.is_empty())
+        let Some(course) =
+            self.course(&record.sizes, demand).filter(|course| !course.samples.is_empty())
         else {
             return Measurement::new(Code::Undecided, text::not_observed(self));
         };

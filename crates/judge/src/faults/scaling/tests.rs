@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::fixtures::{put, unknown, whole};
-use firedrill_record::history::{Call, Sample, SampleValue, Stage};
+use firedrill_record::history::{Call, Stage};
 
 fn at(seconds: u64) -> Time {
     Time::after_start(Duration::from_secs(seconds))
@@ -16,14 +16,9 @@ fn curve(corners: &[(u64, f64)]) -> Option<RateCurve> {
 const PEAK: [(u64, f64); 5] = [(0, 100.0), (30, 100.0), (50, 1e3), (170, 1e3), (190, 100.0)];
 
 /// A run with a sample each second. `changes`: from which second it has these desired, scheduled and ready nodes.
-fn run(changes: &[(u64, [u32; 3])], end: u64) -> Run {
-    let mut run = Run::from(Record::of_operations("requests", vec![]));
-    run.record.samples.extend(PEAK.map(|(time, rate)| Sample {
-        probe: RateCurve::CORNER.into(),
-        at: at(time),
-        returned: at(time),
-        value: SampleValue::Number(rate),
-    }));
+fn run(changes: &[(u64, [u32; 3])], end: u64) -> Record {
+    let mut run = Record::of_operations("requests", vec![]);
+    run.rate_corners.extend(PEAK.map(|(time, rate)| (at(time), rate)));
     run.sizes.extend((1..=end).map(|second| {
         let [desired, scheduled, ready] =
             changes.iter().rfind(|(from, _)| *from <= second).map_or([2; 3], |change| change.1);
@@ -177,10 +172,10 @@ fn own_pods_in_the_quota_or_a_final_outage_give_no_verdict() {
     let mut limited = run(&[(60, [4, 3, 3])], 130);
     limited.sizes[100].size.obstacles.push((Obstacle::SharedQuota, "pods=5".into()));
     let mut down = run(&IN_TIME, 230);
-    whole(&mut down.record, 230e3);
+    whole(&mut down, 230e3);
     for second in 220..229 {
         put(
-            &mut down.record,
+            &mut down,
             0,
             Stage::Load,
             Call::Elements { key: 0 },

@@ -12,7 +12,7 @@ use crate::{Code, Finding, RunCheck, Verdict};
 /// Judges a drill by a default check.
 pub(super) fn decide(check: &RunCheck, drill: Drill) -> Finding {
     let (requirement, _) = check.requirement_and_line();
-    if requirement.needs_fault() && drill.run.record.faults.is_empty() {
+    if requirement.needs_fault() && drill.run.faults.is_empty() {
         return Finding::new(Code::NotApplicable, text::NO_FAULT);
     }
     if let Some(reason) = requirement.why_not_applicable(drill.run) {
@@ -45,7 +45,7 @@ mod tests {
     use crate::judgement::judge_tests::passing_record;
     use crate::judgement::not_tested::{self, NotTestedCode};
     use crate::{Analysis, Budget, Code, Judgement, RunCheck, Verdict, judge_all};
-    use firedrill_record::history::run::Run;
+    use firedrill_record::history::Record;
     use firedrill_record::history::{Call, Stage};
 
     fn checks(own: &[&str]) -> Vec<RunCheck> {
@@ -57,7 +57,7 @@ mod tests {
     const OWN: [&str; 1] = [r#"{"availability": {"at_least": "50%"}}"#];
 
     /// A drill that has written 7 to a further register, whose final read finds this. `None`: it has no such read.
-    fn run(found: Option<Option<i64>>) -> Run {
+    fn run(found: Option<Option<i64>>) -> Record {
         let mut record = passing_record();
         add(&mut record, 0, Call::Write { key: 1, value: 7 }, ms(1.0), ms(2.0), done());
         let reads = [(0, Some(Some(998))), (1, found)];
@@ -65,11 +65,11 @@ mod tests {
             let end = Some(ms(11_001.0));
             put(&mut record, 1, Stage::Final, Call::Read { key }, ms(11e3), end, value(found));
         }
-        Run::from(record)
+        record
     }
 
-    fn judge(run: &Run, own: &[&str]) -> Judgement {
-        judge_all(run, &checks(own), Budget::default(), &|_| None)
+    fn judge(record: &Record, own: &[&str]) -> Judgement {
+        judge_all(record, &checks(own), Budget::default(), &|_| None)
     }
 
     #[test]
@@ -88,7 +88,7 @@ mod tests {
         let run = run(None);
         let judgement = judge(&run, &OWN);
         assert_eq!(judgement.verdict, Verdict::Pass);
-        let gaps = not_tested::list(&run, &Analysis::new(&run.record), &checks(&OWN), &judgement);
+        let gaps = not_tested::list(&run, &Analysis::new(&run), &checks(&OWN), &judgement);
         let gaps: Vec<_> = gaps.iter().map(|gap| (gap.code, gap.objection)).collect();
         assert_eq!(gaps, [(NotTestedCode::DefaultCheck, None)]);
     }

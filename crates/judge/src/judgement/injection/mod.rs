@@ -7,14 +7,19 @@ use crate::claims::claim::Doubt;
 use crate::drill::actions;
 use crate::judgement::early_end;
 use crate::{Case, CaseKind, Code, Finding, RunCheck};
-use firedrill_record::history::run::Run;
-use firedrill_record::history::{Change, FaultSpan};
+use firedrill_record::history::{Change, FaultSpan, Record};
 
 /// Returns the cases of a fault: its injection, and any heal. Without checks, a fault may end at any time.
-pub fn cases(run: &Run, fault: &FaultSpan, checks: &[RunCheck], has_checks: bool) -> Vec<Case> {
-    let separated = actions::separated(run, fault);
-    let mut injection = case(run, fault, CaseKind::Injection, fault.injected.as_ref(), separated);
-    let response = actions::response(run, fault);
+pub fn cases(
+    record: &Record,
+    fault: &FaultSpan,
+    checks: &[RunCheck],
+    has_checks: bool,
+) -> Vec<Case> {
+    let separated = actions::separated(record, fault);
+    let mut injection =
+        case(record, fault, CaseKind::Injection, fault.injected.as_ref(), separated);
+    let response = actions::response(record, fault);
     for (name, time) in [
         ("time_to_detect_ms", response.time_to_detect),
         ("time_to_mitigate_ms", response.time_to_mitigate),
@@ -24,10 +29,10 @@ pub fn cases(run: &Run, fault: &FaultSpan, checks: &[RunCheck], has_checks: bool
         }
     }
 
-    let ended_early = if has_checks { early_end::ended_early(run, fault, checks) } else { None };
+    let ended_early = if has_checks { early_end::ended_early(record, fault, checks) } else { None };
     let mut cases = vec![injection];
     if fault.kind().has_heal() {
-        cases.push(case(run, fault, CaseKind::Heal, fault.healed.as_ref(), ended_early));
+        cases.push(case(record, fault, CaseKind::Heal, fault.healed.as_ref(), ended_early));
     }
     cases
 }
@@ -35,14 +40,14 @@ pub fn cases(run: &Run, fault: &FaultSpan, checks: &[RunCheck], has_checks: bool
 /// The case of an injection or a heal. `interference` says how an action has changed it, and counts only if the fault
 /// was not skipped and the change is proven.
 fn case(
-    run: &Run,
+    record: &Record,
     fault: &FaultSpan,
     kind: CaseKind,
     change: Option<&Change>,
     interference: Option<Doubt>,
 ) -> Case {
     let summary = text::summary(fault, kind, change);
-    let (code, summary) = if let Some(skipped) = actions::skipped(run, fault) {
+    let (code, summary) = if let Some(skipped) = actions::skipped(record, fault) {
         skipped
     } else if let Some(code) = missing_proof(fault, change) {
         (code, summary)

@@ -24,23 +24,25 @@ use crate::service_levels::timeouts::explain_timeouts;
 use crate::{
     Analysis, Budget, Case, CaseKind, Code, Finding, Judgement, RunCheck, Spec, Verdict, traffic,
 };
-use firedrill_record::history::run::Run;
+use firedrill_record::history::Record;
 
 /// Judges a run. Case names depend only on the plan and the checks: a second `recovery` is named `recovery 2`. A check
 /// for which `refuse` returns a reason, such as a program of unknown origin, does not run and is inconclusive.
 pub fn judge_all(
-    run: &Run,
+    record: &Record,
     checks: &[RunCheck],
     budget: Budget,
     refuse: &dyn Fn(&Spec) -> Option<String>,
 ) -> Judgement {
-    regions::analyze(run, |analysis| judge_analyzed(run, analysis, checks, budget, refuse, &[]))
+    regions::analyze(record, |analysis| {
+        judge_analyzed(record, analysis, checks, budget, refuse, &[])
+    })
 }
 
 /// Like [`judge_all`], with the result of [`analyze`](crate::analyze). `earlier` has the cases of the same checks for
 /// the same operations, if the run was judged before its end. Checks that judge only operations keep their results.
 pub fn judge_analyzed(
-    run: &Run,
+    record: &Record,
     analysis: &Analysis,
     checks: &[RunCheck],
     budget: Budget,
@@ -49,12 +51,12 @@ pub fn judge_analyzed(
 ) -> Judgement {
     let has_data_loss_check =
         checks.iter().any(|c| matches!(c, RunCheck::Protection(ProtectionCheck::DataLoss(_), _)));
-    let drill = Drill { has_data_loss_check, budget, ..Drill::of(run, analysis) };
-    match runbooks::through_failbacks(run) {
+    let drill = Drill { has_data_loss_check, budget, ..Drill::of(record, analysis) };
+    match runbooks::through_failbacks(record) {
         Some(longer) => regions::analyze(&longer, |of_longer| {
-            judge(run, analysis, drill.with_run(&longer, of_longer), checks, refuse, earlier)
+            judge(record, analysis, drill.with_run(&longer, of_longer), checks, refuse, earlier)
         }),
-        None => judge(run, analysis, drill, checks, refuse, earlier),
+        None => judge(record, analysis, drill, checks, refuse, earlier),
     }
 }
 
@@ -69,23 +71,22 @@ fn judges_only_operations(check: &RunCheck) -> bool {
 
 /// `drill`: the run as its checks see it.
 fn judge(
-    run: &Run,
+    record: &Record,
     analysis: &Analysis,
     drill: Drill,
     checks: &[RunCheck],
     refuse: &dyn Fn(&Spec) -> Option<String>,
     earlier: &[Case],
 ) -> Judgement {
-    let record = &run.record;
-    let hypotheses = actions::hypothesis_cases(run);
+    let hypotheses = actions::hypothesis_cases(record);
     let own = RunCheck::written(checks);
-    let has_checks = !own.is_empty() || !hypotheses.is_empty() || !run.tests.is_empty();
-    let mut cases = cases_of_drill(run, analysis, own, has_checks);
+    let has_checks = !own.is_empty() || !hypotheses.is_empty() || !record.tests.is_empty();
+    let mut cases = cases_of_drill(record, analysis, own, has_checks);
     let first_check = cases.len();
     let requirements = || checks.iter().map(RunCheck::requirement_and_line);
     // A drill without faults passes if its other checks do.
     let skips_fault_checks = record.faults.is_empty()
-        && (!run.tests.is_empty()
+        && (!record.tests.is_empty()
             || requirements().take(own.len()).any(|(check, _)| !check.needs_fault()));
     let has_peak = Demand::find(record.planned_rate().as_ref(), [].iter()).is_some();
     let mut name_counts: BTreeMap<String, usize> = BTreeMap::new();
@@ -110,7 +111,7 @@ fn judge(
             } else {
                 Finding::new(Code::NotApplicable, text::NO_FAULT)
             }
-        } else if let Some(reason) = check.why_not_applicable(run)
+        } else if let Some(reason) = check.why_not_applicable(record)
             && own.len() > 1
         {
             Finding::new(Code::NotApplicable, reason)
@@ -121,7 +122,7 @@ fn judge(
         } else {
             let mut finding = regions::decide(written, drill);
             if check.subject() == Subject::Service && finding.verdict == Verdict::Fail {
-                pods::explain_delay(run, analysis, &mut finding);
+                pods::explain_delay(record, analysis, &mut finding);
                 explain_timeouts(analysis, &mut finding);
             }
             finding
@@ -130,11 +131,11 @@ fn judge(
         cases.push(Case { name, kind: CaseKind::Check, line, finding, seconds });
     }
     cases.extend(hypotheses);
-    cases.extend(test_programs::cases(run));
+    cases.extend(test_programs::cases(record));
     for (index, (check, _)) in (first_check..).zip(requirements()) {
         if check.subject() == Subject::Results {
-            let times = analyzed_recoveries(run, analysis, &recovery_rule(checks));
-            let figures = KeyFigures::of_analysis(run, analysis, checks, &cases, &times);
+            let times = analyzed_recoveries(record, analysis, &recovery_rule(checks));
+            let figures = KeyFigures::of_analysis(record, analysis, checks, &cases, &times);
             cases[index].finding = decide(check, Drill { figures: Some(&figures), ..drill });
         }
     }
@@ -149,40 +150,39 @@ fn judge(
 
 /// The cases about the drill itself, its faults and its restores.
 fn cases_of_drill(
-    run: &Run,
+    record: &Record,
     analysis: &Analysis,
     checks: &[RunCheck],
     has_checks: bool,
 ) -> Vec<Case> {
-    let record = &run.record;
     let has_deaths_check = checks.iter().any(|c| matches!(c.spec(), Some(Spec::NodeDeaths(_))));
     let mut cases = vec![
         drill_case("steady state", validity::steady(record)),
         drill_case("drill ran to its end", validity::completion(record)),
     ];
-    cases.extend(regions::link_cases(run).chain(runbooks::cases(run)));
-    cases.extend(deploys::cases(run, has_checks, has_deaths_check));
-    let nodes = crashes::judge(run).unwrap_or_else(|| validity::nodes(record, has_deaths_check));
+    cases.extend(regions::link_cases(record).chain(runbooks::cases(record)));
+    cases.extend(deploys::cases(record, has_checks, has_deaths_check));
+    let nodes = crashes::judge(record).unwrap_or_else(|| validity::nodes(record, has_deaths_check));
     cases.push(drill_case("nodes", nodes));
     if record.header.workload.has_clients() {
         cases.push(drill_case("enough work", validity::work(analysis)));
     }
     cases.extend(
-        traffic::judge(run, analysis, has_checks).map(|finding| drill_case("traffic", finding)),
+        traffic::judge(record, analysis, has_checks).map(|finding| drill_case("traffic", finding)),
     );
     cases.extend(guards::coverage(record).map(|finding| drill_case("guards", finding)));
-    if let Some(doubt) = test_programs::missing_fault(run) {
+    if let Some(doubt) = test_programs::missing_fault(record) {
         cases.push(drill_case("faults", doubt));
-    } else if record.faults.is_empty() && !run.tests.iter().any(|test| test.expects_faults) {
-        let doubt = if has_checks { actions::finished_without_fault(run) } else { None };
+    } else if record.faults.is_empty() && !record.tests.iter().any(|test| test.expects_faults) {
+        let doubt = if has_checks { actions::finished_without_fault(record) } else { None };
         let (code, summary) = doubt.unwrap_or((Code::NotApplicable, text::BASELINE.into()));
         cases.push(drill_case("faults", Finding::new(code, summary)));
     }
     cases.extend(
-        record.faults.iter().flat_map(|fault| injection::cases(run, fault, checks, has_checks)),
+        record.faults.iter().flat_map(|fault| injection::cases(record, fault, checks, has_checks)),
     );
-    cases.extend(pods::cases(run));
-    cases.extend(restores::cases(run));
+    cases.extend(pods::cases(record));
+    cases.extend(restores::cases(record));
     let is_of_data = |check: &RunCheck| {
         matches!(check, RunCheck::Protection(..))
             || matches!(
@@ -190,8 +190,8 @@ fn cases_of_drill(
                 Subject::Data(_) | Subject::Effects
             )
     };
-    cases.extend(disks::cases(run, checks.iter().any(is_of_data) || !run.tests.is_empty()));
-    cases.extend(crate::faults::calls::cases(run));
+    cases.extend(disks::cases(record, checks.iter().any(is_of_data) || !record.tests.is_empty()));
+    cases.extend(crate::faults::calls::cases(record));
     cases
 }
 

@@ -7,12 +7,13 @@ use crate::times::load::{Load, Point};
 use crate::times::outages::Rule;
 use crate::times::window::Window;
 use crate::traffic::{busy_at_times, whole_groups};
-use firedrill_record::history::run::{GroupRecord, NodeState, Run};
+use firedrill_record::history::Record;
+use firedrill_record::history::run::{GroupRecord, NodeState};
 use firedrill_record::inventory::NodeId;
 
 /// Whether these faults have ended the processes of a whole group.
-fn end_group(run: &Run, faults: &[u32], group: &GroupRecord) -> bool {
-    let ends = run
+fn end_group(record: &Record, faults: &[u32], group: &GroupRecord) -> bool {
+    let ends = record
         .changes
         .iter()
         .filter(|c| faults.contains(&c.fault) && c.state == Some(NodeState::Down));
@@ -36,18 +37,18 @@ fn spares_reads(load: &Load, window: &Window) -> bool {
 }
 
 /// Names a group without which only writes failed, and the groups in use that have kept their memory since.
-pub(crate) fn cached_reads(run: &Run, analysis: &Analysis) -> Option<String> {
-    if follows_leader(run) {
+pub(crate) fn cached_reads(record: &Record, analysis: &Analysis) -> Option<String> {
+    if follows_leader(record) {
         return None;
     }
     let load = analysis.load.as_ref()?;
-    let groups = whole_groups(run);
-    for window in Window::all(&run.record) {
-        let down = groups.iter().find(|group| end_group(run, &[window.fault.id], group));
+    let groups = whole_groups(record);
+    for window in Window::all(record) {
+        let down = groups.iter().find(|group| end_group(record, &[window.fault.id], group));
         if let Some(down) = down
             && spares_reads(load, &window)
         {
-            let caches = possible_caches(run, load, &window, &groups);
+            let caches = possible_caches(record, load, &window, &groups);
             if !caches.is_empty() {
                 return Some(text::cached_reads(&down.name, window.fault, &caches));
             }
@@ -59,24 +60,26 @@ pub(crate) fn cached_reads(run: &Run, analysis: &Analysis) -> Option<String> {
 /// The names of the groups that may have served the load until the end of a fault, and that neither this fault nor the
 /// later ones have ended.
 fn possible_caches<'a>(
-    run: &Run,
+    record: &Record,
     load: &Load,
     window: &Window,
     groups: &[&'a GroupRecord],
 ) -> Vec<&'a str> {
-    let traffic = run.traffic.within(load.started_at, window.end());
-    let busy = busy_at_times(run, traffic);
+    let traffic = record.traffic.within(load.started_at, window.end());
+    let busy = busy_at_times(record, traffic);
     let may_serve = |node: &NodeId| {
         !traffic.measures(node) || busy.iter().any(|route| route.server.node() == Some(node))
     };
-    let faults_since: Vec<u32> = Window::all(&run.record)
+    let faults_since: Vec<u32> = Window::all(record)
         .filter(|other| other.injected.issued >= window.injected.issued)
         .map(|other| other.fault.id)
         .collect();
     groups
         .iter()
         .copied()
-        .filter(|group| group.nodes.iter().any(may_serve) && !end_group(run, &faults_since, group))
+        .filter(|group| {
+            group.nodes.iter().any(may_serve) && !end_group(record, &faults_since, group)
+        })
         .map(|group| group.name.as_str())
         .collect()
 }

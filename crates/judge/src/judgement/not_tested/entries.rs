@@ -13,9 +13,9 @@ use crate::spec::{self, When};
 use crate::times::analysis::Analysis;
 use crate::{Code, RunCheck, ScopedCheck, Spec, normal};
 use firedrill_record::history::protection::Observation;
-use firedrill_record::history::run::{NodeState, Run};
+use firedrill_record::history::run::NodeState;
 use firedrill_record::history::traffic::Traffic;
-use firedrill_record::history::{Call, FaultSpan, NodeEventKind, Outcome, Time, spared};
+use firedrill_record::history::{Call, FaultSpan, NodeEventKind, Outcome, Record, Time, spared};
 
 pub(super) fn unread_entry(Pass { run, .. }: &Pass) -> Option<String> {
     text::unread_entries(entries::unread(run), &run.geography.separate)
@@ -67,12 +67,12 @@ pub(super) fn unseen_link(Pass { run, passed, .. }: &Pass) -> Option<String> {
 }
 
 pub(super) fn unmoved_leader(Pass { run, .. }: &Pass) -> Option<String> {
-    run.record.faults.iter().find_map(|fault| {
+    run.faults.iter().find_map(|fault| {
         let systems = run.runbooks.leaders.get(&fault.id)?;
         let time = fault.injected.as_ref()?.issued..fault.healed.as_ref()?.issued;
         let mut leaders = systems.iter().flat_map(|system| &system.nodes);
         let is_hit = leaders.any(|leader| fault.nodes.contains(leader));
-        let mut changes = run.record.nodes.iter().filter(|one| one.kind == NodeEventKind::Leads);
+        let mut changes = run.nodes.iter().filter(|one| one.kind == NodeEventKind::Leads);
         if is_hit || changes.any(|change| time.contains(&change.at)) {
             return None;
         }
@@ -115,13 +115,13 @@ fn highest_percentile(spec: &spec::Latency) -> Option<(&'static str, u64)> {
 
 /// Counts the operations of a check's scope in a phase.
 fn count_operations(
-    run: &Run,
+    record: &Record,
     analysis: &Analysis,
     check: &ScopedCheck,
     when: When,
 ) -> Option<u64> {
     let phases = analysis.phases();
-    let part = check.scope.select(run).ok()?;
+    let part = check.scope.select(record).ok()?;
     let of_part = part.as_ref().map(Analysis::new);
     let load = of_part.as_ref().unwrap_or(analysis).load.as_ref()?;
     Some(load.points.iter().filter(|point| phases.is_in_phase(point.at(), when)).count() as u64)
@@ -216,7 +216,7 @@ pub(super) fn unknown_outcomes(Pass { run, checks_durability, .. }: &Pass) -> Op
     if !checks_durability {
         return None;
     }
-    let additions = run.record.operations.iter().filter(|o| matches!(o.call, Call::Add { .. }));
+    let additions = run.operations.iter().filter(|o| matches!(o.call, Call::Add { .. }));
     let count = additions.filter(|o| matches!(o.outcome, Outcome::Unknown(_))).count();
     (count > 0).then(|| text::unknown_additions(count))
 }
@@ -234,18 +234,18 @@ pub(super) fn part_of_tls(Pass { run, .. }: &Pass) -> Option<String> {
 }
 
 /// The injected faults, each with the start of its injection.
-fn injected(run: &Run) -> impl Iterator<Item = (&FaultSpan, Time)> {
-    run.record.faults.iter().filter_map(|fault| Some((fault, fault.injected.as_ref()?.issued)))
+fn injected(record: &Record) -> impl Iterator<Item = (&FaultSpan, Time)> {
+    record.faults.iter().filter_map(|fault| Some((fault, fault.injected.as_ref()?.issued)))
 }
 
 /// The injected faults that restore a backup.
-fn restores(run: &Run) -> impl Iterator<Item = (&FaultSpan, Time)> {
-    injected(run).filter(|(fault, _)| fault.kind().is_restore())
+fn restores(record: &Record) -> impl Iterator<Item = (&FaultSpan, Time)> {
+    injected(record).filter(|(fault, _)| fault.kind().is_restore())
 }
 
 /// The backups that succeeded, each with its end and the size of the files that it changed.
-fn backups(run: &Run) -> impl Iterator<Item = (Time, u64)> {
-    run.protection.iter().filter_map(|observation| match observation {
+fn backups(record: &Record) -> impl Iterator<Item = (Time, u64)> {
+    record.protection.iter().filter_map(|observation| match observation {
         Observation::Backup { to, error: None, files, .. } => {
             Some((*to, files.iter().fold(0, |sum: u64, (_, bytes)| sum.saturating_add(*bytes))))
         }

@@ -9,8 +9,7 @@ use crate::judgement::recoveries::analyzed_recoveries;
 use crate::normal::group_of_each_node;
 use crate::spec::Since;
 use crate::times::window::Window;
-use firedrill_record::history::FaultSpan;
-use firedrill_record::history::run::Run;
+use firedrill_record::history::{FaultSpan, Record};
 use firedrill_record::inventory::NodeId;
 
 pub(super) fn excused_outage(Pass { run, analysis, passed, .. }: &Pass) -> Option<String> {
@@ -19,11 +18,11 @@ pub(super) fn excused_outage(Pass { run, analysis, passed, .. }: &Pass) -> Optio
         _ => None,
     })?;
     let times = analyzed_recoveries(run, analysis, rule).from_injection;
-    let groups = group_of_each_node(&run.groups, &run.record.header.inventory);
+    let groups = group_of_each_node(&run.groups, &run.header.inventory);
 
     // The first fault of each group.
     let mut excused: BTreeMap<&str, &FaultSpan> = BTreeMap::new();
-    for window in Window::all(&run.record) {
+    for window in Window::all(&run) {
         let lasted_until_heal = times
             .iter()
             .flatten()
@@ -39,9 +38,9 @@ pub(super) fn excused_outage(Pass { run, analysis, passed, .. }: &Pass) -> Optio
 }
 
 /// The nodes of a fault, and of the others that overlap it.
-fn affected_nodes<'a>(run: &'a Run, window: &Window) -> BTreeSet<&'a NodeId> {
+fn affected_nodes<'a>(record: &'a Record, window: &Window) -> BTreeSet<&'a NodeId> {
     let own = window.time();
-    Window::all(&run.record)
+    Window::all(record)
         .filter(|other| other.time().start < own.end && own.start < other.time().end)
         .flat_map(|other| &other.fault.nodes)
         .collect()

@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 
 use super::pass::Pass;
 use super::text;
+use firedrill_record::history::Record;
 use firedrill_record::history::mildness::Mildness;
-use firedrill_record::history::run::Run;
 use firedrill_record::inventory::NodeId;
 
 /// The nodes at which a fault was milder in this way. `None`: there are none.
-fn nodes(run: &Run, how: Mildness) -> Option<BTreeSet<&NodeId>> {
+fn nodes(record: &Record, how: Mildness) -> Option<BTreeSet<&NodeId>> {
     let nodes: BTreeSet<_> =
-        run.mild_faults.iter().filter(|one| one.how == how).map(|one| &one.node).collect();
+        record.mild_faults.iter().filter(|one| one.how == how).map(|one| &one.node).collect();
     if nodes.is_empty() { None } else { Some(nodes) }
 }
 

@@ -21,7 +21,7 @@ use serde::Deserialize;
 
 use crate::times::analysis::Analysis;
 use crate::{Code, Judgement, RunCheck, Verdict, normal};
-use firedrill_record::history::run::Run;
+use firedrill_record::history::Record;
 use pass::Pass;
 
 pub use traffic::was_felt;
@@ -154,7 +154,7 @@ pub struct NotTested {
 /// Lists what a run has not tested, with at most one entry for each code. `judgement` is the result of these `checks`.
 /// The list is empty unless the run passed.
 pub fn list(
-    run: &Run,
+    record: &Record,
     analysis: &Analysis,
     checks: &[RunCheck],
     judgement: &Judgement,
@@ -162,7 +162,7 @@ pub fn list(
     if judgement.verdict != Verdict::Pass {
         return vec![];
     }
-    let pass = Pass::new(run, analysis, checks, judgement);
+    let pass = Pass::new(record, analysis, checks, judgement);
     let mut all = vec![];
     for &code in NotTestedCode::ALL {
         if let Some(summary) = code.find(&pass) {

@@ -4,11 +4,11 @@ use crate::data::protection::ProtectionCheck;
 use crate::delivery::{DeliveryGuarantee, MessageCheck};
 use crate::times::analysis::Analysis;
 use crate::{Case, CaseKind, Code, Judgement, RunCheck, Spec, spec};
-use firedrill_record::history::run::Run;
+use firedrill_record::history::Record;
 
 /// What the entries are found in.
 pub(super) struct Pass<'a> {
-    pub run: &'a Run,
+    pub run: &'a Record,
     pub analysis: &'a Analysis<'a>,
     /// The scenario's own checks that applied, each with its result.
     pub passed: Vec<(&'a RunCheck, &'a Case)>,
@@ -21,7 +21,7 @@ pub(super) struct Pass<'a> {
 impl<'a> Pass<'a> {
     /// `judgement` is the result of these `checks`.
     pub fn new(
-        run: &'a Run,
+        run: &'a Record,
         analysis: &'a Analysis<'a>,
         checks: &'a [RunCheck],
         judgement: &'a Judgement,

@@ -8,10 +8,10 @@ use firedrill_record::history::protection::Observation;
 use firedrill_record::history::run::{NodeChange, NodeState};
 use firedrill_record::history::spared::{self, Spared};
 use firedrill_record::history::traffic::{Party, Reading, Route, TrafficSample, Volume};
-use firedrill_record::history::{Call, FaultSpan};
+use firedrill_record::history::{Call, FaultSpan, Record};
 
 /// A run of 10 s with this number of operations, and these faults from 5 s to 6 s.
-fn run(operations: u32, faults: &[&str]) -> Run {
+fn run(operations: u32, faults: &[&str]) -> Record {
     let mut record = record("set");
     for i in 0..operations {
         let at = f64::from(i) * 1e4 / f64::from(operations);
@@ -21,21 +21,21 @@ fn run(operations: u32, faults: &[&str]) -> Run {
     for (name, id) in faults.iter().zip(0..) {
         record.faults.push(FaultSpan { fault: name.to_string(), ..kill(id, ms(5e3), ms(6e3)) });
     }
-    Run::from(record)
+    record
 }
 
-fn with_backups(mut run: Run, sizes: &[u64]) -> Run {
-    run.protection.extend(sizes.iter().map(|bytes| Observation::Backup {
+fn with_backups(mut record: Record, sizes: &[u64]) -> Record {
+    record.protection.extend(sizes.iter().map(|bytes| Observation::Backup {
         from: ms(1e3),
         to: ms(2e3),
         error: None,
         files: vec![("dump".into(), *bytes)],
     }));
-    run
+    record
 }
 
 /// The entries of a run whose checks all have findings with this code.
-fn entries(run: &Run, checks: &[&str], code: Code) -> Vec<NotTested> {
+fn entries(record: &Record, checks: &[&str], code: Code) -> Vec<NotTested> {
     let parse = |yaml: &&str| match serde_yaml::from_str::<Spec>(yaml) {
         Ok(spec) => RunCheck::Record(ScopedCheck::new(spec, Scope::All, None)),
         Err(_) => RunCheck::Protection(serde_yaml::from_str(yaml).unwrap(), None),
@@ -48,11 +48,11 @@ fn entries(run: &Run, checks: &[&str], code: Code) -> Vec<NotTested> {
         finding: Finding::new(code, ""),
         seconds: 0.0,
     });
-    list(run, &crate::Analysis::new(&run.record), &checks, &Judgement::of(cases.collect()))
+    list(record, &crate::Analysis::new(record), &checks, &Judgement::of(cases.collect()))
 }
 
-fn codes(run: &Run, checks: &[&str]) -> Vec<&'static str> {
-    entries(run, checks, Code::Ok).iter().map(|entry| entry.code.name()).collect()
+fn codes(record: &Record, checks: &[&str]) -> Vec<&'static str> {
+    entries(record, checks, Code::Ok).iter().map(|entry| entry.code.name()).collect()
 }
 
 #[test]
@@ -139,7 +139,7 @@ fn lost_zone_names_what_it_has_spared() {
 fn addition_of_unknown_outcome_can_hide_a_loss() {
     let mut run = run(100, &[]);
     assert_eq!(codes(&run, &["counter"]), [""; 0]);
-    add(&mut run.record, 1, Call::Add { key: 0, delta: 1 }, ms(1.0), ms(2.0), unknown());
+    add(&mut run, 1, Call::Add { key: 0, delta: 1 }, ms(1.0), ms(2.0), unknown());
     assert_eq!(codes(&run, &["counter"]), ["unknown-outcomes"]);
 }
 
@@ -179,7 +179,7 @@ fn each_mildness_has_an_entry() {
 fn skewed_node_needs_calls_during_its_fault() {
     let called_until = |end: u32| {
         let mut run = run(200, &["clock-skew"]);
-        run.record.header.workload.client = "http".into();
+        run.header.workload.client = "http".into();
         let state = Some(NodeState::Degraded);
         run.changes.push(NodeChange::new(0, "auth".into(), state, String::new()));
         for second in 0..10 {

@@ -9,9 +9,9 @@ use super::text;
 use crate::delivery::untested_nodes;
 use crate::times::window::{Window, first_injection};
 use crate::traffic::{NetworkFault, Reach, Share, busy_at_times, reach, steady};
-use firedrill_record::history::run::{NodeChange, NodeState, Run};
+use firedrill_record::history::run::{NodeChange, NodeState};
 use firedrill_record::history::traffic::Route;
-use firedrill_record::history::{FaultKind, FaultSpan, NodeEventKind, Stage, Time};
+use firedrill_record::history::{FaultKind, FaultSpan, NodeEventKind, Record, Stage, Time};
 use firedrill_record::inventory::NodeId;
 
 /// A load balancer may need this long to use a node again. That is the default interval of the health checks of
@@ -22,8 +22,11 @@ const RETURN_TIME: Duration = Duration::from_secs(2);
 const RECENT: Duration = Duration::from_secs(4);
 
 /// The measured network faults that have this property. `None`: there are none.
-fn network_faults(run: &Run, is_selected: fn(&NetworkFault) -> bool) -> Option<Vec<&FaultSpan>> {
-    let all: Vec<_> = NetworkFault::all(run)
+fn network_faults(
+    record: &Record,
+    is_selected: fn(&NetworkFault) -> bool,
+) -> Option<Vec<&FaultSpan>> {
+    let all: Vec<_> = NetworkFault::all(record)
         .filter(|fault| fault.unmeasured().is_empty() && is_selected(fault))
         .map(|fault| fault.span())
         .collect();
@@ -42,26 +45,27 @@ pub(super) fn no_dns_queries(Pass { run, .. }: &Pass) -> Option<String> {
 }
 
 /// Whether the load may have felt a fault at this node: the node and the fault's links were in use, or not measured.
-pub fn was_felt(run: &Run, fault: &FaultSpan, node: &NodeId) -> bool {
+pub fn was_felt(record: &Record, fault: &FaultSpan, node: &NodeId) -> bool {
     let Some(issued) = fault.injected.as_ref().map(|change| change.issued) else { return false };
-    let mut own = NetworkFault::all(run).filter(|other| other.span().id == fault.id);
-    let earlier = run.traffic.around(issued - RECENT, issued);
-    let talks = || busy_at_times(run, earlier).iter().any(|route| route.peer_of(node).is_some());
-    let is_used = || !earlier.measures(node) || answered(run, node, Time::ZERO..issued) || talks();
+    let mut own = NetworkFault::all(record).filter(|other| other.span().id == fault.id);
+    let earlier = record.traffic.around(issued - RECENT, issued);
+    let talks = || busy_at_times(record, earlier).iter().any(|route| route.peer_of(node).is_some());
+    let is_used =
+        || !earlier.measures(node) || answered(record, node, Time::ZERO..issued) || talks();
     !own.any(|fault| fault.unmeasured().is_empty() && fault.is_idle() && !fault.was_noticed())
         && is_used()
 }
 
 /// Whether an operation of the load in this time went to this node, and succeeded.
-pub(super) fn answered(run: &Run, node: &NodeId, time: Range<Time>) -> bool {
-    let mut all = run.record.operations.iter().filter(|o| time.contains(&o.invoked));
+pub(super) fn answered(record: &Record, node: &NodeId, time: Range<Time>) -> bool {
+    let mut all = record.operations.iter().filter(|o| time.contains(&o.invoked));
     all.any(|o| o.stage == Stage::Load && o.outcome.is_ok() && o.node.as_ref() == Some(node))
 }
 
 pub(super) fn unmeasured(Pass { run, analysis, .. }: &Pass) -> Option<String> {
     if reach(run, analysis) == Reach::Unknown {
         let steady = steady(run);
-        let nodes = run.record.header.inventory.ids().filter(|node| !steady.measures(node));
+        let nodes = run.header.inventory.ids().filter(|node| !steady.measures(node));
         return Some(text::unmeasured("the load reached the nodes", nodes.collect()));
     }
     let idle = NetworkFault::all(run).filter(|fault| {
@@ -82,18 +86,18 @@ pub(super) fn unused_nodes(Pass { run, .. }: &Pass) -> Option<String> {
 }
 
 /// The nodes that had at most health checks during each fault of their clocks or their resources.
-fn unused_while_degraded(run: &Run) -> Option<String> {
+fn unused_while_degraded(record: &Record) -> Option<String> {
     let mut unused = BTreeSet::new();
     let mut used = BTreeSet::new();
-    for window in Window::all(&run.record).filter(|window| acts_within_node(window.fault.kind())) {
+    for window in Window::all(record).filter(|window| acts_within_node(window.fault.kind())) {
         let time = window.time();
-        let during = run.traffic.around(time.start, time.end);
-        let busy = busy_at_times(run, during);
-        let changes = run.changes.iter().filter(|change| change.fault == window.fault.id);
+        let during = record.traffic.around(time.start, time.end);
+        let busy = busy_at_times(record, during);
+        let changes = record.changes.iter().filter(|change| change.fault == window.fault.id);
         for NodeChange { node, .. } in changes.filter(|one| one.state == Some(NodeState::Degraded))
         {
             let talks = busy.iter().any(|route| route.peer_of(node).is_some());
-            if !during.measures(node) || talks || answered(run, node, time.clone()) {
+            if !during.measures(node) || talks || answered(record, node, time.clone()) {
                 used.insert(node);
             } else {
                 unused.insert(node);
@@ -106,7 +110,7 @@ fn unused_while_degraded(run: &Run) -> Option<String> {
     }
     let was_called = |route: &&Route| route.server.node().is_some_and(|node| unused.contains(node));
     let may_serve_logins =
-        run.record.header.workload.client == "http" && steady(run).flows().keys().any(was_called);
+        record.header.workload.client == "http" && steady(record).flows().keys().any(was_called);
     Some(text::idle_during_fault(unused, may_serve_logins))
 }
 
@@ -126,32 +130,32 @@ pub(super) fn acts_within_node(kind: FaultKind) -> bool {
 }
 
 /// The nodes that had at most health checks whenever a fault stopped them, and those that served only before it.
-fn unused_around_stops(run: &Run) -> Option<String> {
+fn unused_around_stops(record: &Record) -> Option<String> {
     let mut used_before = BTreeSet::new();
     let mut unused_before = BTreeSet::new();
-    let mut unused_after: BTreeSet<_> = untested_nodes(run).into_iter().collect();
-    for window in Window::all(&run.record) {
+    let mut unused_after: BTreeSet<_> = untested_nodes(record).into_iter().collect();
+    for window in Window::all(record) {
         let issued = window.injected.issued;
-        let earlier = run.traffic.around(issued - RECENT, issued);
-        let nodes: Vec<_> = stopped(run, window.fault).filter(|n| earlier.measures(n)).collect();
+        let earlier = record.traffic.around(issued - RECENT, issued);
+        let nodes: Vec<_> = stopped(record, window.fault).filter(|n| earlier.measures(n)).collect();
         if nodes.is_empty() {
             continue;
         }
-        let busy_before = busy_at_times(run, earlier);
+        let busy_before = busy_at_times(record, earlier);
         for node in nodes {
-            let has_answered = answered(run, node, Time::ZERO..issued);
+            let has_answered = answered(record, node, Time::ZERO..issued);
             if !has_answered && !talks(&busy_before, node) {
                 unused_before.insert(node.as_str());
                 continue;
             }
             used_before.insert(node.as_str());
-            if is_unused_after_stop(run, node, window, &busy_before, has_answered) {
+            if is_unused_after_stop(record, node, window, &busy_before, has_answered) {
                 unused_after.insert(node.as_str());
             }
         }
     }
     unused_before.retain(|node| !used_before.contains(node));
-    unused_after.extend(dropped_out(run).into_iter().map(NodeId::as_str));
+    unused_after.extend(dropped_out(record).into_iter().map(NodeId::as_str));
     if unused_before.is_empty() && unused_after.is_empty() {
         return None;
     }
@@ -161,7 +165,7 @@ fn unused_around_stops(run: &Run) -> Option<String> {
 /// Whether a node that was in use before a fault stopped it did not get its work back after the heal. `busy_before`:
 /// the routes that were busy just before the fault. `has_answered`: the node had answered operations of the load.
 fn is_unused_after_stop(
-    run: &Run,
+    record: &Record,
     node: &NodeId,
     window: Window,
     busy_before: &BTreeSet<&Route>,
@@ -169,31 +173,31 @@ fn is_unused_after_stop(
 ) -> bool {
     // A load balancer may use the node again only after some time, and after further faults.
     let healed = window.end();
-    let next_stop = Window::all(&run.record)
-        .filter(|other| stops_node(run, other.fault, node))
+    let next_stop = Window::all(record)
+        .filter(|other| stops_node(record, other.fault, node))
         .map(|other| other.injected.issued)
         .filter(|at| *at > window.injected.issued)
         .min()
         .unwrap_or(Time(u64::MAX));
-    let later = run.traffic.within(healed, next_stop);
+    let later = record.traffic.within(healed, next_stop);
     if later.length() <= RETURN_TIME || !later.measures(node) {
         return false;
     }
-    if run.refusing_nodes().contains(&node) || may_be_standby(run, node) {
+    if record.refusing_nodes().contains(&node) || may_be_standby(record, node) {
         return false;
     }
-    if answered(run, node, healed..next_stop) {
+    if answered(record, node, healed..next_stop) {
         return false;
     }
 
-    let busy_after = busy_at_times(run, later);
+    let busy_after = busy_at_times(record, later);
     // Other clients follow a leader, so a node that returns as a follower gets no operation.
-    let is_balanced = run.record.header.workload.client == "http";
+    let is_balanced = record.header.workload.client == "http";
     let has_lost_load = is_balanced && has_answered;
     let has_lost_callers =
-        serves(busy_before, node) && !serves(&busy_after, node) && !had_only_bursts(run, node);
+        serves(busy_before, node) && !serves(&busy_after, node) && !had_only_bursts(record, node);
     let has_lost_peers = talks(busy_before, node) && !talks(&busy_after, node);
-    (has_lost_load || has_lost_callers || has_lost_peers) && !has_rejoined(run, node, healed)
+    (has_lost_load || has_lost_callers || has_lost_peers) && !has_rejoined(record, node, healed)
 }
 
 /// Whether a node is the server of one of these routes.
@@ -206,78 +210,79 @@ fn talks(routes: &BTreeSet<&Route>, node: &NodeId) -> bool {
     routes.iter().any(|route| route.peer_of(node).is_some())
 }
 
-fn stops_node(run: &Run, fault: &FaultSpan, node: &NodeId) -> bool {
-    stopped(run, fault).any(|other| other == node)
+fn stops_node(record: &Record, fault: &FaultSpan, node: &NodeId) -> bool {
+    stopped(record, fault).any(|other| other == node)
 }
 
 /// Whether the workload's client talks to a database itself, and sends its load to the leader.
-pub(super) fn follows_leader(run: &Run) -> bool {
-    matches!(&*run.record.header.workload.client, "etcd" | "mysql" | "postgres" | "redis" | "store")
-        && run.record.nodes.iter().any(|event| event.kind == NodeEventKind::Leads)
+pub(super) fn follows_leader(record: &Record) -> bool {
+    matches!(&*record.header.workload.client, "etcd" | "mysql" | "postgres" | "redis" | "store")
+        && record.nodes.iter().any(|event| event.kind == NodeEventKind::Leads)
 }
 
 /// Whether its group has a leader. The traffic then does not tell a standby from a replica that has lost its readers.
-pub(super) fn may_be_standby(run: &Run, node: &NodeId) -> bool {
-    run.groups.iter().filter(|group| group.nodes.contains(node)).any(|group| {
-        let mut events = run.record.nodes.iter().chain(&group.events);
+pub(super) fn may_be_standby(record: &Record, node: &NodeId) -> bool {
+    record.groups.iter().filter(|group| group.nodes.contains(node)).any(|group| {
+        let mut events = record.nodes.iter().chain(&group.events);
         events.any(|one| one.kind == NodeEventKind::Leads && group.nodes.contains(&one.node))
     })
 }
 
 /// Whether a node had a share of the load before the first fault, and that has this property.
-fn has_share(run: &Run, node: &NodeId, is_selected: impl Fn(&Share) -> bool) -> bool {
-    let times = first_injection(&run.record).zip(run.record.load.and_then(|load| load.ended));
-    let curve = run.record.planned_rate();
-    let share = times.and_then(|times| Share::of(node, &run.traffic, curve.as_ref(), times.into()));
+fn has_share(record: &Record, node: &NodeId, is_selected: impl Fn(&Share) -> bool) -> bool {
+    let times = first_injection(record).zip(record.load.and_then(|load| load.ended));
+    let curve = record.planned_rate();
+    let share =
+        times.and_then(|times| Share::of(node, &record.traffic, curve.as_ref(), times.into()));
     share.is_some_and(|share| is_selected(&share))
 }
 
 /// Whether a node had its share of the load at the end. `redundancy` ends the load as soon as that is so.
-fn has_rejoined(run: &Run, node: &NodeId, healed: Time) -> bool {
-    has_share(run, node, |share| share.is_back_since(healed))
+fn has_rejoined(record: &Record, node: &NodeId, healed: Time) -> bool {
+    has_share(record, node, |share| share.is_back_since(healed))
 }
 
-fn had_only_bursts(run: &Run, node: &NodeId) -> bool {
-    let first = first_injection(&run.record);
-    first.is_some_and(|first| has_share(run, node, |share| share.had_only_bursts(first)))
+fn had_only_bursts(record: &Record, node: &NodeId) -> bool {
+    let first = first_injection(record);
+    first.is_some_and(|first| has_share(record, node, |share| share.had_only_bursts(first)))
 }
 
 /// The nodes that served the load before the first fault, but not after the last heal, although no fault stopped them.
-fn dropped_out(run: &Run) -> Vec<&NodeId> {
-    let last_heal = Window::all(&run.record).map(|window| window.end()).max();
-    let load_end = run.record.load.and_then(|load| load.ended);
+fn dropped_out(record: &Record) -> Vec<&NodeId> {
+    let last_heal = Window::all(record).map(|window| window.end()).max();
+    let load_end = record.load.and_then(|load| load.ended);
     let (Some(healed), Some(ended)) = (last_heal, load_end) else { return vec![] };
     if ended.since(healed) <= RECENT {
         return vec![];
     }
     let has_no_load = |node: &NodeId| {
         // The share includes the calls of other nodes, which may still be waiting to repeat them.
-        has_share(run, node, |share| share.is_absent_since(healed))
-            && !had_only_bursts(run, node)
-            && !answered(run, node, ended - RECENT..ended)
+        has_share(record, node, |share| share.is_absent_since(healed))
+            && !had_only_bursts(record, node)
+            && !answered(record, node, ended - RECENT..ended)
     };
-    busy_at_times(run, steady(run))
+    busy_at_times(record, steady(record))
         .into_iter()
         .filter_map(|route| route.server.node())
-        .filter(|node| !may_get_no_load(run, node, ended) && has_no_load(node))
+        .filter(|node| !may_get_no_load(record, node, ended) && has_no_load(node))
         .collect()
 }
 
 /// Whether a node may be without load at the end for a known reason. A standby, and a node that an autoscaler has
 /// removed, are meant to get none. A node that a fault stopped is judged by [`is_unused_after_stop`].
-fn may_get_no_load(run: &Run, node: &NodeId, load_end: Time) -> bool {
-    let has_led_or_ended = run.record.nodes.iter().any(|event| {
+fn may_get_no_load(record: &Record, node: &NodeId, load_end: Time) -> bool {
+    let has_led_or_ended = record.nodes.iter().any(|event| {
         event.node == *node
             && event.at < load_end
             && matches!(event.kind, NodeEventKind::Leads | NodeEventKind::Ended(_))
     });
     has_led_or_ended
-        || follows_leader(run)
-        || may_be_standby(run, node)
-        || Window::all(&run.record).any(|window| stops_node(run, window.fault, node))
+        || follows_leader(record)
+        || may_be_standby(record, node)
+        || Window::all(record).any(|window| stops_node(record, window.fault, node))
 }
 
-fn stopped<'a>(run: &'a Run, fault: &FaultSpan) -> impl Iterator<Item = &'a NodeId> {
-    let changes = run.changes.iter().filter(|change| change.fault == fault.id);
+fn stopped<'a>(record: &'a Record, fault: &FaultSpan) -> impl Iterator<Item = &'a NodeId> {
+    let changes = record.changes.iter().filter(|change| change.fault == fault.id);
     changes.filter(|change| change.state >= Some(NodeState::Paused)).map(|change| &change.node)
 }

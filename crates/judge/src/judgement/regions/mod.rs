@@ -11,8 +11,7 @@ use crate::claims::requirement::Drill;
 use crate::drill::doubts;
 use crate::times::window::Window;
 use crate::{Analysis, Case, CaseKind, Code, Finding, Verdict};
-use firedrill_record::history::run::Run;
-use firedrill_record::history::{Change, Operation, Stage};
+use firedrill_record::history::{Change, Operation, Record, Stage};
 use firedrill_record::inventory::Region;
 use firedrill_record::quantity::Rate;
 
@@ -21,31 +20,31 @@ const SEVERITY: [(&str, f64); 3] =
     [("recovery_ms", 1.0), ("availability_percent", -1.0), ("latency_p99_ms", 1.0)];
 
 /// Analyzes a run and each of its regions, and lends the result to `work`.
-pub fn analyze<T>(run: &Run, work: impl FnOnce(&Analysis) -> T) -> T {
-    let parts: Vec<_> = split(run).collect();
-    let mut analysis = Analysis::new(&run.record);
-    analysis.regions = parts.iter().map(|part| (part, Analysis::new(&part.record))).collect();
+pub fn analyze<T>(record: &Record, work: impl FnOnce(&Analysis) -> T) -> T {
+    let parts: Vec<_> = split(record).collect();
+    let mut analysis = Analysis::new(record);
+    analysis.regions = parts.iter().map(|part| (part, Analysis::new(&part))).collect();
     work(&analysis)
 }
 
 /// Each region, with the run that has only its load, and the analysis of that. `analysis` is from [`analyze`].
 pub fn parts<'a>(
-    run: &'a Run,
+    record: &'a Record,
     analysis: &'a Analysis<'a>,
-) -> impl Iterator<Item = (&'a Region, &'a Run, &'a Analysis<'a>)> {
-    let all = run.geography.regions.iter().zip(&analysis.regions);
+) -> impl Iterator<Item = (&'a Region, &'a Record, &'a Analysis<'a>)> {
+    let all = record.geography.regions.iter().zip(&analysis.regions);
     all.map(|(region, (part, analysis))| (region, *part, analysis))
 }
 
 /// For each region, the run that has only its load.
-fn split(run: &Run) -> impl Iterator<Item = Run> {
-    let count = run.geography.regions.len() as u32;
+fn split(record: &Record) -> impl Iterator<Item = Record> {
+    let count = record.geography.regions.len() as u32;
     (0..count).map(move |index| {
-        let mut part = run.clone();
-        part.record.operations.retain(|o| o.stage != Stage::Load || o.process % count == index);
-        let dropped = run.geography.dropped.iter().filter(|(own, _)| *own == index);
-        part.record.dropped = dropped.map(|(_, due)| *due).collect();
-        let workload = &mut part.record.header.workload;
+        let mut part = record.clone();
+        part.operations.retain(|o| o.stage != Stage::Load || o.process % count == index);
+        let dropped = record.geography.dropped.iter().filter(|(own, _)| *own == index);
+        part.dropped = dropped.map(|(_, due)| *due).collect();
+        let workload = &mut part.header.workload;
         workload.rate = Rate::per_second_of(workload.rate.per_second() / f64::from(count))
             .unwrap_or(workload.rate);
         part
@@ -97,7 +96,7 @@ fn severity(finding: &Finding) -> f64 {
 }
 
 /// The cases with the proofs of `links`.
-pub(super) fn link_cases(run: &Run) -> impl Iterator<Item = Case> {
+pub(super) fn link_cases(record: &Record) -> impl Iterator<Item = Case> {
     let case = |(change, name): (&Change, &str)| {
         let code = if change.unproven.is_some() { Code::FaultNotProven } else { Code::Ok };
         let evidence = change.evidence.iter().map(|one| format!("{}: {}", one.node, one.measured));
@@ -105,7 +104,7 @@ pub(super) fn link_cases(run: &Run) -> impl Iterator<Item = Case> {
         let seconds = change.measured.since(change.issued).as_secs_f64();
         Case { name: name.into(), kind: CaseKind::Drill, line: None, finding, seconds }
     };
-    run.geography.links.iter().zip(["links: applied", "links: removed"]).map(case)
+    record.geography.links.iter().zip(["links: applied", "links: removed"]).map(case)
 }
 
 /// The writes that one side got while a partition was in effect.
@@ -122,29 +121,29 @@ pub struct Side {
 }
 
 /// The sides of all partitions, if users have their own entries.
-pub fn sides(run: &Run) -> Vec<Side> {
-    if run.geography.regions.is_empty() {
+pub fn sides(record: &Record) -> Vec<Side> {
+    if record.geography.regions.is_empty() {
         return vec![];
     }
-    Window::all(&run.record)
+    Window::all(record)
         .filter(|window| window.fault.kind().is_partition())
-        .flat_map(|partition| sides_of(run, partition))
+        .flat_map(|partition| sides_of(record, partition))
         .collect()
 }
 
 /// The sides of one partition, sorted by name. Counts only the writes that began and returned while it was in effect.
-fn sides_of(run: &Run, partition: Window) -> Vec<Side> {
+fn sides_of(record: &Record, partition: Window) -> Vec<Side> {
     let fault = partition.fault.number();
     let start = partition.injected.effective;
     let end = partition.fault.healed.as_ref().map_or(partition.end(), |heal| heal.issued);
-    let writes = run.record.operations.iter().filter(|operation| {
+    let writes = record.operations.iter().filter(|operation| {
         !operation.call.is_read()
             && (start..end).contains(&operation.invoked)
             && operation.returned.is_some_and(|at| at < end)
     });
     let mut sides = BTreeMap::new();
     for write in writes {
-        let side = sides.entry(side_name(run, write)).or_insert_with_key(|name: &String| Side {
+        let side = sides.entry(side_name(record, write)).or_insert_with_key(|name: &String| Side {
             fault,
             name: name.clone(),
             writes: 0,
@@ -157,12 +156,12 @@ fn sides_of(run: &Run, partition: Window) -> Vec<Side> {
 }
 
 /// Where a write was sent, see [`Side::name`].
-fn side_name(run: &Run, write: &Operation) -> String {
+fn side_name(record: &Record, write: &Operation) -> String {
     let Some(id) = &write.node else {
-        let region = Region::of(&run.geography.regions, write.process);
+        let region = Region::of(&record.geography.regions, write.process);
         return region.map(|region| region.name.clone()).unwrap_or_default();
     };
-    match run.record.header.inventory.get(id.as_str()) {
+    match record.header.inventory.get(id.as_str()) {
         Some(node) => node.zone.clone(),
         None => id.to_string(),
     }

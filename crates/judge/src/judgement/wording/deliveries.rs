@@ -6,17 +6,18 @@ use std::path::Path;
 use crate::delivery::MessageCheck;
 use crate::fixtures::{kill, ms, unknown};
 use crate::{Code, Finding};
-use firedrill_record::history::Call;
 use firedrill_record::history::deliveries::SubscriberEvent;
-use firedrill_record::history::run::{HISTORY_FILE, Run};
+use firedrill_record::history::run::HISTORY_FILE;
+use firedrill_record::history::{Call, Record};
+use std::sync::Arc;
 
 fn judged() -> Vec<(String, Finding)> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../check/tests/deliveries");
     let mut folders: Vec<_> = root.read_dir().unwrap().map(|entry| entry.unwrap().path()).collect();
     folders.sort();
     let judge = |folder: &Path| {
-        let run = Run::read(&folder.join(HISTORY_FILE)).unwrap();
-        let check: MessageCheck = serde_json::from_str(&run.record.header.labels["check"]).unwrap();
+        let run = Record::read(&folder.join(HISTORY_FILE)).unwrap();
+        let check: MessageCheck = serde_json::from_str(&run.header.labels["check"]).unwrap();
         (folder.file_name().unwrap().to_string_lossy().into_owned(), check.check(&run))
     };
     folders.iter().map(|folder| judge(folder)).collect()
@@ -29,12 +30,12 @@ pub(super) fn all() -> Vec<Finding> {
 /// The message that no subscriber got was acknowledged by another connection of the drill.
 fn shared_login() -> Finding {
     let mut run = recorded("lost-message--acknowledged-before-the-kill");
-    let check: MessageCheck = serde_json::from_str(&run.record.header.labels["check"]).unwrap();
+    let check: MessageCheck = serde_json::from_str(&run.header.labels["check"]).unwrap();
     let lost = check.check(&run).operations[0];
-    let Call::Append { key, message } = run.record.operations[lost as usize].call else {
+    let Call::Append { key, message } = run.operations[lost as usize].call else {
         panic!("operation {lost} sent no message")
     };
-    run.subscriptions.as_mut().unwrap().acknowledged.push((key, message));
+    run.subscriptions.as_mut().map(Arc::make_mut).unwrap().acknowledged.push((key, message));
     check.check(&run)
 }
 
@@ -73,30 +74,30 @@ fn findings_have_their_data() {
     }
 }
 
-pub(super) fn recorded(name: &str) -> Run {
+pub(super) fn recorded(name: &str) -> Record {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../check/tests/deliveries");
-    Run::read(&root.join(name).join(HISTORY_FILE)).unwrap()
+    Record::read(&root.join(name).join(HISTORY_FILE)).unwrap()
 }
 
 #[test]
 fn reconnection_without_a_replay_is_no_pass() {
     let mut run = recorded("ok--resumed-after-a-kill");
     // The subscribers are away from 2 s to 2.5 s.
-    for operation in &mut run.record.operations[8..10] {
+    for operation in &mut run.operations[8..10] {
         operation.outcome = unknown();
     }
     assert_eq!(code(&run, r#"{"delivery": {}}"#), Code::ResumeUntested);
     assert_eq!(code(&run, r#"{"delivery": {"guarantee": "at-most-once"}}"#), Code::Ok);
 }
 
-fn code(run: &Run, check: &str) -> Code {
-    serde_json::from_str::<MessageCheck>(check).unwrap().check(run).code
+fn code(record: &Record, check: &str) -> Code {
+    serde_json::from_str::<MessageCheck>(check).unwrap().check(record).code
 }
 
 #[test]
 fn later_fault_does_not_excuse_a_silence() {
     let mut run = recorded("ok--dead-connection-noticed-late");
-    run.record.faults.push(kill(1, ms(4_900.0), ms(5_000.0)));
+    run.faults.push(kill(1, ms(4_900.0), ms(5_000.0)));
     assert_eq!(code(&run, r#"{"delivery": {"within": "1s"}}"#), Code::LateMessage);
 }
 
@@ -105,15 +106,15 @@ fn short_disconnection_during_a_fault_counts_on_its_own() {
     let mut run = recorded("ok--back-in-time");
     let closed = SubscriberEvent::Disconnected { reason: "too old".into(), is_local: false };
     let events = [(ms(3_500.0), closed), (ms(3_550.0), SubscriberEvent::Subscribed { node: None })];
-    run.subscriptions.as_mut().unwrap().subscribers[0].events.extend(events);
+    run.subscriptions.as_mut().map(Arc::make_mut).unwrap().subscribers[0].events.extend(events);
     assert_eq!(code(&run, r#"{"reconnect": {"within": "1s"}}"#), Code::Ok);
 }
 
 #[test]
 fn channel_that_takes_no_more_messages_is_no_pass() {
     let mut run = recorded("ok--resumed-after-a-kill");
-    run.record.operations[20..].iter_mut().for_each(|operation| operation.outcome = unknown());
-    for subscriber in &mut run.subscriptions.as_mut().unwrap().subscribers {
+    run.operations[20..].iter_mut().for_each(|operation| operation.outcome = unknown());
+    for subscriber in &mut run.subscriptions.as_mut().map(Arc::make_mut).unwrap().subscribers {
         subscriber.deliveries.truncate(10);
     }
     assert_eq!(code(&run, r#"{"delivery": {"within": "1s"}}"#), Code::TooShort);

@@ -10,7 +10,6 @@ use crate::service_levels::redundancy_tests::{
 };
 use crate::spec::{self, Availability, Exec, Latency, NodeDeaths, Recovery, When};
 use crate::{Finding, Spec};
-use firedrill_record::history::run::Run;
 use firedrill_record::history::{
     MemberStatus, NodeEvent, NodeEventKind, Outcome, Record, Sample, SampleValue, Time,
 };
@@ -90,8 +89,8 @@ fn drill_is_described() {
 
 fn faults() -> Vec<Finding> {
     let check = |change: fn(&mut Record)| {
-        let run = Run::from(changed(change));
-        injection::cases(&run, &run.record.faults[0], &[], true)
+        let run = changed(change);
+        injection::cases(&run, &run.faults[0], &[], true)
             .into_iter()
             .map(|case| case.finding)
             .collect::<Vec<_>>()

@@ -8,24 +8,24 @@ use crate::{Code, Finding};
 use firedrill_record::history::deliveries::{
     Cursor, DAMAGED, Delivery, Entry, Listing, Role, Stored, SubscriberEvent, Subscriptions,
 };
-use firedrill_record::history::run::Run;
-use firedrill_record::history::{Call, Message};
+use firedrill_record::history::{Call, Message, Record};
+use std::sync::Arc;
 
 /// The messages of channel 0, one every 500 ms from 100 ms.
-fn messages(run: &Run) -> Vec<Message> {
+fn messages(record: &Record) -> Vec<Message> {
     let of_channel = |call: &Call| match *call {
         Call::Append { key: 0, message } => Some(message),
         _ => None,
     };
-    run.record.operations.iter().filter_map(|operation| of_channel(&operation.call)).collect()
+    record.operations.iter().filter_map(|operation| of_channel(&operation.call)).collect()
 }
 
-fn judge(check: &str, change: impl FnOnce(&mut Subscriptions, &[Message], &mut Run)) -> Finding {
+fn judge(check: &str, change: impl FnOnce(&mut Subscriptions, &[Message], &mut Record)) -> Finding {
     let mut run = recorded("ok--resumed-after-a-kill");
-    let mut all = run.subscriptions.take().unwrap();
+    let mut all = Arc::unwrap_or_clone(run.subscriptions.take().unwrap());
     let messages = messages(&run);
     change(&mut all, &messages, &mut run);
-    run.subscriptions = Some(all);
+    run.subscriptions = Some(Arc::new(all));
     serde_json::from_str::<MessageCheck>(&format!(r#"{{"delivery": {{"within": "1s"{check}}}}}"#))
         .unwrap()
         .check(&run)
@@ -72,8 +72,8 @@ fn cursors(all: &mut Subscriptions, messages: &[Message], text: impl Fn(usize) -
     all.cursors = messages.iter().enumerate().map(cursor).collect();
 }
 
-fn withhold(all: &mut Subscriptions, messages: &[Message], run: &mut Run) {
-    run.record.operations[20].outcome = unknown();
+fn withhold(all: &mut Subscriptions, messages: &[Message], record: &mut Record) {
+    record.operations[20].outcome = unknown();
     all.subscribers[0].deliveries.retain(|delivery| delivery.message != messages[10]);
 }
 
@@ -99,9 +99,7 @@ pub(super) fn all() -> Vec<Finding> {
         }),
         judge("", |all, sent, _| cursors(all, sent, |at| if at == 9 { 1 } else { at })),
         judge(r#", "order": "total""#, withhold),
-        judge("", |_, _, run| {
-            run.record.operations[8..10].iter_mut().for_each(|o| o.outcome = unknown())
-        }),
+        judge("", |_, _, run| run.operations[8..10].iter_mut().for_each(|o| o.outcome = unknown())),
     ]
 }
 

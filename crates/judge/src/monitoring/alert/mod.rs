@@ -16,7 +16,7 @@ use crate::times::analysis::Analysis;
 use crate::times::outages::Rule;
 use crate::times::window::Window;
 use crate::{Code, Measurement};
-use firedrill_record::history::{Detail, FaultSpan, Record, Sample, SampleValue};
+use firedrill_record::history::{FaultSpan, Record, Sample, SampleValue};
 use step::{EarlyEnd, Outcome, States, Step};
 
 /// Compares the times of an alert with their limits.
@@ -95,7 +95,7 @@ impl Alert {
                 results.push(StepResult { fault, step, limit, evaluation, outcome });
             }
         }
-        let mut measured = self.summarize(&results, record, &Detail::Diagnosis.of(&state));
+        let mut measured = self.summarize(&results, record, &Sample::diagnosis_of(&state));
         let early = Window::all(record)
             .flat_map(|window| [&polled, &notified].map(|all| all.early_end(record, window)));
         let early = early.flatten().filter(|early| match until {

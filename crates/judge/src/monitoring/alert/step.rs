@@ -89,9 +89,8 @@ fn is_firing(sample: &Sample) -> Option<bool> {
 impl<'a> States<'a> {
     /// `is_polled`: the samples are answers of Prometheus, not notifications.
     pub fn from_record(record: &'a Record, name: &str, is_polled: bool) -> States<'a> {
-        let ages = Detail::Age.of(name);
-        let ages = record.samples.iter().filter(|sample| sample.probe == ages);
-        let active_since = ages.filter_map(|s| Some((s.at, s.returned - s.duration()?))).collect();
+        let ages = record.details(name, Detail::Age);
+        let active_since = ages.map(|age| (age.at, age.returned - age.length)).collect();
         let samples = record.samples.iter().filter(|sample| sample.probe == name).collect();
         States { samples, active_since, is_polled }
     }

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::fixtures::{add, done, kill, ms, record, unknown, whole};
-use firedrill_record::history::{Call, LoadSpan, NodeEvent, NodeEventKind};
+use firedrill_record::history::{Call, Detail, LoadSpan, NodeEvent, NodeEventKind};
 use firedrill_record::quantity::Span;
 
 /// The alert fires from `from` to `to`, in ms.
@@ -113,12 +113,11 @@ fn active_since(record: &mut Record, stream: usize, since: u64) {
     let name = alert().samples()[stream].clone();
     let firing =
         record.samples.iter().filter(|s| s.probe == name && s.value == SampleValue::Number(1.0));
-    let age = |s: &Sample| Sample {
-        returned: s.returned,
-        ..Detail::Age.sample(&name, s.at, s.returned.since(ms(since as f64)))
+    let age = |s: &Sample| {
+        Detail::Age.fact_of_sample(&name, s.at, s.returned, s.returned.since(ms(since as f64)))
     };
     let ages: Vec<_> = firing.map(age).collect();
-    record.samples.extend(ages);
+    record.extend(ages);
 }
 
 #[test]

@@ -10,11 +10,8 @@ use firedrill_record::history::{Detail, Record};
 /// Describes the guards. `None`: no guard has a probe. A guard that aborts the drill does so itself, so this finding
 /// always passes.
 pub fn coverage(record: &Record) -> Option<Finding> {
-    let guards = record
-        .samples
-        .iter()
-        .filter_map(|sample| Some((Detail::Unguarded.probe(&sample.probe)?, sample.duration()?)));
-    let guards: Vec<(&str, Duration)> = guards.collect();
+    let details = record.probe_details.iter().filter(|one| one.kind == Detail::Unguarded);
+    let guards: Vec<(&str, Duration)> = details.map(|one| (&*one.probe, one.length)).collect();
     let longest = guards.iter().map(|(_, unguarded)| *unguarded).max()?;
     let finding = Finding::pass(text::coverage(&guards));
     Some(finding.with_figure("unguarded_ms", longest.as_secs_f64() * 1e3))

@@ -39,14 +39,11 @@ pub struct Readings<'a> {
 
 /// The stalls of the runner that are too long for the next sample of a probe to cover them.
 fn uncovered_stalls(spec: &spec::Probe, record: &Record, timing: Timing) -> Intervals {
-    let name = Detail::Stall.of(&spec.name);
     let covered = timing.refresh.max(timing.min_lag);
     let mut stalls = vec![];
-    for sample in record.samples.iter().filter(|sample| sample.probe == name) {
-        if let Some(length) = sample.duration()
-            && length > covered
-        {
-            stalls.push(sample.at..sample.at + length);
+    for stall in record.details(&spec.name, Detail::Stall) {
+        if stall.length > covered {
+            stalls.push(stall.at..stall.at + stall.length);
         }
     }
     stalls.into_iter().collect()

@@ -54,7 +54,7 @@ pub fn measure<'a>(
     let allowed = 1.0 - spec.holds.map_or(1.0, |ratio| ratio.fraction());
     let lag = readings.timing.lag;
     // Further observation for other checks must not dilute an outage.
-    let end_of_phase = match record.end_of_plan() {
+    let end_of_phase = match record.end_of_plan {
         Some(end_of_plan) if allowed > 0.0 => end_of_plan,
         _ => readings.ended_at,
     };

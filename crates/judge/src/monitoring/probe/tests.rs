@@ -223,7 +223,7 @@ fn missing_data_after_a_return_is_no_pass() {
 /// Sets the lag, its minimum and the scrape interval, in ms.
 fn lagging(mut record: Record, times: [u64; 3]) -> Record {
     let [lag, min_lag, refresh] = times.map(Duration::from_millis);
-    record.samples.extend(Timing::new(lag, min_lag, refresh).samples("p", Time::ZERO));
+    record.extend(Timing::new(lag, min_lag, refresh).facts("p", Time::ZERO));
     record
 }
 
@@ -308,9 +308,9 @@ fn stall_prevents_a_pass_if_it_covers_much_of_a_fault() {
     let code = |spec, at, refresh| {
         let mut record = raised(0, 0);
         let stall = Duration::from_millis(600);
-        record.samples.push(Detail::Stall.sample("p", ms(at), stall));
+        record.add_fact(Detail::Stall.fact("p", ms(at), stall));
         let timing = Timing::new(Duration::ZERO, Duration::ZERO, Duration::from_millis(refresh));
-        record.samples.extend(timing.samples("p", Time::ZERO));
+        record.extend(timing.facts("p", Time::ZERO));
         let checks = [(crate::Spec::Probe(spec), None)];
         crate::judgement::judge_tests::judge(&record, &checks).cases.pop().unwrap().finding.code
     };
@@ -331,7 +331,7 @@ fn bad_time_in_a_stall_does_not_fail_a_share() {
     let share = || spec::Probe { holds: Some(Ratio::new(0.8)), ..below() };
     assert_eq!(code(share(), &record), Code::ProbeFailed);
     let stall = Duration::from_millis(2500);
-    record.samples.push(Detail::Stall.sample("p", ms(3300.0), stall));
+    record.add_fact(Detail::Stall.fact("p", ms(3300.0), stall));
     assert_eq!(code(share(), &record), Code::TooUncertain);
 }
 
@@ -361,7 +361,7 @@ fn stall_of_local_proxies_fails_no_probe() {
     let code = |target: &str, bad: u64| {
         let mut record = raised(bad, bad + 300);
         record.header.target = target.into();
-        record.samples.push(Detail::Stall.sample("p", ms(7000.0), Duration::from_millis(400)));
+        record.add_fact(Detail::Stall.fact("p", ms(7000.0), Duration::from_millis(400)));
         let checks = [(crate::Spec::Probe(below()), None)];
         crate::judgement::judge_tests::judge(&record, &checks).cases.pop().unwrap().finding.code
     };

@@ -1,8 +1,7 @@
 //! The facts of a run that the check needs in addition to its record.
 
 use crate::times::heals::Heals;
-use firedrill_record::history::FaultSpan;
-use firedrill_record::history::run::Run;
+use firedrill_record::history::{FaultSpan, Record};
 
 /// The default is for a record without its run.
 #[derive(Debug, Default)]
@@ -14,8 +13,8 @@ pub struct Context<'a> {
 }
 
 impl<'a> Context<'a> {
-    pub fn of(run: &'a Run) -> Context<'a> {
-        Context { heals: Heals::of(run), requests: &run.requests, series: &run.series }
+    pub fn of(record: &'a Record) -> Context<'a> {
+        Context { heals: Heals::of(record), requests: &record.requests, series: &record.series }
     }
 
     /// Whether two different faults belong to one `every`.

@@ -54,7 +54,7 @@ impl<'a> Service<'a> {
         context: &'a Context<'a>,
         check: &'a spec::Recovery,
     ) -> Option<Service<'a>> {
-        let has_watched = analysis.record.has_watched_for_outages();
+        let has_watched = analysis.record.outage_watch.is_some();
         let analysis = if has_watched { analysis.extended() } else { analysis };
         let outages = analysis.outages(Rule::from_spec(check))?;
         let load = outages.load;

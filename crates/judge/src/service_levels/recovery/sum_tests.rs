@@ -7,8 +7,7 @@ use crate::fixtures::{kill, ms};
 use crate::key_figures::{KeyFigures, Metric};
 use crate::regression::{Baseline, RegressionCheck};
 use crate::{Budget, Code, RunCheck, Scope, ScopedCheck, judge_all};
-use firedrill_record::history::run::Run;
-use firedrill_record::history::{Call, FaultSpan, Outcome, Record, Sample};
+use firedrill_record::history::{Call, FaultSpan, Outcome, Record};
 
 fn seconds(record: &Record, limit: u64) -> f64 {
     (judge(record, limit).figures["recovery_ms"] / 100.0).round() / 10.0
@@ -18,8 +17,8 @@ fn check(yaml: &str) -> RunCheck {
     RunCheck::Record(ScopedCheck::new(serde_yaml::from_str(yaml).unwrap(), Scope::All, None))
 }
 
-fn judge_run(run: &Run, yaml: &str) -> crate::Finding {
-    judge_all(run, &[check(yaml)], Budget::default(), &|_| None).cases.pop().unwrap().finding
+fn judge_run(record: &Record, yaml: &str) -> crate::Finding {
+    judge_all(record, &[check(yaml)], Budget::default(), &|_| None).cases.pop().unwrap().finding
 }
 
 #[test]
@@ -63,13 +62,13 @@ fn long_batches_pass_although_the_heal_ends_the_last_one() {
 }
 
 /// A link flaps every 3 s, from 5 s on.
-fn flapping(mut record: Record, is_one_every: bool) -> Run {
+fn flapping(mut record: Record, is_one_every: bool) -> Record {
     let flap = |id: u32| {
         let at = 5000.0 + f64::from(id) * 3000.0;
         FaultSpan { fault: "reset".into(), ..kill(id, ms(at), ms(at + 300.0)) }
     };
     record.faults = (0..7).map(flap).collect();
-    let mut run = Run::from(record);
+    let mut run = record;
     run.series.extend(is_one_every.then(|| (0..7).collect::<Vec<_>>()));
     run
 }
@@ -96,7 +95,7 @@ fn separate_outages_of_one_every_are_not_added() {
 /// Makes one in 120 operations that of a new user, so that `success` would allow all of them to fail.
 fn with_new_users(mut record: Record, locked_out: std::ops::Range<f64>) -> Record {
     for operation in record.operations.iter_mut().step_by(120) {
-        record.samples.push(Sample::of_new_user(operation.id, operation.invoked));
+        record.new_users.push((operation.id, operation.invoked));
         if (ms(locked_out.start)..ms(locked_out.end)).contains(&operation.invoked) {
             operation.outcome = Outcome::Fail("connection closed".into());
         }
@@ -128,7 +127,7 @@ fn new_users_widen_no_range() {
 #[test]
 fn request_is_named() {
     let call = Call::Read { key: 0 }.for_request(1);
-    let mut run = Run::from(drill("requests", &call, 2, 6000.0..14_000.0));
+    let mut run = drill("requests", &call, 2, 6000.0..14_000.0);
     run.requests = vec!["GET /".into(), "POST /rooms/w".into()];
     let summary = judge_run(&run, "recovery: {within: 5s}").summary;
     assert!(summary.contains("for `POST /rooms/w`"), "{summary}");

@@ -8,7 +8,7 @@ use crate::service_levels::recovery::Context;
 use crate::spec::{Recovery, Since};
 use crate::{Analysis, Code, Finding, Scope, ScopedCheck, Spec, key_figures};
 use firedrill_record::history::FaultSpan;
-use firedrill_record::history::run::{NodeChange, NodeState, Run};
+use firedrill_record::history::run::{NodeChange, NodeState};
 use firedrill_record::history::traffic::{FaultScope, FaultedLink, Party};
 use firedrill_record::history::{Call, NodeEvent, NodeEventKind, Outcome, Record};
 use firedrill_record::quantity::{Rate, Span};
@@ -172,15 +172,11 @@ fn later_outages_are_added_to_a_recovery_after_the_heal() {
 #[test]
 fn blame_has_the_outages_that_missed_the_limit() {
     let outages = [6000.0..17_000.0, 23_000.0..26_000.0];
-    let run = Run::from(with_outages(mix(2, 0.0..0.0), &outages));
+    let run = with_outages(mix(2, 0.0..0.0), &outages);
     let spec: Spec = serde_yaml::from_str("recovery: {within: 2s, from: heal}").unwrap();
     let check = ScopedCheck::new(spec, Scope::All, None);
-    let blame = Blame::of(
-        &run,
-        &crate::Analysis::new(&run.record),
-        Some(&check),
-        &check.spec.build().check(&run.record),
-    );
+    let blame =
+        Blame::of(&run, &crate::Analysis::new(&run), Some(&check), &check.spec.build().check(&run));
     assert_eq!(blame.periods.last(), Some(&[ms(23_000.0), ms(26_000.0)]));
     assert_eq!(blame.faults[0].1, Relation::Injected);
 }
@@ -220,23 +216,23 @@ fn heal_of_an_overlapping_fault_may_end_the_outage() {
 }
 
 /// n1 is cut off from n2 from 6 s to 12 s. Another fault stops a node from 10 s to 25 s. Service is back after 18 s.
-fn cut_off_and_stopped(node: &str, state: NodeState) -> Run {
-    let mut run = Run::from(mix(2, 6000.0..18_000.0));
+fn cut_off_and_stopped(node: &str, state: NodeState) -> Record {
+    let mut run = mix(2, 6000.0..18_000.0);
     let cut = FaultSpan { fault: "partition".into(), ..kill(0, ms(6000.0), ms(12_000.0)) };
-    run.record.faults = vec![cut, kill(1, ms(10_000.0), ms(25_000.0))];
+    run.faults = vec![cut, kill(1, ms(10_000.0), ms(25_000.0))];
     let mut scope = FaultScope::default();
     scope.links.insert(FaultedLink::new("n1".into(), Some(Party::Node("n2".into())), [].into()));
     run.traffic.faults.push(scope);
     run.changes.push(NodeChange::new(1, node.into(), Some(state), String::new()));
     let kind = NodeEventKind::Ended("signal 9".into());
     let end = NodeEvent { at: ms(10_000.0), node: node.into(), kind };
-    run.record.nodes.extend((state == NodeState::Down).then_some(end));
+    run.nodes.extend((state == NodeState::Down).then_some(end));
     run
 }
 
-fn judge_run(run: &Run) -> Code {
+fn judge_run(record: &Record) -> Code {
     let check = super::Recovery(Recovery::within(Span::secs(14)));
-    check.measure(&Analysis::new(&run.record), &Context::of(run)).evaluation.code()
+    check.measure(&Analysis::new(record), &Context::of(record)).evaluation.code()
 }
 
 #[test]
@@ -255,9 +251,9 @@ fn healed_link_of_a_dead_or_paused_node_ends_no_outage() {
 fn healed_link_counts_when_the_replacement_runs() {
     let codes = [11_000.0, 15_000.0, 20_000.0].map(|at| {
         let mut run = cut_off_and_stopped("n1", NodeState::Down);
-        run.record.header.target = "kubernetes".into();
+        run.header.target = "kubernetes".into();
         let start = NodeEvent { at: ms(at), node: "n1".into(), kind: NodeEventKind::Started };
-        run.record.nodes.push(start);
+        run.nodes.push(start);
         judge_run(&run)
     });
     assert_eq!(codes, [Code::EndedByHeal, Code::EndedByHeal, Code::Ok]);
@@ -430,9 +426,9 @@ too-short: fault 1: kill n1: after the heal, from 48.300 s: not back after 1.700
 
 #[test]
 fn check_key_figure_list_and_blame_have_the_same_outages() {
-    let run = Run::from(failing(|at| at < 2000 || (8000..22_000).contains(&at)));
+    let run = failing(|at| at < 2000 || (8000..22_000).contains(&at));
     let rule = Recovery::within(Span::secs(10));
-    let finding = judge(&run.record, 10);
+    let finding = judge(&run, 10);
     let all = key_figures::recoveries(&run, &rule);
     assert_eq!(finding.figures["recovery_ms"], 16_000.0);
     assert_eq!(key_figures::longest(&all.times).unwrap().value, 16_000.0);
@@ -440,7 +436,7 @@ fn check_key_figure_list_and_blame_have_the_same_outages() {
     assert_eq!(periods, [(ms(5000.0), ms(7000.0)), (ms(13_000.0), ms(27_000.0))]);
     let check = ScopedCheck::new(Spec::Recovery(rule), Scope::All, None);
     assert_eq!(
-        Blame::of(&run, &crate::Analysis::new(&run.record), Some(&check), &finding).periods,
+        Blame::of(&run, &crate::Analysis::new(&run), Some(&check), &finding).periods,
         [[ms(5000.0), ms(7000.0)], [ms(13_000.0), ms(27_000.0)]]
     );
 }

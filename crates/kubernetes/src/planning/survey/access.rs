@@ -145,8 +145,8 @@ impl Survey {
         let has_relays = self.needs.uses_relays && namespace.name == self.which.namespace;
         let entry_point =
             self.needs.entry_point.iter().filter(|entry| entry.namespace == *namespace);
-        let has_names =
-            workloads.clone().all(|(kind, _)| kind == Kind::StatefulSet.name()) && !self.needs.judges_scaling;
+        let has_names = workloads.clone().all(|(kind, _)| kind == Kind::StatefulSet.name())
+            && !self.needs.judges_scaling;
         let changed = self.changed_controllers.iter().filter(|id| id.namespace == *namespace);
         let mut required = permissions::required_permissions(&DrillFacts {
             selectors: self.pods.selectors_at(namespace),

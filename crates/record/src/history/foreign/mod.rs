@@ -119,7 +119,6 @@ impl<'a> Source<'a> {
         self.text.fill_buf().unwrap_or_default()
     }
 
-
     /// Reads operations. `format`: `None` detects the format.
     pub fn operations(mut self, format: Option<Format>) -> Result<Foreign, ForeignError> {
         let format = match format {

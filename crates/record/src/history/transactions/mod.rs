@@ -207,7 +207,6 @@ impl Transactions {
         }
     }
 
-
     /// Returns the number of transactions.
     pub fn len(&self) -> usize {
         self.txns.len()

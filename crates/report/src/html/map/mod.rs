@@ -17,8 +17,7 @@ use serde::Serialize;
 
 use crate::layout::count;
 use crate::traffic::{self, Rows};
-use firedrill_record::history::run::Run;
-use firedrill_record::history::{FaultSpan, Stage, Time};
+use firedrill_record::history::{FaultSpan, Record, Stage, Time};
 use firedrill_record::inventory::NodeId;
 use layout::Layout;
 use picture::{Kind, Painter, Phase, Picture};
@@ -54,15 +53,15 @@ struct Scene {
 }
 
 /// `is_live`: only the latest fault. `None`: no node was measured, or the nodes are hidden from the reader.
-pub(super) fn map(run: &Run, limit: usize, is_live: bool) -> Option<Map> {
-    let all = run.traffic.all();
-    run.record.header.inventory.ids().find(|node| all.measures(node))?;
+pub(super) fn map(record: &Record, limit: usize, is_live: bool) -> Option<Map> {
+    let all = record.traffic.all();
+    record.header.inventory.ids().find(|node| all.measures(node))?;
     let (start, end) = (all.0.first()?.from, all.0.last()?.to);
     let flows = all.flows();
-    let units = Units::new(run, &flows);
+    let units = Units::new(record, &flows);
     let layout = Layout::new(&units.all, &flows.keys().filter_map(|r| units.ends(r)).collect());
-    let painter = Painter::new(run, &units, &layout);
-    let mut faults: Vec<_> = run.record.faults.iter().filter(|f| f.injected.is_some()).collect();
+    let painter = Painter::new(record, &units, &layout);
+    let mut faults: Vec<_> = record.faults.iter().filter(|f| f.injected.is_some()).collect();
     faults.sort_by_key(|fault| fault.injected.as_ref().map(|change| change.issued));
     if is_live {
         faults = faults.pop().into_iter().collect::<Vec<_>>();
@@ -70,7 +69,7 @@ pub(super) fn map(run: &Run, limit: usize, is_live: bool) -> Option<Map> {
     let mut scenes = vec![];
     let mut shapes = 0;
     for fault in faults.iter().take(limit) {
-        let pictures = painter.paint(&phases(run, fault, (start, end)));
+        let pictures = painter.paint(&phases(record, fault, (start, end)));
         shapes += pictures.iter().map(|p| p.boxes.len() + p.arrows.len()).sum::<usize>();
         let title = Some(format!("Fault {}: {}", fault.number(), fault.what));
         scenes.push(Scene { title, pictures });
@@ -89,19 +88,19 @@ pub(super) fn map(run: &Run, limit: usize, is_live: bool) -> Option<Map> {
         kinds: arrows.map(|arrow| arrow.kind).collect(),
         scenes,
         omitted,
-        nodes: nodes(run),
+        nodes: nodes(record),
         routes: traffic::routes(all),
         rows_max: limit.min(ROWS_MAX),
-        unmeasured: traffic::unmeasured(run),
+        unmeasured: traffic::unmeasured(record),
         is_live,
         layout,
     })
 }
 
 /// The phases before and after a fault are limited by the changes of other faults.
-fn phases(run: &Run, fault: &FaultSpan, (start, end): (Time, Time)) -> Vec<Phase> {
+fn phases(record: &Record, fault: &FaultSpan, (start, end): (Time, Time)) -> Vec<Phase> {
     let Some(injected) = &fault.injected else { return vec![] };
-    let changes = || run.record.faults.iter().flat_map(|f| [&f.injected, &f.healed]).flatten();
+    let changes = || record.faults.iter().flat_map(|f| [&f.injected, &f.healed]).flatten();
     // Faults that change within a sample's time count as simultaneous.
     let margin = Duration::from_secs(1);
     let previous = changes().map(|c| c.effective).filter(|at| *at + margin < injected.issued).max();
@@ -118,21 +117,21 @@ fn phases(run: &Run, fault: &FaultSpan, (start, end): (Time, Time)) -> Vec<Phase
 }
 
 /// The totals of the nodes, with the requests and errors of the load if its client knows their nodes.
-fn nodes(run: &Run) -> Rows {
+fn nodes(record: &Record) -> Rows {
     let mut counts = BTreeMap::<&NodeId, [u64; 2]>::new();
-    for operation in run.record.operations.iter().filter(|o| o.stage == Stage::Load) {
+    for operation in record.operations.iter().filter(|o| o.stage == Stage::Load) {
         let Some(node) = &operation.node else { continue };
         let [requests, errors] = counts.entry(node).or_default();
         *requests += 1;
         *errors += u64::from(operation.returned.is_some() && !operation.outcome.is_ok());
     }
-    let mut rows = traffic::nodes(run);
+    let mut rows = traffic::nodes(record);
     if !counts.is_empty() {
         // The load may reach a node through other nodes.
         let unknown = || ["unknown"; 2].map(String::from);
         let cells = |node| counts.get(node).map_or_else(unknown, |counts| counts.map(count));
         let header = ["requests", "errors"].map(String::from);
-        let cells = [header].into_iter().chain(run.record.header.inventory.ids().map(cells));
+        let cells = [header].into_iter().chain(record.header.inventory.ids().map(cells));
         rows.iter_mut().zip(cells).for_each(|(row, cells)| drop(row.splice(3..3, cells)));
     }
     rows

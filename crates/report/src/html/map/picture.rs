@@ -9,9 +9,9 @@ use super::layout::{Curve, Layout, shorten};
 use super::units::{Unit, Units};
 use crate::html::nodes::{Span, states};
 use crate::traffic::{per_second, rate_of};
-use firedrill_record::history::run::{NodeState, Run};
+use firedrill_record::history::run::NodeState;
 use firedrill_record::history::traffic::{FaultedLink, Period, Route, Volume};
-use firedrill_record::history::{FaultSpan, LoadClock, NodeEvent, NodeEventKind, Time};
+use firedrill_record::history::{FaultSpan, LoadClock, NodeEvent, NodeEventKind, Record, Time};
 use firedrill_record::inventory::NodeId;
 
 const ARROWS_MAX: usize = 60;
@@ -101,14 +101,14 @@ struct Baseline {
 }
 
 pub(super) struct Painter<'a> {
-    run: &'a Run,
+    run: &'a Record,
     units: &'a Units<'a>,
     layout: &'a Layout,
     states: BTreeMap<&'a NodeId, Vec<(NodeState, Span)>>,
 }
 
 impl<'a> Painter<'a> {
-    pub fn new(run: &'a Run, units: &'a Units<'a>, layout: &'a Layout) -> Painter<'a> {
+    pub fn new(run: &'a Record, units: &'a Units<'a>, layout: &'a Layout) -> Painter<'a> {
         let nodes = units.all.iter().flat_map(|unit| &unit.nodes);
         let states = nodes.map(|&node| (node, states(run, node))).collect();
         Painter { run, units, layout, states }
@@ -210,7 +210,7 @@ impl<'a> Painter<'a> {
             fault.injected.as_ref().is_some_and(|c| c.unproven.is_none() && c.effective < phase.to)
                 && fault.healed.as_ref().is_none_or(|heal| heal.issued > phase.from)
         };
-        let Run { record, traffic, changes, .. } = self.run;
+        let record @ Record { traffic, changes, .. } = self.run;
         let mut links = BTreeMap::<_, Vec<_>>::new();
         for scope in &traffic.faults {
             if record.faults.iter().any(|fault| fault.id == scope.fault && is_active(fault)) {
@@ -232,7 +232,7 @@ impl<'a> Painter<'a> {
             leads.max_by_key(|event| event.at).map(|event| &event.node)
         };
         let of_groups = self.run.groups.iter().map(|group| &group.events);
-        of_groups.chain([&self.run.record.nodes]).filter_map(last).collect()
+        of_groups.chain([&self.run.nodes]).filter_map(last).collect()
     }
 
     fn worst_state(&self, node: &NodeId, from: Time, to: Time) -> Option<NodeState> {

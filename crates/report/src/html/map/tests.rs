@@ -3,6 +3,7 @@
 use super::*;
 use crate::fixtures;
 use crate::html::{self, Page};
+use firedrill_record::history::Record;
 use firedrill_record::history::run::{GroupRecord, NodeChange, NodeState};
 use firedrill_record::history::traffic::{
     FaultScope, FaultedLink, Party, Reading, Route, TrafficSample, Volume,
@@ -21,8 +22,8 @@ fn route(caller: &str, server: &str) -> Route {
 }
 
 /// A run with these groups in three zones, and these routes in each second.
-fn measured(groups: &[(&str, usize)], routes: impl Fn(u64) -> Vec<Route>) -> Run {
-    let mut run = Run::from(fixtures::record());
+fn measured(groups: &[(&str, usize)], routes: impl Fn(u64) -> Vec<Route>) -> Record {
+    let mut run = fixtures::record();
     let mut nodes = vec![];
     for (name, size) in groups {
         let ids: Vec<_> = (1..=*size).map(|n| NodeId::new(format!("{name}{n}"))).collect();
@@ -33,7 +34,7 @@ fn measured(groups: &[(&str, usize)], routes: impl Fn(u64) -> Vec<Route>) -> Run
         }));
         run.groups.push(GroupRecord::new(name.to_string(), ids, None));
     }
-    run.record.header.inventory = Inventory::new(nodes);
+    run.header.inventory = Inventory::new(nodes);
     for second in 2..62 {
         let mut reading = Reading::default();
         reading.flows =
@@ -44,18 +45,18 @@ fn measured(groups: &[(&str, usize)], routes: impl Fn(u64) -> Vec<Route>) -> Run
     run
 }
 
-fn cut(run: &mut Run, victim: &str, peers: &[String]) {
+fn cut(record: &mut Record, victim: &str, peers: &[String]) {
     let link = |peer: &String| {
         FaultedLink::new(victim.into(), Some(Party::Node(NodeId::new(peer))), BTreeSet::new())
     };
     let mut scope = FaultScope::default();
     scope.links = peers.iter().map(link).collect();
-    run.traffic.faults.push(scope);
-    run.changes.push(NodeChange::new(0, victim.into(), Some(NodeState::CutOff), String::new()));
+    record.traffic.faults.push(scope);
+    record.changes.push(NodeChange::new(0, victim.into(), Some(NodeState::CutOff), String::new()));
 }
 
 /// The API moves from `db1` to `db2` when the fault cuts their link.
-fn failover() -> Run {
+fn failover() -> Record {
     let primary = |second| if second < 12 { "db1" } else { "db2" };
     let routes = |second| vec![route("clients", "api1"), route("api1", primary(second))];
     let mut run = measured(&[("db", 2), ("api", 1)], routes);
@@ -64,7 +65,7 @@ fn failover() -> Run {
 }
 
 /// 100 nodes and 200 outside hosts.
-fn large() -> Run {
+fn large() -> Record {
     let calls = |n: usize| {
         let web = format!("web{}", n % 30 + 1);
         let api = format!("api{}", n % 61 + 1);
@@ -79,14 +80,14 @@ fn large() -> Run {
     run
 }
 
-fn render(run: &Run) -> String {
+fn render(record: &Record) -> String {
     let report = &fixtures::passed();
-    html::page(Page { report, run: Some(run), thresholds: &[], diagnosis: None, warnings: &[] })
+    html::page(Page { report, run: Some(record), thresholds: &[], diagnosis: None, warnings: &[] })
         .unwrap()
 }
 
-fn arrows(run: &Run, phase: usize) -> Vec<(Kind, String)> {
-    let map = map(run, 500, false).unwrap();
+fn arrows(record: &Record, phase: usize) -> Vec<(Kind, String)> {
+    let map = map(record, 500, false).unwrap();
     let route = |title: &str| title.split(" :").next().unwrap().to_string();
     map.scenes[0].pictures[phase].arrows.iter().map(|a| (a.kind, route(&a.title))).collect()
 }
@@ -139,7 +140,7 @@ fn boxes_never_overlap() {
 #[test]
 fn table_has_requests_errors_and_gaps() {
     let mut run = failover();
-    run.record.operations.iter_mut().for_each(|operation| operation.node = Some("api1".into()));
+    run.operations.iter_mut().for_each(|operation| operation.node = Some("api1".into()));
     for sample in &mut run.traffic.samples {
         sample.reading.unmeasured.insert("db2".into());
     }
@@ -157,7 +158,7 @@ fn large_system_shows_groups() {
     assert_eq!(layout.frames.iter().map(|f| &f.label).collect::<Vec<_>>(), ["web", "api", "db"]);
     assert_eq!((layout.boxes.len(), layout.boxes[13].label.as_str()), (14, "197 hosts"));
     assert!(scenes[0].pictures[1].boxes.iter().any(|each| each.note == "3 cut off"));
-    run.record.faults = vec![run.record.faults[0].clone(); 300];
+    run.faults = vec![run.faults[0].clone(); 300];
     let map = map(&run, 500, false).unwrap();
     let size = html::render("map.html", &serde_json::json!({"map": map})).unwrap().len();
     assert!(map.omitted > 0 && size < 1_000_000, "{size}");
@@ -181,6 +182,6 @@ fn no_map_without_traffic_or_for_blind_readers() {
     assert!(!render(&fixtures::record().into()).contains("id=\"traffic\""));
     let mut run = failover();
     assert!(render(&run).contains("id=\"traffic\""));
-    run.record.header.inventory = Inventory::default();
+    run.header.inventory = Inventory::default();
     assert!(map(&run, 500, true).is_none());
 }

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use firedrill_record::history::run::Run;
+use firedrill_record::history::Record;
 use firedrill_record::history::traffic::{Party, Route, Volume};
 use firedrill_record::inventory::NodeId;
 
@@ -38,12 +38,12 @@ pub(super) struct Units<'a> {
 type Key<'a> = (Option<&'a str>, &'a str);
 
 impl<'a> Units<'a> {
-    pub fn new(run: &'a Run, flows: &BTreeMap<&'a Route, Volume>) -> Units<'a> {
+    pub fn new(record: &'a Record, flows: &BTreeMap<&'a Route, Volume>) -> Units<'a> {
         let mut units = Units::default();
         units.add_others(flows, false);
         let talkers = flows.keys().flat_map(|&r| [r.caller.node(), r.server.node()]).flatten();
-        let nodes = run.record.header.inventory.ids().chain(talkers).collect();
-        for ((frame, name), nodes) in combine(run, &nodes) {
+        let nodes = record.header.inventory.ids().chain(talkers).collect();
+        for ((frame, name), nodes) in combine(record, &nodes) {
             units.nodes.extend(nodes.iter().map(|node| (*node, units.all.len())));
             units.all.push(Unit { name: name.into(), frame, nodes, ..Unit::default() });
         }
@@ -95,11 +95,14 @@ impl<'a> Units<'a> {
 }
 
 /// Combines the nodes as little as the limits allow.
-fn combine<'a>(run: &'a Run, nodes: &BTreeSet<&'a NodeId>) -> BTreeMap<Key<'a>, Vec<&'a NodeId>> {
-    let has_zones = run.record.header.inventory.zones().len() > 1;
+fn combine<'a>(
+    record: &'a Record,
+    nodes: &BTreeSet<&'a NodeId>,
+) -> BTreeMap<Key<'a>, Vec<&'a NodeId>> {
+    let has_zones = record.header.inventory.zones().len() > 1;
     let mut levels: [BTreeMap<Key, Vec<&NodeId>>; 6] = Default::default();
     for &node in nodes {
-        for (level, key) in levels.iter_mut().zip(keys_by_level(run, node, has_zones)) {
+        for (level, key) in levels.iter_mut().zip(keys_by_level(record, node, has_zones)) {
             level.entry(key).or_default().push(node);
         }
     }
@@ -114,16 +117,16 @@ fn combine<'a>(run: &'a Run, nodes: &BTreeSet<&'a NodeId>) -> BTreeMap<Key<'a>, 
 }
 
 /// The box of a node at each level of detail, from a box for each node to one box for all.
-fn keys_by_level<'a>(run: &'a Run, node: &'a NodeId, has_zones: bool) -> [Key<'a>; 6] {
+fn keys_by_level<'a>(record: &'a Record, node: &'a NodeId, has_zones: bool) -> [Key<'a>; 6] {
     let name = node.as_str();
     // Each service of a Compose project is a group, also if it has one container.
-    let group = run
+    let group = record
         .groups
         .iter()
         .filter(|group| group.nodes.len() > 1 && group.nodes.contains(node))
         .min_by_key(|group| group.nodes.len())
         .map(|group| group.name.as_str());
-    let inventory = &run.record.header.inventory;
+    let inventory = &record.header.inventory;
     let zone = if has_zones { inventory.get(name).map(|node| node.zone.as_str()) } else { None };
 
     let by_node = (group.or(zone), name);

@@ -60,7 +60,7 @@ impl<'a> Facts<'a> {
         requests: &[Request],
     ) -> Facts<'a> {
         let load = record.load.unwrap();
-        let load = millis(load.began)..millis(record.end_of_plan().or(load.ended).unwrap());
+        let load = millis(load.began)..millis(record.end_of_plan.or(load.ended).unwrap());
         let faults = record.faults.iter().filter_map(|fault| {
             let injected = fault.injected.as_ref()?;
             let healed = fault.healed.as_ref()?;

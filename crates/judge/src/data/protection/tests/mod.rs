@@ -12,7 +12,7 @@ fn at(second: f64) -> Time {
     ms(second * 1e3)
 }
 
-fn run_of(model: &str, faults: &[(&str, f64)]) -> Run {
+fn run_of(model: &str, faults: &[(&str, f64)]) -> Record {
     let mut record = record(model);
     whole(&mut record, 100e3);
     let fault = |(id, (name, from)): (u32, &(&str, f64))| FaultSpan {
@@ -21,15 +21,15 @@ fn run_of(model: &str, faults: &[(&str, f64)]) -> Run {
         ..kill(id, at(*from), at(from + 0.2))
     };
     record.faults = (0..).zip(faults).map(fault).collect();
-    Run::from(record)
+    record
 }
 
-fn add(run: &mut Run, stage: Stage, second: f64, call: impl Into<Call>, outcome: Outcome) {
-    put(&mut run.record, 0, stage, call.into(), at(second), Some(at(second + 0.01)), outcome);
+fn add(record: &mut Record, stage: Stage, second: f64, call: impl Into<Call>, outcome: Outcome) {
+    put(record, 0, stage, call.into(), at(second), Some(at(second + 0.01)), outcome);
 }
 
 /// Element N is inserted at second N, from 1 to 80. The final read finds those that are `kept`.
-fn set(faults: &[(&str, f64)], kept: impl Fn(i64) -> bool) -> Run {
+fn set(faults: &[(&str, f64)], kept: impl Fn(i64) -> bool) -> Record {
     let mut run = run_of("set", faults);
     for element in 1..=80 {
         add(&mut run, Stage::Load, element as f64, Call::Insert { key: 0, element }, done());
@@ -42,7 +42,7 @@ fn values(last: i64, kept: impl Fn(i64) -> bool) -> Reply {
     Reply::Values((1..=last).filter(|element| kept(*element)).collect())
 }
 
-fn with(mut run: Run, observations: impl IntoIterator<Item = Observation>) -> Run {
+fn with(mut run: Record, observations: impl IntoIterator<Item = Observation>) -> Record {
     run.protection.extend(observations);
     run
 }
@@ -82,7 +82,7 @@ fn losses() -> Vec<(Code, Finding)> {
         keeps: false,
     };
     let mut unreadable = set(&DISASTER, |_| true);
-    unreadable.record.operations.truncate(70);
+    unreadable.operations.truncate(70);
     let unread = unreadable.clone();
     add(
         &mut unreadable,
@@ -182,7 +182,7 @@ fn backups_that_may_have_saved_nothing_lengthen_the_interval() {
 #[test]
 fn write_during_the_injection_of_a_disaster_is_no_loss_of_an_earlier_fault() {
     let mut run = set(&[("kill", 20.5), ("disaster", 70.0)], |e| !(61..=70).contains(&e));
-    run.record.faults[0] = kill(0, at(20.5), at(90.0));
+    run.faults[0] = kill(0, at(20.5), at(90.0));
     let finding = LOSS.check(&run);
     assert_eq!((finding.code, finding.figures["data_loss_ms"].round()), (Code::Ok, 9e3));
 }
@@ -376,18 +376,18 @@ fn loss_is_measured_from_the_oldest_missing_write() {
     assert_eq!((figures["data_loss_ms"].round(), figures["lost_writes"]), (9_490.0, 10.0));
 }
 
-fn last_case(run: &Run, spec: Spec, others: &[ProtectionCheck]) -> Case {
+fn last_case(record: &Record, spec: Spec, others: &[ProtectionCheck]) -> Case {
     let others = others.iter().map(|check| RunCheck::Protection(check.clone(), None));
     let checks: Vec<_> =
         others.chain([RunCheck::Record(ScopedCheck::new(spec, Scope::All, None))]).collect();
-    judge_all(run, &checks, Budget::default(), &|_| None).cases.pop().unwrap()
+    judge_all(record, &checks, Budget::default(), &|_| None).cases.pop().unwrap()
 }
 
 #[test]
 fn other_checks_skip_only_losses_that_data_loss_judges() {
     let kept = |element| !(61..=70).contains(&element);
     for spec in [Spec::Set, Spec::LostWrites(spec::LostWrites { max: 0 })] {
-        let code = |run: &Run, others| last_case(run, spec.clone(), others).finding.code;
+        let code = |run: &Record, others| last_case(run, spec.clone(), others).finding.code;
         assert_eq!(code(&set(&DISASTER, kept), &[LOSS]), Code::Ok);
         assert_eq!(code(&set(&DISASTER, kept), &[]), Code::LostWrite);
         assert_eq!(code(&set(&[("kill", 70.5)], kept), &[LOSS]), Code::LostWrite);
@@ -431,7 +431,7 @@ fn recovery_lasts_until_the_last_step_of_the_restore() {
         let to = at(77.0);
         let step = Observation::RestoreStep { fault: 0, name, from, to, error: None };
         let mut run = with(set(&DISASTER, |_| true), [step]);
-        run.record.faults[0].healed.as_mut().unwrap().effective = to;
+        run.faults[0].healed.as_mut().unwrap().effective = to;
         let rule = spec::Recovery::within(Span::secs(3));
         restores::add_times(&run, &rule, crate::judgement::judge_tests::met()).evaluation.code()
     };

@@ -11,7 +11,6 @@ use super::{Injected, ProtectionCheck, injected};
 use crate::describe::{self, count};
 use crate::names::Names;
 use firedrill_record::history::protection::Source;
-use firedrill_record::history::run::Run;
 use firedrill_record::history::{FaultSpan, Key, Outcome, Record, Time};
 use firedrill_record::quantity::Span;
 pub(super) use searches::*;
@@ -154,8 +153,8 @@ pub(super) fn unread(fault: Injected, key: Key) -> String {
     }
 }
 
-pub(super) fn backup_of(run: &Run, fault: Injected) -> Vec<String> {
-    let backup = facts::latest_backup(run, fault.span).map(|backup| {
+pub(super) fn backup_of(record: &Record, fault: Injected) -> Vec<String> {
+    let backup = facts::latest_backup(record, fault.span).map(|backup| {
         let files = backup.files.iter().map(|(name, bytes)| format!("{name} ({})", size(*bytes)));
         let files = match describe::joined(files) {
             files if files.is_empty() => "no file in the backup folder".into(),
@@ -169,7 +168,7 @@ pub(super) fn backup_of(run: &Run, fault: Injected) -> Vec<String> {
         )
     });
     let archive =
-        facts::destruction(run, fault.span.id).map(|(_, archived_at)| match archived_at {
+        facts::destruction(record, fault.span.id).map(|(_, archived_at)| match archived_at {
             Some(at) if at > fault.from => "the backup folder changed during the fault".into(),
             Some(at) => format!(
                 "the backup folder last changed {} before the fault",
@@ -181,9 +180,9 @@ pub(super) fn backup_of(run: &Run, fault: Injected) -> Vec<String> {
 }
 
 /// What the backups and the earlier faults say about a loss. Conclusions come first, because a summary has few lines.
-pub(super) fn causes(run: &Run, loss: &Loss) -> Vec<String> {
+pub(super) fn causes(record: &Record, loss: &Loss) -> Vec<String> {
     let mut lines = vec![];
-    if let Some(backup) = facts::latest_backup(run, loss.fault.span) {
+    if let Some(backup) = facts::latest_backup(record, loss.fault.span) {
         let older = loss.missing.partition_point(|write| write.acknowledged_at < backup.from);
         if older > 0 {
             lines.push(format!(
@@ -192,15 +191,15 @@ pub(super) fn causes(run: &Run, loss: &Loss) -> Vec<String> {
             ));
         }
     }
-    let cutoff = injected(&run.record).into_iter().find(|fault| is_cutoff(*fault, loss));
+    let cutoff = injected(record).into_iter().find(|fault| is_cutoff(*fault, loss));
     if let Some(fault) = cutoff.map(name) {
         lines.push(format!(
             "no write after {fault} was restored: do backups and archiving still work after it?"
         ));
-    } else if may_have_archive_gap(run, loss) {
+    } else if may_have_archive_gap(record, loss) {
         lines.push(ARCHIVE_GAP.into());
     }
-    lines.extend(backup_of(run, loss.fault));
+    lines.extend(backup_of(record, loss.fault));
     lines
 }
 
@@ -215,13 +214,14 @@ fn is_cutoff(fault: Injected, loss: &Loss) -> bool {
 }
 
 /// Whether the backup folder changed after the latest backup, and more than a second after the oldest missing write.
-fn may_have_archive_gap(run: &Run, loss: &Loss) -> bool {
+fn may_have_archive_gap(record: &Record, loss: &Loss) -> bool {
     let Some(oldest) = loss.missing.first() else { return false };
-    let Some((_, Some(archived_at))) = facts::destruction(run, loss.fault.span.id) else {
+    let Some((_, Some(archived_at))) = facts::destruction(record, loss.fault.span.id) else {
         return false;
     };
     archived_at > oldest.acknowledged_at + Duration::from_secs(1)
-        && facts::latest_backup(run, loss.fault.span).is_none_or(|backup| archived_at > backup.to)
+        && facts::latest_backup(record, loss.fault.span)
+            .is_none_or(|backup| archived_at > backup.to)
 }
 
 fn first_line(error: &str) -> &str {
