@@ -1,7 +1,7 @@
 //! Turns a record into a verdict. Each check is a pure function of a record. The worst verdict decides, and a drill
 //! without checks is inconclusive.
 //!
-//! A scenario selects checks by [`Spec`], and [`judge`] applies all of them to a record.
+//! A scenario selects checks by [`Spec`], and [`judge`] applies a list of them to the record of a drill.
 //! Only `exec` has side effects: it starts a program of the user.
 //!
 //! No verdict depends on a clock or on unseeded randomness, unless the user sets a time limit. So a record can be
@@ -77,50 +77,11 @@ pub use firedrill_consistency::{
     Bank, Budget, Case, CaseKind, Check, Code, Fifo, Finding, Judgement, Linearizable, Names,
     Total, Verdict, explanation, isolation, messages, objects, sessions, streaming,
 };
-pub use firedrill_judge::{
-    RunCheck, Scope, ScopedCheck, Spec, Timeouts, actions, delivery, invariant, judge_all,
-    key_figures, protection, regression, scaling, spec, statistics,
-};
+pub use firedrill_judge::{RunCheck, Scope, Spec, delivery, judge, protection, spec};
 
 use crate::catalogue::{Entry, entries};
-use crate::history::Record;
 
 /// Lists all checks with their parameters.
 pub fn catalogue() -> Vec<Entry> {
     entries::<Spec>()
-}
-
-/// Judges a record with these checks. Each comes with the line of the scenario that requests it. Case names depend
-/// only on the plan and the checks: a second `recovery` is named `recovery 2`.
-pub fn judge(record: &Record, checks: &[(Spec, Option<u32>)]) -> Judgement {
-    judge_within(record, checks, Budget::default())
-}
-
-/// Like [`judge`], with limits for checks that need a search.
-pub fn judge_within(record: &Record, checks: &[(Spec, Option<u32>)], budget: Budget) -> Judgement {
-    judge_allowed(record, checks, budget, &|_| None)
-}
-
-/// Like [`judge_within`], but skips the checks for which `refuse` returns a reason, such as programs of unknown
-/// origin. Skipped checks are inconclusive.
-pub fn judge_allowed(
-    record: &Record,
-    checks: &[(Spec, Option<u32>)],
-    budget: Budget,
-    refuse: &dyn Fn(&Spec) -> Option<String>,
-) -> Judgement {
-    let unscoped = |(spec, line): &(Spec, _)| ScopedCheck::new(spec.clone(), Scope::All, *line);
-    let checks: Vec<_> = checks.iter().map(unscoped).collect();
-    judge_run(&record.clone(), &checks, budget, refuse)
-}
-
-/// Like [`judge_allowed`], with checks that may be limited to a group or to a kind of operation.
-pub fn judge_run(
-    record: &Record,
-    checks: &[ScopedCheck],
-    budget: Budget,
-    refuse: &dyn Fn(&Spec) -> Option<String>,
-) -> Judgement {
-    let checks: Vec<_> = checks.iter().cloned().map(RunCheck::Record).collect();
-    judge_all(record, &checks, budget, refuse)
 }

@@ -58,8 +58,8 @@
 //!
 //! This package is a facade: it names the released parts of firedrill's internal crates.
 //!
-//! The public API is released. Programs build and match its structs and enums, so those without `#[non_exhaustive]` get
-//! no new field or variant. A renamed item keeps a deprecated alias, and `tests/released_api.rs` uses each alias.
+//! Later versions add fields to [`Record`](history::Record) and to the parameters of checks, and variants to
+//! [`Spec`](check::Spec). Build such a struct with `..`, and match such an enum with `_`.
 
 pub mod check;
 

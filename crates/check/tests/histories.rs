@@ -58,12 +58,12 @@ fn judge_file(path: &Path) -> (Finding, BTreeMap<String, String>) {
     let name = check_name(path);
     let spec: Spec = match labels.get("check") {
         Some(text) => serde_json::from_str(text).unwrap(),
-        None if name == "queue" => Spec::Queue,
+        None if name == "queue" => Spec::Queue(Default::default()),
         None => serde_json::from_value(name.as_str().into()).unwrap(),
     };
     assert_eq!(spec.name(), name, "{}", path.display());
     assert_eq!(spec.fits(&record.header.workload.model), Ok(()), "{}", path.display());
-    (spec.build().check(&record), labels)
+    (spec.check(&record), labels)
 }
 
 #[test]

@@ -3,21 +3,15 @@
 use std::time::Duration;
 
 use firedrill_judge::Spec;
-use firedrill_judge::delivery::MessageCheck;
 use firedrill_judge::spec::{Since, When};
-use firedrill_judge::{RunCheck, ScopedCheck};
 use firedrill_scenario::Scenario;
 
 /// The time that a check allows for a recovery, and from when it counts.
-pub(crate) fn limit(check: &RunCheck) -> Option<(Duration, Since)> {
+pub(crate) fn limit(check: &Spec) -> Option<(Duration, Since)> {
     match check {
-        RunCheck::Record(ScopedCheck { spec: Spec::Recovery(check), .. }) => {
-            Some((check.within.0, check.from))
-        }
-        RunCheck::Messages(MessageCheck::Reconnect(check), _) => Some((check.within.0, check.from)),
-        RunCheck::Record(ScopedCheck { spec: Spec::Probe(check), .. }) => {
-            Some((check.within?.0, check.from.unwrap_or(Since::Injection)))
-        }
+        Spec::Recovery(check) => Some((check.within.0, check.from)),
+        Spec::Reconnect(check) => Some((check.within.0, check.from)),
+        Spec::Probe(check) => Some((check.within?.0, check.from.unwrap_or(Since::Injection))),
         _ => None,
     }
 }
@@ -33,11 +27,11 @@ pub(crate) fn failover_limit(scenario: &Scenario) -> Duration {
 }
 
 /// The field and the value with which a check of service ignores the time until the heal.
-pub(crate) fn after_outage(check: &RunCheck) -> Option<(&'static str, &'static str)> {
+pub(crate) fn after_outage(check: &Spec) -> Option<(&'static str, &'static str)> {
     if let Some((_, from)) = limit(check) {
         return (from == Since::Injection).then_some(("from", "heal"));
     }
-    let phase = match check.spec()? {
+    let phase = match check {
         Spec::Availability(check) => check.when,
         Spec::Latency(check) => check.when,
         Spec::Probe(check) => check.when.unwrap_or(When::All),
@@ -47,10 +41,10 @@ pub(crate) fn after_outage(check: &RunCheck) -> Option<(&'static str, &'static s
 }
 
 /// The part of a check that no trial can judge, because it needs the scenario's own faults.
-pub(crate) fn own_faults(check: &RunCheck) -> Option<&'static str> {
+pub(crate) fn own_faults(check: &Spec) -> Option<&'static str> {
     match check {
-        RunCheck::Regression(_, _) => Some("it"),
-        RunCheck::Record(ScopedCheck { spec: Spec::Recovery(check), .. }) => {
+        Spec::Regression(_) => Some("it"),
+        Spec::Recovery(check) => {
             check.fault.as_ref()?.to_string().parse::<u64>().is_ok().then_some("`fault`")
         }
         _ => None,

@@ -1,4 +1,4 @@
-//! Turns a recorded drill into a verdict, with [`judge_all`]. The worst verdict of all cases decides, and a drill
+//! Turns a recorded drill into a verdict, with [`judge`]. The worst verdict of all cases decides, and a drill
 //! without checks is inconclusive.
 //!
 //! # Modules
@@ -22,7 +22,7 @@
 //! | `regression` | compares a run with earlier ones |
 //! | `claims` | what a check returns, and the rule that compares a measured range with its limit |
 //! | `times` | what happened when |
-//! | `spec` | the parameters of the released checks |
+//! | `spec` | the parameters of the checks of data, of the service and of monitoring |
 //!
 //! The sentences of each check are in its `text.rs`, with snapshots in `wording`.
 //!
@@ -63,19 +63,17 @@ pub use faults::{deploys, runbooks};
 pub use firedrill_consistency::{
     Budget, Case, CaseKind, Check, Code, Finding, Judgement, Names, Verdict,
 };
-pub use judgement::checks::{REGIONAL, RunCheck, SCOPED};
+pub use judgement::checks::{RunCheck, Spec};
 pub use judgement::early_end;
-pub use judgement::judge::{judge_all, judge_analyzed};
+pub use judgement::judge::{judge, judge_analyzed};
 pub use judgement::key_figures;
 pub use judgement::recoveries::analyzed_recoveries;
 pub use judgement::regions::analyze;
 pub use judgement::{not_tested, regions};
-pub use monitoring::alert::AlertUntil;
 pub use regression::statistics;
-pub use scope::{Scope, ScopedCheck};
-pub use service_levels::latency::Timeouts;
+pub use scope::Scope;
 pub use service_levels::recovery::failed_share;
-pub use spec::Spec;
+pub use spec::{AlertUntil, Timeouts};
 pub use times::analysis::Analysis;
 pub use times::heals::heal_takes_effect;
 pub use times::outages::{OutageWatch, ongoing_outage};

@@ -1,7 +1,5 @@
-//! The checks that a scenario can request, with one variant for each, written as `- linearizable` or `- recovery:
-//! {within: 5s}`. These doc comments are the descriptions in the scenario's JSON Schema.
-//!
-//! This module does not contain the checks themselves. `build.rs` creates them.
+//! The parameters of the checks of data, of the service and of monitoring. Their doc comments are the descriptions in
+//! the scenario's JSON Schema. The parameters of other checks are next to their rules.
 
 use std::collections::BTreeMap;
 
@@ -12,53 +10,6 @@ pub use firedrill_consistency::queue::Delivery;
 use firedrill_consistency::sessions::Guarantee;
 use firedrill_record::history::SampleValue;
 use firedrill_record::quantity::{Level, Ratio, Span};
-
-/// A check of the recorded drill.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub enum Spec {
-    /// Registers, counters, sets, queues or logs are linearizable: each operation takes effect at one instant between
-    /// its call and its return.
-    Linearizable,
-    /// The totals of a counter match its additions. Additions of unknown outcome may or may not be included.
-    Counter,
-    /// Sets lose no acknowledged element, and later reads do not miss any. No element appears without being inserted.
-    Set,
-    /// Queues return each acknowledged element once and in order, as far as their delivery guarantee requires, and
-    /// return only elements that were enqueued.
-    #[serde(rename = "queue")]
-    QueueOf(Queue),
-    /// Logs neither lose, duplicate nor reorder acknowledged messages, and all readers see the same log.
-    Log,
-    /// Money is neither made nor destroyed, and no account is overdrawn.
-    Bank,
-    /// Registers satisfy these session guarantees (Terry et al.), which are weaker than `linearizable`.
-    Sessions(SessionGuarantees),
-    /// Transactions on lists are strictly serializable.
-    ListAppend,
-    /// After the heal the replicas on all nodes hold the same data.
-    Convergence,
-    /// Acknowledged writes are still present at the end of the drill.
-    LostWrites(LostWrites),
-    /// After each fault the service recovers in time.
-    Recovery(Recovery),
-    /// After each heal all members are healthy and caught up again in time, even if clients were served throughout.
-    Redundancy(Redundancy),
-    /// Enough operations succeed. An operation that could not start because all workers were busy counts as
-    /// unsuccessful.
-    Availability(Availability),
-    /// Operations are fast enough, measured from their intended start. One that timed out took at least that long.
-    Latency(Latency),
-    /// A probe of the scenario stays within its limits, or returns to them in time.
-    Probe(Probe),
-    /// An alert fires after each fault and is resolved after its heal, as monitoring promises.
-    Alert(Alert),
-    /// A program of your own accepts the recorded drill.
-    Exec(Exec),
-    /// No more nodes than allowed die from causes other than firedrill. Without this check, any such death makes the
-    /// drill inconclusive.
-    NodeDeaths(NodeDeaths),
-}
 
 /// Parameters of `queue`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -78,13 +29,26 @@ pub struct SessionGuarantees {
     pub guarantees: Vec<Guarantee>,
 }
 
+/// Parameters of `convergence`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Convergence {
+    /// The group to check. Default: the nodes of the workload.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group: Option<String>,
+}
+
 /// Parameters of `lost-writes`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct LostWrites {
     /// The maximum number of acknowledged writes that may be lost.
     #[serde(default, rename(deserialize = "at_most"), alias = "max")]
     pub max: u64,
+    /// How long after the last heal missing writes are awaited, because a queue may still hold them. Default: 90s with
+    /// the clients `http` and `exec`, else 0s.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wait: Option<Span>,
 }
 
 /// Parameters of `recovery`.
@@ -108,6 +72,12 @@ pub struct Recovery {
     /// Check only the faults with this name (`kill`) or this number in the plan, from 1 (`2`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fault: Option<String>,
+    /// Check only one kind of operation: a call such as "insert", or the name of a request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub of: Option<String>,
+    /// Check only the users of this region. Default: each region by itself.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub region: Option<String>,
 }
 
 /// When recovery time starts.
@@ -128,6 +98,9 @@ pub struct Redundancy {
     /// The maximum time from the confirmed heal until all members are caught up. After the last heal the drill waits
     /// for up to this time.
     pub within: Span,
+    /// The group to check. Default: the nodes of the workload.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group: Option<String>,
 }
 
 /// Parameters of `availability`.
@@ -139,6 +112,12 @@ pub struct Availability {
     /// The phase of the drill to check.
     #[serde(default)]
     pub when: When,
+    /// Check only one kind of operation: a call such as "insert", or the name of a request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub of: Option<String>,
+    /// Check only the users of this region. Default: each region by itself.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub region: Option<String>,
 }
 
 /// A phase of the drill.
@@ -178,6 +157,26 @@ pub struct Latency {
     /// The phase of the drill to check.
     #[serde(default)]
     pub when: When,
+    /// Check only one kind of operation: a call such as "insert", or the name of a request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub of: Option<String>,
+    /// Check only the users of this region. Default: each region by itself.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub region: Option<String>,
+    /// Whether operations that timed out or found no worker count with the time that they waited.
+    #[serde(default)]
+    pub timeouts: Timeouts,
+}
+
+/// What the check `latency` does with operations that timed out or found no worker.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum Timeouts {
+    /// They took at least as long as they waited.
+    #[default]
+    Count,
+    /// Only successful operations have a latency.
+    Ignore,
 }
 
 /// Parameters of `probe`. Without `within`, the check judges all samples of a phase.
@@ -266,6 +265,24 @@ pub struct Alert {
     /// The maximum time from the confirmed injection until a notification arrives.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub delivered: Option<Span>,
+    /// Until when the alert must keep firing, unless the platform has brought the nodes back: the `recovery` of the
+    /// clients, or the `heal`. With `any`, it may clear at any time. Default: `recovery`, and without an outage, the
+    /// heal.
+    #[serde(default)]
+    pub until: AlertUntil,
+}
+
+/// Until when an alert must keep firing.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum AlertUntil {
+    /// Until the clients' outage has ended, and without such an outage, until the heal.
+    #[default]
+    Recovery,
+    /// Until the heal.
+    Heal,
+    /// It may clear at any time.
+    Any,
 }
 
 impl Alert {
@@ -363,130 +380,8 @@ impl Recovery {
             success: ninety_nine_percent(),
             rate: ninety_percent(),
             fault: None,
+            of: None,
+            region: None,
         }
-    }
-}
-
-impl Spec {
-    /// `queue` without parameters.
-    #[allow(non_upper_case_globals)] // keeps the name of a former variant for library users
-    pub const Queue: Spec = Spec::QueueOf(Queue { delivery: Delivery::ExactlyOnce });
-
-    /// Returns the name of the check in scenarios and in the catalogue.
-    pub fn name(&self) -> &'static str {
-        match self {
-            Spec::Linearizable => "linearizable",
-            Spec::Counter => "counter",
-            Spec::Set => "set",
-            Spec::QueueOf(_) => "queue",
-            Spec::Log => "log",
-            Spec::Bank => "bank",
-            Spec::Sessions(_) => "sessions",
-            Spec::ListAppend => "list-append",
-            Spec::Convergence => "convergence",
-            Spec::LostWrites(_) => "lost-writes",
-            Spec::Recovery(_) => "recovery",
-            Spec::Redundancy(_) => "redundancy",
-            Spec::Availability(_) => "availability",
-            Spec::Latency(_) => "latency",
-            Spec::Probe(_) => "probe",
-            Spec::Alert(_) => "alert",
-            Spec::Exec(_) => "exec",
-            Spec::NodeDeaths(_) => "node-deaths",
-        }
-    }
-
-    /// Whether the check judges the time during or after a fault.
-    pub fn needs_fault(&self) -> bool {
-        match self {
-            Spec::Recovery(_) | Spec::Redundancy(_) | Spec::Alert(_) => true,
-            Spec::Probe(Probe { when: Some(when), .. }) => {
-                matches!(when, When::Faulted | When::Recovered)
-            }
-            Spec::Probe(probe) => probe.within.is_some(),
-            Spec::Availability(Availability { when, .. }) | Spec::Latency(Latency { when, .. }) => {
-                matches!(when, When::Faulted | When::Recovered)
-            }
-            _ => false,
-        }
-    }
-
-    /// Whether the check judges the service for clients, not their data.
-    pub fn judges_service(&self) -> bool {
-        matches!(self, Spec::Availability(_) | Spec::Latency(_) | Spec::Recovery(_))
-    }
-
-    /// Whether the check supports workloads of this model. The error lists the supported models.
-    pub fn fits(&self, model: &str) -> Result<(), String> {
-        let models: &[&str] = match self {
-            Spec::Linearizable => &["register", "counter", "set", "queue", "log"],
-            Spec::Sessions(_) => &["register"],
-            Spec::Counter => &["counter"],
-            Spec::Set => &["set"],
-            Spec::QueueOf(_) => &["queue"],
-            Spec::Log => &["log"],
-            Spec::Bank => &["bank"],
-            Spec::ListAppend => &["list-append"],
-            Spec::Convergence => &["register", "counter", "set", "log", "bank", "list-append"],
-            Spec::LostWrites(_) => &["register", "counter", "set", "queue", "log", "list-append"],
-            Spec::Recovery(_) | Spec::Availability(_) | Spec::Latency(_) => return Ok(()),
-            Spec::Probe(_)
-            | Spec::Alert(_)
-            | Spec::Exec(_)
-            | Spec::NodeDeaths(_)
-            | Spec::Redundancy(_) => {
-                return Ok(());
-            }
-        };
-        if models.contains(&model) {
-            Ok(())
-        } else {
-            Err(format!(
-                "check `{}` cannot judge a workload of model `{model}`; it judges {}",
-                self.name(),
-                models.join(", ")
-            ))
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn parse(yaml: &str) -> Result<Vec<Spec>, String> {
-        serde_yaml::from_str(yaml).map_err(|e| e.to_string())
-    }
-
-    #[test]
-    fn check_is_a_name_with_optional_parameters() {
-        let yaml = "- linearizable\n- recovery: {within: 5s}\n- lost-writes: {max: 0}\n\
-                    - availability: {at_least: 99%}\n- latency: {p99: 200ms, when: recovered}\n";
-        let specs = parse(yaml).unwrap();
-        assert_eq!(specs[0], Spec::Linearizable);
-        assert_eq!(specs[1], Spec::Recovery(Recovery::within(Span::secs(5))));
-        assert_eq!(specs.iter().map(Spec::name).collect::<Vec<_>>()[4], "latency");
-    }
-
-    #[test]
-    fn unknown_check_or_parameter_is_rejected() {
-        assert!(parse("- lineariseable\n").is_err());
-        assert!(parse("- recovery: {within: 5s, widow: 1s}\n").unwrap_err().contains("widow"));
-        assert!(parse("- recovery: {}\n").is_err());
-    }
-
-    #[test]
-    fn check_rejects_other_models_and_lists_its_own() {
-        assert!(Spec::Linearizable.fits("register").is_ok());
-        let refusal = Spec::Counter.fits("register").unwrap_err();
-        assert!(refusal.contains("judges counter"), "{refusal}");
-        assert!(Spec::LostWrites(LostWrites { max: 0 }).fits("bank").is_err());
-    }
-
-    #[test]
-    fn schema_contains_the_descriptions() {
-        let schema = serde_json::to_string(&schemars::schema_for!(Spec)).unwrap();
-        assert!(schema.contains("Money is neither made nor destroyed"));
-        assert!(schema.contains("linearizable") && schema.contains("list-append"));
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use firedrill_judge::{Analysis, analyze, crashes, normal};
+use firedrill_judge::{Analysis, Spec, analyze, crashes, normal};
 use firedrill_judge::{Case, CaseKind, Finding, Judgement};
 use firedrill_record::history::{
     Change, FaultSpan, MemberStatus, NodeEvent, NodeEventKind, Operation, Outcome, Record, Stage,
@@ -143,22 +143,15 @@ impl RunReport {
         report.repairs = firedrill_judge::actions::describe_repairs(record);
         report.faults_as_scenario = crate::actions::faults_as_scenario(record);
         if report.verdict == Status::Pass {
-            let has_check =
-                checks.iter().any(|check| matches!(check.inner(), RunCheck::BackToNormal(..)));
+            let has_check = checks.iter().any(|check| matches!(check.spec, Spec::BackToNormal(_)));
             report.not_back = normal::not_returned(record, has_check);
         }
         let mut checks = checks.iter();
         for (case, judged) in report.cases.iter_mut().zip(&judgement.cases) {
             let check = (case.kind == CaseKind::Check).then(|| checks.next()).flatten();
-            case.is_default = check.is_some_and(RunCheck::is_default);
-            let check = check.map(RunCheck::inner);
+            case.is_default = check.is_some_and(|check| check.is_default);
             if case.status == Status::Fail {
-                let found = Blame::of(
-                    record,
-                    analysis,
-                    check.and_then(RunCheck::as_record),
-                    &judged.finding,
-                );
+                let found = Blame::of(record, analysis, check, &judged.finding);
                 let blame = case.blame.insert(BlameReport::new(record, &found));
                 let is_named = case.fault.is_some_and(|own| blame.faults.contains(&own));
                 if !blame.times_s.is_empty() && (!is_named || case.code == Code::LostWrite) {

@@ -5,9 +5,8 @@ use super::context::{Headline, Limit};
 use super::layout::{count, plural};
 use super::run::{RunReport, Status};
 use crate::regions::RegionReport;
-use firedrill_judge::delivery::{DeliveryGuarantee, MessageCheck};
+use firedrill_judge::delivery::DeliveryGuarantee;
 use firedrill_judge::key_figures::{self, Figure, KeyFigures, Metric, Recoveries, RecoveryTime};
-use firedrill_judge::protection::ProtectionCheck;
 use firedrill_judge::regions;
 use firedrill_judge::spec::{self, Delivery, Since, When};
 use firedrill_judge::{Analysis, analyzed_recoveries, failed_share};
@@ -66,10 +65,6 @@ impl RunReport {
     }
 }
 
-fn spec(check: &RunCheck) -> Option<&Spec> {
-    check.as_record().map(|check| &check.spec)
-}
-
 /// Adds the check's name and figure to its limit, unless they are those of the headline.
 fn limit(case: &Case, mut text: String, usual_name: &str, figure: Option<String>) -> Limit {
     if case.name != usual_name {
@@ -84,7 +79,7 @@ fn limit(case: &Case, mut text: String, usual_name: &str, figure: Option<String>
 /// The checks `regression` that this figure keeps from passing.
 fn regressions(judged: &[Judged], metric: Metric) -> Vec<Limit> {
     let own = judged.iter().filter(|(check, case)| {
-        matches!(check, RunCheck::Regression(..))
+        matches!(check.spec, Spec::Regression(_))
             && case.finding.object.as_deref() == Some(metric.name())
     });
     own.map(|(_, case)| limit(case, "as good as the baseline".into(), "", None)).collect()
@@ -92,12 +87,10 @@ fn regressions(judged: &[Judged], metric: Metric) -> Vec<Limit> {
 
 /// The name of a check's figure, its limit, and from when it counts, if the check limits an outage.
 fn time_limit(check: &RunCheck) -> Option<(&'static str, Span, Since)> {
-    match (check, spec(check)) {
-        (RunCheck::Messages(MessageCheck::Reconnect(check), _), _) => {
-            Some(("reconnect_ms", check.within, check.from))
-        }
-        (_, Some(Spec::Recovery(check))) => Some(("recovery_ms", check.within, check.from)),
-        (_, Some(Spec::Probe(check))) => {
+    match check.written_spec()? {
+        Spec::Reconnect(check) => Some(("reconnect_ms", check.within, check.from)),
+        Spec::Recovery(check) => Some(("recovery_ms", check.within, check.from)),
+        Spec::Probe(check) => {
             Some(("probe_return_ms", check.within?, check.from.unwrap_or_default()))
         }
         _ => None,
@@ -249,7 +242,7 @@ fn outage(OutageText { value, note, served_percent }: OutageText, judged: &[Judg
         let own = own.filter(|ms| case.finding.verdict == Verdict::Pass || is_beyond(ms));
         let own =
             own.map(time).filter(|own| !value.starts_with(own) && !note.starts_with(UNTIL_HEAL));
-        let of = match spec(check) {
+        let of = match check.written_spec() {
             Some(Spec::Recovery(spec::Recovery { fault: Some(name), .. })) => {
                 format!(" for fault {name}")
             }
@@ -263,23 +256,20 @@ fn outage(OutageText { value, note, served_percent }: OutageText, judged: &[Judg
 
 /// How many losses a check allows. `None`: it does not count them.
 fn loss_limit(check: &RunCheck) -> Option<Option<u64>> {
-    match (check, spec(check)) {
-        (RunCheck::Messages(MessageCheck::Delivery(check), _), _) => {
+    match &check.spec {
+        Spec::Delivery(check) => {
             Some((check.guarantee != DeliveryGuarantee::AtMostOnce).then_some(0))
         }
-        (_, Some(Spec::LostWrites(check))) => Some(Some(check.max)),
-        (_, Some(Spec::QueueOf(check))) => {
-            Some((check.delivery != Delivery::AtMostOnce).then_some(0))
-        }
-        (_, Some(Spec::Set | Spec::Log)) => Some(Some(0)),
+        Spec::LostWrites(check) => Some(Some(check.max)),
+        Spec::Queue(check) => Some((check.delivery != Delivery::AtMostOnce).then_some(0)),
+        Spec::Set | Spec::Log => Some(Some(0)),
         _ => None,
     }
 }
 
 /// The limit that a check sets on lost data, with its result. `None`: the check does not count losses.
 fn describe_loss_limit(record: &Record, check: &RunCheck, case: &Case) -> Option<Limit> {
-    let check = check.inner();
-    if let RunCheck::Protection(ProtectionCheck::DataLoss(check), _) = check {
+    if let Spec::DataLoss(check) = &check.spec {
         let measured =
             case.finding.figures.get("data_loss_ms").map(|ms| Metric::Recovery.format(*ms));
         return Some(limit(case, format!("limit {}", check.at_most), "data-loss", measured));
@@ -328,7 +318,7 @@ fn loss(record: &Record, figures: &KeyFigures, judged: &[Judged]) -> Headline {
 fn availability(report: &RunReport, figures: &KeyFigures, judged: &[Judged]) -> Headline {
     let format = |percent| Metric::Availability.format(percent);
     let shares = judged.iter().filter_map(|(check, case)| {
-        let (name, least, when) = match spec(check)? {
+        let (name, least, when) = match check.written_spec()? {
             Spec::Availability(check) => ("availability_percent", check.at_least, check.when),
             Spec::Probe(check) if check.within.is_none() && report.workload.is_none() => {
                 let when = check.when.unwrap_or_default();

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use crate::error::{BaselineError, InvalidScenario};
-use firedrill_judge::RunCheck;
+use firedrill_judge::Spec;
 use firedrill_judge::regression::{Baseline, FORMAT, RegressionCheck};
 use firedrill_record::history::encoding;
 use firedrill_record::shell::quote_path;
@@ -32,7 +32,7 @@ pub fn checks(
     scenario: &mut Scenario,
 ) -> impl Iterator<Item = (usize, Place, &mut RegressionCheck)> {
     scenario.checks.iter_mut().enumerate().filter_map(|(at, check)| match &mut check.value {
-        RunCheck::Regression(regression, _) => Some((at, check.place, regression)),
+        Spec::Regression(regression) => Some((at, check.place, regression)),
         _ => None,
     })
 }
@@ -62,7 +62,7 @@ pub(crate) fn load(scenario: &mut Scenario, file: &Path) -> Result<(), InvalidSc
 /// The contents of [`FILE`] for a scenario whose baselines are loaded.
 pub(crate) fn copies(scenario: &Scenario) -> BTreeMap<&String, &Baseline> {
     let loaded = scenario.checks.iter().filter_map(|check| match &check.value {
-        RunCheck::Regression(check, _) => Some((&check.baseline, check.contents.as_ref()?)),
+        Spec::Regression(check) => Some((&check.baseline, check.contents.as_ref()?)),
         _ => None,
     });
     loaded.collect()

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use crate::folder::{CONFIG_FILE, OVERRIDES_FILE, SCENARIO_FILE};
 use crate::journal;
 use crate::journal::origin::is_owned_by_user;
-use firedrill_judge as check;
+use firedrill_judge::{RunCheck, Spec};
 use firedrill_scenario as scenario;
 use firedrill_target::Refused;
 use firedrill_target::provider::LoginPolicy;
@@ -116,24 +116,24 @@ fn is_made_here(run: &Path) -> bool {
         })
 }
 
-/// Returns a function that gives the reason not to run a check: it would run a program that no run of this user on this
-/// machine has run. `run`: the folder of the record. `recorded`: the checks of the run's own scenario, if readable.
-pub(crate) fn refusal(
+/// Refuses the checks with a program that no run of this user on this machine has run. `run`: the folder of the record.
+/// `recorded`: the checks of the run's own scenario.
+pub(crate) fn refuse_unknown_programs(
+    checks: &mut [RunCheck],
     run: &Path,
-    recorded: impl FnOnce() -> Option<Vec<(check::Spec, Option<u32>)>>,
-) -> impl Fn(&check::Spec) -> Option<String> {
-    let command = |spec: &check::Spec| match spec {
-        check::Spec::Exec(exec) => Some(exec.command.clone()),
-        _ => None,
+    recorded: impl FnOnce() -> Vec<Spec>,
+) {
+    let recorded = if is_made_here(run) { recorded() } else { vec![] };
+    let is_known = |command: &[String]| {
+        recorded.iter().any(|spec| matches!(spec, Spec::Exec(exec) if exec.command == command))
     };
-    let recorded = if is_made_here(run) { recorded().unwrap_or_default() } else { vec![] };
-    let known: Vec<Vec<String>> = recorded.iter().filter_map(|(spec, _)| command(spec)).collect();
-    move |spec| {
-        let is_refused = command(spec).is_some_and(|command| !known.contains(&command));
-        is_refused.then(|| {
-            "not run: no run by you on this machine has used this check's command; if you trust \
-             it, add --allow-commands"
-                .into()
-        })
+    for check in checks {
+        if let Spec::Exec(exec) = &check.spec
+            && !is_known(&exec.command)
+        {
+            let reason = "not run: no run by you on this machine has used this check's command; if \
+                          you trust it, add --allow-commands";
+            check.refusal = Some(reason.into());
+        }
     }
 }

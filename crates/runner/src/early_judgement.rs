@@ -36,9 +36,8 @@ impl EarlyJudgement {
         let was_aborted = end.aborted.is_some();
         run.end = Some(end);
         let _clock = LoadClock::set(run.load.map(|load| load.began));
-        let judgement = analyze(&run, |analysis| {
-            judge_analyzed(&run, analysis, checks, Budget::default(), &|_| None, &[])
-        });
+        let judgement =
+            analyze(&run, |analysis| judge_analyzed(analysis, checks, Budget::default(), &[]));
         run.end = None;
         let verdict = judgement.verdict;
         let history = Beginning { record: Some(run), bytes };

@@ -10,7 +10,7 @@ use crate::prepare::parse_named;
 use crate::{assemble, baseline, config, consent};
 use firedrill_consistency::explanation::html::html;
 use firedrill_core::secret::{files, scrub};
-use firedrill_judge::{self as check, Analysis, Budget, CaseKind, Code, RunCheck, Spec};
+use firedrill_judge::{self as check, Analysis, Budget, CaseKind, Code, Spec};
 use firedrill_record::history::run::{RUN_FILE, Stage, find_history};
 use firedrill_record::history::test_programs::CASE_SEPARATOR;
 use firedrill_record::history::{End, Record, encoding};
@@ -82,7 +82,7 @@ fn judge_drill(
     let accepted = &prepared.scenario.accept;
     let folder = Some(display_path(folder));
     let report = RunReport::judged(record, &checks, accepted, folder, |analysis| {
-        check::judge_analyzed(record, analysis, &checks, Budget::default(), &|_| None, early_cases)
+        check::judge_analyzed(analysis, &checks, Budget::default(), early_cases)
     });
     let report = with_objections(report, &prepared.scenario, prepared.is_trial);
     // If the disk was full, the record does not say how the drill ended.
@@ -182,12 +182,11 @@ pub(crate) fn judge(
     checked: Option<&Scenario>,
     options: &CheckOptions,
 ) -> RunReport {
-    let checks = checked.map(assemble::checks).unwrap_or_default();
-    let refusal = consent::refusal(folder, || recorded_checks(folder, options));
-    let refuse = |spec: &Spec| if options.allow_commands { None } else { refusal(spec) };
-    let judge = |analysis: &Analysis| {
-        check::judge_analyzed(record, analysis, &checks, options.budget, &refuse, &[])
-    };
+    let mut checks = checked.map(assemble::checks).unwrap_or_default();
+    if !options.allow_commands {
+        consent::refuse_unknown_programs(&mut checks, folder, || recorded_checks(folder, options));
+    }
+    let judge = |analysis: &Analysis| check::judge_analyzed(analysis, &checks, options.budget, &[]);
     let accepted = checked.map_or(&[][..], |scenario| &scenario.accept);
     let origin = OriginFile::read(folder);
     let mut report = RunReport {
@@ -211,19 +210,13 @@ pub(crate) fn judge(
     }
 }
 
-/// The checks of the run's own scenario with their lines, whose commands may run again. `None`: the scenario cannot be
-/// read, or the options refuse all commands.
-fn recorded_checks(folder: &Path, options: &CheckOptions) -> Option<Vec<(Spec, Option<u32>)>> {
-    let checks = assemble::checks(&scenario(folder, None, folder).ok()?);
-    if options.refuse_commands {
-        return None;
+/// The checks of the run's own scenario, whose commands may run again. There are none if the scenario cannot be read,
+/// or the options refuse all commands.
+fn recorded_checks(folder: &Path, options: &CheckOptions) -> Vec<Spec> {
+    match scenario(folder, None, folder) {
+        Ok(scenario) if !options.refuse_commands => scenario.all_checks().cloned().collect(),
+        _ => vec![],
     }
-    let recorded = checks
-        .iter()
-        .filter_map(RunCheck::as_record)
-        .map(|check| (check.spec.clone(), check.line))
-        .collect();
-    Some(recorded)
 }
 
 /// Replaces the lines of a merged copy with those that the scenario's checks had in the drill's own result, or with
@@ -244,7 +237,7 @@ pub(crate) fn apply_known_failure(report: RunReport, scenario: &Scenario) -> Run
     }
     let mut names = vec![];
     // The cases of the scenario's checks are first, and in their order.
-    let mut kinds = scenario.all_checks().map(RunCheck::name);
+    let mut kinds = scenario.all_checks().map(Spec::name);
     for case in report.cases.iter().filter(|case| case.kind == CaseKind::Check) {
         let is_marked = match kinds.next() {
             Some(kind) => mark.has_name(kind) || mark.has_name(&case.name),

@@ -47,17 +47,7 @@ const RECORD_LAG: Duration = Duration::from_secs(2);
 
 /// Whether a check takes little time, and says something before the final reads.
 fn is_quick(check: &RunCheck) -> bool {
-    let spec = check.as_record().map(|check| &check.spec);
-    matches!(
-        spec,
-        Some(
-            Spec::Recovery(_)
-                | Spec::Availability(_)
-                | Spec::Latency(_)
-                | Spec::Probe(_)
-                | Spec::Alert(_)
-        )
-    )
+    check.spec.judges_service() || matches!(check.spec, Spec::Probe(_) | Spec::Alert(_))
 }
 
 /// Reads the record in a run's folder, as if it ended `now`.
@@ -97,7 +87,7 @@ pub fn snapshot(folder: &Path, scenario: &Scenario, now: Time) -> Option<Snapsho
     let quick: Vec<RunCheck> = all.iter().filter(|check| is_quick(check)).cloned().collect();
     let (judgement, report) = check::analyze(&run, |analysis| {
         let budget = Budget::default();
-        let judgement = check::judge_analyzed(&run, analysis, &quick, budget, &|_| None, &[]);
+        let judgement = check::judge_analyzed(analysis, &quick, budget, &[]);
         let report = RunReport::from_run(&run, &judgement, None)
             .with_key_figures(&run, analysis, &quick, &judgement);
         (judgement, report)

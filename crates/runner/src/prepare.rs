@@ -170,8 +170,8 @@ fn other_changes(scenario: &Scenario) -> Vec<String> {
         Some(format!("the cleanup of a copy runs: {}", scrub(&quote(copy.cleanup.as_ref()?))))
     });
     let markers = scenario.checks.iter().filter_map(|check| match check.scope() {
-        Scope::Group(name) if check.spec() == Some(&Spec::Convergence) => {
-            scenario.groups.get(name)?.client.as_ref()?;
+        Scope::Group(name) if matches!(check.value, Spec::Convergence(_)) => {
+            scenario.groups.get(&name)?.client.as_ref()?;
             Some(format!("`convergence` writes markers to group {name}"))
         }
         _ => None,

@@ -46,7 +46,7 @@ pub fn first(scenario: &Scenario) -> Option<(Place, String)> {
             needs.push((fault.place.or(place), "this fault is a program".into()));
         }
     }
-    for check in scenario.record_checks() {
+    for check in &scenario.checks {
         if matches!(check.value, check::Spec::Exec(_)) {
             needs.push((check.place, "this check is a program".into()));
         }

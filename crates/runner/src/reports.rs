@@ -279,8 +279,8 @@ pub(crate) fn thresholds(scenario: &Scenario) -> Vec<Threshold> {
             all.push(threshold);
         }
     };
-    for check in scenario.record_checks() {
-        match check.value {
+    for check in &scenario.checks {
+        match &check.value {
             Spec::Probe(probe) => {
                 add(Some(&probe.name), "at most", probe.at_most);
                 add(Some(&probe.name), "at least", probe.at_least);

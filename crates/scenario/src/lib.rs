@@ -111,8 +111,6 @@ use crate::inheritance::Merged;
 use crate::sections::inheritance::Applied;
 use firedrill_core::model::Model;
 use firedrill_core::secret;
-use firedrill_judge::RunCheck;
-use firedrill_judge::delivery::MessageCheck;
 use firedrill_judge::not_tested::NotTestedCode;
 use firedrill_judge::{Scope, Spec};
 use firedrill_record::catalogue::{Entry, entries};
@@ -216,17 +214,14 @@ pub struct Scenario {
     /// The requirements to check after the drill, in addition to the default checks. `NAME: null` removes a default
     /// or an inherited check.
     #[serde(default)]
-    pub checks: Vec<At<RunCheck>>,
+    pub checks: Vec<At<Spec>>,
     /// Check for lost data with `lost-writes`, `bank` or `delivery`, unless `checks` has a limit for it. If you
     /// write `true`, a pass needs the evidence for it. Default: true, as a default check.
     pub check_data: Option<At<bool>>,
     /// The checks that it gets without asking for them.
     #[serde(skip)]
     #[schemars(skip)]
-    pub default_checks: Vec<RunCheck>,
-    /// Where each check has its `group` or `of`.
-    #[serde(skip)]
-    pub scope_places: Vec<fault::Place>,
+    pub default_checks: Vec<Spec>,
     /// The commands of the checks `invariant`.
     #[serde(skip)]
     #[schemars(skip)]
@@ -377,9 +372,6 @@ impl Scenario {
             }
         }
         removed.extend(take_removals(&mut root));
-        let mut invalid = vec![];
-        let options = sections::check::take_options(&mut root, &mut invalid);
-        input_errors.extend(invalid.into_iter().map(|(at, why)| sources.diagnose(at, &why, None)));
         let invariants = sections::invariant::command_nodes(&root);
         let decoded: Result<Scenario, Vec<Diagnostic>> = source::recover::decode(root, &sources);
         let mut scenario = match decoded {
@@ -396,7 +388,6 @@ impl Scenario {
         scenario.sources = sources;
         scenario.environment = input.environment.map(String::from);
         scenario.calendar = calendar.unwrap_or_default();
-        scenario.set_check_options(options);
         scenario.set_invariants(invariants)?;
         scenario.workload.iter_mut().for_each(Workload::apply_conversations);
         documents::config::rebase(&mut scenario);
@@ -425,30 +416,16 @@ impl Scenario {
         })
     }
 
-    /// The checks of the record, in order. Leaves out other kinds of checks, which the caller must judge separately.
-    pub fn record_checks(&self) -> impl Iterator<Item = At<&Spec>> {
-        self.checks.iter().filter_map(|check| Some(At { value: check.spec()?, place: check.place }))
-    }
-
-    /// The checks of the model `messages`, in order.
-    pub fn message_checks(&self) -> impl Iterator<Item = &MessageCheck> {
-        self.checks.iter().filter_map(|check| match &check.value {
-            RunCheck::Messages(check, _) => Some(check),
-            _ => None,
-        })
-    }
-
-    /// Like [`Scenario::record_checks`], without the checks of groups that the workload's client does not serve.
-    pub fn workload_checks(&self) -> impl Iterator<Item = At<&Spec>> {
-        let is_served = |name| {
+    /// The checks, without those of groups that the workload's client does not serve.
+    pub fn workload_checks(&self) -> impl Iterator<Item = &At<Spec>> {
+        let is_served = |name: &String| {
             self.groups.get(name).is_none_or(|group| group.client.is_none())
                 && self.client().is_some_and(|client| client.http().is_none())
         };
-        let checks = self.checks.iter().filter(move |check| match check.scope() {
-            Scope::Group(name) => is_served(name),
+        self.checks.iter().filter(move |check| match check.scope() {
+            Scope::Group(name) => is_served(&name),
             _ => true,
-        });
-        checks.filter_map(|check| Some(At { value: check.spec()?, place: check.place }))
+        })
     }
 
     /// Whether the run's folder gets the nodes' logs. Those of a running system have the data of its users.
@@ -522,7 +499,7 @@ fn field_names() -> &'static [String] {
 
 /// All checks with their summaries and parameters.
 pub fn checks() -> Vec<Entry> {
-    entries::<RunCheck>()
+    entries::<Spec>()
 }
 
 /// All clients with their summaries and parameters.

@@ -203,8 +203,8 @@ fn spec(yaml: &str) -> Spec {
 }
 
 fn judge(record: &Record, checks: &[&str]) -> Vec<Case> {
-    let specs: Vec<_> = checks.iter().map(|check| (spec(check), None)).collect();
-    let judgement = check::judge(record, &specs);
+    let specs: Vec<_> = checks.iter().map(|check| spec(check).into()).collect();
+    let judgement = check::judge(record, &specs, check::Budget::default());
     let cases = judgement.cases.into_iter();
     let (checks, drill): (Vec<_>, Vec<_>) = cases.partition(|c| c.kind == CaseKind::Check);
     assert!(drill.iter().all(|c| c.finding.verdict == Verdict::Pass), "{drill:#?}");

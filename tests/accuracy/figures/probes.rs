@@ -80,8 +80,13 @@ fn injected_at(record: &Record, fault: usize) -> Option<f64> {
 }
 
 fn finding(record: &Record, name: &str, checks: &[check::Spec]) -> Finding {
-    let checks: Vec<_> = checks.iter().map(|check| (check.clone(), None)).collect();
-    check::judge(record, &checks).cases.into_iter().find(|case| case.name == name).unwrap().finding
+    let checks: Vec<_> = checks.iter().map(|check| check.clone().into()).collect();
+    check::judge(record, &checks, check::Budget::default())
+        .cases
+        .into_iter()
+        .find(|case| case.name == name)
+        .unwrap()
+        .finding
 }
 
 #[test]

@@ -150,9 +150,9 @@ fn recovery_from_a_stage_is_no_pass() {
     let record =
         with_rates(&[(0, 10.0), (5, 50.0)], OUTAGE, Retries::default(), |plan| plan.faults.clear());
     let checks =
-        [RECOVERY, r#"{"availability": {"at_least": "1%"}}"#].map(|check| (spec(check), None));
+        [RECOVERY, r#"{"availability": {"at_least": "1%"}}"#].map(|check| spec(check).into());
     assert!(
-        check::judge(&record, &checks)
+        check::judge(&record, &checks, check::Budget::default())
             .cases
             .iter()
             .any(|case| case.finding.code == check::Code::NoFault)
@@ -166,7 +166,7 @@ fn fault_that_meets_no_operation_is_no_pass() {
     let from = record.faults[0].injected.as_ref().unwrap().issued;
     record.operations.retain(|operation| operation.invoked < from);
     assert!(
-        check::judge(&record, &[])
+        check::judge(&record, &[], check::Budget::default())
             .cases
             .iter()
             .any(|case| case.finding.code == check::Code::NoWitness)
@@ -177,7 +177,7 @@ fn fault_that_meets_no_operation_is_no_pass() {
 fn load_that_ends_before_its_peak_is_no_pass() {
     let record =
         with_rates(&[(0, 20.0), (600, 20.0), (600, 100.0)], OUTAGE, Retries::default(), |_| {});
-    let cases = check::judge(&record, &[(spec(RECOVERY), None)]).cases;
+    let cases = check::judge(&record, &[spec(RECOVERY).into()], check::Budget::default()).cases;
     assert!(
         cases.iter().any(|case| case.finding.summary.contains("ended before the 100/s")),
         "{cases:#?}"

@@ -72,8 +72,8 @@ fn outage_of_an_unplanned_fault_is_judged() {
         "the heal and `recover`"
     );
     for (limit, verdict) in [("1s", Verdict::Fail), ("2s", Verdict::Pass)] {
-        let checks = [(spec(&format!(r#"{{"recovery": {{"within": "{limit}"}}}}"#)), None)];
-        let judgement = check::judge(&record, &checks);
+        let checks = [spec(&format!(r#"{{"recovery": {{"within": "{limit}"}}}}"#)).into()];
+        let judgement = check::judge(&record, &checks, check::Budget::default());
         assert_eq!(judgement.verdict, verdict, "{judgement:#?}");
         assert!(judgement.cases.iter().any(|case| case.kind == CaseKind::Heal));
     }

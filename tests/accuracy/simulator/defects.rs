@@ -1,6 +1,5 @@
 //! The defects of all simulated systems, and the checks that must find them.
 
-use firedrill::check::delivery::MessageCheck;
 use firedrill::check::{RunCheck, Spec};
 
 use super::services::{
@@ -35,41 +34,38 @@ pub enum Defect {
 /// or panics if its enum is `non_exhaustive`.
 pub fn found_by(check: &RunCheck) -> Vec<Defect> {
     let of_store = |defects: &[store::Defect]| defects.iter().copied().map(Defect::Store).collect();
-    match check {
-        RunCheck::Record(check) => match &check.spec {
-            Spec::Probe(_) => monitoring::PROBE_DEFECTS.map(Defect::Monitoring).into(),
-            Spec::Alert(_) => monitoring::ALERT_DEFECTS.map(Defect::Monitoring).into(),
-            spec @ Spec::LostWrites(_) => {
-                let late = [
-                    disks::Defect::SyncsLater,
-                    disks::Defect::SyncsAfterAnswer,
-                    disks::Defect::SkipsLastSync,
-                    disks::Defect::SkipsFlush,
-                ];
-                let others = vec![
-                    Defect::Regions(regions::Defect::SkipsKey),
-                    Defect::Shops(shops::Defect::Forgets),
-                    Defect::Shops(shops::Defect::Lags),
-                ];
-                [of_store(store::found_by(spec)), late.map(Defect::Disks).into(), others].concat()
+    match &check.spec {
+        Spec::Probe(_) => monitoring::PROBE_DEFECTS.map(Defect::Monitoring).into(),
+        Spec::Alert(_) => monitoring::ALERT_DEFECTS.map(Defect::Monitoring).into(),
+        spec @ Spec::LostWrites(_) => {
+            let late = [
+                disks::Defect::SyncsLater,
+                disks::Defect::SyncsAfterAnswer,
+                disks::Defect::SkipsLastSync,
+                disks::Defect::SkipsFlush,
+            ];
+            let others = vec![
+                Defect::Regions(regions::Defect::SkipsKey),
+                Defect::Shops(shops::Defect::Forgets),
+                Defect::Shops(shops::Defect::Lags),
+            ];
+            [of_store(store::found_by(spec)), late.map(Defect::Disks).into(), others].concat()
+        }
+        spec @ (Spec::Availability(_) | Spec::Recovery(_)) => {
+            let mut defects: Vec<Defect> = [
+                of_store(store::found_by(spec)),
+                deploys::DEFECTS.map(Defect::Deploys).into(),
+                outages::DEFECTS.map(Defect::Outages).into(),
+                runbooks::OUTAGE_DEFECTS.map(Defect::Runbooks).into(),
+            ]
+            .concat();
+            if spec.name() == "recovery" {
+                defects.push(Defect::Regions(regions::Defect::WestFails));
+                defects.push(Defect::Regions(regions::Defect::WestHangs));
             }
-            spec @ (Spec::Availability(_) | Spec::Recovery(_)) => {
-                let mut defects: Vec<Defect> = [
-                    of_store(store::found_by(spec)),
-                    deploys::DEFECTS.map(Defect::Deploys).into(),
-                    outages::DEFECTS.map(Defect::Outages).into(),
-                    runbooks::OUTAGE_DEFECTS.map(Defect::Runbooks).into(),
-                ]
-                .concat();
-                if spec.name() == "recovery" {
-                    defects.push(Defect::Regions(regions::Defect::WestFails));
-                    defects.push(Defect::Regions(regions::Defect::WestHangs));
-                }
-                defects
-            }
-            spec => of_store(store::found_by(spec)),
-        },
-        RunCheck::Protection(check, _) => {
+            defects
+        }
+        check if check.judges_protection() => {
             let of_backups: &[_] = match check.name() {
                 "data-loss" => &[backups::Defect::LaggingBackup, backups::Defect::ReusesSnapshot],
                 "erasure" => &[backups::Defect::ForgetsRemovals, backups::Defect::SoftDeletes],
@@ -87,21 +83,21 @@ pub fn found_by(check: &RunCheck) -> Vec<Defect> {
             }
             defects
         }
-        RunCheck::Messages(MessageCheck::Delivery(_), _) => {
+        Spec::Delivery(_) => {
             let of_brokers = broker::DELIVERY_DEFECTS.map(Defect::Broker);
             let of_devices = devices::DELIVERY_DEFECTS.map(Defect::Devices);
             [&of_brokers[..], &of_devices, &[Defect::Gateways(gateways::Defect::Silent)]].concat()
         }
-        RunCheck::Messages(MessageCheck::Reconnect(_), _) => {
+        Spec::Reconnect(_) => {
             let of_brokers = broker::RECONNECT_DEFECTS.map(Defect::Broker);
             [&of_brokers[..], &[Defect::Devices(devices::Defect::SlowReconnect)]].concat()
         }
-        RunCheck::Scaling(..) => autoscaler::DEFECTS.map(Defect::Autoscaler).into(),
-        RunCheck::Calls(..) => dependencies::DEFECTS.map(Defect::Dependencies).into(),
-        RunCheck::Invariant(..) => vec![Defect::Shops(shops::Defect::ChargesTwice)],
-        RunCheck::BackToNormal(..) => workers::DEFECTS.map(Defect::Workers).into(),
-        RunCheck::ForcedLogins(..) => vec![Defect::Sessions(sessions::Defect::InMemory)],
-        RunCheck::Regression(..) => vec![Defect::SlowerRelease],
-        _ => panic!("{check:?} needs a defect"),
+        Spec::Scaling(_) => autoscaler::DEFECTS.map(Defect::Autoscaler).into(),
+        Spec::Calls(_) => dependencies::DEFECTS.map(Defect::Dependencies).into(),
+        Spec::Invariant(_) => vec![Defect::Shops(shops::Defect::ChargesTwice)],
+        Spec::BackToNormal(_) => workers::DEFECTS.map(Defect::Workers).into(),
+        Spec::ForcedLogins(_) => vec![Defect::Sessions(sessions::Defect::InMemory)],
+        Spec::Regression(_) => vec![Defect::SlowerRelease],
+        spec => of_store(store::found_by(spec)),
     }
 }

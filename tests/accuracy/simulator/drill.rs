@@ -98,7 +98,7 @@ pub fn checks(yaml: &str) -> Vec<RunCheck> {
 }
 
 pub fn judge(record: &Record, checks: &[RunCheck]) -> Judgement {
-    check::judge_all(record, checks, Budget::default(), &|_| None)
+    check::judge(record, checks, Budget::default())
 }
 
 fn plan(yaml: &str) -> Prepared {

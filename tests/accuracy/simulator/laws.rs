@@ -1,7 +1,7 @@
 //! The laws of verdicts, applied to one drill.
 
-use firedrill::check::key_figures::{recoveries, recovery_rule};
 use firedrill::check::{Case, CaseKind, Finding, Judgement, RunCheck, Verdict};
+use firedrill_judge::key_figures::{recoveries, recovery_rule};
 
 use super::drill::{self, Drill};
 use super::truth::{Figure, Truth};
@@ -102,8 +102,8 @@ pub fn review(simulation: &impl Simulation) -> Review {
             Verdict::Fail => is_sound,
             Verdict::Inconclusive => true,
         };
-        if check.is_default() && is_wrong {
-            review.add(Law::DefaultsCostNothing, check.name(), finding.summary.clone());
+        if check.is_default && is_wrong {
+            review.add(Law::DefaultsCostNothing, check.spec.name(), finding.summary.clone());
         }
     }
     if must_pass && let Some(case) = &verdicts.objection {
@@ -161,7 +161,7 @@ impl Review {
     /// Applies law 7 to the checks `recovery`, and to the recovery times of the reports.
     fn compare_figures(&mut self, drill: &Drill, stricter: &[RunCheck], before: &Verdicts) {
         let indexes = (0..RunCheck::written(stricter).len())
-            .filter(|index| stricter[*index].name() == "recovery");
+            .filter(|index| stricter[*index].spec.name() == "recovery");
         let indexes: Vec<_> = indexes.into_iter().collect();
         if indexes.is_empty() {
             return;

@@ -31,10 +31,10 @@ fn record(model: &str, history: &[Event<CallAndReply>]) -> Record {
 /// Runs the check of this name.
 pub fn by_name(name: &str, history: &[Event<CallAndReply>]) -> Verdict {
     let spec = match name {
-        "queue" => Spec::Queue,
+        "queue" => Spec::Queue(Default::default()),
         _ => serde_json::from_value(name.into()).unwrap(),
     };
-    spec.build().check(&record(name, history)).verdict
+    spec.check(&record(name, history)).verdict
 }
 
 fn key_of(rng: &mut Rng) -> u32 {

@@ -118,15 +118,15 @@ fn check_isolation(read: &transactions::Transactions) -> Vec<Finding> {
 }
 
 fn check_drill(record: &Record) -> Vec<Finding> {
-    const CHECKS: &str = r#"["linearizable", "counter", "set", {"queue": {}}, "log", "bank", "list-append", "convergence",
-        {"lost-writes": {}}, {"recovery": {"within": "5s"}}, {"redundancy": {"within": "5s"}},
+    const CHECKS: &str = r#"["linearizable", "counter", "set", {"queue": {}}, "log", "bank", "list-append",
+        {"convergence": {}}, {"lost-writes": {}}, {"recovery": {"within": "5s"}}, {"redundancy": {"within": "5s"}},
         {"availability": {"at_least": "99%"}}, {"latency": {"p99": "1s"}}, {"node-deaths": {"max": 0}}]"#;
     let specs: Vec<Spec> = serde_json::from_str(CHECKS).unwrap();
-    let all: Vec<_> = specs.iter().map(|spec| (spec.clone(), Some(1))).collect();
-    let judgement = judge(record, &all);
+    let all: Vec<_> = specs.iter().map(|spec| spec.clone().into()).collect();
+    let judgement = judge(record, &all, Budget::default());
     // Checks that do not support the model are not run by `judge`, but must not panic either.
     for spec in specs.iter().filter(|spec| spec.fits(&record.header.workload.model).is_err()) {
-        spec.build().check(record);
+        spec.check(record);
     }
     let findings = judgement.cases.into_iter().map(|case| (case.name, case.finding));
     findings

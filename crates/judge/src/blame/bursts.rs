@@ -9,7 +9,7 @@ use crate::judgement::recoveries::of_one_load;
 use crate::judgement::regions;
 use crate::spec::When;
 use crate::times::load::Point;
-use crate::{Analysis, Finding, ScopedCheck, Spec};
+use crate::{Analysis, Finding, RunCheck, Spec};
 use firedrill_record::history::{FaultSpan, Record};
 
 /// A longer pause ends a burst.
@@ -24,7 +24,7 @@ pub(super) fn add<'a>(
     blame: &mut Blame<'a>,
     record: &'a Record,
     analysis: &Analysis,
-    check: Option<&ScopedCheck>,
+    check: Option<&RunCheck>,
 ) {
     let is_latency = check.is_some_and(|check| matches!(check.spec, Spec::Latency(_)));
     let bad = bad_operations(record, analysis, check, is_latency).unwrap_or_default();
@@ -45,7 +45,7 @@ pub(super) fn add_outage<'a>(
     blame: &mut Blame<'a>,
     record: &'a Record,
     analysis: &Analysis,
-    check: &ScopedCheck,
+    check: &RunCheck,
     finding: &Finding,
 ) {
     let own = injected(record).find(|(fault, _)| Some(fault.id) == finding.fault);
@@ -80,7 +80,7 @@ fn name_aggravating_faults<'a>(blame: &mut Blame<'a>, record: &'a Record, burst:
 fn longest_outages(
     record: &Record,
     analysis: &Analysis,
-    check: &ScopedCheck,
+    check: &RunCheck,
     finding: &Finding,
     fault: &FaultSpan,
 ) -> Option<Vec<ListedOutage>> {
@@ -105,7 +105,7 @@ fn longest_outages(
 fn bad_operations(
     record: &Record,
     analysis: &Analysis,
-    check: Option<&ScopedCheck>,
+    check: Option<&RunCheck>,
     is_latency: bool,
 ) -> Option<Vec<Period>> {
     let phases = analysis.phases();

@@ -10,7 +10,7 @@ mod losses;
 mod tests;
 
 use crate::operations::{NEVER, latest_effect};
-use crate::{Analysis, Code, Finding, ScopedCheck, legend};
+use crate::{Analysis, Code, Finding, RunCheck, legend};
 use firedrill_record::history::test_programs::SuiteResult;
 use firedrill_record::history::{FaultSpan, Operation, Record, Stage, Time};
 
@@ -79,7 +79,7 @@ impl<'a> Blame<'a> {
     pub fn of(
         record: &'a Record,
         analysis: &Analysis,
-        check: Option<&ScopedCheck>,
+        check: Option<&RunCheck>,
         finding: &Finding,
     ) -> Blame<'a> {
         let mut blame = Blame::default();

@@ -23,13 +23,13 @@ fn drill(model: &str, all: Vec<(u32, Call, Outcome)>) -> Record {
 }
 
 fn named(record: &Record, check: Spec) -> Vec<(u64, Relation)> {
-    let finding = check.build().check(record);
+    let finding = check.check(record);
     assert_eq!(finding.verdict, crate::Verdict::Fail, "{finding:?}");
     let all = Blame::of(record, &crate::Analysis::new(record), None, &finding).faults.into_iter();
     all.map(|(fault, relation)| (fault.number(), relation)).collect()
 }
 
-const LOST_WRITES: Spec = Spec::LostWrites(spec::LostWrites { max: 0 });
+const LOST_WRITES: Spec = Spec::LostWrites(spec::LostWrites { max: 0, wait: None });
 
 #[test]
 fn a_sighting_rules_the_first_fault_out() {
@@ -130,7 +130,7 @@ fn writes_that_no_read_has_returned_are_missing_for_one_time() {
         all.push((at + 100, Call::Elements { key: 0 }, Outcome::Ok(Reply::Values(vec![]))));
     }
     let run = drill("set", all);
-    let finding = LOST_WRITES.build().check(&run);
+    let finding = LOST_WRITES.check(&run);
     let blame = Blame::of(&run, &crate::Analysis::new(&run), None, &finding);
     assert_eq!((blame.kind, blame.periods), (Kind::Absence, vec![[ms(2_205.0), ms(8_105.0)]]));
 }

@@ -11,6 +11,7 @@ use firedrill_record::quantity::Ratio;
 /// What a check may look at.
 #[derive(Debug, Clone, Copy)]
 pub struct Drill<'a> {
+    /// The record of the whole run.
     pub run: &'a Record,
     /// The part of the run's record that the check judges, or what that part might have been without a doubt.
     pub record: &'a Record,
@@ -110,49 +111,21 @@ pub struct Part {
 /// A check. It only measures: [`Claim`](crate::claims::claim::Claim) evaluates its range, and
 /// [`decide`](crate::drill::doubts::decide) applies the doubts that all checks of its subject share.
 pub trait Requirement {
-    /// Its name in scenarios and in the catalogue.
-    fn name(&self) -> &'static str;
-
     /// Returns the violations, or the result of its claims. Never panics.
     fn measure(&self, drill: Drill) -> Measurement;
 
+    /// Decides which of the shared doubts apply to it.
+    fn subject(&self) -> Subject;
+
     /// The times in which firedrill stood still, and did not see what the check is about.
-    fn stalls(&self, analysis: &Analysis) -> Intervals {
-        self.subject().stalls(analysis)
-    }
+    fn stalls(&self, analysis: &Analysis) -> Intervals;
 
     /// The record without the samples that a stall may have made bad. `None`: there are none.
-    fn without_stalls(&self, _: &Record) -> Option<Record> {
-        None
-    }
-
-    /// The name of its case: `availability of insert`.
-    fn case_name(&self) -> String {
-        self.name().into()
-    }
-
-    /// Decides which of the shared doubts apply to it.
-    fn subject(&self) -> Subject {
-        Subject::Other
-    }
-
-    /// Whether it judges the time during or after a fault.
-    fn needs_fault(&self) -> bool {
-        false
-    }
-
-    /// Why it has nothing to judge in a run, if that is no mistake. A base may have it for all of its drills.
-    fn why_not_applicable(&self, _: &Record) -> Option<&'static str> {
-        None
-    }
+    fn without_stalls(&self, record: &Record) -> Option<Record>;
 
     /// The average that it limits, if any.
-    fn average(&self) -> Option<Average> {
-        None
-    }
+    fn average(&self) -> Option<Average>;
 
     /// The part of the run that it judges. The error says why the run lacks that part.
-    fn select(&self, _: Drill) -> Result<Part, String> {
-        Ok(Part::default())
-    }
+    fn select(&self, drill: Drill) -> Result<Part, String>;
 }

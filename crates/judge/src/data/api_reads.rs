@@ -80,7 +80,7 @@ mod tests {
 
     fn code(record: &Record, visible_within: u64) -> Code {
         let adapted = adapt(record, Duration::from_millis(visible_within));
-        Spec::Set.build().check(adapted.as_ref().unwrap_or(record)).code
+        Spec::Set.check(adapted.as_ref().unwrap_or(record)).code
     }
 
     #[test]
@@ -102,14 +102,17 @@ mod tests {
                 outcome,
             );
         }
-        for spec in [Spec::Queue, Spec::LostWrites(crate::spec::LostWrites { max: 0 })] {
-            assert_eq!(spec.build().check(&record).code, Code::TooUncertain);
+        for spec in [
+            Spec::Queue(Default::default()),
+            Spec::LostWrites(crate::spec::LostWrites { max: 0, wait: None }),
+        ] {
+            assert_eq!(spec.check(&record).code, Code::TooUncertain);
         }
     }
 
     fn lost_writes(mut record: Record) -> Code {
         record.header.workload.client = "http".into();
-        Spec::LostWrites(crate::spec::LostWrites { max: 0 }).build().check(&record).code
+        Spec::LostWrites(crate::spec::LostWrites { max: 0, wait: None }).check(&record).code
     }
 
     #[test]

@@ -7,7 +7,7 @@ use serde::Deserialize;
 
 use super::text;
 use crate::claims::claim::Claim;
-use crate::claims::requirement::{Drill, RequiredReads, Requirement, Subject};
+use crate::claims::requirement::Drill;
 use crate::operations::{client_operations, reply};
 use crate::{Code, Measurement, describe};
 use firedrill_record::history::{Call, Key, Operation, Record, Reply, Stage};
@@ -61,16 +61,8 @@ fn find(record: &Record) -> Vec<Duplicate<'_>> {
     duplicates
 }
 
-impl Requirement for DuplicatesCheck {
-    fn name(&self) -> &'static str {
-        "duplicates"
-    }
-
-    fn subject(&self) -> Subject {
-        Subject::Data(RequiredReads::EachObject)
-    }
-
-    fn measure(&self, Drill { run, record, .. }: Drill) -> Measurement {
+impl DuplicatesCheck {
+    pub(crate) fn measure(&self, Drill { run, record, .. }: Drill) -> Measurement {
         if record.header.workload.model != "set" || run.reads_by_id() {
             return Measurement::new(Code::ModelUnsupported, text::NO_LIST);
         }

@@ -79,13 +79,13 @@ fn read(model: &str, state: &[i64], taken: Option<i64>) -> (Call, Outcome) {
 
 fn spec(model: &str) -> Spec {
     match model {
-        "queue" => Spec::Queue,
+        "queue" => Spec::Queue(Default::default()),
         _ => serde_json::from_value(model.into()).unwrap(),
     }
 }
 
 fn lost(record: &Record) -> Finding {
-    Spec::LostWrites(LostWrites { max: 0 }).build().check(record)
+    Spec::LostWrites(LostWrites { max: 0, wait: None }).check(record)
 }
 
 /// Removes an acknowledged write from the final reads.
@@ -114,7 +114,7 @@ proptest! {
         model in prop_oneof![Just("set"), Just("queue"), Just("log"), Just("counter")],
     ) {
         let record = run(model, &steps);
-        let finding = spec(model).build().check(&record);
+        let finding = spec(model).check(&record);
         prop_assert_eq!(finding.verdict, Verdict::Pass, "{:?}", finding);
         let finding = lost(&record);
         // An addition of unknown outcome that took no effect looks like one that replaces a lost one.
@@ -131,7 +131,7 @@ proptest! {
     ) {
         let mut record = run(model, &steps);
         drop_write(&mut record, 0);
-        let finding = spec(model).build().check(&record);
+        let finding = spec(model).check(&record);
         prop_assert_eq!(finding.verdict, Verdict::Fail, "{:?}", finding);
         let finding = lost(&record);
         prop_assert_eq!(finding.figures["lost_writes"], 1.0, "{:?}", finding);
@@ -145,7 +145,7 @@ proptest! {
         });
         let total = acked.count() as i64 - by;
         record.operations.last_mut().unwrap().outcome = value(Some(total));
-        prop_assert_eq!(spec("counter").build().check(&record).verdict, Verdict::Fail);
+        prop_assert_eq!(spec("counter").check(&record).verdict, Verdict::Fail);
         prop_assume!(total >= 0);
         prop_assert_eq!(lost(&record).figures["lost_writes"], by as f64);
     }

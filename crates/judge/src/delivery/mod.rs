@@ -47,12 +47,12 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::claims::requirement::{Drill, Requirement, Subject};
+use crate::claims::requirement::Drill;
 use crate::spec::Since;
 use crate::times::heals::Heals;
 use crate::times::intervals::Intervals;
 use crate::times::window::first_injection;
-use crate::{Code, Finding, MISSED_START, Measurement};
+use crate::{Code, MISSED_START, Measurement};
 use firedrill_record::history::deliveries::{Role, Subscriber, Subscriptions};
 use firedrill_record::history::deploys::DeployFact;
 use firedrill_record::history::{DelaySource, Record, Time};
@@ -61,17 +61,6 @@ use publications::Publications;
 
 /// The name of the model that these checks judge.
 pub const MODEL: &str = "messages";
-
-/// A check of the model `messages`.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
-#[non_exhaustive]
-pub enum MessageCheck {
-    /// Each subscriber receives the acknowledged messages of its channel, in order and in time, and no others.
-    Delivery(DeliveryCheck),
-    /// After each fault all subscribers receive messages again in time.
-    Reconnect(ReconnectCheck),
-}
 
 /// Parameters of `delivery`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -168,66 +157,38 @@ pub struct ReconnectCheck {
     pub max_rate: Option<Rate>,
 }
 
-impl MessageCheck {
-    /// Returns the name of the check in scenarios and in the catalogue.
-    pub fn name(&self) -> &'static str {
-        match self {
-            MessageCheck::Delivery(_) => "delivery",
-            MessageCheck::Reconnect(_) => "reconnect",
-        }
-    }
-
-    /// The check's time limit.
-    pub fn within(&self) -> Duration {
-        match self {
-            MessageCheck::Delivery(check) => check.within.0,
-            MessageCheck::Reconnect(check) => check.within.0,
-        }
-    }
-
-    /// Whether the check judges the time after a fault.
-    pub fn needs_fault(&self) -> bool {
-        matches!(self, MessageCheck::Reconnect(_))
-    }
-
-    /// Judges a run. Never panics.
-    pub fn check(&self, record: &Record) -> Finding {
-        self.measure(Drill::of(record, &crate::Analysis::new(record))).into_finding()
+impl DeliveryCheck {
+    pub(crate) fn measure(&self, Drill { run, whole, .. }: Drill) -> Measurement {
+        let judge = |facts: &Facts| verdict::judge(facts, whole.extended().phases(), self);
+        measure(run, "delivery", self.within, judge)
     }
 }
 
-impl Requirement for MessageCheck {
-    fn measure(&self, Drill { run, whole, .. }: Drill) -> Measurement {
-        let record = &run;
-        if record.header.workload.model != MODEL {
-            let model = &record.header.workload.model;
-            return Measurement::new(Code::ModelUnsupported, text::other_model(self.name(), model));
-        }
-        let Some(subscriptions) = run.subscriptions.as_ref().filter(|s| !s.subscribers.is_empty())
-        else {
-            return Measurement::new(Code::NoDeliveries, text::NO_SUBSCRIBERS);
-        };
-        let facts = Facts::new(run, record, subscriptions);
-        let measured = match self {
-            MessageCheck::Delivery(spec) => verdict::judge(&facts, whole.extended().phases(), spec),
-            MessageCheck::Reconnect(spec) => {
-                newcomers::fail_if_silent(&facts, spec, reconnect::judge(&facts, spec))
-            }
-        };
-        reconnect::with_interruption(&facts, measured, Span(self.within()))
+impl ReconnectCheck {
+    pub(crate) fn measure(&self, Drill { run, .. }: Drill) -> Measurement {
+        let judge =
+            |facts: &Facts| newcomers::fail_if_silent(facts, self, reconnect::judge(facts, self));
+        measure(run, "reconnect", self.within, judge)
     }
+}
 
-    fn name(&self) -> &'static str {
-        self.name()
+/// Applies the rule of the check with this name and time limit, if the run has subscribers.
+fn measure(
+    record: &Record,
+    name: &str,
+    within: Span,
+    judge: impl FnOnce(&Facts) -> Measurement,
+) -> Measurement {
+    let model = &record.header.workload.model;
+    if model != MODEL {
+        return Measurement::new(Code::ModelUnsupported, text::other_model(name, model));
     }
-
-    fn subject(&self) -> Subject {
-        Subject::Effects
-    }
-
-    fn needs_fault(&self) -> bool {
-        self.needs_fault()
-    }
+    let Some(subscriptions) = record.subscriptions.as_ref().filter(|s| !s.subscribers.is_empty())
+    else {
+        return Measurement::new(Code::NoDeliveries, text::NO_SUBSCRIBERS);
+    };
+    let facts = Facts::new(record, record, subscriptions);
+    reconnect::with_interruption(&facts, judge(&facts), within)
 }
 
 /// The parts of a run that both checks use.

@@ -8,8 +8,8 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::*;
-use crate::Verdict;
 use crate::fixtures::{add, cases, done, kill, ms, record, unknown, whole};
+use crate::{Finding, RunCheck, Spec, Verdict};
 use firedrill_record::history::deliveries::{Delivery, Entry, Subscriber, SubscriberEvent};
 use firedrill_record::history::deploys::DeployStep;
 use firedrill_record::history::{Call, FaultSpan, Message, Operation, Outcome};
@@ -221,7 +221,7 @@ proptest! {
             announced_gaps: Some(u64::MAX),
         };
         let expected = naive(&run, &spec);
-        let found = MessageCheck::Delivery(spec).check(&run);
+        let found = Spec::Delivery(spec).check(&run);
         if expected.is_empty() {
             prop_assert_eq!(found.verdict, Verdict::Pass, "{:?}", found)
         } else {
@@ -243,7 +243,7 @@ fn three_subscribers_can_disagree_although_no_two_do() {
 }
 
 /// Judges a correct run with a newcomer at `n1`, which subscribes at 3 s and gets the messages sent in `receives`.
-fn with_newcomer(receives: std::ops::Range<f64>, end: Option<f64>, spec: MessageCheck) -> Finding {
+fn with_newcomer(receives: std::ops::Range<f64>, end: Option<f64>, spec: Spec) -> Finding {
     let mut run = correct_run(&mut ChaCha8Rng::seed_from_u64(1));
     let all = run.subscriptions.as_mut().map(Arc::make_mut).unwrap();
     all.add(Entry::Newcomer { key: 0, server: "n1".into() });
@@ -264,14 +264,13 @@ fn with_newcomer(receives: std::ops::Range<f64>, end: Option<f64>, spec: Message
 #[test]
 fn newcomer_must_receive_only_while_it_is_subscribed() {
     let within = Span::secs(3);
-    let delivery = |guarantee| {
-        MessageCheck::Delivery(DeliveryCheck { guarantee, within, ..DeliveryCheck::default() })
-    };
+    let delivery =
+        |guarantee| Spec::Delivery(DeliveryCheck { guarantee, within, ..DeliveryCheck::default() });
     let reconnect = ReconnectCheck { within, from: Since::Heal, max_rate: None };
     let checks = [
         delivery(DeliveryGuarantee::ExactlyOnce),
         delivery(DeliveryGuarantee::AtMostOnce),
-        MessageCheck::Reconnect(reconnect),
+        Spec::Reconnect(reconnect),
     ];
     let [pass, fail, open] = [Verdict::Pass, Verdict::Fail, Verdict::Inconclusive];
     for (name, receives, end, expected) in [
@@ -313,7 +312,7 @@ fn deploy_excuses_a_silent_connection_only_from_the_step_that_can_have_broken_it
             subscriber.deliveries.iter_mut().filter(|one| (ms(400.0)..back).contains(&one.at));
         silent.for_each(|delivery| delivery.at = back);
         let spec = DeliveryCheck { within: Span::secs(1), ..DeliveryCheck::default() };
-        let finding = MessageCheck::Delivery(spec).check(&run);
+        let finding = Spec::Delivery(spec).check(&run);
         assert_eq!(finding.verdict, expected, "{finding:?}");
     }
 }
@@ -329,8 +328,12 @@ fn stall_of_the_publishers_prevents_a_pass() {
     }
     let code = |run: &Record, millis| {
         let within = Span(Duration::from_millis(millis));
-        let check = MessageCheck::Delivery(DeliveryCheck { within, ..DeliveryCheck::default() });
-        crate::drill::doubts::decide(&check, Drill::of(run, &crate::Analysis::new(&run))).code
+        let check = Spec::Delivery(DeliveryCheck { within, ..DeliveryCheck::default() });
+        crate::drill::doubts::decide(
+            &RunCheck::from(check),
+            Drill::of(&run, &crate::Analysis::new(&run)),
+        )
+        .code
     };
     assert_eq!(code(&run, 400), Code::Ok);
     for operation in

@@ -1,4 +1,4 @@
-//! The checks of [`Spec`]: as a [`Requirement`] of a run, and as a [`Check`] of any record.
+//! Leads from a [`Spec`] to its rule: as a [`Requirement`] of a run, and as a [`Check`] of a record.
 
 use firedrill_consistency::sessions::Sessions;
 use firedrill_consistency::{Bank, Linearizable};
@@ -13,24 +13,25 @@ use crate::data::protection::restores;
 use crate::data::short_wait;
 use crate::drill::node_deaths;
 use crate::faults::deploys;
-use crate::monitoring::alert::{self, AlertUntil};
+use crate::monitoring::alert;
 use crate::monitoring::probe;
 use crate::service_levels::availability::Availability;
-use crate::service_levels::latency::{Latency, Timeouts};
+use crate::service_levels::latency::Latency;
 use crate::service_levels::recovery;
 use crate::service_levels::recovery::Context;
 use crate::service_levels::redundancy;
 use crate::times::analysis::Analysis;
 use crate::times::heals::Heals;
 use crate::times::intervals::Intervals;
-use crate::{Budget, Check, Code, Finding, Measurement, Names, Scope, ScopedCheck, Spec, spec};
+use crate::times::timeline::Timeline;
+use crate::{Budget, Check, Code, Finding, Measurement, Names, RunCheck, Scope, Spec, spec};
 use firedrill_record::history::Record;
 use firedrill_record::inventory::Inventory;
 
 impl Spec {
-    /// Creates the check.
-    pub fn build(&self) -> Box<dyn Check> {
-        self.build_within(Budget::default())
+    /// Judges a record by this check alone, without the doubts of a drill.
+    pub fn check(&self, record: &Record) -> Finding {
+        self.build_within(Budget::default()).check(record)
     }
 
     /// Creates the check with limits for searches.
@@ -40,66 +41,121 @@ impl Spec {
 
     fn subject(&self) -> Subject {
         match self {
-            Spec::Counter | Spec::Set | Spec::Log => Subject::Data(RequiredReads::EachObject),
-            Spec::QueueOf(crate::spec::Queue { delivery: queue::Delivery::AtMostOnce })
+            Spec::Counter | Spec::Set | Spec::Log | Spec::Duplicates(_) => {
+                Subject::Data(RequiredReads::EachObject)
+            }
+            Spec::Queue(spec::Queue { delivery: queue::Delivery::AtMostOnce })
             | Spec::LostWrites(_) => Subject::Data(RequiredReads::WithLosses),
             Spec::Linearizable
             | Spec::Sessions(_)
-            | Spec::QueueOf(_)
+            | Spec::Queue(_)
             | Spec::Bank
             | Spec::ListAppend => Subject::Data(RequiredReads::AfterFaults),
-            Spec::Convergence => Subject::Data(RequiredReads::CheckSpecific),
-            Spec::Exec(_) => Subject::Effects,
+            Spec::Convergence(_) => Subject::Data(RequiredReads::CheckSpecific),
+            Spec::Exec(_)
+            | Spec::Delivery(_)
+            | Spec::Reconnect(_)
+            | Spec::Calls(_)
+            | Spec::Invariant(_) => Subject::Effects,
             Spec::Probe(_) => Subject::Monitoring,
-            _ if self.judges_service() => Subject::Service,
+            Spec::Availability(_) | Spec::Latency(_) | Spec::Recovery(_) | Spec::Scaling(_) => {
+                Subject::Service
+            }
+            Spec::Regression(_) => Subject::Results,
             _ => Subject::Other,
         }
     }
 
-    fn measure(&self, record: &Record, names: &Names, budget: Budget) -> Measurement {
+    /// Why it has nothing to judge in a run, if that is no mistake. A base may have it for all of its drills.
+    pub(crate) fn why_not_applicable(&self, record: &Record) -> Option<&'static str> {
+        match self {
+            Spec::OnePrimary(check) => check.why_not_applicable(record),
+            Spec::ForcedLogins(check) => check.why_not_applicable(record),
+            _ => None,
+        }
+    }
+
+    fn measure(&self, drill: Drill, names: &Names) -> Measurement {
+        let Drill { run, record, analysis, budget, .. } = drill;
         let by = |check: &dyn Check| Measurement::by(check, record, names);
-        match self.clone() {
+        match self {
             Spec::Linearizable => by(&Linearizable::within(budget)),
             Spec::Counter => by(&counter::Counter),
-            Spec::Set => by(&set::Set),
-            Spec::QueueOf(spec) => by(&queue::Queue(spec.delivery)),
+            Spec::Set => with_lookups(run, record, by(&set::Set)),
+            Spec::Queue(spec) => by(&queue::Queue(spec.delivery)),
             Spec::Log => by(&log::Log),
             Spec::Bank => by(&Bank::default()),
-            Spec::Sessions(spec) => by(&Sessions(spec.guarantees)),
+            Spec::Sessions(spec) => by(&Sessions(spec.guarantees.clone())),
             Spec::ListAppend => by(&list_append::ListAppend { budget }),
-            Spec::Convergence => by(&convergence::Convergence),
-            Spec::LostWrites(spec) => by(&lost_writes::LostWrites(spec.max)),
-            Spec::Exec(spec) => by(&exec::Exec(spec)),
+            Spec::Convergence(_) => by(&convergence::Convergence),
+            Spec::LostWrites(spec) => {
+                let check = lost_writes::LostWrites(spec.max);
+                let measure =
+                    |one: &Record| with_lookups(run, one, Measurement::by(&check, one, names));
+                short_wait::qualify(run, spec.max, entries::measure_losses(run, record, measure))
+            }
             Spec::Recovery(spec) => {
-                recovery::Recovery(spec).measure(&Analysis::new(record), &Context::default())
+                let measured =
+                    recovery::Recovery(spec.clone()).measure(analysis, &Context::of(run));
+                restores::add_times(run, spec, measured)
             }
             Spec::Redundancy(spec) => {
-                redundancy::Redundancy(spec).measure(record, &Heals::default())
+                redundancy::Redundancy(spec.clone()).measure(record, &Heals::of(run))
             }
-            Spec::Availability(spec) => {
-                let analysis = Analysis::new(record);
-                Availability(spec).measure(&analysis, analysis.phases())
-            }
-            Spec::Latency(spec) => {
-                let analysis = Analysis::new(record);
-                Latency(spec, Timeouts::Count).measure(&analysis, analysis.phases())
-            }
-            Spec::Probe(spec) => probe::Probe(spec).measure(&Analysis::new(record)),
-            Spec::Alert(spec) => {
-                alert::Alert(spec).measure(&Analysis::new(record), AlertUntil::Any)
-            }
-            Spec::NodeDeaths(spec) => node_deaths::NodeDeaths(spec).measure(record),
+            Spec::Availability(spec) => self.in_phases(drill, spec.when, |phases| {
+                Availability(spec.clone()).measure(analysis, phases)
+            }),
+            Spec::Latency(spec) => self.in_phases(drill, spec.when, |phases| {
+                Latency(spec.clone()).measure(analysis, phases)
+            }),
+            Spec::Probe(spec) => probe::Probe(spec.clone()).measure(analysis),
+            Spec::Alert(spec) => alert::Alert(spec.clone()).measure(analysis),
+            Spec::Exec(spec) => by(&exec::Exec(spec.clone())),
+            Spec::NodeDeaths(spec) => node_deaths::NodeDeaths(spec.clone()).measure(record),
+            Spec::Delivery(check) => check.measure(drill),
+            Spec::Reconnect(check) => check.measure(drill),
+            Spec::Regression(check) => check.measure(drill),
+            Spec::Scaling(check) => check.measure(drill),
+            Spec::Calls(check) => check.measure(drill),
+            Spec::Invariant(check) => check.measure(drill),
+            Spec::BackToNormal(check) => check.measure(drill),
+            Spec::ForcedLogins(check) => check.measure(drill),
+            Spec::Duplicates(check) => check.measure(drill),
+            Spec::OnePrimary(check) => check.measure(drill),
+            Spec::DataLoss(check) => check.measure(run),
+            Spec::Erasure(check) => check.measure_erasure(run),
+            Spec::Revocation(check) => check.measure_revocation(run),
+            Spec::NoPlaintext(check) => check.measure(run),
         }
+    }
+
+    /// Measures an average with the phases that apply to it.
+    fn in_phases(
+        &self,
+        Drill { run, analysis, whole, .. }: Drill,
+        when: spec::When,
+        measure: impl FnOnce(&Timeline) -> Measurement,
+    ) -> Measurement {
+        if self.scope() == Scope::All {
+            return measure(analysis.phases());
+        }
+        // In its own phases, a rare kind of operation would count as faulted until its first operations after the heal,
+        // and pass with them. A deploy without a rollback counts as a fault until the end of the load.
+        if when == spec::When::Faulted
+            && let Some(extended) = deploys::without_end(run, run)
+        {
+            return measure(Analysis::new(&extended).phases());
+        }
+        measure(whole.phases())
     }
 }
 
-/// Measures a check of writes. If the run reads them by their IDs, the answers to those lookups explain the result.
-fn measure_with_lookups(spec: &Spec, run: &Record, record: &Record, budget: Budget) -> Measurement {
-    let measured = spec.measure(record, Names::none(), budget);
-    if run.reads_by_id() { lookups::explain(record, measured) } else { measured }
+/// If the run reads its writes by their IDs, the answers to those lookups explain the result.
+fn with_lookups(run: &Record, part: &Record, measured: Measurement) -> Measurement {
+    if run.reads_by_id() { lookups::explain(part, measured) } else { measured }
 }
 
-/// A check of a record without its run.
+/// A check that judges a record alone.
 struct OfRecord(Spec, Budget);
 
 impl Check for OfRecord {
@@ -112,51 +168,21 @@ impl Check for OfRecord {
     }
 
     fn check_named(&self, record: &Record, names: &Names) -> Finding {
-        evidence::require(self.0.subject(), record, self.0.measure(record, names, self.1))
-            .into_finding()
+        let analysis = Analysis::new(record);
+        let drill = Drill { budget: self.1, ..Drill::of(record, &analysis) };
+        evidence::require(self.0.subject(), record, self.0.measure(drill, names)).into_finding()
     }
 }
 
-impl Requirement for ScopedCheck {
-    fn name(&self) -> &'static str {
-        self.spec.name()
-    }
-
+impl Requirement for RunCheck {
     fn subject(&self) -> Subject {
         self.spec.subject()
     }
 
-    fn measure(&self, Drill { run, record, analysis, whole, budget, .. }: Drill) -> Measurement {
-        if let Err(reason) = self.spec.judges(&record.header.workload) {
-            return Measurement::new(Code::ModelUnsupported, reason);
-        }
-        // In its own phases, a rare kind of operation would count as faulted until its first operations after the heal,
-        // and pass with them.
-        let is_part = matches!(self.scope, Scope::Operation(_));
-        let is_faulted = self.average().is_some_and(|average| average.when == spec::When::Faulted);
-        // A deploy without a rollback counts as a fault until the end of the load.
-        let extended = if is_part && is_faulted { deploys::without_end(run, &run) } else { None };
-        let of_extended = extended.as_ref().map(Analysis::new);
-        let with_phases = if is_part { of_extended.as_ref().unwrap_or(whole) } else { analysis };
-        match self.spec.clone() {
-            Spec::Availability(spec) => Availability(spec).measure(analysis, with_phases.phases()),
-            Spec::Latency(spec) => {
-                Latency(spec, self.timeouts).measure(analysis, with_phases.phases())
-            }
-            Spec::Probe(spec) => probe::Probe(spec).measure(analysis),
-            Spec::Recovery(spec) => {
-                let measured =
-                    recovery::Recovery(spec.clone()).measure(analysis, &Context::of(run));
-                restores::add_times(run, &spec, measured)
-            }
-            Spec::Redundancy(spec) => redundancy::Redundancy(spec).measure(record, &Heals::of(run)),
-            Spec::Alert(spec) => alert::Alert(spec).measure(analysis, self.until),
-            Spec::Set => measure_with_lookups(&self.spec, run, record, budget),
-            Spec::LostWrites(spec) => {
-                let measure = |one: &Record| measure_with_lookups(&self.spec, run, one, budget);
-                short_wait::qualify(run, spec.max, entries::measure_losses(run, record, measure))
-            }
-            spec => spec.measure(record, Names::none(), budget),
+    fn measure(&self, drill: Drill) -> Measurement {
+        match self.spec.judges(&drill.record.header.workload) {
+            Ok(()) => self.spec.measure(drill, Names::none()),
+            Err(reason) => Measurement::new(Code::ModelUnsupported, reason),
         }
     }
 
@@ -170,20 +196,6 @@ impl Requirement for ScopedCheck {
     fn without_stalls(&self, record: &Record) -> Option<Record> {
         let Spec::Probe(spec) = &self.spec else { return None };
         probe::without_stalls(spec, record)
-    }
-
-    fn case_name(&self) -> String {
-        match &self.spec {
-            Spec::Exec(spec::Exec { name: Some(name), .. }) => format!("exec {name}"),
-            spec => {
-                let region = self.region.as_ref().map(|name| format!(" in {name}"));
-                self.scope.qualify(spec.name()) + &region.unwrap_or_default()
-            }
-        }
-    }
-
-    fn needs_fault(&self) -> bool {
-        self.spec.needs_fault()
     }
 
     fn average(&self) -> Option<Average> {
@@ -224,7 +236,7 @@ impl Requirement for ScopedCheck {
                 part.record = Some(without_end);
             }
         }
-        if self.spec == Spec::Convergence {
+        if matches!(self.spec, Spec::Convergence(_)) {
             if self.scope == Scope::All
                 && let Some(with_entries) = entries::as_replicas(run)
             {

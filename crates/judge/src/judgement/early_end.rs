@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use crate::claims::claim::Doubt;
-use crate::claims::requirement::Subject;
+use crate::claims::requirement::{Requirement, Subject};
 use crate::drill::actions::{find, text};
 use crate::judgement::key_figures::recovery_rule;
 use crate::service_levels::recovery::Recovery;
@@ -43,11 +43,10 @@ pub fn loss_by_heal(
     if has_clients && !Recovery(recovery_rule(checks)).has_survived(record, fault, at) {
         return Some(text::NOT_BACK.into());
     }
-    let all = checks.iter().map(|check| check.requirement_and_line().0);
-    let open = all.filter(|check| {
+    let open = checks.iter().filter(|check| {
         !matches!(check.subject(), Subject::Service | Subject::Data(_) | Subject::Results)
     });
-    let open: Vec<_> = open.map(|check| check.case_name()).collect();
+    let open: Vec<_> = open.map(|check| check.spec.case_name()).collect();
     (!open.is_empty() || !has_clients).then(|| text::need_whole_fault(&open))
 }
 

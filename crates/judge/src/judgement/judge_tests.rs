@@ -4,27 +4,15 @@ use std::time::{Duration, Instant};
 
 use crate::fixtures::{add, done, kill, ms, record, unknown, value, whole};
 use crate::spec::{self, Availability, LostWrites, Recovery, When};
-use crate::{
-    Budget, CaseKind, Code, Finding, Judgement, RunCheck, Scope, ScopedCheck, Spec, Verdict,
-    judge_all,
-};
+use crate::{Budget, CaseKind, Code, Finding, Judgement, RunCheck, Spec, Verdict};
 use firedrill_record::history::{
     Call, DelaySource, NodeEvent, NodeEventKind, Outcome, Record, Time,
 };
 use firedrill_record::quantity::{Ratio, Span};
 
 pub(crate) fn judge(record: &Record, checks: &[(Spec, Option<u32>)]) -> Judgement {
-    judge_allowed(record, checks, &|_| None)
-}
-
-pub(crate) fn judge_allowed(
-    record: &Record,
-    checks: &[(Spec, Option<u32>)],
-    refuse: &dyn Fn(&Spec) -> Option<String>,
-) -> Judgement {
-    let unscoped = |(spec, line): &(Spec, _)| ScopedCheck::new(spec.clone(), Scope::All, *line);
-    let checks: Vec<_> = checks.iter().map(unscoped).map(RunCheck::Record).collect();
-    judge_all(&record.clone().into(), &checks, Budget::default(), refuse)
+    let entry = |(spec, line): &(Spec, _)| RunCheck { line: *line, ..spec.clone().into() };
+    crate::judge(record, &checks.iter().map(entry).collect::<Vec<_>>(), Budget::default())
 }
 
 /// A requirement that is met.
@@ -79,7 +67,7 @@ fn good_drill_passes_with_stable_case_names() {
 fn bad_service_without_an_injected_fault_is_inconclusive() {
     let mut record = passing_record();
     record.operations.iter_mut().skip(300).for_each(|o| o.outcome = Outcome::Fail("no".into()));
-    let spec = Availability { at_least: Ratio::new(0.9), when: When::All };
+    let spec = Availability { at_least: Ratio::new(0.9), when: When::All, of: None, region: None };
     let checks = [(Spec::Availability(spec), None)];
     assert_eq!(verdict_of(&judge(&record, &checks), "availability"), Verdict::Fail);
     record.faults[0].injected = None;
@@ -119,7 +107,8 @@ fn codes_with_drops(until: f64, saturated: f64) -> [Code; 3] {
 }
 
 fn service_codes(record: &Record) -> [Code; 3] {
-    let availability = Availability { at_least: Ratio::new(0.99), when: When::All };
+    let availability =
+        Availability { at_least: Ratio::new(0.99), when: When::All, of: None, region: None };
     let recovery = Recovery::within(Span::secs(1));
     let checks = [Spec::Availability(availability), Spec::Recovery(recovery)];
     let cases = judge(record, &checks.map(|spec| (spec, None))).cases;
@@ -219,7 +208,7 @@ fn drops_just_after_a_stall_are_excused() {
         let mut run = record;
         run.tolerated_stall = Duration::from_secs(2);
         let check = serde_json::from_str(r#"{"availability": {"at_least": "100%"}}"#).unwrap();
-        let judged = crate::judge_all(&run, &[check], crate::Budget::default(), &|_| None);
+        let judged = crate::judge(&run, &[check], crate::Budget::default());
         judged.cases.last().unwrap().finding.code
     };
     assert_eq!([7550.0, 8600.0].map(code), [Code::RunnerBusy, Code::AvailabilityTooLow]);
@@ -234,9 +223,13 @@ fn stall_cannot_move_errors_into_the_faulted_phase() {
     for operation in record.operations.iter_mut().filter(|o| errors.contains(&o.invoked)) {
         operation.outcome = Outcome::Fail("status 503".into());
     }
-    let spec =
-        Spec::Availability(Availability { at_least: Ratio::new(0.99), when: When::Recovered });
-    assert_eq!(spec.build().check(&record).code, Code::Ok);
+    let spec = Spec::Availability(Availability {
+        at_least: Ratio::new(0.99),
+        when: When::Recovered,
+        of: None,
+        region: None,
+    });
+    assert_eq!(spec.check(&record).code, Code::Ok);
     assert_eq!(judge(&record, &[(spec, None)]).cases.pop().unwrap().finding.code, Code::RunnerBusy);
 }
 
@@ -277,14 +270,14 @@ fn latency_excludes_the_warm_up() {
     let mut record = passing_record();
     record.operations[0].returned = Some(ms(900.0));
     let spec: Spec = serde_json::from_str(r#"{"latency": {"max": "100ms"}}"#).unwrap();
-    assert_eq!(spec.build().check(&record).code, Code::LatencyTooHigh);
+    assert_eq!(spec.check(&record).code, Code::LatencyTooHigh);
     record.load.as_mut().unwrap().began = ms(1000.0);
-    assert_eq!(spec.build().check(&record).code, Code::Ok);
+    assert_eq!(spec.check(&record).code, Code::Ok);
 }
 
 /// Asserts that neither missing answers nor few of them are blamed on the system.
 fn assert_overloaded(record: &mut Record) {
-    let spec = Availability { at_least: Ratio::new(0.99), when: When::All };
+    let spec = Availability { at_least: Ratio::new(0.99), when: When::All, of: None, region: None };
     for answered in [500, 2, 0] {
         let failed = || Outcome::Fail("no".into());
         record.operations.iter_mut().skip(answered).for_each(|o| o.outcome = failed());
@@ -343,7 +336,8 @@ fn clients_without_enough_work_are_inconclusive() {
     for keep in [0.0..0.0, 0.0..3000.0, 0.0..5000.0, 3000.0..10_000.0] {
         let mut record = passing_record();
         record.operations.retain(|o| o.invoked >= ms(keep.start) && o.invoked < ms(keep.end));
-        let judgement = judge(&record, &[(Spec::LostWrites(LostWrites { max: 0 }), None)]);
+        let judgement =
+            judge(&record, &[(Spec::LostWrites(LostWrites { max: 0, wait: None }), None)]);
         assert_eq!(verdict_of(&judgement, "enough work"), Verdict::Inconclusive, "{keep:?}");
     }
     let mut record = passing_record();
@@ -398,14 +392,14 @@ fn empty_record_is_inconclusive_for_every_check() {
             plain => format!("\"{plain}\""),
         };
         let spec: Spec = serde_json::from_str(&spec).unwrap();
-        let finding = spec.build().check(&record("register"));
+        let finding = spec.check(&record("register"));
         assert_eq!(finding.verdict, Verdict::Inconclusive, "{}: {finding:?}", entry.name);
     }
 }
 
 fn exec(script: &str, timeout: Span) -> crate::Finding {
     let command = vec!["sh".into(), "-c".into(), script.into()];
-    Spec::Exec(spec::Exec { command, timeout, name: None }).build().check(&passing_record())
+    Spec::Exec(spec::Exec { command, timeout, name: None }).check(&passing_record())
 }
 
 #[test]
@@ -418,7 +412,7 @@ fn failing_check_program_is_inconclusive_and_shows_stderr() {
     assert!(finding.summary.contains("not a verdict"), "{}", finding.summary);
     let nothing = vec!["/nonexistent/check".to_string()];
     let spec = spec::Exec { command: nothing, timeout: Span::secs(20), name: None };
-    let finding = Spec::Exec(spec).build().check(&passing_record());
+    let finding = Spec::Exec(spec).check(&passing_record());
     assert!(finding.summary.contains("cannot be started"), "{}", finding.summary);
 }
 

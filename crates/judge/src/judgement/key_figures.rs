@@ -7,8 +7,6 @@ use super::recoveries::{analyzed_recoveries, slowest};
 pub use super::recoveries::{longest, recoveries, recoveries_in};
 use crate::claims::figures::FAULTS;
 pub use crate::claims::figures::{Figure, KeyFigures, Metric, RecoveryFigures};
-use crate::data::protection::ProtectionCheck;
-use crate::delivery::MessageCheck;
 use crate::service_levels::recovery::Context;
 pub use crate::service_levels::recovery::{ListedOutage, Recoveries, RecoveryTime};
 use crate::spec::{self, Since};
@@ -153,7 +151,7 @@ impl KeyFigures {
     }
 
     fn measure_probes(&mut self, record: &Record, checks: &[RunCheck]) {
-        let probes = checks.iter().filter_map(|check| match &check.as_record()?.spec {
+        let probes = checks.iter().filter_map(|check| match check.written_spec()? {
             Spec::Probe(probe) if probe.within.is_some() => Some(probe),
             _ => None,
         });
@@ -232,9 +230,9 @@ fn is_comparable(cases: &[Case], is_down: bool) -> bool {
 /// The first `recovery` of all operations among the checks, applied to all faults. Without one, the default rule with a
 /// limit of a day.
 pub fn recovery_rule(checks: &[RunCheck]) -> spec::Recovery {
-    let whole = checks.iter().filter_map(RunCheck::as_record).filter(|c| c.scope == Scope::All);
+    let whole = RunCheck::written(checks).iter().filter(|c| c.scope == Scope::All);
     let mut rules = whole.filter_map(|check| match &check.spec {
-        Spec::Recovery(rule) => Some(spec::Recovery { fault: None, ..rule.clone() }),
+        Spec::Recovery(rule) => Some(spec::Recovery { fault: None, region: None, ..rule.clone() }),
         _ => None,
     });
     rules.next().unwrap_or(spec::Recovery::within(Span::secs(86_400)))
@@ -290,7 +288,7 @@ pub fn other_recovery(case: &Case) -> Option<Figure> {
 
 /// The time until a probe was good again, if the check measures that.
 fn probe_return((check, case): (&RunCheck, &Case)) -> Option<Option<Figure>> {
-    let Spec::Probe(spec::Probe { within: Some(within), .. }) = &check.as_record()?.spec else {
+    let Spec::Probe(spec::Probe { within: Some(within), .. }) = check.written_spec()? else {
         return None;
     };
     let figure = |name| case.finding.figures.get(name).copied();
@@ -311,15 +309,11 @@ pub fn lost(check: &RunCheck, case: &Case) -> Option<f64> {
     if case.finding.code == Code::NotJudged {
         return None;
     }
-    let check = check.inner();
-    let names: &[&str] = match (check, check.as_record().map(|check| &check.spec)) {
-        (RunCheck::Messages(MessageCheck::Delivery(_), _), _) => {
-            &["lost_messages", "missed_messages"]
-        }
-        (RunCheck::Protection(ProtectionCheck::DataLoss(_), _), _)
-        | (_, Some(Spec::LostWrites(_))) => &["lost_writes"],
-        (_, Some(Spec::Set | Spec::QueueOf(_))) => &["lost_elements"],
-        (_, Some(Spec::Log)) => &["lost_messages"],
+    let names: &[&str] = match check.spec {
+        Spec::Delivery(_) => &["lost_messages", "missed_messages"],
+        Spec::DataLoss(_) | Spec::LostWrites(_) => &["lost_writes"],
+        Spec::Set | Spec::Queue(_) => &["lost_elements"],
+        Spec::Log => &["lost_messages"],
         _ => return None,
     };
     let counts = names.iter().filter_map(|name| case.finding.figures.get(*name).copied());
@@ -354,12 +348,10 @@ mod tests {
                 value,
             });
         }
-        let spec = serde_json::from_str(r#"{"probe": {"name": "page", "within": "8s"}}"#).unwrap();
+        let spec: Spec =
+            serde_json::from_str(r#"{"probe": {"name": "page", "within": "8s"}}"#).unwrap();
         let mut figures = KeyFigures::default();
-        figures.measure_probes(
-            &record,
-            &[RunCheck::Record(crate::ScopedCheck::new(spec, Scope::All, None))],
-        );
+        figures.measure_probes(&record, &[RunCheck::from(spec)]);
         assert_eq!(figures.conditions["recovery"], "probe page from the injection");
         assert_eq!(
             figures.recovery_by_fault.iter().flatten().map(|f| f.value).collect::<Vec<_>>(),
@@ -371,8 +363,8 @@ mod tests {
     fn rule_of_one_fault_measures_all() {
         let rule =
             spec::Recovery { fault: Some("pause".into()), ..spec::Recovery::within(Span::secs(1)) };
-        let check = crate::ScopedCheck::new(Spec::Recovery(rule), Scope::All, None);
-        assert_eq!(recovery_rule(&[RunCheck::Record(check)]).fault, None);
+        let check = RunCheck::from(Spec::Recovery(rule));
+        assert_eq!(recovery_rule(&[check]).fault, None);
     }
 
     #[test]

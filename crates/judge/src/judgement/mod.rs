@@ -5,7 +5,6 @@
 
 pub(crate) mod build;
 pub(crate) mod checks;
-pub(crate) mod clients;
 mod defaults;
 pub mod early_end;
 pub(crate) mod injection;

@@ -14,7 +14,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 use crate::claims::claim::Claim;
-use crate::claims::requirement::{Drill, Requirement};
+use crate::claims::requirement::Drill;
 use crate::{Code, Measurement};
 use firedrill_record::history::logins::{Logins, Logout};
 use firedrill_record::history::{FaultSpan, Record, Time};
@@ -113,20 +113,12 @@ pub fn time_to_decide(logins: &Logins, faults: &[&FaultSpan], now: Time) -> Opti
     if now < deadline { Some(deadline.since(now)) } else { None }
 }
 
-impl Requirement for ForcedLoginsCheck {
-    fn name(&self) -> &'static str {
-        "forced-logins"
-    }
-
-    fn needs_fault(&self) -> bool {
-        true
-    }
-
-    fn why_not_applicable(&self, record: &Record) -> Option<&'static str> {
+impl ForcedLoginsCheck {
+    pub(crate) fn why_not_applicable(&self, record: &Record) -> Option<&'static str> {
         if record.logins.is_none() { Some(text::NO_LOGIN) } else { None }
     }
 
-    fn measure(&self, Drill { run, .. }: Drill) -> Measurement {
+    pub(crate) fn measure(&self, Drill { run, .. }: Drill) -> Measurement {
         let Some(found) = Unexplained::of_run(run) else {
             return Measurement::new(Code::Undecided, text::NO_LOGIN);
         };

@@ -4,7 +4,7 @@ use super::*;
 use crate::drill::doubts::decide;
 use crate::fixtures::{kill, ms, record, whole};
 use crate::normal::BackToNormalCheck;
-use crate::{Analysis, Budget, Finding, RunCheck, judge_all};
+use crate::{Analysis, Budget, Finding, RunCheck, Spec};
 use firedrill_record::history::Record;
 use firedrill_record::quantity::Span;
 
@@ -23,7 +23,10 @@ fn run(logouts: &[[u32; 3]]) -> Record {
 }
 
 fn judge(record: &Record, at_most: usize) -> Finding {
-    decide(&ForcedLoginsCheck { at_most }, Drill::of(record, &Analysis::new(record)))
+    decide(
+        &RunCheck::from(Spec::ForcedLogins(ForcedLoginsCheck { at_most })),
+        Drill::of(record, &Analysis::new(record)),
+    )
 }
 
 pub(crate) fn all() -> Vec<Finding> {
@@ -72,10 +75,10 @@ fn sessions_that_are_used_too_seldom_get_a_remedy() {
 fn check_does_not_apply_without_a_login() {
     let mut anonymous = run(&[]);
     anonymous.logins = None;
-    let check = RunCheck::ForcedLogins(ForcedLoginsCheck { at_most: 0 }, None);
-    let other = RunCheck::BackToNormal(BackToNormalCheck::new(Span::secs(5)), None);
+    let check = RunCheck::from(Spec::ForcedLogins(ForcedLoginsCheck { at_most: 0 }));
+    let other = RunCheck::from(Spec::BackToNormal(BackToNormalCheck::new(Span::secs(5))));
     let code = |checks: &[RunCheck]| {
-        let cases = judge_all(&anonymous, checks, Budget::default(), &|_| None).cases;
+        let cases = crate::judge(&anonymous, checks, Budget::default()).cases;
         cases.iter().find(|case| case.name == "forced-logins").unwrap().finding.code
     };
     assert_eq!(code(&[check.clone(), other]), Code::NotApplicable);

@@ -17,7 +17,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 use crate::claims::claim::{Claim, Evaluation, combine};
-use crate::claims::requirement::{Drill, Requirement};
+use crate::claims::requirement::Drill;
 use crate::drill::crashes::Crashes;
 use crate::times::window::{Window, first_injection, last_active, next_injection};
 use crate::{Code, Measurement};
@@ -67,6 +67,20 @@ impl BackToNormalCheck {
         let LinkState::Missing(from, to) = state else { return None };
         let absence = to.since(from.max(self.origin(heal)));
         if self.is_lenient && absence.is_zero() { None } else { Some(absence) }
+    }
+
+    pub(crate) fn measure(&self, Drill { run, .. }: Drill) -> Measurement {
+        if calm_times(run).is_empty() {
+            return Measurement::new(Code::FaultNotHealed, text::NO_HEAL);
+        }
+        if let Some(failure) = measure_dead_node(run, self) {
+            return failure;
+        }
+        let links = measure_links(run, self);
+        match measure_failing_node(run, self) {
+            Some(node) if node.evaluation.rank() >= links.evaluation.rank() => node,
+            _ => links,
+        }
     }
 }
 
@@ -242,30 +256,6 @@ fn measure_failing_node(record: &Record, check: &BackToNormalCheck) -> Option<Me
     let summary = text::not_serving(failing, time, calm.fault, check.within);
     let measured = Measurement::new(claim.judge(Code::NotBackToNormal), summary);
     Some(measured.about(failing.node.to_string()).during(Some(calm.fault)))
-}
-
-impl Requirement for BackToNormalCheck {
-    fn name(&self) -> &'static str {
-        "back-to-normal"
-    }
-
-    fn needs_fault(&self) -> bool {
-        true
-    }
-
-    fn measure(&self, Drill { run, .. }: Drill) -> Measurement {
-        if calm_times(run).is_empty() {
-            return Measurement::new(Code::FaultNotHealed, text::NO_HEAL);
-        }
-        if let Some(failure) = measure_dead_node(run, self) {
-            return failure;
-        }
-        let links = measure_links(run, self);
-        match measure_failing_node(run, self) {
-            Some(node) if node.evaluation.rank() >= links.evaluation.rank() => node,
-            _ => links,
-        }
-    }
 }
 
 fn measure_links(record: &Record, check: &BackToNormalCheck) -> Measurement {

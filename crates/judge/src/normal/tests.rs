@@ -5,7 +5,7 @@ use std::ops::Range;
 use super::*;
 use crate::drill::doubts::decide;
 use crate::fixtures::{kill, ms, record, whole};
-use crate::{Analysis, Finding};
+use crate::{Analysis, Finding, RunCheck, Spec};
 use firedrill_record::history::Record;
 use firedrill_record::history::failing_node::FailingNode;
 use firedrill_record::history::run::NodeChange;
@@ -49,7 +49,10 @@ fn add_kill(record: &mut Record, node: &str, time: Range<u32>) {
 
 fn judge(record: &Record, within: u64) -> Finding {
     let check = BackToNormalCheck::new(Span::secs(within));
-    decide(&check, Drill::of(record, &Analysis::new(record)))
+    decide(
+        &RunCheck::from(Spec::BackToNormal(check.clone())),
+        Drill::of(record, &Analysis::new(record)),
+    )
 }
 
 fn deaf() -> Record {
@@ -189,7 +192,13 @@ fn only_a_restart_that_lasts_ends_the_time_of_a_dead_node() {
 #[test]
 fn default_fails_only_for_what_stays_missing_after_the_end_of_the_heal() {
     let check = BackToNormalCheck { is_lenient: true, ..BackToNormalCheck::new(Span::secs(10)) };
-    let code = |run: &Record| decide(&check, Drill::of(run, &Analysis::new(&run))).code;
+    let code = |run: &Record| {
+        decide(
+            &RunCheck::from(Spec::BackToNormal(check.clone())),
+            Drill::of(run, &Analysis::new(&run)),
+        )
+        .code
+    };
     assert_eq!(code(&run(&[("worker", "db-1", 0..5), ("worker", "db-1", 25..40)])), Code::Ok);
     assert_eq!(code(&deaf()), Code::NotBackToNormal);
     let mut demoted = run(&[("worker", "spare", 0..5)]);
@@ -235,7 +244,14 @@ fn each_worker_has_to_return() {
     let earlier =
         BackToNormalCheck { ignores_members: true, ..BackToNormalCheck::new(Span::secs(20)) };
     let run = jobs(&[]);
-    assert_eq!(decide(&earlier, Drill::of(&run, &Analysis::new(&run))).code, Code::Ok);
+    assert_eq!(
+        decide(
+            &RunCheck::from(Spec::BackToNormal(earlier.clone())),
+            Drill::of(&run, &Analysis::new(&run))
+        )
+        .code,
+        Code::Ok
+    );
 }
 
 #[test]

@@ -20,7 +20,7 @@ pub use self::limit::ENOUGH_RUNS;
 use self::limit::Limit;
 use crate::claims::claim::Evaluation;
 use crate::claims::figures::{Figure, KeyFigures, Metric};
-use crate::claims::requirement::{Drill, Requirement, Subject};
+use crate::claims::requirement::Drill;
 use crate::{Code, Finding, Measurement};
 use firedrill_record::quantity::Ratio;
 
@@ -144,20 +144,6 @@ impl Comparison {
     }
 }
 
-impl Requirement for RegressionCheck {
-    fn name(&self) -> &'static str {
-        "regression"
-    }
-
-    fn subject(&self) -> Subject {
-        Subject::Results
-    }
-
-    fn measure(&self, drill: Drill) -> Measurement {
-        self.compare(drill.figures.unwrap_or(&KeyFigures::default()))
-    }
-}
-
 impl RegressionCheck {
     /// Judges the figures of a run.
     pub fn check(&self, figures: &KeyFigures) -> Finding {
@@ -250,6 +236,10 @@ impl RegressionCheck {
         let has = |metric| baseline.runs.iter().any(|run| run.figures.get(metric).is_some());
         let selected = all.into_iter().filter(|(metric, _)| !is_default || has(*metric));
         selected.filter_map(|(metric, tolerance)| Some((metric, tolerance?))).collect()
+    }
+
+    pub(crate) fn measure(&self, drill: Drill) -> Measurement {
+        self.compare(drill.figures.unwrap_or(&KeyFigures::default()))
     }
 }
 

@@ -1,14 +1,12 @@
 //! Limits a check to one group of nodes or to one kind of operation, by giving it only that part of the record.
 //!
-//! May use `spec`, `times`, `service_levels`, `traffic`, `data` and `monitoring`.
+//! May use `times`, `service_levels`, `traffic` and `data`.
 
 use std::time::Duration;
 
 use crate::data::api_reads;
-use crate::monitoring::alert::AlertUntil;
 use crate::times::window::first_injection;
 use crate::traffic::{self, Share};
-use crate::{Spec, Timeouts};
 use firedrill_record::history::run::{GroupOperation, GroupRecord};
 use firedrill_record::history::{
     MemberStatus, Membership, NodeEvent, NodeEventKind, Operation, Record, Stage,
@@ -34,41 +32,6 @@ pub enum Scope {
     Operation(String),
     /// The data as an application's API showed it, whose reads may miss the writes of this last time.
     VisibleWithin(Duration),
-}
-
-/// A check that a scenario requests.
-#[derive(Debug, Clone, PartialEq)]
-#[non_exhaustive]
-pub struct ScopedCheck {
-    /// The check.
-    pub spec: Spec,
-    /// The part of the run that it judges.
-    pub scope: Scope,
-    /// Its line in the scenario, from 1.
-    pub line: Option<u32>,
-    /// Which operations `latency` judges.
-    pub timeouts: Timeouts,
-    /// How long after the last heal `lost-writes` waits for missing writes. `None`: the client's default.
-    pub wait: Option<Duration>,
-    /// Until when an `alert` must keep firing.
-    pub until: AlertUntil,
-    /// The only region that it judges. `None`: each.
-    pub region: Option<String>,
-}
-
-impl ScopedCheck {
-    /// Creates a check.
-    pub fn new(spec: Spec, scope: Scope, line: Option<u32>) -> ScopedCheck {
-        ScopedCheck {
-            spec,
-            scope,
-            line,
-            timeouts: Timeouts::Count,
-            wait: None,
-            until: AlertUntil::default(),
-            region: None,
-        }
-    }
 }
 
 impl Scope {

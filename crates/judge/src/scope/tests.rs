@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::fixtures::{done, kill, ms, record, whole};
-use crate::{Budget, Code, RunCheck, judge_all};
+use crate::{Budget, Code, RunCheck, Spec};
 use firedrill_record::history::{Call, NodeEvent, Outcome, Reply};
 
 /// 30 s at 100/s with a fault from 10 s to 12 s. About every tenth operation is a read, at irregular intervals.
@@ -30,13 +30,9 @@ fn mixed_run(outage: std::ops::Range<u32>) -> Record {
 }
 
 fn code(record: &Record, check: &str, scope: Scope) -> Code {
-    let checks = [ScopedCheck::new(serde_yaml::from_str(check).unwrap(), scope, None)];
-    judge_all(record, &checks.map(RunCheck::Record), Budget::default(), &|_| None)
-        .cases
-        .pop()
-        .unwrap()
-        .finding
-        .code
+    let checks =
+        [RunCheck { scope, ..RunCheck::from(serde_yaml::from_str::<Spec>(check).unwrap()) }];
+    crate::judge(record, &checks, Budget::default()).cases.pop().unwrap().finding.code
 }
 
 fn of(name: &str) -> Scope {

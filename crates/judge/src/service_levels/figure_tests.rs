@@ -143,7 +143,7 @@ impl Script {
 
     fn recovery(&self) -> Finding {
         let spec = Recovery::within(Span::secs(5));
-        Spec::Recovery(spec).build().check(&self.drill().0)
+        Spec::Recovery(spec).check(&self.drill().0)
     }
 }
 
@@ -207,8 +207,8 @@ proptest! {
     fn availability_counts_all_due_operations(script in script(), workers in 5usize..5000) {
         let script = Script { workers, ..script };
         let (record, ok, all) = script.drill();
-        let spec = Availability { at_least: Ratio::new(0.5), when: When::All };
-        let finding = Spec::Availability(spec).build().check(&record);
+        let spec = Availability { at_least: Ratio::new(0.5), when: When::All, of: None, region: None };
+        let finding = Spec::Availability(spec).check(&record);
         let expected = ok as f64 / all as f64 * 100.0;
         prop_assert!((finding.figures["availability_percent"] - expected).abs() < 1e-9);
         let down: f64 = script.mode.down().iter().map(|d| d.1 - d.0).sum();
@@ -247,7 +247,7 @@ fn random_failures_are_not_an_outage() {
             o.outcome = Outcome::Fail("refused".into());
         }
     }
-    let finding = Spec::Recovery(Recovery::within(Span::secs(5))).build().check(&record);
+    let finding = Spec::Recovery(Recovery::within(Span::secs(5))).check(&record);
     assert_eq!(finding.figures["outage_ms"], 0.0, "{finding:?}");
 }
 
@@ -270,7 +270,7 @@ fn resolution_does_not_depend_on_the_order_of_answers_after_a_pause() {
     let (mut record, ..) = script.drill();
     let waiting = record.operations.iter_mut().filter(|o| o.invoked < ms(INJECTED_AT + OUTAGE));
     waiting.last().unwrap().returned = Some(ms(INJECTED_AT + OUTAGE + 0.5));
-    let finding = Spec::Recovery(Recovery::within(Span::secs(5))).build().check(&record);
+    let finding = Spec::Recovery(Recovery::within(Span::secs(5))).check(&record);
     assert_eq!(check_true_values(&script, &finding), Ok(()));
     assert!(finding.figures["recovery_resolution_ms"] < 20.0, "{finding:?}");
 }
@@ -278,7 +278,7 @@ fn resolution_does_not_depend_on_the_order_of_answers_after_a_pause() {
 #[test]
 fn outage_longer_than_the_limit_fails() {
     let spec = Recovery::within(Span::secs(1));
-    let finding = Spec::Recovery(spec).build().check(&silent().drill().0);
+    let finding = Spec::Recovery(spec).check(&silent().drill().0);
     assert_eq!((finding.code, finding.fault), (Code::RecoveryTooSlow, Some(0)));
     assert_eq!((finding.figures["recovery_ms"] / 10.0).floor(), 123.0, "{finding:?}");
 }
@@ -286,7 +286,7 @@ fn outage_longer_than_the_limit_fails() {
 #[test]
 fn recovery_can_start_at_the_heal() {
     let spec = Recovery { from: Since::Heal, ..Recovery::within(Span::millis(100)) };
-    let finding = Spec::Recovery(spec).build().check(&silent().drill().0);
+    let finding = Spec::Recovery(spec).check(&silent().drill().0);
     assert_eq!(finding.verdict, Verdict::Pass, "{finding:?}");
     assert!(finding.figures["recovery_ms"] < 10.0);
 }
@@ -295,7 +295,7 @@ fn recovery_can_start_at_the_heal() {
 fn no_operation_in_flight_is_inconclusive() {
     let (mut record, ..) = silent().drill();
     record.operations.retain(|o| o.invoked < ms(INJECTED_AT));
-    let finding = Spec::Recovery(Recovery::within(Span::secs(5))).build().check(&record);
+    let finding = Spec::Recovery(Recovery::within(Span::secs(5))).check(&record);
     assert_eq!(finding.verdict, Verdict::Inconclusive);
     assert!(!finding.figures.contains_key("recovery_ms"), "{finding:?}");
     assert_eq!(finding.code, Code::NoOperations);
@@ -307,7 +307,7 @@ fn service_that_never_returns_fails() {
     for o in record.operations.iter_mut().filter(|o| o.invoked >= ms(INJECTED_AT)) {
         o.outcome = unknown();
     }
-    let finding = Spec::Recovery(Recovery::within(Span::secs(5))).build().check(&record);
+    let finding = Spec::Recovery(Recovery::within(Span::secs(5))).check(&record);
     assert_eq!(finding.code, Code::NotRecovered);
 }
 
@@ -315,7 +315,7 @@ fn service_that_never_returns_fails() {
 fn unproven_injection_has_no_recovery() {
     let (mut record, ..) = silent().drill();
     record.faults[0].injected.as_mut().unwrap().unproven = Some("still answers".into());
-    let finding = Spec::Recovery(Recovery::within(Span::secs(5))).build().check(&record);
+    let finding = Spec::Recovery(Recovery::within(Span::secs(5))).check(&record);
     assert_eq!(finding.verdict, Verdict::Inconclusive);
 }
 
@@ -327,7 +327,7 @@ fn disturbance_by_the_heal_is_measured_from_the_heal() {
         o.invoked >= ms(8000.0) && o.invoked < ms(8700.0)
     };
     record.operations.iter_mut().filter(during).for_each(|o| o.outcome = refused());
-    let finding = Spec::Recovery(Recovery::within(Span::secs(5))).build().check(&record);
+    let finding = Spec::Recovery(Recovery::within(Span::secs(5))).check(&record);
     assert_eq!(finding.verdict, Verdict::Pass, "{finding:?}");
     assert!((finding.figures["recovery_after_heal_ms"] - 700.0).abs() < 10.0, "{finding:?}");
     assert!((finding.figures["recovery_ms"] - OUTAGE).abs() < 10.0, "{finding:?}");
@@ -348,7 +348,7 @@ fn stalled_runner_is_not_an_outage() {
     }
     let late = record.operations.iter().filter(|o| o.invoked > o.intended).count();
     assert_eq!(late, 4 * 50, "of the load's last four seconds");
-    let finding = Spec::Recovery(Recovery::within(Span::secs(3))).build().check(&record);
+    let finding = Spec::Recovery(Recovery::within(Span::secs(3))).check(&record);
     assert_eq!(finding.verdict, Verdict::Pass, "{finding:?}");
     assert!((finding.figures["outage_ms"] - OUTAGE).abs() < 10.0, "{finding:?}");
     assert!(finding.figures["recovery_after_heal_ms"] < 300.0, "{finding:?}");
@@ -362,8 +362,9 @@ fn outage_after_recovery_counts_in_the_recovered_phase() {
         o.invoked >= ms(10_000.0) && o.invoked < ms(12_000.0)
     };
     record.operations.iter_mut().filter(again).for_each(|o| o.outcome = Outcome::Fail("no".into()));
-    let spec = Availability { at_least: Ratio::new(0.99), when: When::Recovered };
-    let finding = Spec::Availability(spec).build().check(&record);
+    let spec =
+        Availability { at_least: Ratio::new(0.99), when: When::Recovered, of: None, region: None };
+    let finding = Spec::Availability(spec).check(&record);
     assert_eq!(finding.verdict, Verdict::Fail, "{finding:?}");
     assert!((finding.figures["availability_percent"] - 50.0).abs() < 2.0, "{finding:?}");
 }
@@ -384,7 +385,7 @@ fn slow_restart_counts_from_the_start_of_the_heal() {
     healed.issued = ms(5000.0);
     let judge = |within| {
         let spec = Recovery { from: Since::Heal, ..Recovery::within(Span::secs(within)) };
-        let finding = Spec::Recovery(spec).build().check(&record);
+        let finding = Spec::Recovery(spec).check(&record);
         let outage = finding.figures["outage_ms"];
         assert!((3_800.0..4_200.0).contains(&outage), "{finding:?}");
         finding.verdict

@@ -7,7 +7,7 @@ use firedrill_record::history::{MemberStatus, Membership, NodeEvent, NodeEventKi
 use firedrill_record::quantity::Span;
 
 pub(crate) fn check(record: &Record) -> Finding {
-    Spec::Redundancy(Redundancy { within: Span::secs(5) }).build().check(record)
+    Spec::Redundancy(Redundancy { within: Span::secs(5), group: None }).check(record)
 }
 
 pub(crate) fn absent() -> MemberStatus {

@@ -4,7 +4,7 @@ use super::*;
 use crate::fixtures::ms;
 use crate::judgement::judge_tests::passing_record;
 use crate::judgement::not_tested;
-use crate::{Budget, RunCheck, Scope, ScopedCheck, Spec, judge_all, spec};
+use crate::{Budget, RunCheck, Scope, Spec, spec};
 use firedrill_record::history::run::{NodeChange, NodeState};
 use firedrill_record::history::traffic::TrafficObservation::{Background, Idle};
 use firedrill_record::history::traffic::{FaultedLink, Quiet, Reading, TrafficSample};
@@ -53,9 +53,14 @@ fn run(peers: &[&str], flows: &[(Route, u64)]) -> Record {
 
 /// The code of the case `traffic` with its summary if it did not pass, and otherwise the entries of `not_tested`.
 fn outcome(record: &Record) -> String {
-    let rule = spec::Availability { at_least: Ratio::new(0.5), when: spec::When::All };
-    let checks = [RunCheck::Record(ScopedCheck::new(Spec::Availability(rule), Scope::All, None))];
-    let judgement = judge_all(record, &checks, Budget::default(), &|_| None);
+    let rule = spec::Availability {
+        at_least: Ratio::new(0.5),
+        when: spec::When::All,
+        of: None,
+        region: None,
+    };
+    let checks = [RunCheck::from(Spec::Availability(rule))];
+    let judgement = crate::judge(record, &checks, Budget::default());
     let finding = &judgement.cases.iter().find(|case| case.name == "traffic").unwrap().finding;
     if finding.code != Code::Ok {
         return format!("{}: {}", finding.code, finding.summary);
@@ -312,9 +317,9 @@ fn link_is_not_idle_if_operations_failed_during_its_fault() {
 #[test]
 fn group_without_a_client_is_complete_when_each_node_carries_load() {
     let code = |without_n3| {
-        let check = Spec::Redundancy(spec::Redundancy { within: Span::secs(5) });
-        let check = RunCheck::Record(ScopedCheck::new(check, Scope::Group("b".into()), None));
-        let judgement = judge_all(&balanced(without_n3), &[check], Budget::default(), &|_| None);
+        let check = Spec::Redundancy(spec::Redundancy { within: Span::secs(5), group: None });
+        let check = RunCheck { scope: Scope::Group("b".into()), ..RunCheck::from(check) };
+        let judgement = crate::judge(&balanced(without_n3), &[check], Budget::default());
         judgement.cases.last().unwrap().finding.code
     };
     assert_eq!(
@@ -425,9 +430,14 @@ fn baseline_tells_a_silent_fault_from_a_plain_one() {
 
 /// Whether a gap prevents the pass of a run.
 fn has_objection(record: &Record) -> bool {
-    let rule = spec::Availability { at_least: Ratio::new(0.5), when: spec::When::All };
-    let checks = [RunCheck::Record(ScopedCheck::new(Spec::Availability(rule), Scope::All, None))];
-    let judgement = judge_all(record, &checks, Budget::default(), &|_| None);
+    let rule = spec::Availability {
+        at_least: Ratio::new(0.5),
+        when: spec::When::All,
+        of: None,
+        region: None,
+    };
+    let checks = [RunCheck::from(Spec::Availability(rule))];
+    let judgement = crate::judge(record, &checks, Budget::default());
     assert_eq!(judgement.verdict, crate::Verdict::Pass);
     let gaps = not_tested::list(record, &crate::Analysis::new(record), &checks, &judgement);
     gaps.iter().any(|gap| gap.objection.is_some())

@@ -24,7 +24,7 @@ const DIAGNOSIS_PERIOD: Duration = Duration::from_secs(2);
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 fn checks(scenario: &Scenario) -> impl Iterator<Item = &spec::Alert> {
-    scenario.record_checks().filter_map(|check| match &check.value {
+    scenario.checks.iter().filter_map(|check| match &check.value {
         Spec::Alert(spec) => Some(spec),
         _ => None,
     })

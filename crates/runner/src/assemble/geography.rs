@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use super::LATE_WRITES;
 use crate::drill::entries;
 use firedrill_core::model::Model;
-use firedrill_judge::{Scope, Spec};
+use firedrill_judge::Spec;
 use firedrill_record::inventory::{EntryPoint, Inventory, Region};
 use firedrill_scenario::{ClientSpec, Scenario, split_url};
 
@@ -34,13 +34,15 @@ pub(super) fn entries(scenario: &Scenario) -> Option<entries::Options> {
     if !can_read {
         return None;
     }
-    let checks = || scenario.all_checks().filter_map(|check| check.as_record());
-    let wait_for_losses = checks()
-        .filter(|check| matches!(check.spec, Spec::LostWrites(_)))
-        .map(|check| check.wait.unwrap_or(LATE_WRITES))
+    let wait_for_losses = scenario
+        .all_checks()
+        .filter_map(|check| match check {
+            Spec::LostWrites(rule) => Some(rule.wait.map_or(LATE_WRITES, |wait| wait.0)),
+            _ => None,
+        })
         .max();
     let is_each_server = is_http
-        && checks().any(|check| check.spec == Spec::Convergence && check.scope == Scope::All);
+        && scenario.all_checks().any(|check| *check == Spec::Convergence(Default::default()));
     let has_other_checks = is_each_server || scenario.has_check("data-loss");
     if wait_for_losses.is_none() && !has_other_checks {
         return None;

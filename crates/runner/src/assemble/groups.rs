@@ -28,7 +28,7 @@ pub(super) fn options(prepared: &Prepared, run: &str) -> Vec<Arc<Group>> {
     let group = |(name, nodes): (&String, &Vec<_>)| {
         let settings = scenario.groups.get(name).map(|at| at.value.clone()).unwrap_or_default();
         let scope = Scope::Group(name.clone());
-        let mut checks = scenario.checks.iter().filter(|check| *check.scope() == scope);
+        let mut checks = scenario.checks.iter().filter(|check| check.scope() == scope);
         Arc::new(Group {
             name: name.clone(),
             nodes: nodes.clone(),
@@ -37,7 +37,7 @@ pub(super) fn options(prepared: &Prepared, run: &str) -> Vec<Arc<Group>> {
             leader: settings.leader.map(|query| leader(query.value, scenario.leader_port(name))),
             needs_leader: leaders.contains(name),
             redundancy: redundancy(scenario, Some(name)),
-            convergence: checks.any(|check| check.spec() == Some(&Spec::Convergence)),
+            convergence: checks.any(|check| matches!(check.value, Spec::Convergence(_))),
         })
     };
     scenario.members.iter().map(group).collect()
@@ -76,13 +76,14 @@ fn leader(query: scenario::LeaderQuery, port: String) -> LeaderQuery {
 pub(super) fn redundancy(scenario: &Scenario, group: Option<&str>) -> Option<Duration> {
     let has_client = |name: &String| scenario.groups.get(name).is_some_and(|g| g.client.is_some());
     let within = scenario.checks.iter().filter_map(|check| {
-        let server = match check.scope() {
+        let scope = check.scope();
+        let server = match &scope {
             Scope::Group(name) if has_client(name) => Some(name.as_str()),
             Scope::Group(_) if !knows_members(scenario) => return None,
             _ => None,
         };
-        match check.spec() {
-            Some(Spec::Redundancy(spec)) if server == group => Some(spec.within.0),
+        match &check.value {
+            Spec::Redundancy(spec) if server == group => Some(spec.within.0),
             _ => None,
         }
     });
@@ -96,7 +97,7 @@ fn knows_members(scenario: &Scenario) -> bool {
 /// The nodes that no client polls, each with the time in which it must carry load again after a heal.
 pub(super) fn redundancy_by_load(scenario: &Scenario) -> Vec<(NodeId, Duration)> {
     let has_client = |name: &String| scenario.groups.get(name).is_some_and(|g| g.client.is_some());
-    let checks = scenario.checks.iter().filter_map(|check| match (check.scope(), check.spec()?) {
+    let checks = scenario.checks.iter().filter_map(|check| match (&check.scope(), &check.value) {
         (Scope::Group(name), Spec::Redundancy(spec))
             if !has_client(name) && !knows_members(scenario) =>
         {

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use crate::drill::subscribers::Messaging;
-use firedrill_judge::RunCheck;
-use firedrill_judge::delivery::{DeliveryCheck, MessageCheck};
+use firedrill_judge::Spec;
+use firedrill_judge::delivery::DeliveryCheck;
 use firedrill_scenario::{self as scenario, Scenario};
 use firedrill_workload::client::{Recipients, Users};
 use firedrill_workload::{Model, messages};
@@ -13,10 +13,11 @@ use firedrill_workload::{Model, messages};
 pub(super) fn options(scenario: &Scenario, seed: u64) -> Option<Messaging> {
     let workload = scenario.workload.as_ref().filter(|w| w.model == Model::Messages)?;
     let reconnect = workload.reconnect.as_deref().cloned().unwrap_or_default();
-    let longest = |select: fn(&MessageCheck) -> bool| -> Option<Duration> {
-        scenario.message_checks().filter(|check| select(check)).map(MessageCheck::within).max()
+    let longest = |select: fn(&Spec) -> bool| -> Option<Duration> {
+        let checks = scenario.checks.iter().filter(|check| select(check));
+        checks.filter_map(|check| Some(check.message_limit()?.0)).max()
     };
-    let within = longest(|check| matches!(check, MessageCheck::Delivery(_)));
+    let within = longest(|check| matches!(check, Spec::Delivery(_)));
     let subscribers = messages::Options {
         keys: workload.keys.value,
         each: workload.subscribers(),
@@ -30,10 +31,10 @@ pub(super) fn options(scenario: &Scenario, seed: u64) -> Option<Messaging> {
         is_direct: workload.is_direct(),
     };
     let default_check = scenario.default_checks.iter().find_map(|check| match check {
-        RunCheck::Messages(check, _) => Some(check.clone()),
+        Spec::Delivery(check) => Some(check.clone()),
         _ => None,
     });
-    let extension = longest(|_| true).max(default_check.as_ref().map(MessageCheck::within));
+    let extension = longest(|_| true).max(default_check.as_ref().map(|check| check.within.0));
     let is_direct = matches!(workload.client.value, scenario::ClientSpec::Exec(_))
         || workload.http().is_some_and(|client| client.node_access().is_none());
     Some(Messaging {

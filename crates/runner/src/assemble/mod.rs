@@ -27,8 +27,7 @@ use crate::drill::{self, MakeDriver, SteadyState};
 use crate::error::Error;
 use firedrill_consistency::streaming::Streaming;
 use firedrill_http::tls::Tls;
-use firedrill_judge::protection::ProtectionCheck;
-use firedrill_judge::{RunCheck, Scope, ScopedCheck, Spec, spec};
+use firedrill_judge::{RunCheck, Scope, Spec, spec};
 use firedrill_record::history::protection::Place;
 use firedrill_record::history::{Call, Header, Outcome, Process, Time, WorkloadFacts};
 use firedrill_record::inventory::AddressBook;
@@ -410,8 +409,9 @@ fn final_reads_options(prepared: &Prepared) -> drill::final_reads::Options {
     let workload = scenario.workload.as_ref();
     // The final reads must begin after the time limit of the last removal or revocation.
     let settle = scenario
-        .protection_checks()
-        .filter_map(|check| check.value.within())
+        .checks
+        .iter()
+        .filter_map(|check| check.deadline())
         .map(|within| within.0 + SETTLE / 10)
         .fold(SETTLE, Duration::max);
     drill::final_reads::Options {
@@ -487,11 +487,16 @@ fn late_writes(scenario: &Scenario) -> Option<(Duration, Vec<RunCheck>)> {
     let may_have_queue =
         workload.http().is_some() || matches!(workload.client.value, ClientSpec::Exec(_));
     let default = if may_have_queue { LATE_WRITES } else { Duration::ZERO };
-    let mut all: Vec<_> = checks(scenario).iter().map(|check| check.inner().clone()).collect();
+    let mut all = checks(scenario);
     // `data-loss` takes the losses of disasters away from `lost-writes`.
-    all.retain(|check| ["lost-writes", "data-loss"].contains(&check.name()));
-    let wait =
-        all.iter().filter_map(RunCheck::as_record).map(|check| check.wait.unwrap_or(default)).max();
+    all.retain(|check| matches!(check.spec, Spec::LostWrites(_) | Spec::DataLoss(_)));
+    // The wait ends when they pass, for which a default also needs its evidence.
+    all.iter_mut().for_each(|check| check.is_default = false);
+    let waits = all.iter().filter_map(|check| match &check.spec {
+        Spec::LostWrites(rule) => Some(rule.wait.map_or(default, |wait| wait.0)),
+        _ => None,
+    });
+    let wait = waits.max();
     wait.filter(|wait| !wait.is_zero()).map(|wait| (wait, all))
 }
 
@@ -500,9 +505,9 @@ fn checks_of_load(scenario: &Scenario) -> Vec<RunCheck> {
     let mut all = RunCheck::written(&checks(scenario)).to_vec();
     let counts_losses =
         ["data-loss", "convergence", "delivery", "set", "log", "queue", "counter", "list-append"];
-    let may_shorten = all.iter().all(|check| !counts_losses.contains(&check.name()));
+    let may_shorten = all.iter().all(|check| !counts_losses.contains(&check.spec.name()));
     all.retain(|check| {
-        may_shorten && ["recovery", "availability", "latency", "probe"].contains(&check.name())
+        may_shorten && ["recovery", "availability", "latency", "probe"].contains(&check.spec.name())
     });
     all
 }
@@ -512,7 +517,7 @@ fn recovery(scenario: &Scenario) -> Vec<spec::Recovery> {
     if scenario.duration.is_some() {
         return vec![];
     }
-    let recovery = scenario.all_checks().filter_map(|check| match check.spec()? {
+    let recovery = scenario.all_checks().filter_map(|check| match check {
         Spec::Recovery(spec) => Some(spec.clone()),
         _ => None,
     });
@@ -521,37 +526,35 @@ fn recovery(scenario: &Scenario) -> Vec<spec::Recovery> {
 
 /// The scenario's checks, each with its line, and then its defaults.
 pub fn checks(scenario: &Scenario) -> Vec<RunCheck> {
-    let written = scenario.checks.iter().map(|written| {
-        let mut check = complete_check(scenario, written.value.clone());
-        check.set_line(written.place.file_line());
-        check
+    let written = scenario.checks.iter().map(|written| RunCheck {
+        line: written.place.file_line(),
+        ..complete_check(scenario, &written.value)
     });
-    let defaults = scenario.default_checks.iter().cloned();
-    let defaults = defaults.map(|check| RunCheck::Default(complete_check(scenario, check).into()));
+    let defaults = scenario.default_checks.iter();
+    let defaults =
+        defaults.map(|spec| RunCheck { is_default: true, ..complete_check(scenario, spec) });
     written.chain(defaults).collect()
 }
 
 /// Gives a check the settings that it needs from other parts of the scenario.
-fn complete_check(scenario: &Scenario, mut check: RunCheck) -> RunCheck {
-    let api = scenario.workload.as_ref().filter(|workload| workload.http().is_some());
-    match (&mut check, api) {
-        (RunCheck::Protection(ProtectionCheck::DataLoss(loss), _), _) => {
+fn complete_check(scenario: &Scenario, spec: &Spec) -> RunCheck {
+    let mut check = RunCheck::from(spec.clone());
+    match &mut check.spec {
+        Spec::DataLoss(loss) => {
             loss.backup_interval = scenario.backup.as_ref().and_then(|backup| backup.every);
         }
-        (
-            RunCheck::Record(ScopedCheck {
-                spec:
-                    Spec::LostWrites(_)
-                    | Spec::Set
-                    | Spec::Log
-                    | Spec::Counter
-                    | Spec::QueueOf(_)
-                    | Spec::Linearizable,
-                scope,
-                ..
-            }),
-            Some(workload),
-        ) => *scope = Scope::VisibleWithin(workload.visible_within().0),
+        Spec::LostWrites(_)
+        | Spec::Set
+        | Spec::Log
+        | Spec::Counter
+        | Spec::Queue(_)
+        | Spec::Linearizable => {
+            if let Some(workload) = &scenario.workload
+                && workload.http().is_some()
+            {
+                check.scope = Scope::VisibleWithin(workload.visible_within().0);
+            }
+        }
         _ => {}
     }
     check

@@ -103,7 +103,7 @@ fn with_placeholders(
 /// Chooses the time between two samples: a quarter of the outage that `holds` allows, so that the limit is not within
 /// the resolution. Prometheus has no newer figures if it is asked more often.
 fn interval(probe: &ProbeSpec, scenario: &Scenario, plan: &Plan) -> Duration {
-    let allowed = scenario.record_checks().filter_map(|check| match &check.value {
+    let allowed = scenario.checks.iter().filter_map(|check| match &check.value {
         Spec::Probe(spec) if spec.name == *probe.name && probe.prometheus.is_none() => {
             let phase = match spec.when.unwrap_or_default() {
                 When::All => plan.load,
@@ -209,7 +209,7 @@ pub(super) fn awaited(scenario: &Scenario) -> Vec<Awaited> {
     if scenario.duration.is_some() {
         return vec![];
     }
-    let awaited = scenario.record_checks().flat_map(|check| match &check.value {
+    let awaited = scenario.checks.iter().flat_map(|check| match &check.value {
         Spec::Probe(spec) => vec![Awaited::Probe(spec.clone())],
         Spec::Alert(spec) => super::alerts::awaited(scenario, spec),
         _ => vec![],

@@ -10,7 +10,7 @@ use firedrill_core::condition::Condition;
 use firedrill_core::model::Model;
 use firedrill_core::secret::Secret;
 use firedrill_http::client::Access;
-use firedrill_judge::RunCheck;
+use firedrill_judge::Spec;
 use firedrill_judge::normal::BackToNormalCheck;
 use firedrill_record::history::traffic::RequiredGroups;
 use firedrill_record::history::{Call, Step};
@@ -81,7 +81,7 @@ fn back_to_normal(scenario: &Scenario) -> Option<BackToNormalCheck> {
         return None;
     }
     let checks = scenario.all_checks().filter_map(|check| match check {
-        RunCheck::BackToNormal(check, _) => Some(check),
+        Spec::BackToNormal(check) => Some(check),
         _ => None,
     });
     checks.max_by_key(|check| check.within).cloned()

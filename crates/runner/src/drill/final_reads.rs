@@ -18,7 +18,7 @@ use crate::early_judgement::EarlyJudgement;
 use crate::error::Abort;
 use firedrill_core::event::EventKind;
 use firedrill_core::wait;
-use firedrill_judge::{Budget, Case, CaseKind, Code, RunCheck, Verdict, judge_all};
+use firedrill_judge::{Budget, Case, CaseKind, Code, RunCheck, Verdict};
 use firedrill_record::history::run::{ShortWait, Stage};
 use firedrill_record::history::{Membership, Record, Time, WorkloadFacts};
 use firedrill_record::inventory::NodeId;
@@ -215,7 +215,7 @@ impl FinalReads<'_> {
         let checks = checks.to_vec();
         let judge = move || {
             Some(
-                judge_all(&Record::read(&history).ok()?, &checks, Budget::default(), &|_| None)
+                firedrill_judge::judge(&Record::read(&history).ok()?, &checks, Budget::default())
                     .cases,
             )
         };

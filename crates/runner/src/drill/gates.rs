@@ -9,7 +9,8 @@ use super::readiness::Readiness;
 use super::timeline::{Blocked, TICK, Timeline};
 use crate::error::Abort;
 use firedrill_core::event::EventKind;
-use firedrill_judge::spec::{Spec, When};
+use firedrill_judge::Spec;
+use firedrill_judge::spec::When;
 use firedrill_record::history::Time;
 use firedrill_record::history::action::ActionKind;
 use firedrill_scenario::plan::{Gate, GateCondition, PlannedFault};
@@ -106,7 +107,7 @@ impl Gates<'_> {
             return None;
         }
         let scenario = &self.admission.prepared?.scenario;
-        scenario.record_checks().find_map(|check| match check.value {
+        scenario.checks.iter().find_map(|check| match &check.value {
             Spec::Probe(limits) if limits.when != Some(When::Faulted) => {
                 self.readiness.missed_since(limits, Some(changed), now)
             }

@@ -14,8 +14,8 @@ use super::timeline::Timeline;
 use crate::error::Abort;
 use firedrill_agent::open_files;
 use firedrill_core::event::EventKind;
-use firedrill_judge::Code;
-use firedrill_judge::delivery::MessageCheck;
+use firedrill_judge::delivery::DeliveryCheck;
+use firedrill_judge::{Code, Spec};
 use firedrill_record::history::run::Stage;
 use firedrill_record::history::{Record, Time};
 use firedrill_record::inventory::NodeId;
@@ -39,7 +39,7 @@ pub struct Messaging {
     /// The longest limit of a check, for which the load may continue after the last heal. `None`: it does not.
     pub extension: Option<Duration>,
     /// The default check `delivery`. The drain lasts beyond `within` only while it misses messages.
-    pub default_check: Option<MessageCheck>,
+    pub default_check: Option<DeliveryCheck>,
     /// Whether the connections pass through a proxy in this process, which needs two more files for each.
     pub is_proxied: bool,
 }
@@ -171,12 +171,12 @@ impl<'a> Audience<'a> {
     }
 
     /// Waits while a check misses messages whose time is not over.
-    async fn await_missing_messages(&self, check: &MessageCheck) {
+    async fn await_missing_messages(&self, check: &DeliveryCheck) {
         // The time of a message pauses while its subscriber is disconnected.
-        let deadline = self.context.now() + check.within() * 2;
+        let deadline = self.context.now() + check.within.0 * 2;
         if self.has_pending_messages(check).await {
             let what = "acknowledged messages are missing".into();
-            self.context.emit(EventKind::NotBackYet { what, remaining: check.within() });
+            self.context.emit(EventKind::NotBackYet { what, remaining: check.within.0 });
             while self.context.now() < deadline && self.has_pending_messages(check).await {
                 tokio::time::sleep(PENDING_PERIOD).await;
             }
@@ -184,9 +184,9 @@ impl<'a> Audience<'a> {
     }
 
     /// Whether a check would lack its verdict if the drain ended now, because messages may still arrive.
-    async fn has_pending_messages(&self, check: &MessageCheck) -> bool {
+    async fn has_pending_messages(&self, check: &DeliveryCheck) -> bool {
         let history = self.context.history();
-        let check = check.clone();
+        let check = Spec::Delivery(check.clone());
         let now = self.context.now();
         let judge = move || {
             let mut run = Record::read(&history).ok()?;

@@ -16,9 +16,7 @@ use crate::fault::{self, Place};
 use crate::plan::{Plan, PlannedFault};
 use crate::{Before, Scenario, Workload};
 use firedrill_core::model::Model;
-use firedrill_judge::delivery::MessageCheck;
 use firedrill_judge::spec::{Latency, Recovery, Since};
-use firedrill_judge::{RunCheck, ScopedCheck};
 use firedrill_judge::{Spec, Timeouts};
 use firedrill_record::history::{FaultKind, RateCurve, Time};
 use firedrill_record::quantity::Span;
@@ -74,28 +72,24 @@ pub fn warnings(scenario: &Scenario, plan: &Plan) -> Vec<Warning> {
         let name = check.scope().qualify(check.name());
         let mut add = |cause, text| add(cause, Some(index), check.place, text);
         match &check.value {
-            RunCheck::Record(ScopedCheck { spec: Spec::Recovery(rule), .. }) => {
+            Spec::Recovery(rule) => {
                 add(Cause::HealBeforeLimit, heal_before_limit(&name, rule, scenario, plan));
                 add(Cause::OverlappingHeal, overlapping_heal(&name, rule, scenario, plan));
                 add(Cause::NoTimeForWindow, no_time_for_window(&name, rule, scenario, plan));
                 add(Cause::LateDetection, silence::late_timeout(&name, rule, scenario, plan));
             }
-            RunCheck::Messages(MessageCheck::Reconnect(check), _) => {
+            Spec::Reconnect(check) => {
                 let rule = Recovery { from: check.from, ..Recovery::within(check.within) };
                 add(Cause::HealBeforeLimit, heal_before_limit(&name, &rule, scenario, plan));
                 add(Cause::OverlappingHeal, overlapping_heal(&name, &rule, scenario, plan));
                 add(Cause::LateDetection, silence::late_heartbeat(&name, &rule, scenario, plan));
             }
-            RunCheck::Record(ScopedCheck {
-                spec: Spec::Latency(limits),
-                timeouts: Timeouts::Count,
-                ..
-            }) => {
+            Spec::Latency(
+                limits @ firedrill_judge::spec::Latency { timeouts: Timeouts::Count, .. },
+            ) => {
                 add(Cause::TimeoutBeforeLimit, timeout_before_limit(&name, limits, workload));
             }
-            RunCheck::Record(ScopedCheck { spec: Spec::LostWrites(_), .. })
-                if !plan.faults.is_empty() =>
-            {
+            Spec::LostWrites(_) if !plan.faults.is_empty() => {
                 add(Cause::HiddenLoss, hidden_loss(workload));
             }
             _ => {}
@@ -124,9 +118,7 @@ pub struct RecoveryLimit<'a> {
 /// Returns those checks of a scenario, for the warnings that only its target can give.
 pub fn recovery_limits<'a>(scenario: &'a Scenario, plan: &'a Plan) -> Vec<RecoveryLimit<'a>> {
     let limits = scenario.checks.iter().filter_map(|check| match &check.value {
-        RunCheck::Record(ScopedCheck { spec: Spec::Recovery(rule), .. })
-            if rule.from == Since::Injection =>
-        {
+        Spec::Recovery(rule) if rule.from == Since::Injection => {
             let name = check.scope().qualify(check.name());
             Some(RecoveryLimit {
                 label: format!("{}: {name}", scenario.sources.label(check.place)),

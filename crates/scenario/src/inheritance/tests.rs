@@ -69,14 +69,7 @@ fn merged_text_is_the_same_scenario() {
         assert_eq!(scenario.labels.len(), 2);
         assert_eq!(scenario.target.is_created(), environment.is_none());
         let copy = read(&[("scenario.yaml", scenario.sources.text())], environment).unwrap();
-        assert_eq!(
-            Scenario {
-                sources: scenario.sources.clone(),
-                scope_places: scenario.scope_places.clone(),
-                ..copy
-            },
-            scenario
-        );
+        assert_eq!(Scenario { sources: scenario.sources.clone(), ..copy }, scenario);
     }
 }
 

@@ -166,9 +166,9 @@ fn named_groups(scenario: &Scenario) -> Vec<(String, Place)> {
     for name in scenario.dependencies.values().filter_map(|dependency| dependency.group.as_ref()) {
         named.push((name.value.clone(), name.place));
     }
-    for (_, scope) in scenario.scopes() {
-        if let Scope::Group(name) = &scope.value {
-            named.push((name.clone(), scope.place));
+    for check in &scenario.checks {
+        if let Scope::Group(name) = check.scope() {
+            named.push((name, check.place));
         }
     }
     named

@@ -3,7 +3,7 @@
 use crate::error::{GroupError, PlanError, RateError};
 use crate::fault::Place;
 use crate::{Scenario, Target};
-use firedrill_judge::RunCheck;
+use firedrill_judge::Spec;
 use firedrill_judge::scaling::{Demand, ScalingCheck};
 use firedrill_record::history::scaling::ALL_NODES;
 use firedrill_record::history::{RateCurve, Time};
@@ -12,7 +12,7 @@ impl Scenario {
     /// The checks of autoscalers, each with its position.
     pub fn scaling_checks(&self) -> impl Iterator<Item = (Place, &ScalingCheck)> {
         self.checks.iter().filter_map(|check| match &check.value {
-            RunCheck::Scaling(scaling, _) => Some((check.place, scaling)),
+            Spec::Scaling(scaling) => Some((check.place, scaling)),
             _ => None,
         })
     }

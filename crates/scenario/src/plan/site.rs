@@ -83,7 +83,7 @@ impl Scenario {
         let leaders = self.all_faults().flat_map(|(_, fault)| fault.leaders());
         let leaders = leaders.chain(selections.flat_map(|nodes| nodes.leaders())).flatten();
         let checked = self.checks.iter().filter_map(|check| match check.scope() {
-            Scope::Group(name) => Some(name.clone()),
+            Scope::Group(name) => Some(name),
             _ => None,
         });
         let used = self.workload.iter().filter_map(|load| Some(load.group.as_ref()?.value.clone()));

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::Scenario;
 use crate::fault::{Place, Spec};
 use crate::system::dependency::Dependency;
-use firedrill_judge::RunCheck;
+use firedrill_judge::Spec as CheckSpec;
 use firedrill_judge::calls::CallsCheck;
 
 impl Scenario {
@@ -46,7 +46,7 @@ impl Scenario {
     /// The checks `calls`, each with its position.
     pub fn call_checks(&self) -> impl Iterator<Item = (Place, &CallsCheck)> {
         self.checks.iter().filter_map(|check| match &check.value {
-            RunCheck::Calls(calls, _) => Some((check.place, calls)),
+            CheckSpec::Calls(calls) => Some((check.place, calls)),
             _ => None,
         })
     }

@@ -8,8 +8,7 @@ use crate::fault::At;
 use crate::workload::Workload;
 use crate::{ClientSpec, Scenario};
 use firedrill_core::model::Model;
-use firedrill_judge::delivery::MessageCheck;
-use firedrill_judge::{AlertUntil, RunCheck, Spec};
+use firedrill_judge::{AlertUntil, Spec};
 use firedrill_record::history::runbook::Phase;
 use firedrill_record::quantity::Span;
 
@@ -23,14 +22,14 @@ const OF_MODELS: [&str; 5] = ["linearizable", "set", "log", "counter", "list-app
 
 impl Scenario {
     /// Its own checks, and then the defaults.
-    pub fn all_checks(&self) -> impl Iterator<Item = &RunCheck> {
+    pub fn all_checks(&self) -> impl Iterator<Item = &Spec> {
         self.checks.iter().map(|check| &check.value).chain(&self.default_checks)
     }
 
     /// How long the drill waits for a second primary to step down.
     pub fn time_to_step_down(&self) -> Duration {
         let limits = self.all_checks().filter_map(|check| match check {
-            RunCheck::OnePrimary(check, _) => Some(check.within.0),
+            Spec::OnePrimary(check) => Some(check.within.0),
             _ => None,
         });
         limits.max().unwrap_or_default()
@@ -39,7 +38,7 @@ impl Scenario {
     /// Adds the check of `check_data: true`, and chooses the defaults. `removed`: the names of the checks that the
     /// scenario sets to `null`.
     pub(crate) fn add_default_checks(&mut self, removed: &[String]) {
-        let is_kept = |check: &RunCheck| !removed.iter().any(|name| name == check.name());
+        let is_kept = |check: &Spec| !removed.iter().any(|name| name == check.name());
         if !self.has_any_check(&OF_LOSSES) {
             self.add_data_check(is_kept);
         }
@@ -47,10 +46,10 @@ impl Scenario {
             return;
         }
         let all = self.applicable_defaults().into_iter();
-        let mut all: Vec<RunCheck> = all.filter_map(parse).filter(is_kept).collect();
+        let mut all: Vec<Spec> = all.filter_map(parse).filter(is_kept).collect();
         all.retain(|check| !self.has_check(check.name()));
         for check in &mut all {
-            if let RunCheck::BackToNormal(check, _) = check {
+            if let Spec::BackToNormal(check) = check {
                 check.is_lenient = true;
             }
         }
@@ -63,11 +62,11 @@ impl Scenario {
         self.add_data_check(|check| !kinds.contains(&check.name()));
         for check in &mut self.checks {
             match &mut check.value {
-                RunCheck::Record(check) if check.until == AlertUntil::Recovery => {
+                Spec::Alert(check) if check.until == AlertUntil::Recovery => {
                     check.until = AlertUntil::Any;
                 }
-                RunCheck::BackToNormal(check, _) => check.ignores_members = true,
-                RunCheck::Messages(MessageCheck::Delivery(check), _) => {
+                Spec::BackToNormal(check) => check.ignores_members = true,
+                Spec::Delivery(check) => {
                     check.announced_gaps.get_or_insert(u64::MAX);
                 }
                 _ => {}
@@ -76,12 +75,11 @@ impl Scenario {
     }
 
     /// Applies a written `check_data: true`, if its check `is_wanted`.
-    fn add_data_check(&mut self, is_wanted: impl Fn(&RunCheck) -> bool) {
+    fn add_data_check(&mut self, is_wanted: impl Fn(&Spec) -> bool) {
         let Some(At { value: true, place }) = self.check_data else { return };
         let check = self.workload.as_ref().and_then(data_check).and_then(parse);
         if let Some(value) = check.filter(is_wanted) {
             self.checks.push(At { value, place });
-            self.scope_places.push(place);
         }
     }
 
@@ -129,11 +127,11 @@ impl Scenario {
 
     /// The limit of the defaults. It is never stricter than one that the scenario has for a return.
     fn default_limit(&self) -> Span {
-        let limits = self.checks.iter().filter_map(|check| match (&check.value, check.spec()) {
-            (RunCheck::Messages(MessageCheck::Reconnect(check), _), _) => Some(check.within.0),
-            (RunCheck::BackToNormal(check, _), _) => Some(check.within.0),
-            (_, Some(Spec::Recovery(check))) => Some(check.within.0),
-            (_, Some(Spec::Redundancy(check))) => Some(check.within.0),
+        let limits = self.checks.iter().filter_map(|check| match &check.value {
+            Spec::Reconnect(check) => Some(check.within.0),
+            Spec::BackToNormal(check) => Some(check.within.0),
+            Spec::Recovery(check) => Some(check.within.0),
+            Spec::Redundancy(check) => Some(check.within.0),
             _ => None,
         });
         Span(limits.fold(LIMIT, Duration::max))
@@ -149,7 +147,7 @@ impl Scenario {
     }
 }
 
-fn parse(check: Json) -> Option<RunCheck> {
+fn parse(check: Json) -> Option<Spec> {
     serde_json::from_value(check).ok()
 }
 

@@ -5,7 +5,7 @@ use crate::fault::RunnableCommand;
 use crate::source::diagnostic::Diagnostic;
 use crate::source::recover;
 use crate::yaml::tree::{Node, Value};
-use firedrill_judge::RunCheck;
+use firedrill_judge::Spec;
 use firedrill_record::quantity::Span;
 
 /// What a drill needs to test an invariant.
@@ -44,7 +44,7 @@ impl Scenario {
     /// Decodes the result of [`command_nodes`].
     pub(crate) fn set_invariants(&mut self, nodes: Vec<Node>) -> Result<(), Vec<Diagnostic>> {
         let checks = self.checks.iter().filter_map(|check| match &check.value {
-            RunCheck::Invariant(invariant, _) => Some(invariant),
+            Spec::Invariant(invariant) => Some(invariant),
             _ => None,
         });
         for (check, node) in checks.zip(nodes) {

@@ -10,7 +10,7 @@ use serde::de::{Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
 use crate::fault::At;
-use firedrill_judge::{RunCheck, Spec};
+use firedrill_judge::Spec;
 
 /// A defect that the team knows.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
@@ -37,39 +37,16 @@ impl KnownFailure {
 }
 
 /// The names of these checks in a report, in their order.
-pub(crate) fn case_names(checks: &[At<RunCheck>]) -> Vec<String> {
+pub(crate) fn case_names(checks: &[At<Spec>]) -> Vec<String> {
     let mut counts = BTreeMap::new();
     let mut names = vec![];
     for check in checks {
-        let name = case_name(check);
+        let name = check.case_name();
         let count = counts.entry(name.clone()).or_insert(0);
         *count += 1;
         names.push(if *count > 1 { format!("{name} {count}") } else { name });
     }
     names
-}
-
-fn case_name(check: &RunCheck) -> String {
-    match check {
-        RunCheck::Record(check) => {
-            if let Spec::Exec(exec) = &check.spec
-                && let Some(name) = &exec.name
-            {
-                return format!("exec {name}");
-            }
-            let name = check.scope.qualify(check.spec.name());
-            match &check.region {
-                Some(region) => format!("{name} in {region}"),
-                None => name,
-            }
-        }
-        RunCheck::Calls(calls, _) => match &calls.path {
-            Some(path) => format!("calls to {} {path}", calls.to),
-            None => format!("calls to {}", calls.to),
-        },
-        RunCheck::Invariant(invariant, _) => format!("invariant {}", invariant.label()),
-        _ => check.name().into(),
-    }
 }
 
 /// Reads one name, or a list of them.

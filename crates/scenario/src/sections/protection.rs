@@ -10,8 +10,7 @@ use crate::values::bounds;
 use crate::values::placeholders::Variable;
 use crate::{Scenario, Target};
 use firedrill_core::model::Model;
-use firedrill_judge::RunCheck;
-use firedrill_judge::protection::ProtectionCheck;
+use firedrill_judge::Spec as CheckSpec;
 use firedrill_record::history::protection::Place;
 use firedrill_record::quantity::Span;
 
@@ -92,14 +91,6 @@ impl Scenario {
         self.all_faults().any(|(_, fault)| matches!(fault.value, Spec::Disaster(_)))
     }
 
-    /// The checks of the protection of data.
-    pub fn protection_checks(&self) -> impl Iterator<Item = At<&ProtectionCheck>> {
-        self.checks.iter().filter_map(|check| match &check.value {
-            RunCheck::Protection(value, _) => Some(At { value, place: check.place }),
-            _ => None,
-        })
-    }
-
     /// Whether the checks include the one with this name.
     pub fn has_check(&self, name: &str) -> bool {
         self.checks.iter().any(|check| check.name() == name)
@@ -107,16 +98,16 @@ impl Scenario {
 
     /// Whether a check searches this place for clear text.
     pub fn searches(&self, place: Place) -> bool {
-        self.protection_checks().any(|check| match check.value {
-            ProtectionCheck::NoPlaintext(check) => check.places.contains(&place),
+        self.checks.iter().any(|check| match &check.value {
+            CheckSpec::NoPlaintext(check) => check.places.contains(&place),
             _ => false,
         })
     }
 
     /// Whether a check searches this place for erased elements.
     pub fn erases_in(&self, place: Place) -> bool {
-        self.protection_checks().any(|check| match check.value {
-            ProtectionCheck::Erasure(check) => check.places.contains(&place),
+        self.checks.iter().any(|check| match &check.value {
+            CheckSpec::Erasure(check) => check.places.contains(&place),
             _ => false,
         })
     }

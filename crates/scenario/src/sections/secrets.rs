@@ -172,7 +172,7 @@ impl Scenario {
             }
         }
         for (i, check) in self.checks.iter().enumerate() {
-            if let Some(Spec::Alert(alert)) = check.spec()
+            if let Spec::Alert(alert) = &check.value
                 && let Some(url) = &alert.prometheus
             {
                 found.push((format!("checks.{i}.alert.prometheus"), url, check.place));

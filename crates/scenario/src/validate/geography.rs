@@ -26,7 +26,7 @@ impl Rules<'_> {
             self.entries(workload);
         }
         for check in &self.scenario.checks {
-            let region = check.as_record().and_then(|check| check.region.clone());
+            let region = check.region().map(String::from);
             if let Some(name) = region.filter(|name| !workload.regions.contains_key(name)) {
                 let known = workload.regions.keys().cloned().reduce(|a, b| format!("{a}, {b}"));
                 self.refuse_place(

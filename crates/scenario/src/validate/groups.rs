@@ -210,11 +210,11 @@ impl Rules<'_> {
             .filter(|(_, group)| group.client.is_some())
             .map(|(name, _)| name.clone())
             .collect();
-        for (check, scope) in scenario.scopes() {
-            let Some(spec) = check.spec() else { continue };
-            let place = scope.place.or(check.place);
-            match scope.value {
-                Scope::All => self.whole_run_scope(spec, check.place, place, &with_client),
+        for check in &scenario.checks {
+            let At { value: spec, place } = check;
+            let place = *place;
+            match &spec.scope() {
+                Scope::All => self.whole_run_scope(spec, place, &with_client),
                 Scope::Group(group) if !with_client.contains(group) => {
                     self.clientless_group_scope(spec, group, place, &with_client);
                 }
@@ -230,30 +230,24 @@ impl Rules<'_> {
     }
 
     /// Checks that the workload's client can serve a check of the whole run. `with_client`: the groups with a client.
-    fn whole_run_scope(
-        &mut self,
-        spec: &Spec,
-        check_place: Place,
-        scope_place: Place,
-        with_client: &[String],
-    ) {
+    fn whole_run_scope(&mut self, spec: &Spec, place: Place, with_client: &[String]) {
         let scenario = self.scenario;
-        if *spec == Spec::Convergence {
+        if matches!(spec, Spec::Convergence(_)) {
             if scenario.has_several_entries() {
                 return;
             }
             let http = scenario.client().and_then(|client| client.http());
             if http.is_some_and(|http| !http.operations.is_empty()) {
-                self.refuse(check_place, OperationError::NoReplicaReads.into());
+                self.refuse(place, OperationError::NoReplicaReads.into());
                 return;
             }
         }
-        let needs_members = matches!(spec, Spec::Redundancy(_) | Spec::Convergence);
+        let needs_members = matches!(spec, Spec::Redundancy(_) | Spec::Convergence(_));
         // Without a group to suggest, such a check is accepted, and is inconclusive.
         if needs_members && self.has_client_without_members() && !with_client.is_empty() {
             let known = with_client.to_vec();
             let error = GroupError::NoClient { check: spec.name(), group: None, known };
-            self.refuse_group(scope_place, error);
+            self.refuse_group(place, error);
         }
     }
 

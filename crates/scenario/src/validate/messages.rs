@@ -6,9 +6,8 @@ use crate::fault::{At, Place};
 use crate::workload::ClientFamily;
 use crate::{ClientSpec, Offline, Workload};
 use firedrill_core::model::Model;
-use firedrill_judge::RunCheck;
-use firedrill_judge::delivery::{MessageCheck, Order};
-use firedrill_judge::{Scope, ScopedCheck, Spec};
+use firedrill_judge::Spec;
+use firedrill_judge::delivery::Order;
 use firedrill_record::history::deliveries::MAX_SUBSCRIBERS;
 
 impl Rules<'_> {
@@ -21,27 +20,25 @@ impl Rules<'_> {
         let workload = scenario.workload.as_ref().filter(|w| w.model == Model::Messages);
         for At { value, place } in &scenario.checks {
             let error = match (value, workload) {
-                (RunCheck::Messages(check, _), None) => {
-                    MessageError::CheckWithoutModel(check.name())
+                (Spec::Delivery(_) | Spec::Reconnect(_), None) => {
+                    MessageError::CheckWithoutModel(value.name())
                 }
-                (RunCheck::Messages(check, _), _) if check.within().is_zero() => {
+                _ if value.message_limit().is_some_and(|limit| limit.0.is_zero()) => {
                     MessageError::ZeroLimit
                 }
-                (RunCheck::Messages(MessageCheck::Delivery(check), _), Some(workload))
+                (Spec::Delivery(check), Some(workload))
                     if check.order == Order::Total && workload.subscribers() == 1 =>
                 {
                     MessageError::TotalOrderOfOne
                 }
-                (RunCheck::Messages(MessageCheck::Delivery(check), _), Some(workload))
+                (Spec::Delivery(check), Some(workload))
                     if check.to.is_some() && !workload.is_direct() =>
                 {
                     MessageError::DevicesInRooms
                 }
                 (
-                    RunCheck::Record(ScopedCheck {
-                        spec: spec @ Spec::Redundancy(_),
-                        scope: Scope::All,
-                        ..
+                    spec @ Spec::Redundancy(firedrill_judge::spec::Redundancy {
+                        group: None, ..
                     }),
                     Some(workload),
                 ) if workload.client.is_only_for_messages() => {

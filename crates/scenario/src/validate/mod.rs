@@ -339,9 +339,9 @@ impl Rules<'_> {
         // Only registers and logs can be checked during the drill.
         let is_live = matches!(model, "register" | "log");
         let supports_fail_fast =
-            |check: At<&Spec>| is_live && matches!(check.value, Spec::Linearizable | Spec::Log);
+            |check: &At<Spec>| is_live && matches!(check.value, Spec::Linearizable | Spec::Log);
         if let Some(fast) = self.scenario.fail_fast.filter(|fast| fast.value)
-            && !self.scenario.record_checks().any(supports_fail_fast)
+            && !self.scenario.checks.iter().any(supports_fail_fast)
         {
             self.refuse(fast.place, RuleError::FailFastWithoutCheck);
         }

@@ -15,7 +15,7 @@ impl Rules<'_> {
             self.refuse(place, error);
         }
         for check in scenario.workload_checks().filter(|check| check.fits(model.name()).is_ok()) {
-            if let Some(error) = client.refusal(check.value) {
+            if let Some(error) = client.refusal(&check.value) {
                 self.refuse(check.place, error.into());
             }
         }

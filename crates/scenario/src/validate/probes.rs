@@ -18,14 +18,14 @@ impl Rules<'_> {
             names.push(&probe.name);
             self.probe(probe);
         }
-        for check in scenario.record_checks() {
+        for check in &scenario.checks {
             let Spec::Probe(spec) = &check.value else { continue };
             self.probe_exists(check.place, &spec.name, &names);
             if let Some(message) = spec.conflict() {
                 self.refuse(check.place, RuleError::InvalidCheck(message.into()));
             }
         }
-        for check in scenario.record_checks() {
+        for check in &scenario.checks {
             let Spec::Alert(spec) = &check.value else { continue };
             if let Some(message) = spec.conflict() {
                 self.refuse(check.place, RuleError::InvalidCheck(message.into()));

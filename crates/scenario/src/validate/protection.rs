@@ -7,7 +7,7 @@ use crate::values::placeholders::Variable;
 use crate::{ClientSpec, EnvValue, Target, TlsProtocol};
 use firedrill_core::model::Model;
 use firedrill_judge::Spec as Check;
-use firedrill_judge::protection::ProtectionCheck;
+use firedrill_judge::Spec as CheckSpec;
 use firedrill_record::history::protection::Place as Searched;
 
 const OF_COPIES: &[&str] = &["set", "log", "list-append"];
@@ -65,7 +65,7 @@ impl Rules<'_> {
                 _ => {}
             }
         }
-        scenario.protection_checks().for_each(|check| self.protection_check(check));
+        scenario.checks.iter().for_each(|check| self.protection_check(&check.value, check.place));
         for probe in scenario.probes.iter().filter_map(|probe| probe.value.tls.as_ref()) {
             self.access(probe.place, None, Some(&probe.options()));
             let client = probe.client(scenario);
@@ -172,9 +172,8 @@ impl Rules<'_> {
         }
     }
 
-    fn protection_check(&mut self, At { value: check, place }: At<&ProtectionCheck>) {
+    fn protection_check(&mut self, check: &CheckSpec, place: Place) {
         let scenario = self.scenario;
-        self.require_model(place, check.name(), check.models());
         let Some(workload) = &scenario.workload else { return };
         let is_in_pods =
             scenario.target.platforms().iter().any(|one| one.abilities().has_orchestrator);
@@ -182,20 +181,18 @@ impl Rules<'_> {
         let lacks_remove = workload.model == Model::Set
             && workload.http().is_some_and(|http| !http.operations.contains_key("remove"));
         let error = match check {
-            ProtectionCheck::Erasure(_) if lacks_remove => Some(Invalid::NoRemove),
-            ProtectionCheck::Erasure(check) => check.places.iter().find_map(|place| match place {
+            CheckSpec::Erasure(_) if lacks_remove => Some(Invalid::NoRemove),
+            CheckSpec::Erasure(check) => check.places.iter().find_map(|place| match place {
                 _ if !has_texts => Some(Invalid::NoUniqueValues(workload.client.name())),
                 Searched::Data if is_in_pods => Some(Invalid::PlaceInPods(*place)),
                 Searched::Backups if scenario.backup.is_none() => Some(Invalid::NoBackup),
                 _ => None,
             }),
-            ProtectionCheck::NoPlaintext(check) if check.places.is_empty() => {
-                Some(Invalid::NoPlaces)
-            }
-            ProtectionCheck::NoPlaintext(_) if !has_texts => {
+            CheckSpec::NoPlaintext(check) if check.places.is_empty() => Some(Invalid::NoPlaces),
+            CheckSpec::NoPlaintext(_) if !has_texts => {
                 Some(Invalid::NoUniqueValues(workload.client.name()))
             }
-            ProtectionCheck::NoPlaintext(check) if is_in_pods => {
+            CheckSpec::NoPlaintext(check) if is_in_pods => {
                 let mut places = check.places.iter().copied();
                 places
                     .find(|place| matches!(place, Searched::Links | Searched::Data))

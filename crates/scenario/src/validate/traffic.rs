@@ -12,7 +12,7 @@ impl Rules<'_> {
         if scenario.workload.is_some() {
             return;
         }
-        let has_alert = scenario.record_checks().any(|check| matches!(check.value, Spec::Alert(_)));
+        let has_alert = scenario.checks.iter().any(|check| matches!(check.value, Spec::Alert(_)));
         if scenario.probes.is_empty()
             && scenario.tests.is_empty()
             && !has_alert

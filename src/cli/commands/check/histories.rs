@@ -73,7 +73,7 @@ fn drill(
         HistoryModel::Register | HistoryModel::CasRegister => Spec::Linearizable,
         HistoryModel::Counter => Spec::Counter,
         HistoryModel::Set => Spec::Set,
-        HistoryModel::Queue => Spec::Queue,
+        HistoryModel::Queue => Spec::Queue(Default::default()),
         HistoryModel::Log if args.consistency_model.is_empty() => Spec::Log,
         HistoryModel::Log => Spec::Linearizable,
         HistoryModel::Bank => Spec::Bank,

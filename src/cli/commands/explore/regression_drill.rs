@@ -4,8 +4,6 @@ use std::path::Path;
 
 use firedrill_explore::{Space, Weakness, report};
 use firedrill_judge::Spec;
-use firedrill_judge::delivery::MessageCheck;
-use firedrill_judge::{RunCheck, ScopedCheck};
 use firedrill_record::quantity::Span;
 use firedrill_runner::Prepared;
 use firedrill_scenario::forecast::{self, Cause};
@@ -58,8 +56,8 @@ fn count_from_heal(
         let path = |field: &str| format!("checks.{index}.{}.{field}", check.name());
         let within = match &check.value {
             _ if trial.iter().any(|(other, _)| *other == path("from")) => continue,
-            RunCheck::Record(ScopedCheck { spec: Spec::Recovery(check), .. }) => check.within.0,
-            RunCheck::Messages(MessageCheck::Reconnect(check), _) => check.within.0,
+            Spec::Recovery(check) => check.within.0,
+            Spec::Reconnect(check) => check.within.0,
             _ => continue,
         };
         if finding.failures.iter().any(|failure| failure.check.starts_with(check.name())) {

@@ -5,8 +5,8 @@
 use std::collections::BTreeMap;
 
 use firedrill::check::Verdict;
-use firedrill::check::key_figures::{Figure, KeyFigures, Metric};
-use firedrill::check::regression::{Baseline, RegressionCheck};
+use firedrill_judge::key_figures::{Figure, KeyFigures, Metric};
+use firedrill_judge::regression::{Baseline, RegressionCheck};
 use firedrill_report::runs::levels;
 use rand::SeedableRng;
 use rand::seq::{IndexedRandom, SliceRandom};

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use firedrill::check::RunCheck;
-use firedrill::check::scaling::ScalingCheck;
+use firedrill::check::{RunCheck, Spec};
 use firedrill::drill::Options;
 use firedrill::history::scaling::{ALL_NODES, GroupSize};
+use firedrill_judge::scaling::ScalingCheck;
 use serde_json::json;
 
 use super::platform::{Behavior, Platform};
@@ -105,7 +105,7 @@ impl Simulation for Setup {
     }
 
     fn checks(&self) -> Vec<RunCheck> {
-        self.scaling_checks().map(|check| RunCheck::Scaling(check, None)).into()
+        self.scaling_checks().map(|check| RunCheck::from(Spec::Scaling(check))).into()
     }
 
     fn defect(&self) -> Option<simulator::Defect> {

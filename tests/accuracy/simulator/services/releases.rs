@@ -3,10 +3,10 @@
 
 use std::sync::{Arc, OnceLock};
 
-use firedrill::check::key_figures::KeyFigures;
-use firedrill::check::regression::{Baseline, RegressionCheck};
-use firedrill::check::{RunCheck, Verdict};
+use firedrill::check::{RunCheck, Spec, Verdict};
 use firedrill_core::condition::{Condition, Life};
+use firedrill_judge::key_figures::KeyFigures;
+use firedrill_judge::regression::{Baseline, RegressionCheck};
 use firedrill_record::inventory::NodeId;
 use serde_json::json;
 
@@ -76,7 +76,7 @@ impl Simulation for Setup {
         let check = json!({"baseline": "", "latency": format!("{}%", self.tolerance_percent)});
         let mut check: RegressionCheck = serde_json::from_value(check).unwrap();
         check.contents = Some(self.baseline.clone());
-        vec![RunCheck::Regression(check, None)]
+        vec![RunCheck::from(Spec::Regression(check))]
     }
 
     fn defect(&self) -> Option<simulator::Defect> {

@@ -215,7 +215,7 @@ mod tests {
                 let blame = Blame::of(
                     &drill.run,
                     &firedrill_judge::Analysis::new(&drill.run),
-                    drill.checks[index].as_record(),
+                    Some(&drill.checks[index]),
                     &all[index],
                 );
                 let named: Vec<_> = blame.named().into_iter().map(|fault| &fault.what).collect();

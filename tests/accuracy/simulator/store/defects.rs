@@ -57,7 +57,7 @@ pub fn found_by(check: &Spec) -> &'static [Defect] {
             Defect::Stalls,
         ],
         Spec::Latency(_) => &[Defect::Stalls],
-        Spec::LostWrites(_) | Spec::QueueOf(_) => &[Defect::LosesWrites],
+        Spec::LostWrites(_) | Spec::Queue(_) => &[Defect::LosesWrites],
         Spec::Bank => &[Defect::TearsTransfers],
         Spec::NodeDeaths(_) => &[Defect::Crashes],
         Spec::Set | Spec::Linearizable | Spec::Counter | Spec::Log | Spec::Sessions(_) => &[
@@ -67,9 +67,10 @@ pub fn found_by(check: &Spec) -> &'static [Defect] {
             Defect::StaleCache,
         ],
         Spec::ListAppend => &[Defect::LosesWrites, Defect::StaleReads],
-        Spec::Convergence => &[Defect::NeverRejoins, Defect::SkipsMissedWrites],
+        Spec::Convergence(_) => &[Defect::NeverRejoins, Defect::SkipsMissedWrites],
         Spec::Redundancy(_) => &[Defect::NeverRejoins, Defect::SkipsMissedWrites],
         Spec::Exec(_) => unreachable!("a program of the user gives this verdict"),
         Spec::Probe(_) | Spec::Alert(_) => unreachable!("the store has no monitoring"),
+        _ => panic!("{} needs a defect", check.name()),
     }
 }

@@ -63,7 +63,7 @@ fn host_commands(scenario: &Scenario) -> Vec<HostCommand> {
             add(client.place, &exec.command, false);
         }
     }
-    for check in scenario.record_checks() {
+    for check in &scenario.checks {
         if let firedrill_judge::Spec::Exec(exec) = &check.value {
             add(check.place, &exec.command, false);
         }

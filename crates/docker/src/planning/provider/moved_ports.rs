@@ -7,7 +7,7 @@ use serde_json::Value;
 use crate::compose::address_changes::AddressChanges;
 use crate::error::{AddressError, ScenarioConflict};
 use firedrill_core::secret::Secret;
-use firedrill_judge::{RunCheck, ScopedCheck, Spec};
+use firedrill_judge::Spec;
 use firedrill_scenario::fault::{Argv, Place, StepKind};
 use firedrill_scenario::{ClientSpec, Diagnostic, LeaderQuery, Scenario, Target, clients_mut};
 use firedrill_target::provider::Prepared;
@@ -28,7 +28,7 @@ pub(super) fn has_addresses(prepared: &Prepared) -> bool {
             || http.all_requests().any(|(_, request)| request.url.is_some())
     }) || runs_programs(prepared)
         || !scenario.probes.is_empty()
-        || scenario.record_checks().any(|check| matches!(check.value, Spec::Alert(_)))
+        || scenario.checks.iter().any(|check| matches!(check.value, Spec::Alert(_)))
 }
 
 /// Whether the scenario has programs of the user that may connect to the system.
@@ -42,7 +42,7 @@ fn runs_programs(prepared: &Prepared) -> bool {
         || scenario.initialize_and_invariants().iter().any(|command| command.nodes.is_none())
         || scenario.tests.iter().any(|test| test.nodes.is_none())
         || scenario.probes.iter().any(|probe| probe.command.is_some())
-        || scenario.record_checks().any(|check| matches!(check.value, Spec::Exec(_)))
+        || scenario.checks.iter().any(|check| matches!(check.value, Spec::Exec(_)))
         || prepared.plan.faults.iter().any(|fault| fault.kind().is_command())
 }
 
@@ -77,7 +77,7 @@ fn check_monitoring(scenario: &Scenario, changes: &AddressChanges) -> Result<(),
     let steady = scenario.steady_state.probes.iter().map(|steady| &steady.probe);
     let mut used: Vec<&String> = guards.chain(steady).map(|name| &name.value).collect();
     let mut servers = vec![];
-    for check in scenario.record_checks() {
+    for check in &scenario.checks {
         match &check.value {
             Spec::Probe(probe) => used.push(&probe.name),
             Spec::Alert(alert) => servers
@@ -203,12 +203,12 @@ fn rewrite_probes(scenario: &mut Scenario, changes: &mut AddressChanges) -> Resu
 fn rewrite_checks(scenario: &mut Scenario, changes: &mut AddressChanges) -> Result<(), Located> {
     for check in &mut scenario.checks {
         // This program runs after the copy is removed, so its addresses cannot follow.
-        if let Some(Spec::Exec(exec)) = check.spec() {
+        if let Spec::Exec(exec) = &check.value {
             let line = exec.command.join(" ");
             changes.check_docker_command(&line).map_err(at(check.place, "this check"))?;
             changes.check(&line).map_err(at(check.place, "this check"))?;
         }
-        if let RunCheck::Record(ScopedCheck { spec: Spec::Alert(alert), .. }) = &mut check.value
+        if let Spec::Alert(alert) = &mut check.value
             && let Some(url) = &mut alert.prometheus
         {
             *url = changes.follow(url).map_err(at(check.place, "this check"))?;

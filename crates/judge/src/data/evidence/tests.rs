@@ -82,7 +82,7 @@ fn data_checks_need_an_acknowledged_write_and_a_read_after_it_and_after_the_faul
         };
         for check in checks {
             let spec: Spec = serde_json::from_str(check).unwrap();
-            let judge = |record| spec.build().check(&record);
+            let judge = |record| spec.check(&record);
             let ok = || Outcome::Ok(reply.clone());
             assert_eq!(judge(history(ok(), true, 5.0)).code, Code::Ok, "{name}: {check}");
             assert_eq!(
@@ -107,7 +107,7 @@ fn each_counter_is_read_after_its_last_addition() {
     add(&mut record, 0, Call::Add { key: 0, delta: 1 }, ms(1.0), ms(2.0), done());
     add(&mut record, 0, Call::Add { key: 1, delta: 1 }, ms(3.0), ms(4.0), done());
     add(&mut record, 0, Call::Total { key: 0 }, ms(5.0), ms(6.0), value(Some(1)));
-    let finding = Spec::Counter.build().check(&record);
+    let finding = Spec::Counter.check(&record);
     assert_eq!((finding.code, finding.object.as_deref()), (Code::NotReadAtEnd, Some("k1")));
 }
 
@@ -121,7 +121,7 @@ fn empty_replicas_do_not_show_convergence() {
         put(&mut record, 1, Stage::Replica, read(), ms(7.0), Some(ms(8.0)), nothing());
         record.operations.last_mut().unwrap().node = Some(node.into());
     }
-    assert_eq!(Spec::Convergence.build().check(&record).code, Code::NoSuccess);
+    assert_eq!(Spec::Convergence(Default::default()).check(&record).code, Code::NoSuccess);
 }
 
 /// Judges calls that follow each other, with a kill after the first two.
@@ -133,7 +133,7 @@ fn judge_around_kill(check: &str, model: &str, calls: Vec<(Call, Outcome)>) -> C
     }
     record.operations.last_mut().unwrap().stage = Stage::Final;
     record.faults.push(kill(0, ms(15.0), ms(50.0)));
-    serde_json::from_str::<Spec>(check).unwrap().build().check(&record).code
+    serde_json::from_str::<Spec>(check).unwrap().check(&record).code
 }
 
 #[test]

@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 use crate::claims::claim::Claim;
-use crate::claims::requirement::{Drill, Requirement, Subject};
+use crate::claims::requirement::Drill;
 use crate::{Code, Measurement};
 use firedrill_record::history::invariant::InvariantOutcome;
 use firedrill_record::quantity::Span;
@@ -47,22 +47,8 @@ impl InvariantCheck {
         let program = || self.run.first()?.rsplit('/').next();
         self.name.as_deref().or_else(program).unwrap_or_default()
     }
-}
 
-impl Requirement for InvariantCheck {
-    fn name(&self) -> &'static str {
-        "invariant"
-    }
-
-    fn case_name(&self) -> String {
-        format!("invariant {}", self.label())
-    }
-
-    fn subject(&self) -> Subject {
-        Subject::Effects
-    }
-
-    fn measure(&self, Drill { run, .. }: Drill) -> Measurement {
+    pub(crate) fn measure(&self, Drill { run, .. }: Drill) -> Measurement {
         let Some(result) = run.invariants.iter().find(|result| result.name == self.label()) else {
             return Measurement::new(Code::NotReadAtEnd, text::NOT_RUN);
         };

@@ -25,29 +25,10 @@ use std::collections::HashMap;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use crate::claims::requirement::{Drill, Requirement};
-use crate::{Code, Finding, Measurement};
+use crate::Measurement;
 use firedrill_record::history::protection::Place;
 use firedrill_record::history::{FaultKind, FaultSpan, Record, Time};
 use firedrill_record::quantity::Span;
-
-/// A check of the protection of data.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
-#[non_exhaustive]
-pub enum ProtectionCheck {
-    /// No fault loses the acknowledged writes of a longer time than the recovery point objective.
-    DataLoss(DataLoss),
-    /// Removed elements stay removed: on each replica, after a failover, and after a restore. Makes the workload remove
-    /// elements.
-    #[serde(deserialize_with = "erasure")]
-    #[schemars(with = "Erasure")]
-    Erasure(Deadline),
-    /// Revoked credentials stay revoked, granted ones keep working, and requests without one are refused.
-    Revocation(Deadline),
-    /// The drill's own values are nowhere in clear text.
-    NoPlaintext(NoPlaintext),
-}
 
 /// The parameters of `data-loss`.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
@@ -76,7 +57,7 @@ pub struct Deadline {
 /// The parameters of `erasure`.
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-struct Erasure {
+pub(crate) struct Erasure {
     /// How long after its acknowledgement a removal must be in effect everywhere.
     within: Span,
     /// Where to search for erased elements, too: `data` and `backups`. Default: only the API is asked.
@@ -94,7 +75,9 @@ enum ErasurePlace {
     Backups,
 }
 
-fn erasure<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Deadline, D::Error> {
+pub(crate) fn read_erasure<'de, D: serde::Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Deadline, D::Error> {
     let Erasure { within, places } = Erasure::deserialize(deserializer)?;
     let convert = |place| match place {
         ErasurePlace::Data => Place::Data,
@@ -113,63 +96,25 @@ pub struct NoPlaintext {
     pub places: Vec<Place>,
 }
 
-impl ProtectionCheck {
-    /// Its name in scenarios.
-    pub fn name(&self) -> &'static str {
-        match self {
-            ProtectionCheck::DataLoss(_) => "data-loss",
-            ProtectionCheck::Erasure(_) => "erasure",
-            ProtectionCheck::Revocation(_) => "revocation",
-            ProtectionCheck::NoPlaintext(_) => "no-plaintext",
-        }
-    }
-
-    /// How long after its acknowledgement a change must be in effect, if the check has such a limit.
-    pub fn within(&self) -> Option<Span> {
-        match self {
-            ProtectionCheck::Erasure(check) | ProtectionCheck::Revocation(check) => {
-                Some(check.within)
-            }
-            _ => None,
-        }
-    }
-
-    /// The models that it can judge.
-    pub fn models(&self) -> &'static [&'static str] {
-        match self {
-            ProtectionCheck::DataLoss(_) => &["set", "log", "list-append"],
-            ProtectionCheck::Erasure(_) => &["set"],
-            ProtectionCheck::Revocation(_) => &["access"],
-            ProtectionCheck::NoPlaintext(_) => {
-                &["register", "counter", "set", "queue", "log", "bank", "list-append", "messages"]
-            }
-        }
-    }
-
-    /// Judges a run.
-    pub fn check(&self, record: &Record) -> Finding {
-        self.measure(Drill::of(record, &crate::Analysis::new(record))).into_finding()
+impl DataLoss {
+    pub(crate) fn measure(&self, record: &Record) -> Measurement {
+        data_loss::check(record, self)
     }
 }
 
-impl Requirement for ProtectionCheck {
-    fn name(&self) -> &'static str {
-        self.name()
+impl Deadline {
+    pub(crate) fn measure_erasure(&self, record: &Record) -> Measurement {
+        remains::add(record, self, erasure::check(record, self.within))
     }
 
-    fn measure(&self, Drill { run, .. }: Drill) -> Measurement {
-        let model = run.header.workload.model.as_str();
-        match self {
-            _ if !self.models().contains(&model) => {
-                Measurement::new(Code::ModelUnsupported, text::other_model(self, model))
-            }
-            ProtectionCheck::DataLoss(check) => data_loss::check(run, check),
-            ProtectionCheck::Erasure(check) => {
-                remains::add(run, check, erasure::check(run, check.within))
-            }
-            ProtectionCheck::Revocation(check) => revocation::check(run, check.within),
-            ProtectionCheck::NoPlaintext(check) => plaintext::check(run, &check.places),
-        }
+    pub(crate) fn measure_revocation(&self, record: &Record) -> Measurement {
+        revocation::check(record, self.within)
+    }
+}
+
+impl NoPlaintext {
+    pub(crate) fn measure(&self, record: &Record) -> Measurement {
+        plaintext::check(record, &self.places)
     }
 }
 

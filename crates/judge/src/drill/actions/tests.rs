@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::claims::requirement::{Average, Drill};
-use crate::{Budget, Finding, RunCheck, Scope, ScopedCheck, Spec, fixtures, judge_all, spec};
+use crate::{Budget, Finding, RunCheck, Spec, fixtures, spec};
 use firedrill_record::history::{
     Call, Change, Evidence, LoadSpan, Operation, Outcome, Record, Reply, Sample, SampleValue, Stage,
 };
@@ -36,7 +36,7 @@ fn judged(actions: &[(u64, ActionKind)]) -> Vec<Case> {
     let action =
         |(at, kind): &(u64, ActionKind)| Action::new(second(*at), Some("ops".into()), kind.clone());
     run.actions = actions.iter().map(action).collect();
-    judge_all(&run, &[], Budget::default(), &|_| None).cases
+    crate::judge(&run, &[], Budget::default()).cases
 }
 
 pub(crate) fn all() -> Vec<Finding> {
@@ -119,8 +119,8 @@ fn outage(actions: &[(u64, ActionKind)], spec: Spec) -> Code {
     run.header.workload.rate = "10/s".parse().unwrap();
     run.actions =
         actions.iter().map(|(at, kind)| Action::new(second(*at), None, kind.clone())).collect();
-    let check = RunCheck::Record(ScopedCheck::new(spec, Scope::All, None));
-    judge_all(&run, &[check], Budget::default(), &|_| None).cases.pop().unwrap().finding.code
+    let check = RunCheck::from(spec);
+    crate::judge(&run, &[check], Budget::default()).cases.pop().unwrap().finding.code
 }
 
 #[test]
@@ -136,6 +136,8 @@ fn hold_does_not_dilute_an_outage() {
     let rule = Spec::Availability(spec::Availability {
         at_least: Ratio::new(0.92),
         when: spec::When::All,
+        of: None,
+        region: None,
     });
     let held =
         |until| outage(&[(20, ActionKind::Hold), (until, ActionKind::Continue)], rule.clone());
@@ -159,8 +161,8 @@ fn delayed(planned_at: u64, spec: &str) -> Code {
     record.faults.push(planned(0, planned_at, 50));
     let mut run = record;
     run.actions.push(Action::new(second(50), None, ActionKind::InjectNow { fault: 0 }));
-    let check = ScopedCheck::new(serde_json::from_str(spec).unwrap(), Scope::All, None);
-    let mut cases = judge_all(&run, &[RunCheck::Record(check)], Budget::default(), &|_| None).cases;
+    let check = RunCheck::from(serde_json::from_str::<Spec>(spec).unwrap());
+    let mut cases = crate::judge(&run, &[check], Budget::default()).cases;
     cases.pop().unwrap().finding.code
 }
 
@@ -184,8 +186,8 @@ fn drill_needs_its_faults_and_their_planned_overlap() {
     let has = |code, faults, kind| {
         let mut run = Record { faults, ..fixtures::record("register") };
         run.actions.push(Action::new(second(5), Some("ops".into()), kind));
-        let check = RunCheck::Record(ScopedCheck::new(Spec::Linearizable, Scope::All, None));
-        let cases = judge_all(&run, &[check], Budget::default(), &|_| None).cases;
+        let check = RunCheck::from(Spec::Linearizable);
+        let cases = crate::judge(&run, &[check], Budget::default()).cases;
         cases.iter().any(|case| case.finding.code == code)
     };
     let is_separated = |at| {
@@ -255,8 +257,8 @@ fn served(mut faults: Vec<FaultSpan>, action: ActionKind, kind: CaseKind) -> Opt
     }
     let mut run = Record { faults, ..fixtures::record("register") };
     run.actions.push(Action::new(second(20), Some("firedrill".into()), action));
-    let check = RunCheck::Record(ScopedCheck::new(Spec::Linearizable, Scope::All, None));
-    let cases = judge_all(&run, &[check], Budget::default(), &|_| None).cases;
+    let check = RunCheck::from(Spec::Linearizable);
+    let cases = crate::judge(&run, &[check], Budget::default()).cases;
     cases.into_iter().rfind(|case| case.kind == kind).map(|case| case.finding)
 }
 
@@ -278,7 +280,7 @@ fn heal_after_the_service_is_back_cuts_nothing_short() {
         fault.healed = None;
         fault.planned_for = Duration::from_secs(30);
         run.operations.retain(|operation| operation.invoked < second(healed_at));
-        let checks = [RunCheck::Record(ScopedCheck::new(spec, Scope::All, None))];
+        let checks = [RunCheck::from(spec)];
         crate::judgement::early_end::loss_by_heal(&run, &run.faults[0], &checks, second(healed_at))
     };
     let recovery = || Spec::Recovery(spec::Recovery::within(Span::secs(10)));

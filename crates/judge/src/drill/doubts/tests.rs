@@ -30,12 +30,7 @@ fn stalled(stall: Range<f64>, errors: Range<f64>) -> Record {
 
 fn code(record: &Record, check: &str) -> Code {
     let checks: [RunCheck; 1] = [serde_json::from_str(check).unwrap()];
-    crate::judge_all(record, &checks, Budget::default(), &|_| None)
-        .cases
-        .pop()
-        .unwrap()
-        .finding
-        .code
+    crate::judge(record, &checks, Budget::default()).cases.pop().unwrap().finding.code
 }
 
 #[test]

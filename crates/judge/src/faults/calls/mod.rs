@@ -25,7 +25,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 use crate::claims::claim::{Claim, Doubt, combine};
-use crate::claims::requirement::{Drill, Requirement, Subject};
+use crate::claims::requirement::Drill;
 use crate::delivery::DeliveryGuarantee;
 use crate::times::load::Load;
 use crate::times::window::Window;
@@ -125,6 +125,48 @@ impl CallsCheck {
     /// Whether it judges this call.
     pub fn selects(&self, call: &DependencyCall) -> bool {
         call.to == self.to && self.path.as_ref().is_none_or(|path| call.paths.contains(path))
+    }
+
+    pub(crate) fn case_name(&self) -> String {
+        text::case_name(&self.to, self.path.as_deref())
+    }
+
+    pub(crate) fn needs_fault(&self) -> bool {
+        self.guarantee.is_none() && !self.retry_after
+    }
+
+    pub(crate) fn measure(&self, drill: Drill) -> Measurement {
+        let Some(facts) = Facts::new(self, drill) else {
+            return Measurement::new(Code::CallsMissed, text::not_recorded(&self.to));
+        };
+        if facts.calls.is_empty() {
+            // Outside HTTP, `at_most` counts new connections.
+            if let Some(limit) = self.at_most
+                && !self.needs_requests()
+                && let Some(connections) = connections(drill.run, &self.to)
+            {
+                let measured = facts.of_connections(&connections).judge_limit(limit);
+                return measured.with_figure("connections", connections.len() as f64);
+            }
+            let (code, summary) = facts
+                .blind
+                .unwrap_or_else(|| (Code::NoCalls, text::no_calls(self, &drill.run.calls)));
+            return Measurement::new(code, summary);
+        }
+
+        let mut parts = vec![];
+        if let Some(guarantee) = self.guarantee {
+            parts.push(guarantee::judge(&facts, guarantee));
+        }
+        if let Some(limit) = self.at_most
+            && !drill.run.faults.is_empty()
+        {
+            parts.push(judge_at_most(&facts, drill, limit));
+        }
+        if self.retry_after {
+            parts.push(waits::judge(&facts));
+        }
+        join_parts(&facts, &parts).with_figure("calls", facts.calls.len() as f64)
     }
 }
 
@@ -303,56 +345,4 @@ fn join_parts(facts: &Facts, parts: &[Measurement]) -> Measurement {
     measured.figures = parts.iter().flat_map(|part| part.figures.clone()).collect();
     measured.evidence = parts.iter().flat_map(|part| part.evidence.clone()).collect();
     measured
-}
-
-impl Requirement for CallsCheck {
-    fn name(&self) -> &'static str {
-        "calls"
-    }
-
-    fn case_name(&self) -> String {
-        text::case_name(&self.to, self.path.as_deref())
-    }
-
-    fn subject(&self) -> Subject {
-        Subject::Effects
-    }
-
-    fn needs_fault(&self) -> bool {
-        self.guarantee.is_none() && !self.retry_after
-    }
-
-    fn measure(&self, drill: Drill) -> Measurement {
-        let Some(facts) = Facts::new(self, drill) else {
-            return Measurement::new(Code::CallsMissed, text::not_recorded(&self.to));
-        };
-        if facts.calls.is_empty() {
-            // Outside HTTP, `at_most` counts new connections.
-            if let Some(limit) = self.at_most
-                && !self.needs_requests()
-                && let Some(connections) = connections(drill.run, &self.to)
-            {
-                let measured = facts.of_connections(&connections).judge_limit(limit);
-                return measured.with_figure("connections", connections.len() as f64);
-            }
-            let (code, summary) = facts
-                .blind
-                .unwrap_or_else(|| (Code::NoCalls, text::no_calls(self, &drill.run.calls)));
-            return Measurement::new(code, summary);
-        }
-
-        let mut parts = vec![];
-        if let Some(guarantee) = self.guarantee {
-            parts.push(guarantee::judge(&facts, guarantee));
-        }
-        if let Some(limit) = self.at_most
-            && !drill.run.faults.is_empty()
-        {
-            parts.push(judge_at_most(&facts, drill, limit));
-        }
-        if self.retry_after {
-            parts.push(waits::judge(&facts));
-        }
-        join_parts(&facts, &parts).with_figure("calls", facts.calls.len() as f64)
-    }
 }

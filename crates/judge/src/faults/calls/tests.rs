@@ -43,7 +43,7 @@ fn run(attempts: &[Attempt], change: impl Fn(&mut DependencyCall, f64)) -> Recor
 fn judge(fields: &str, record: &Record) -> Finding {
     let check = serde_json::from_str(&format!(r#"{{"calls": {{"to": "push", {fields}}}}}"#));
     let checks: [RunCheck; 1] = [check.unwrap()];
-    crate::judge_all(record, &checks, Budget::default(), &|_| None).cases.pop().unwrap().finding
+    crate::judge(record, &checks, Budget::default()).cases.pop().unwrap().finding
 }
 
 pub(crate) fn all() -> Vec<Finding> {

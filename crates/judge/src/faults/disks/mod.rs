@@ -10,7 +10,7 @@ use std::collections::HashMap;
 use crate::claims::requirement::Drill;
 use crate::drill::doubts::decide;
 use crate::times::window::Window;
-use crate::{Case, CaseKind, Code, Finding, Scope, ScopedCheck, Spec, Verdict, legend};
+use crate::{Case, CaseKind, Code, Finding, RunCheck, Spec, Verdict, legend};
 use firedrill_record::history::disks::DiskFact;
 use firedrill_record::history::{
     FaultSpan, Key, NodeEventKind, Operation, Outcome, Record, Stage, Time,
@@ -182,7 +182,7 @@ fn wrong_replica(record: &Record, damaged: &[&NodeId]) -> Option<Finding> {
     let mut record = record.clone();
     let is_damaged = |node: &Option<NodeId>| node.as_ref().is_some_and(|n| damaged.contains(&n));
     record.operations.retain(|read| read.stage != Stage::Replica || is_damaged(&read.node));
-    let check = ScopedCheck::new(Spec::Convergence, Scope::All, None);
+    let check = RunCheck::from(Spec::Convergence(Default::default()));
     let finding = decide(&check, Drill::of(&record, &crate::Analysis::new(&record)));
     (finding.verdict == Verdict::Fail).then_some(finding)
 }

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::fixtures::{add, done, kill, ms, record, whole};
-use crate::{Budget, RunCheck, Scope, ScopedCheck, Spec, judge_all, spec};
+use crate::{Budget, RunCheck, Spec, spec};
 use firedrill_record::history::cluster::ClusterObservation;
 use firedrill_record::history::{Call, Fact, FaultMark, NodeEvent, Outcome, Record};
 use firedrill_record::quantity::Span;
@@ -47,8 +47,8 @@ fn recovery(record: &Record, within: u64) -> Finding {
 }
 
 fn check(record: &Record, spec: Spec) -> Finding {
-    let check = RunCheck::Record(ScopedCheck::new(spec, Scope::All, None));
-    judge_all(record, &[check], Budget::default(), &|_| None).cases.pop().unwrap().finding
+    let check = RunCheck::from(spec);
+    crate::judge(record, &[check], Budget::default()).cases.pop().unwrap().finding
 }
 
 pub(crate) fn all() -> Vec<Finding> {

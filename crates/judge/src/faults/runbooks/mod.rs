@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 use crate::claims::claim::{Claim, combine};
-use crate::claims::requirement::{Drill, Requirement};
+use crate::claims::requirement::Drill;
 use crate::{Case, CaseKind, Code, Finding, Measurement};
 use firedrill_record::history::Record;
 use firedrill_record::history::runbook::{Phase, Primaries, StepRecord, StepState};
@@ -29,20 +29,12 @@ fn within_default() -> Span {
     Span::secs(60)
 }
 
-impl Requirement for OnePrimaryCheck {
-    fn name(&self) -> &'static str {
-        "one-primary"
-    }
-
-    fn needs_fault(&self) -> bool {
-        true
-    }
-
-    fn why_not_applicable(&self, record: &Record) -> Option<&'static str> {
+impl OnePrimaryCheck {
+    pub(crate) fn why_not_applicable(&self, record: &Record) -> Option<&'static str> {
         if record.runbooks.primaries.is_empty() { Some(text::NO_PRIMARY) } else { None }
     }
 
-    fn measure(&self, Drill { run, .. }: Drill) -> Measurement {
+    pub(crate) fn measure(&self, Drill { run, .. }: Drill) -> Measurement {
         let all = &run.runbooks.primaries;
         let evaluate = |primaries: &Primaries| {
             let count = primaries.nodes.len();

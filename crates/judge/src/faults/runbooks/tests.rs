@@ -1,8 +1,8 @@
 //! Tests of runbooks, and of the checks that judge a failback.
 
 use super::*;
+use crate::Budget;
 use crate::fixtures::{add, done, kill, ms, put, record, unknown, whole};
-use crate::{Budget, judge_all};
 use firedrill_record::history::{Call, Outcome, Record, Reply, Stage};
 
 /// A minute of inserts, with a fault from 10 s to 20 s. Each element is its time in ms, and takes `latency`.
@@ -30,7 +30,7 @@ fn drill(latency: f64, fails: impl Fn(f64) -> bool, is_lost: impl Fn(i64) -> boo
 
 fn judge(record: &Record, check: &str) -> Finding {
     let checks = [serde_json::from_str(check).unwrap()];
-    judge_all(record, &checks, Budget::default(), &|_| None).cases.pop().unwrap().finding
+    crate::judge(record, &checks, Budget::default()).cases.pop().unwrap().finding
 }
 
 fn step(phase: Phase, state: StepState, [from, to]: [f64; 2]) -> StepRecord {

@@ -16,10 +16,9 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 use crate::claims::claim::Evaluation;
-use crate::claims::requirement::{Drill, Requirement, Subject};
+use crate::claims::requirement::Drill;
 use crate::claims::return_time::{Period, Seen};
-use crate::drill::doubts::decide;
-use crate::{Code, Finding, Measurement};
+use crate::{Code, Measurement};
 use firedrill_record::history::scaling::{ALL_NODES, GroupSize, Obstacle, SizeSample};
 use firedrill_record::history::{FaultKind, RateCurve, Record, Time};
 use firedrill_record::quantity::Span;
@@ -90,11 +89,6 @@ impl ScalingCheck {
         Some(ended.map_or(shrunk.at + REMOVAL_LIMIT, |ended| ended.at + MARGIN))
     }
 
-    /// Judges a run.
-    pub fn check(&self, record: &Record) -> Finding {
-        decide(self, Drill::of(record, &crate::Analysis::new(record)))
-    }
-
     fn judge(&self, record: &Record) -> Measurement {
         let curve = record.planned_rate();
         let Some(demand) = Demand::find(curve.as_ref(), record.faults.iter()) else {
@@ -131,18 +125,8 @@ impl ScalingCheck {
         }
         removals::add(course.describe(measured), record, &course.samples)
     }
-}
 
-impl Requirement for ScalingCheck {
-    fn name(&self) -> &'static str {
-        "scaling"
-    }
-
-    fn subject(&self) -> Subject {
-        Subject::Service
-    }
-
-    fn measure(&self, drill: Drill) -> Measurement {
+    pub(crate) fn measure(&self, drill: Drill) -> Measurement {
         self.judge(drill.run).about(&self.group)
     }
 }

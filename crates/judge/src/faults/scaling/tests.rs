@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::fixtures::{put, unknown, whole};
+use crate::{Finding, RunCheck, Spec};
 use firedrill_record::history::{Call, Stage};
 
 fn at(seconds: u64) -> Time {
@@ -66,7 +67,7 @@ fn demand_lasts_from_the_first_rise_to_the_last_return() {
 
 #[test]
 fn growth_is_split_into_its_steps() {
-    let finding = check().check(&run(&IN_TIME, 230));
+    let finding = judge(check(), &run(&IN_TIME, 230));
     let figures = ["decided", "scheduled", "ready", "back", "resolution"]
         .map(|name| finding.figures[&format!("scaling_{name}_ms")]);
     assert_eq!((finding.code, figures), (Code::Ok, [30e3, 35e3, 50e3, 30e3, 1e3]));
@@ -79,7 +80,7 @@ fn growth_is_split_into_its_steps() {
 
 #[test]
 fn each_course_has_its_code() {
-    let code = |changes: &[(u64, [u32; 3])], end| check().check(&run(changes, end)).code;
+    let code = |changes: &[(u64, [u32; 3])], end| judge(check(), &run(changes, end)).code;
     assert_eq!(code(&[], 130), Code::NotScaled);
     assert_eq!(code(&[], 110), Code::TooShort);
     assert_eq!(code(&[(60, [4, 4, 3])], 130), Code::NotScaled);
@@ -105,9 +106,9 @@ fn missing_samples_give_no_verdict() {
     let mut blind = run(&[], 130);
     blind.sizes.retain(|sample| !(at(60)..at(100)).contains(&sample.at));
     blind.sizes[59].previous_at = at(59);
-    assert_eq!(check().check(&blind).code, Code::TooUncertain);
+    assert_eq!(judge(check(), &blind).code, Code::TooUncertain);
     blind.sizes.clear();
-    assert_eq!(check().check(&blind).code, Code::Undecided);
+    assert_eq!(judge(check(), &blind).code, Code::Undecided);
 }
 
 #[test]
@@ -117,7 +118,7 @@ fn failure_names_the_obstacle_at_its_limit() {
     limited.sizes[60..]
         .iter_mut()
         .for_each(|s| s.size.obstacles.push((Obstacle::MaxReplicas, "maxReplicas is 3".into())));
-    let finding = check().check(&limited);
+    let finding = judge(check(), &limited);
     insta::assert_snapshot!([vec![finding.summary], finding.evidence].concat().join("\n"), @r"
     web had at most 3 ready nodes in the 100.000 s after the rate rose, required 4 within 1m 30s: the autoscaler is at its maximum (maxReplicas is 3)
     after the rate rose at 30.000 s: the drill ended before the autoscaler asked for 4 nodes
@@ -129,7 +130,7 @@ fn failure_names_the_obstacle_at_its_limit() {
 
 #[test]
 fn only_unexpected_turns_are_reversals() {
-    let reversals = |changes: &[(u64, [u32; 3])]| check().check(&run(changes, 230)).figures["scaling_reversals"];
+    let reversals = |changes: &[(u64, [u32; 3])]| judge(check(), &run(changes, 230)).figures["scaling_reversals"];
     assert_eq!(reversals(&IN_TIME), 0.0);
     assert_eq!(
         reversals(&[(60, [4; 3]), (90, [3; 3]), (120, [5; 3]), (200, [3; 3]), (210, [2; 3])]),
@@ -147,7 +148,7 @@ fn load_continues_until_the_check_can_decide() {
 /// One failure of each kind.
 pub(crate) fn all() -> [Finding; 3] {
     [run(&[], 130), run(&[(60, [4; 3])], 260), run(&[(125, [4; 3]), (200, [2; 3])], 230)]
-        .map(|run| check().check(&run))
+        .map(|run| judge(check(), &run))
 }
 
 #[test]
@@ -164,7 +165,7 @@ fn autoscaler_that_has_asked_for_enough_is_not_blamed() {
     let mut full = run(&[(60, [4, 3, 3])], 130);
     full.sizes[100].size.obstacles =
         vec![(Obstacle::MaxReplicas, "4".into()), (Obstacle::NoRoom, "0/3".into())];
-    assert!(check().check(&full).summary.ends_with("no room for a pod (0/3)"));
+    assert!(judge(check(), &full).summary.ends_with("no room for a pod (0/3)"));
 }
 
 #[test]
@@ -184,5 +185,10 @@ fn own_pods_in_the_quota_or_a_final_outage_give_no_verdict() {
             unknown(),
         );
     }
-    assert_eq!([limited, down].map(|run| check().check(&run).code), [Code::Undecided; 2]);
+    assert_eq!([limited, down].map(|run| judge(check(), &run).code), [Code::Undecided; 2]);
+}
+
+fn judge(check: ScalingCheck, record: &Record) -> Finding {
+    let check = RunCheck::from(Spec::Scaling(check));
+    crate::drill::doubts::decide(&check, Drill::of(record, &crate::Analysis::new(record)))
 }

@@ -5,28 +5,27 @@
 mod text;
 
 use super::regions;
-use crate::claims::requirement::{Drill, Subject};
+use crate::claims::requirement::{Drill, Requirement, Subject};
 use crate::times::outages::{Outage, Rule};
 use crate::{Code, Finding, RunCheck, Verdict};
 
 /// Judges a drill by a default check.
 pub(super) fn decide(check: &RunCheck, drill: Drill) -> Finding {
-    let (requirement, _) = check.requirement_and_line();
-    if requirement.needs_fault() && drill.run.faults.is_empty() {
+    if check.spec.needs_fault() && drill.run.faults.is_empty() {
         return Finding::new(Code::NotApplicable, text::NO_FAULT);
     }
-    if let Some(reason) = requirement.why_not_applicable(drill.run) {
+    if let Some(reason) = check.spec.why_not_applicable(drill.run) {
         return Finding::new(Code::NotApplicable, reason);
     }
     let finding = regions::decide(check, drill);
     // The scenario has no limit of time, so only an outage or a loss that lasts to the end counts.
     let is_back = finding.code == Code::LateMessage
-        || requirement.subject() == Subject::Service && !ends_in_outage(drill);
+        || check.subject() == Subject::Service && !ends_in_outage(drill);
     match finding.verdict {
         Verdict::Pass => finding,
         _ if is_back => Finding::new(Code::NotApplicable, finding.summary),
         Verdict::Fail => {
-            let evidence = [vec![text::removal(check.name())], finding.evidence].concat();
+            let evidence = [vec![text::removal(check.spec.name())], finding.evidence].concat();
             Finding { summary: finding.summary + text::IS_DEFAULT, evidence, ..finding }
         }
         Verdict::Inconclusive => Finding::new(Code::NotJudged, finding.summary),
@@ -41,16 +40,17 @@ fn ends_in_outage(drill: Drill) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use crate::Spec;
     use crate::fixtures::{add, done, ms, put, value};
     use crate::judgement::judge_tests::passing_record;
     use crate::judgement::not_tested::{self, NotTestedCode};
-    use crate::{Analysis, Budget, Code, Judgement, RunCheck, Verdict, judge_all};
+    use crate::{Analysis, Budget, Code, Judgement, RunCheck, Verdict};
     use firedrill_record::history::Record;
     use firedrill_record::history::{Call, Stage};
 
     fn checks(own: &[&str]) -> Vec<RunCheck> {
-        let parse = |json: &str| serde_json::from_str::<RunCheck>(json).unwrap();
-        let default = RunCheck::Default(parse(r#"{"lost-writes": {}}"#).into());
+        let parse = |json: &str| RunCheck::from(serde_json::from_str::<Spec>(json).unwrap());
+        let default = RunCheck { is_default: true, ..parse(r#"{"lost-writes": {}}"#) };
         own.iter().copied().map(parse).chain([default]).collect()
     }
 
@@ -69,7 +69,7 @@ mod tests {
     }
 
     fn judge(record: &Record, own: &[&str]) -> Judgement {
-        judge_all(record, &checks(own), Budget::default(), &|_| None)
+        crate::judge(record, &checks(own), Budget::default())
     }
 
     #[test]

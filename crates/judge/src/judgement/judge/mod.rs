@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use super::{defaults, regions};
-use crate::claims::requirement::{Drill, Subject};
-use crate::data::protection::{ProtectionCheck, restores};
+use crate::claims::requirement::{Drill, Requirement, Subject};
+use crate::data::protection::restores;
 use crate::drill::actions;
 use crate::drill::doubts::decide;
 use crate::drill::{crashes, test_programs, validity};
@@ -26,56 +26,46 @@ use crate::{
 };
 use firedrill_record::history::Record;
 
-/// Judges a run. Case names depend only on the plan and the checks: a second `recovery` is named `recovery 2`. A check
-/// for which `refuse` returns a reason, such as a program of unknown origin, does not run and is inconclusive.
-pub fn judge_all(
-    record: &Record,
-    checks: &[RunCheck],
-    budget: Budget,
-    refuse: &dyn Fn(&Spec) -> Option<String>,
-) -> Judgement {
-    regions::analyze(record, |analysis| {
-        judge_analyzed(record, analysis, checks, budget, refuse, &[])
-    })
+/// Judges a drill. Case names depend only on the plan and the checks: a second `recovery` is named `recovery 2`.
+/// `budget` limits the checks that need a search.
+pub fn judge(record: &Record, checks: &[RunCheck], budget: Budget) -> Judgement {
+    regions::analyze(record, |analysis| judge_analyzed(analysis, checks, budget, &[]))
 }
 
-/// Like [`judge_all`], with the result of [`analyze`](crate::analyze). `earlier` has the cases of the same checks for
+/// Like [`judge`], with the result of [`analyze`](crate::analyze). `earlier` has the cases of the same checks for
 /// the same operations, if the run was judged before its end. Checks that judge only operations keep their results.
 pub fn judge_analyzed(
-    record: &Record,
     analysis: &Analysis,
     checks: &[RunCheck],
     budget: Budget,
-    refuse: &dyn Fn(&Spec) -> Option<String>,
     earlier: &[Case],
 ) -> Judgement {
-    let has_data_loss_check =
-        checks.iter().any(|c| matches!(c, RunCheck::Protection(ProtectionCheck::DataLoss(_), _)));
+    let record = analysis.record;
+    let has_data_loss_check = checks.iter().any(|check| matches!(check.spec, Spec::DataLoss(_)));
     let drill = Drill { has_data_loss_check, budget, ..Drill::of(record, analysis) };
     match runbooks::through_failbacks(record) {
         Some(longer) => regions::analyze(&longer, |of_longer| {
-            judge(record, analysis, drill.with_run(&longer, of_longer), checks, refuse, earlier)
+            judge_cases(record, analysis, drill.with_run(&longer, of_longer), checks, earlier)
         }),
-        None => judge(record, analysis, drill, checks, refuse, earlier),
+        None => judge_cases(record, analysis, drill, checks, earlier),
     }
 }
 
 /// Whether the result of a check is final once the last operation has returned.
 fn judges_only_operations(check: &RunCheck) -> bool {
-    let subject = check.requirement_and_line().0.subject();
-    match check.inner() {
-        RunCheck::Record(_) => matches!(subject, Subject::Data(_) | Subject::Service),
-        other => matches!(other, RunCheck::Messages(..)),
+    match check.spec {
+        Spec::Delivery(_) | Spec::Reconnect(_) => true,
+        Spec::Scaling(_) => false,
+        _ => matches!(check.subject(), Subject::Data(_) | Subject::Service),
     }
 }
 
 /// `drill`: the run as its checks see it.
-fn judge(
+fn judge_cases(
     record: &Record,
     analysis: &Analysis,
     drill: Drill,
     checks: &[RunCheck],
-    refuse: &dyn Fn(&Spec) -> Option<String>,
     earlier: &[Case],
 ) -> Judgement {
     let hypotheses = actions::hypothesis_cases(record);
@@ -83,44 +73,42 @@ fn judge(
     let has_checks = !own.is_empty() || !hypotheses.is_empty() || !record.tests.is_empty();
     let mut cases = cases_of_drill(record, analysis, own, has_checks);
     let first_check = cases.len();
-    let requirements = || checks.iter().map(RunCheck::requirement_and_line);
     // A drill without faults passes if its other checks do.
     let skips_fault_checks = record.faults.is_empty()
-        && (!record.tests.is_empty()
-            || requirements().take(own.len()).any(|(check, _)| !check.needs_fault()));
+        && (!record.tests.is_empty() || own.iter().any(|check| !check.spec.needs_fault()));
     let has_peak = Demand::find(record.planned_rate().as_ref(), [].iter()).is_some();
     let mut name_counts: BTreeMap<String, usize> = BTreeMap::new();
-    for ((check, line), written) in requirements().zip(checks) {
-        let name = check.case_name();
+    for check in checks {
+        let name = check.spec.case_name();
         let count = name_counts.entry(name.clone()).or_default();
         *count += 1;
         let name = if *count > 1 { format!("{name} {count}") } else { name };
         let known = earlier.iter().find(|case| case.kind == CaseKind::Check && case.name == name);
         if let Some(known) = known
-            && judges_only_operations(written)
+            && judges_only_operations(check)
         {
             cases.push(known.clone());
             continue;
         }
         let started_at = Instant::now();
-        let finding = if let RunCheck::Default(default) = written {
-            defaults::decide(default, drill)
-        } else if skips_fault_checks && check.needs_fault() {
+        let finding = if check.is_default {
+            defaults::decide(check, drill)
+        } else if skips_fault_checks && check.spec.needs_fault() {
             if has_peak {
                 Finding::new(Code::NoFault, text::ONLY_STAGES)
             } else {
                 Finding::new(Code::NotApplicable, text::NO_FAULT)
             }
-        } else if let Some(reason) = check.why_not_applicable(record)
+        } else if let Some(reason) = check.spec.why_not_applicable(record)
             && own.len() > 1
         {
             Finding::new(Code::NotApplicable, reason)
-        } else if let Some(reason) = written.spec().and_then(refuse) {
+        } else if let Some(reason) = &check.refusal {
             Finding::new(Code::CheckRefused, reason)
         } else if check.subject() == Subject::Results {
             Finding::new(Code::Undecided, String::new())
         } else {
-            let mut finding = regions::decide(written, drill);
+            let mut finding = regions::decide(check, drill);
             if check.subject() == Subject::Service && finding.verdict == Verdict::Fail {
                 pods::explain_delay(record, analysis, &mut finding);
                 explain_timeouts(analysis, &mut finding);
@@ -128,11 +116,11 @@ fn judge(
             finding
         };
         let seconds = started_at.elapsed().as_secs_f64();
-        cases.push(Case { name, kind: CaseKind::Check, line, finding, seconds });
+        cases.push(Case { name, kind: CaseKind::Check, line: check.line, finding, seconds });
     }
     cases.extend(hypotheses);
     cases.extend(test_programs::cases(record));
-    for (index, (check, _)) in (first_check..).zip(requirements()) {
+    for (index, check) in (first_check..).zip(checks) {
         if check.subject() == Subject::Results {
             let times = analyzed_recoveries(record, analysis, &recovery_rule(checks));
             let figures = KeyFigures::of_analysis(record, analysis, checks, &cases, &times);
@@ -155,7 +143,7 @@ fn cases_of_drill(
     checks: &[RunCheck],
     has_checks: bool,
 ) -> Vec<Case> {
-    let has_deaths_check = checks.iter().any(|c| matches!(c.spec(), Some(Spec::NodeDeaths(_))));
+    let has_deaths_check = checks.iter().any(|c| matches!(c.spec, Spec::NodeDeaths(_)));
     let mut cases = vec![
         drill_case("steady state", validity::steady(record)),
         drill_case("drill ran to its end", validity::completion(record)),
@@ -184,11 +172,8 @@ fn cases_of_drill(
     cases.extend(pods::cases(record));
     cases.extend(restores::cases(record));
     let is_of_data = |check: &RunCheck| {
-        matches!(check, RunCheck::Protection(..))
-            || matches!(
-                check.requirement_and_line().0.subject(),
-                Subject::Data(_) | Subject::Effects
-            )
+        check.spec.judges_protection()
+            || matches!(check.subject(), Subject::Data(_) | Subject::Effects)
     };
     cases.extend(disks::cases(record, checks.iter().any(is_of_data) || !record.tests.is_empty()));
     cases.extend(crate::faults::calls::cases(record));

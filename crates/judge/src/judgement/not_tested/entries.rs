@@ -6,12 +6,11 @@ use super::caches;
 use super::pass::{Pass, needs_durability};
 use super::text::{self, Shortfall};
 use crate::data::entries;
-use crate::data::protection::ProtectionCheck;
 use crate::drill::test_programs;
 use crate::faults::{deploys, disks, pods};
 use crate::spec::{self, When};
 use crate::times::analysis::Analysis;
-use crate::{Code, RunCheck, ScopedCheck, Spec, normal};
+use crate::{Code, RunCheck, Spec, normal};
 use firedrill_record::history::protection::Observation;
 use firedrill_record::history::run::NodeState;
 use firedrill_record::history::traffic::Traffic;
@@ -46,7 +45,7 @@ pub(super) fn no_list(Pass { run, checks_durability, .. }: &Pass) -> Option<Stri
 }
 
 pub(super) fn cached_reads(pass: &Pass) -> Option<String> {
-    let has_default = pass.defaults.iter().any(|(check, _)| needs_durability(check.inner()));
+    let has_default = pass.defaults.iter().any(|(check, _)| needs_durability(check));
     if !pass.checks_durability && !has_default {
         return None;
     }
@@ -62,7 +61,7 @@ pub(super) fn spared_dependency(Pass { run, .. }: &Pass) -> Option<String> {
 }
 
 pub(super) fn unseen_link(Pass { run, passed, .. }: &Pass) -> Option<String> {
-    passed.iter().find(|(check, _)| matches!(check, RunCheck::BackToNormal(..)))?;
+    passed.iter().find(|(check, _)| matches!(check.spec, Spec::BackToNormal(_)))?;
     normal::not_tested(run)
 }
 
@@ -83,7 +82,6 @@ pub(super) fn unmoved_leader(Pass { run, .. }: &Pass) -> Option<String> {
 
 pub(super) fn too_few_operations(Pass { run, analysis, passed, .. }: &Pass) -> Option<String> {
     let all = passed.iter().filter_map(|(check, case)| {
-        let check = check.as_record()?;
         let (limit, required, when) = match &check.spec {
             Spec::Availability(spec) => {
                 // 100% allows no error, so no number of operations would be enough.
@@ -117,7 +115,7 @@ fn highest_percentile(spec: &spec::Latency) -> Option<(&'static str, u64)> {
 fn count_operations(
     record: &Record,
     analysis: &Analysis,
-    check: &ScopedCheck,
+    check: &RunCheck,
     when: When,
 ) -> Option<u64> {
     let phases = analysis.phases();
@@ -189,7 +187,7 @@ pub(super) fn restore_size(Pass { run, passed, .. }: &Pass) -> Option<String> {
         let is_named = |name: &String| {
             name.eq_ignore_ascii_case(&fault.fault) || *name == fault.number().to_string()
         };
-        passed.iter().filter_map(|(check, _)| check.as_record()).any(|check| match &check.spec {
+        passed.iter().any(|(check, _)| match &check.spec {
             Spec::Recovery(rule) => rule.fault.as_ref().is_none_or(is_named),
             _ => false,
         })
@@ -200,9 +198,7 @@ pub(super) fn restore_size(Pass { run, passed, .. }: &Pass) -> Option<String> {
 }
 
 pub(super) fn backup_schedule(Pass { run, passed, .. }: &Pass) -> Option<String> {
-    let is_judged = passed
-        .iter()
-        .any(|(check, _)| matches!(check, RunCheck::Protection(ProtectionCheck::DataLoss(_), _)));
+    let is_judged = passed.iter().any(|(check, _)| matches!(check.spec, Spec::DataLoss(_)));
     let sizes: Vec<u64> = backups(run).map(|(_, size)| size).collect();
     let repeated = sizes.windows(2).filter(|pair| pair[0] == pair[1] && pair[0] > 0).count();
     match sizes.len() {
@@ -255,7 +251,7 @@ fn backups(record: &Record) -> impl Iterator<Item = (Time, u64)> {
 
 pub(super) fn forced_logins(Pass { run, passed, defaults, .. }: &Pass) -> Option<String> {
     let mut checks = passed.iter().chain(defaults);
-    if checks.any(|(check, _)| matches!(check.inner(), RunCheck::ForcedLogins(..))) {
+    if checks.any(|(check, _)| matches!(check.spec, Spec::ForcedLogins(_))) {
         return None;
     }
     crate::logins::not_tested(run)

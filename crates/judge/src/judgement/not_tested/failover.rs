@@ -13,7 +13,7 @@ use firedrill_record::history::{FaultSpan, Record};
 use firedrill_record::inventory::NodeId;
 
 pub(super) fn excused_outage(Pass { run, analysis, passed, .. }: &Pass) -> Option<String> {
-    let rule = passed.iter().find_map(|(check, _)| match check.spec()? {
+    let rule = passed.iter().find_map(|(check, _)| match &check.spec {
         Spec::Recovery(rule) if rule.from == Since::Heal => Some(rule),
         _ => None,
     })?;

@@ -2,17 +2,17 @@
 
 use super::pass::Pass;
 use super::text;
-use crate::RunCheck;
+use crate::Spec;
+use crate::delivery::DeliveryGuarantee;
 use crate::delivery::resuming::faults_without_backlog;
-use crate::delivery::{DeliveryGuarantee, MessageCheck};
 use firedrill_record::history::deliveries::{Role, Subscriber, SubscriberEvent};
 
 /// Says why a passed `delivery` check shows nothing about users who are offline during a fault.
 pub(super) fn offline_users(Pass { run, passed, .. }: &Pass) -> Option<String> {
     let guarantees: Vec<DeliveryGuarantee> = passed
         .iter()
-        .filter_map(|(check, _)| match check {
-            RunCheck::Messages(MessageCheck::Delivery(check), _) => Some(check.guarantee),
+        .filter_map(|(check, _)| match &check.spec {
+            Spec::Delivery(check) => Some(check.guarantee),
             _ => None,
         })
         .collect();

@@ -1,7 +1,6 @@
 //! A run that has passed, with the results of its checks.
 
-use crate::data::protection::ProtectionCheck;
-use crate::delivery::{DeliveryGuarantee, MessageCheck};
+use crate::delivery::DeliveryGuarantee;
 use crate::times::analysis::Analysis;
 use crate::{Case, CaseKind, Code, Judgement, RunCheck, Spec, spec};
 use firedrill_record::history::Record;
@@ -31,7 +30,7 @@ impl<'a> Pass<'a> {
             .iter()
             .zip(cases)
             .filter(|(_, case)| case.finding.code != Code::NotApplicable)
-            .partition(|(check, _)| check.is_default());
+            .partition(|(check, _)| check.is_default);
         let checks_durability = passed.iter().any(|(check, _)| needs_durability(check));
         Pass { run, analysis, passed, defaults, checks_durability }
     }
@@ -39,25 +38,20 @@ impl<'a> Pass<'a> {
 
 /// Whether a check fails if the system forgets an acknowledged write.
 pub(super) fn needs_durability(check: &RunCheck) -> bool {
-    match check {
-        RunCheck::Record(check) => matches!(
-            check.spec,
-            Spec::Linearizable
-                | Spec::Counter
-                | Spec::Set
-                | Spec::QueueOf(spec::Queue {
-                    delivery: spec::Delivery::ExactlyOnce | spec::Delivery::AtLeastOnce
-                })
-                | Spec::Log
-                | Spec::Bank
-                | Spec::Sessions(_)
-                | Spec::ListAppend
-                | Spec::LostWrites(_)
-        ),
-        RunCheck::Messages(MessageCheck::Delivery(check), _) => {
-            check.guarantee != DeliveryGuarantee::AtMostOnce
-        }
-        RunCheck::Protection(check, _) => !matches!(check, ProtectionCheck::NoPlaintext(_)),
+    match &check.spec {
+        Spec::Linearizable
+        | Spec::Counter
+        | Spec::Set
+        | Spec::Log
+        | Spec::Bank
+        | Spec::Sessions(_)
+        | Spec::ListAppend
+        | Spec::LostWrites(_)
+        | Spec::DataLoss(_)
+        | Spec::Erasure(_)
+        | Spec::Revocation(_) => true,
+        Spec::Queue(check) => check.delivery != spec::Delivery::AtMostOnce,
+        Spec::Delivery(check) => check.guarantee != DeliveryGuarantee::AtMostOnce,
         _ => false,
     }
 }

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::fixtures::{add, done, kill, ms, record, unknown, whole};
-use crate::{Case, CaseKind, Code, Finding, Scope, ScopedCheck, Spec};
+use crate::{Case, CaseKind, Code, Finding};
 use firedrill_record::history::mildness::{MildFault, Mildness};
 use firedrill_record::history::protection::Observation;
 use firedrill_record::history::run::{NodeChange, NodeState};
@@ -36,13 +36,10 @@ fn with_backups(mut record: Record, sizes: &[u64]) -> Record {
 
 /// The entries of a run whose checks all have findings with this code.
 fn entries(record: &Record, checks: &[&str], code: Code) -> Vec<NotTested> {
-    let parse = |yaml: &&str| match serde_yaml::from_str::<Spec>(yaml) {
-        Ok(spec) => RunCheck::Record(ScopedCheck::new(spec, Scope::All, None)),
-        Err(_) => RunCheck::Protection(serde_yaml::from_str(yaml).unwrap(), None),
-    };
+    let parse = |yaml: &&str| serde_yaml::from_str(yaml).unwrap();
     let checks: Vec<RunCheck> = checks.iter().map(parse).collect();
     let cases = checks.iter().map(|check| Case {
-        name: check.name().into(),
+        name: check.spec.name().into(),
         kind: CaseKind::Check,
         line: None,
         finding: Finding::new(code, ""),

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::checks::{REGIONAL, RunCheck};
+use super::checks::RunCheck;
 use crate::claims::requirement::Drill;
 use crate::drill::doubts;
 use crate::times::window::Window;
@@ -53,18 +53,17 @@ fn split(record: &Record) -> impl Iterator<Item = Record> {
 
 /// Judges a drill by one check. If it holds for each region, the worst one decides.
 pub(super) fn decide(check: &RunCheck, drill: Drill) -> Finding {
-    let requirement = check.requirement_and_line().0;
-    let named_region = check.as_record().and_then(|c| c.region.as_ref());
+    let named_region = check.spec.region();
     let has_regions = !drill.run.geography.regions.is_empty() || named_region.is_some();
-    if !REGIONAL.contains(&check.name()) || !has_regions {
-        return doubts::decide(requirement, drill);
+    if !check.spec.judges_service() || !has_regions {
+        return doubts::decide(check, drill);
     }
     let mut findings = vec![];
     for (region, run, analysis) in parts(drill.run, drill.whole) {
-        if named_region.is_some_and(|name| *name != region.name) {
+        if named_region.is_some_and(|name| name != region.name) {
             continue;
         }
-        let mut finding = doubts::decide(requirement, drill.with_run(run, analysis));
+        let mut finding = doubts::decide(check, drill.with_run(run, analysis));
         if named_region.is_none() {
             finding.summary = format!("{}: {}", region.name, finding.summary);
         }

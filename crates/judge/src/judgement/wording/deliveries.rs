@@ -3,9 +3,8 @@
 
 use std::path::Path;
 
-use crate::delivery::MessageCheck;
 use crate::fixtures::{kill, ms, unknown};
-use crate::{Code, Finding};
+use crate::{Code, Finding, Spec};
 use firedrill_record::history::deliveries::SubscriberEvent;
 use firedrill_record::history::run::HISTORY_FILE;
 use firedrill_record::history::{Call, Record};
@@ -17,7 +16,7 @@ fn judged() -> Vec<(String, Finding)> {
     folders.sort();
     let judge = |folder: &Path| {
         let run = Record::read(&folder.join(HISTORY_FILE)).unwrap();
-        let check: MessageCheck = serde_json::from_str(&run.header.labels["check"]).unwrap();
+        let check: Spec = serde_json::from_str(&run.header.labels["check"]).unwrap();
         (folder.file_name().unwrap().to_string_lossy().into_owned(), check.check(&run))
     };
     folders.iter().map(|folder| judge(folder)).collect()
@@ -30,7 +29,7 @@ pub(super) fn all() -> Vec<Finding> {
 /// The message that no subscriber got was acknowledged by another connection of the drill.
 fn shared_login() -> Finding {
     let mut run = recorded("lost-message--acknowledged-before-the-kill");
-    let check: MessageCheck = serde_json::from_str(&run.header.labels["check"]).unwrap();
+    let check: Spec = serde_json::from_str(&run.header.labels["check"]).unwrap();
     let lost = check.check(&run).operations[0];
     let Call::Append { key, message } = run.operations[lost as usize].call else {
         panic!("operation {lost} sent no message")
@@ -91,7 +90,7 @@ fn reconnection_without_a_replay_is_no_pass() {
 }
 
 fn code(record: &Record, check: &str) -> Code {
-    serde_json::from_str::<MessageCheck>(check).unwrap().check(record).code
+    serde_json::from_str::<Spec>(check).unwrap().check(record).code
 }
 
 #[test]

@@ -9,7 +9,7 @@ use crate::service_levels::redundancy_tests::{
     absent, add_poll, check as redundancy, drill as members, failed_restart,
 };
 use crate::spec::{self, Availability, Exec, Latency, NodeDeaths, Recovery, When};
-use crate::{Finding, Spec};
+use crate::{Finding, RunCheck, Spec};
 use firedrill_record::history::{
     MemberStatus, NodeEvent, NodeEventKind, Outcome, Record, Sample, SampleValue, Time,
 };
@@ -122,16 +122,21 @@ fn faults_are_described() {
 }
 
 fn service() -> Vec<Finding> {
-    let latency = |max| Spec::Latency(Latency { max, ..Latency::default() }).build();
-    let available = Spec::Availability(Availability { at_least: Ratio::new(0.9), when: When::All });
-    let deaths = |max| Spec::NodeDeaths(NodeDeaths { max }).build().check(&changed(died));
+    let latency = |max| Spec::Latency(Latency { max, ..Latency::default() });
+    let available = Spec::Availability(Availability {
+        at_least: Ratio::new(0.9),
+        when: When::All,
+        of: None,
+        region: None,
+    });
+    let deaths = |max| Spec::NodeDeaths(NodeDeaths { max }).check(&changed(died));
     vec![
         latency(Some(Span::secs(1))).check(&passing_record()),
         latency(Some(Span(std::time::Duration::from_millis(1)))).check(&passing_record()),
         latency(None).check(&passing_record()),
-        available.build().check(&passing_record()),
-        available.build().check(&down(3000.0, 5500.0)),
-        available.build().check(&changed(|r| r.faults = vec![kill(0, ms(3001.0), ms(3002.0))])),
+        available.check(&passing_record()),
+        available.check(&down(3000.0, 5500.0)),
+        available.check(&changed(|r| r.faults = vec![kill(0, ms(3001.0), ms(3002.0))])),
         deaths(1),
         deaths(0),
     ]
@@ -153,7 +158,7 @@ fn service_is_described() {
 
 fn recoveries() -> Vec<Finding> {
     let within = |seconds, record: &Record| {
-        Spec::Recovery(Recovery::within(Span::secs(seconds))).build().check(record)
+        Spec::Recovery(Recovery::within(Span::secs(seconds))).check(record)
     };
     let mut late = down(9000.0, 10_000.0);
     late.faults = vec![kill(0, ms(9000.0), ms(9900.0))];
@@ -284,7 +289,7 @@ fn probe_findings() -> Vec<Finding> {
                 record.samples.push(sample);
             }
         });
-        Spec::Probe(spec).build().check(&record)
+        Spec::Probe(spec).check(&record)
     };
     let dip = |at| SampleValue::Number(if (3200.0..4500.0).contains(&at) { 0.2 } else { 0.0 });
     vec![
@@ -331,7 +336,9 @@ fn alert_findings() -> Vec<Finding> {
         });
         let until = if to == 4000.0 { crate::AlertUntil::Heal } else { crate::AlertUntil::Any };
         let analysis = crate::Analysis::new(&record);
-        crate::monitoring::alert::Alert(spec).measure(&analysis, until).into_finding()
+        crate::monitoring::alert::Alert(spec::Alert { until, ..spec })
+            .measure(&analysis)
+            .into_finding()
     };
     let none = SampleValue::Holds;
     let silent = spec(9);
@@ -343,7 +350,7 @@ fn alert_findings() -> Vec<Finding> {
         check(1, 0.0, 0.0, none.clone()),
         check(1, 2000.0, 6000.0, none),
         check(9, 3500.0, 6000.0, SampleValue::Fails("DiskFull".into())),
-        Spec::Alert(silent).build().check(&passing_record()),
+        Spec::Alert(silent).check(&passing_record()),
     ]
 }
 
@@ -362,13 +369,13 @@ fn alerts_are_described() {
 }
 
 fn skipped_findings() -> Vec<Finding> {
-    let refuse = |_: &Spec| Some("its program is of unknown origin".to_string());
-    let checks = [(Spec::Linearizable, None)];
-    let refused = crate::judgement::judge_tests::judge_allowed(&passing_record(), &checks, &refuse);
+    let refusal = Some("its program is of unknown origin".to_string());
+    let checks = [RunCheck { refusal, ..Spec::Linearizable.into() }];
+    let refused = crate::judge(&passing_record(), &checks, crate::Budget::default());
     let misfit = judge(&passing_record(), &[(Spec::Bank, None)]);
     let exec = |command: &[&str], timeout| {
         let command = command.iter().map(ToString::to_string).collect();
-        Spec::Exec(Exec { command, timeout, name: None }).build().check(&passing_record())
+        Spec::Exec(Exec { command, timeout, name: None }).check(&passing_record())
     };
     let programs = vec![
         exec(&[], Span::secs(50)),

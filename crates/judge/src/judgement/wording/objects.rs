@@ -160,12 +160,11 @@ fn session_guarantees() {
 fn counters_and_sets() -> Vec<Finding> {
     let add = |delta| (1, Call::Add { key: 0, delta }, done());
     let total = |found| (2, Call::Total { key: 0 }, value(Some(found)));
-    let counter =
-        |operations| Spec::Counter.build().check(&sequential_record("counter", operations));
+    let counter = |operations| Spec::Counter.check(&sequential_record("counter", operations));
     let insert = |element, outcome| (1, Call::Insert { key: 0, element }, outcome);
     let read =
         |found: &[i64]| (2, Call::Elements { key: 0 }, Outcome::Ok(Reply::Values(found.to_vec())));
-    let set = |operations| Spec::Set.build().check(&sequential_record("set", operations));
+    let set = |operations| Spec::Set.check(&sequential_record("set", operations));
     vec![
         counter(vec![add(2), total(2)]),
         counter(vec![add(2), total(3)]),
@@ -224,7 +223,7 @@ fn queues() -> Vec<Finding> {
         vec![put(1), put(2), take(None), take(Some(1)), take(Some(2))],
         vec![],
     ];
-    let queue = |all: &Vec<_>| Spec::Queue.build().check(&drained(all.clone()));
+    let queue = |all: &Vec<_>| Spec::Queue(Default::default()).check(&drained(all.clone()));
     let fifo = |all: &Vec<_>| Fifo::default().check(&sequential_record("queue", all.clone()));
     let again = vec![put(1), put(1), take(Some(1)), take(Some(1)), take(None)];
     let gave_up = Fifo { budget: Budget::of_steps(0) }.check(&sequential_record("queue", again));
@@ -279,7 +278,7 @@ fn logs() -> Vec<Finding> {
         vec![read(&[]), send(0, 0)],
         vec![send(0, 0)],
     ];
-    histories.map(|all| Spec::Log.build().check(&sequential_record("log", all))).to_vec()
+    histories.map(|all| Spec::Log.check(&sequential_record("log", all))).to_vec()
 }
 
 #[test]
@@ -329,7 +328,7 @@ fn banks_are_described() {
 
 /// Acknowledged writes and the final read of each replica.
 fn ends() -> Vec<Finding> {
-    let lost = |record: &Record| Spec::LostWrites(LostWrites { max: 0 }).build().check(record);
+    let lost = |record: &Record| Spec::LostWrites(LostWrites { max: 0, wait: None }).check(record);
     let insert = |element| (1, Call::Insert { key: 0, element }, done());
     let end = |record: &mut Record, stage, node: Option<&str>, found: Vec<i64>| {
         let call = Call::Elements { key: 0 };
@@ -359,7 +358,7 @@ fn ends() -> Vec<Finding> {
         for (node, found) in ["n1", "n2", "n3"].into_iter().zip(replicas) {
             end(&mut record, Stage::Replica, Some(node), found.to_vec());
         }
-        Spec::Convergence.build().check(&record)
+        Spec::Convergence(Default::default()).check(&record)
     };
     let differ = converged(&[&[1], &[1], &[]]);
     vec![

@@ -2,9 +2,8 @@
 //! which a node is down from 2 s to 4 s.
 
 use super::deliveries::recorded;
-use crate::delivery::MessageCheck;
 use crate::fixtures::{ms, unknown};
-use crate::{Code, Finding};
+use crate::{Code, Finding, Spec};
 use firedrill_record::history::deliveries::{
     Cursor, DAMAGED, Delivery, Entry, Listing, Role, Stored, SubscriberEvent, Subscriptions,
 };
@@ -26,7 +25,7 @@ fn judge(check: &str, change: impl FnOnce(&mut Subscriptions, &[Message], &mut R
     let messages = messages(&run);
     change(&mut all, &messages, &mut run);
     run.subscriptions = Some(Arc::new(all));
-    serde_json::from_str::<MessageCheck>(&format!(r#"{{"delivery": {{"within": "1s"{check}}}}}"#))
+    serde_json::from_str::<Spec>(&format!(r#"{{"delivery": {{"within": "1s"{check}}}}}"#))
         .unwrap()
         .check(&run)
 }

@@ -12,10 +12,10 @@ fn described(path: &Path) -> String {
     let record = file::read(path).unwrap_or_else(|e| panic!("{e}"));
     let spec: Spec = match record.header.labels.get("check") {
         Some(text) => serde_json::from_str(text).unwrap(),
-        None if check == "queue" => Spec::Queue,
+        None if check == "queue" => Spec::Queue(Default::default()),
         None => serde_json::from_value(check.into()).unwrap(),
     };
-    format!("{name}\n    {}", spec.build().check(&record).summary)
+    format!("{name}\n    {}", spec.check(&record).summary)
 }
 
 #[test]

@@ -12,6 +12,7 @@ use std::time::Duration;
 use crate::claims::claim;
 use crate::claims::claim::Evaluation;
 use crate::spec;
+use crate::spec::AlertUntil;
 use crate::times::analysis::Analysis;
 use crate::times::outages::Rule;
 use crate::times::window::Window;
@@ -22,18 +23,6 @@ use step::{EarlyEnd, Outcome, States, Step};
 /// Compares the times of an alert with their limits.
 #[derive(Debug)]
 pub struct Alert(pub spec::Alert);
-
-/// Until when an alert must keep firing.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum AlertUntil {
-    /// Until the clients' outage has ended, and without such an outage, until the heal.
-    #[default]
-    Recovery,
-    /// Until the heal.
-    Heal,
-    /// It may clear at any time.
-    Any,
-}
 
 /// The result of one step after a fault.
 struct StepResult<'a> {
@@ -63,7 +52,7 @@ impl spec::Alert {
 
 impl Alert {
     /// Measures the record of an analysis.
-    pub fn measure(&self, analysis: &Analysis, until: AlertUntil) -> Measurement {
+    pub fn measure(&self, analysis: &Analysis) -> Measurement {
         let record = analysis.record;
         if record.faults.is_empty() {
             return Measurement::new(Code::NoFault, text::NO_FAULT);
@@ -98,7 +87,7 @@ impl Alert {
         let mut measured = self.summarize(&results, record, &Sample::diagnosis_of(&state));
         let early = Window::all(record)
             .flat_map(|window| [&polled, &notified].map(|all| all.early_end(record, window)));
-        let early = early.flatten().filter(|early| match until {
+        let early = early.flatten().filter(|early| match self.0.until {
             AlertUntil::Heal => true,
             AlertUntil::Recovery => early.doubt.is_none() && !follows_recovery(analysis, early),
             AlertUntil::Any => false,

@@ -24,14 +24,19 @@ fn push(record: &mut Record, stream: usize, at: u64, elapsed: u64, value: Sample
 }
 
 fn alert() -> spec::Alert {
-    spec::Alert { name: "Down".into(), prometheus: Some("http://p".into()), ..Default::default() }
+    spec::Alert {
+        name: "Down".into(),
+        prometheus: Some("http://p".into()),
+        until: AlertUntil::Any,
+        ..Default::default()
+    }
 }
 
 fn code(fires: u64, resolves: u64, record: &Record) -> Code {
     let fires = Some(Span::millis(fires));
     let resolves = Some(Span::millis(resolves));
     let finding = Alert(spec::Alert { fires, resolves, ..alert() })
-        .measure(&Analysis::new(record), AlertUntil::Any)
+        .measure(&Analysis::new(record))
         .into_finding();
     assert_eq!(finding.verdict, finding.code.verdict(), "{finding:?}");
     finding.code
@@ -74,12 +79,9 @@ fn other_alerts_are_errors_only_if_they_are_new() {
         for sample in record.samples.iter_mut().filter(|s| s.value == SampleValue::Holds) {
             sample.value = SampleValue::Fails(names(at(sample)).into());
         }
-        only().measure(&Analysis::new(&record), AlertUntil::Any).evaluation.code()
+        only().measure(&Analysis::new(&record)).evaluation.code()
     };
-    assert_eq!(
-        only().measure(&Analysis::new(&drill(3500, 5500)), AlertUntil::Any).evaluation.code(),
-        Code::Ok
-    );
+    assert_eq!(only().measure(&Analysis::new(&drill(3500, 5500))).evaluation.code(), Code::Ok);
     assert_eq!(code_with(|_| "Watchdog"), Code::Ok, "it fires all the time");
     assert_eq!(
         code_with(|at| if at < 4000 { "Watchdog" } else { "DiskFull, Watchdog" }),
@@ -100,7 +102,7 @@ fn notification_must_arrive_in_time() {
         let spec =
             spec::Alert { delivered: Some(Span::millis(limit)), prometheus, receiver, ..alert() };
         assert_eq!(spec.conflict(), None);
-        Alert(spec).measure(&Analysis::new(&record), AlertUntil::Any).evaluation.code()
+        Alert(spec).measure(&Analysis::new(&record)).evaluation.code()
     };
     assert_eq!(delivered(Some(3700), 800), Code::Ok);
     assert_eq!(delivered(Some(3700), 600), Code::AlertTooSlow);
@@ -139,7 +141,7 @@ fn notification_of_an_earlier_alert_is_no_pass() {
         let delivered = Some(Span::secs(1));
         let receiver = Some("0.0.0.0:9099".into());
         Alert(spec::Alert { delivered, receiver, prometheus: None, ..alert() })
-            .measure(&Analysis::new(&record), AlertUntil::Any)
+            .measure(&Analysis::new(&record))
             .evaluation
             .code()
     };
@@ -160,8 +162,7 @@ fn prometheus_that_is_down_does_not_fail_or_resolve_the_alert() {
     assert_eq!(code(1000, 1000, &down(drill(3500, 5500), 5200.0, 5600.0)), Code::AlertUnknown);
     let only = Alert(spec::Alert { no_other_alerts: true, ..alert() });
     assert_eq!(
-        only.measure(&Analysis::new(&down(drill(0, 0), 3200.0, 9000.0)), AlertUntil::Any)
-            .evaluation,
+        only.measure(&Analysis::new(&down(drill(0, 0), 3200.0, 9000.0))).evaluation,
         Code::AlertUnknown
     );
 }
@@ -170,13 +171,10 @@ fn prometheus_that_is_down_does_not_fail_or_resolve_the_alert() {
 fn alert_that_never_fired_is_not_resolved() {
     let resolves = Alert(spec::Alert { resolves: Some(Span::secs(1)), ..alert() });
     assert_eq!(
-        resolves.measure(&Analysis::new(&drill(0, 0)), AlertUntil::Any).evaluation.code(),
+        resolves.measure(&Analysis::new(&drill(0, 0))).evaluation.code(),
         Code::AlertUnknown
     );
-    assert_eq!(
-        resolves.measure(&Analysis::new(&drill(3500, 4500)), AlertUntil::Any).evaluation.code(),
-        Code::Ok
-    );
+    assert_eq!(resolves.measure(&Analysis::new(&drill(3500, 4500))).evaluation.code(), Code::Ok);
 }
 
 #[test]
@@ -185,7 +183,7 @@ fn alert_is_too_slow_only_after_the_last_of_overlapping_faults() {
         let mut record = drill(3500, resolved);
         record.faults.push(kill(1, ms(4000.0), ms(7000.0)));
         Alert(spec::Alert { resolves: Some(Span::secs(1)), ..alert() })
-            .measure(&Analysis::new(&record), AlertUntil::Any)
+            .measure(&Analysis::new(&record))
             .evaluation
             .code()
     };
@@ -196,8 +194,12 @@ fn alert_is_too_slow_only_after_the_last_of_overlapping_faults() {
 fn all_clear_during_the_fault_fails_unless_the_clients_have_recovered() {
     let alert = Alert(spec::Alert { fires: Some(Span::secs(1)), ..alert() });
     let codes = |record: &Record| {
-        [AlertUntil::Recovery, AlertUntil::Heal, AlertUntil::Any]
-            .map(|until| alert.measure(&Analysis::new(record), until).evaluation.code())
+        [AlertUntil::Recovery, AlertUntil::Heal, AlertUntil::Any].map(|until| {
+            Alert(spec::Alert { until, ..alert.0.clone() })
+                .measure(&Analysis::new(record))
+                .evaluation
+                .code()
+        })
     };
     let too_early = [Code::AlertClearedEarly, Code::AlertClearedEarly, Code::Ok];
     let mut early = drill(3500, 4000);

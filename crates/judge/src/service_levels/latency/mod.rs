@@ -26,18 +26,7 @@ use firedrill_record::quantity::Span;
 
 /// Compares latency percentiles with their limits.
 #[derive(Debug)]
-pub struct Latency(pub spec::Latency, pub Timeouts);
-
-/// What the check `latency` does with operations that timed out or found no worker.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Timeouts {
-    /// They took at least as long as they waited.
-    #[default]
-    Count,
-    /// Only successful operations have a latency.
-    Ignore,
-}
+pub struct Latency(pub spec::Latency);
 
 /// The highest recorded latency: 24 hours, in microseconds. It also stands for a latency without an upper bound.
 const HIGHEST_US: u64 = 24 * 3600 * 1_000_000;
@@ -101,7 +90,7 @@ impl Latency {
             Latencies { worst: best.clone(), best, unanswered: 0, failures: vec![], left_out: 0 };
         let micros = |time: Duration| u64::try_from(time.as_nanos().div_ceil(1000)).ok();
         let timeout = load.record.header.workload.timeout.0;
-        let counts_timeouts = self.1 == Timeouts::Count;
+        let counts_timeouts = self.0.timeouts == spec::Timeouts::Count;
         // The last operation that was started, going backwards. It had the worker that a dropped one was waiting for.
         let mut next_started = None;
         let runner = Saturation::from_record(load.record);

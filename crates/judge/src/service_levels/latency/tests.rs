@@ -1,6 +1,7 @@
 //! Tests the latency of operations without an answer.
 
 use super::*;
+use crate::Timeouts;
 use crate::fixtures::{add, done, ms, record, unknown, whole};
 use firedrill_record::history::{Call, Outcome, Record};
 
@@ -19,7 +20,7 @@ fn drill(time: f64, outcome: &Outcome) -> Record {
 
 fn code(record: &Record, limits: &str, timeouts: Timeouts) -> Code {
     let analysis = Analysis::new(record);
-    Latency(serde_yaml::from_str(limits).unwrap(), timeouts)
+    Latency(spec::Latency { timeouts, ..serde_yaml::from_str(limits).unwrap() })
         .measure(&analysis, analysis.phases())
         .into_finding()
         .code

@@ -6,7 +6,7 @@ use super::tests::{drill, failing, judge, pattern};
 use crate::fixtures::{kill, ms};
 use crate::key_figures::{KeyFigures, Metric};
 use crate::regression::{Baseline, RegressionCheck};
-use crate::{Budget, Code, RunCheck, Scope, ScopedCheck, judge_all};
+use crate::{Budget, Code, RunCheck, Spec};
 use firedrill_record::history::{Call, FaultSpan, Outcome, Record};
 
 fn seconds(record: &Record, limit: u64) -> f64 {
@@ -14,11 +14,11 @@ fn seconds(record: &Record, limit: u64) -> f64 {
 }
 
 fn check(yaml: &str) -> RunCheck {
-    RunCheck::Record(ScopedCheck::new(serde_yaml::from_str(yaml).unwrap(), Scope::All, None))
+    RunCheck::from(serde_yaml::from_str::<Spec>(yaml).unwrap())
 }
 
 fn judge_run(record: &Record, yaml: &str) -> crate::Finding {
-    judge_all(record, &[check(yaml)], Budget::default(), &|_| None).cases.pop().unwrap().finding
+    crate::judge(record, &[check(yaml)], Budget::default()).cases.pop().unwrap().finding
 }
 
 #[test]

@@ -6,7 +6,7 @@ use crate::blame::{Blame, Relation};
 use crate::fixtures::{add, done, kill, ms, record, whole};
 use crate::service_levels::recovery::Context;
 use crate::spec::{Recovery, Since};
-use crate::{Analysis, Code, Finding, Scope, ScopedCheck, Spec, key_figures};
+use crate::{Analysis, Code, Finding, RunCheck, Spec, key_figures};
 use firedrill_record::history::FaultSpan;
 use firedrill_record::history::run::{NodeChange, NodeState};
 use firedrill_record::history::traffic::{FaultScope, FaultedLink, Party};
@@ -36,7 +36,7 @@ fn mix(every: u32, down: Range<f64>) -> Record {
 }
 
 pub(super) fn judge(record: &Record, seconds: u64) -> Finding {
-    Spec::Recovery(Recovery::within(Span::secs(seconds))).build().check(record)
+    Spec::Recovery(Recovery::within(Span::secs(seconds))).check(record)
 }
 
 #[test]
@@ -120,7 +120,7 @@ fn longest_outage_counts_from_each_injection() {
     let mut record = with_outages(mix(2, 0.0..0.0), &outages);
     record.faults.push(kill(1, ms(20_000.0), ms(27_000.0)));
     let spec = Recovery { from: Since::Heal, ..Recovery::within(Span::secs(1)) };
-    let finding = Spec::Recovery(spec).build().check(&record);
+    let finding = Spec::Recovery(spec).check(&record);
     let seconds = |name: &str| (finding.figures[name] / 100.0).round() / 10.0;
     assert_eq!(["recovery_ms", "longest_outage_ms", "outage_ms"].map(seconds), [0.0, 4.5, 6.0]);
 }
@@ -159,7 +159,7 @@ fn later_outages_are_added_to_a_recovery_after_the_heal() {
         let all = [[6000.0, 17_000.0]].iter().chain(later).map(|[from, to]| *from..*to);
         let record = with_outages(mix(2, 0.0..0.0), &all.into_iter().collect::<Vec<_>>());
         let spec = Recovery { from: Since::Heal, ..Recovery::within(Span::secs(2)) };
-        Spec::Recovery(spec).build().check(&record).code
+        Spec::Recovery(spec).check(&record).code
     };
     assert_eq!(code(&[[23_000.0, 23_500.0]]), Code::Ok);
     assert_eq!(code(&[[23_000.0, 26_000.0]]), Code::RecoveryTooSlow);
@@ -174,9 +174,8 @@ fn blame_has_the_outages_that_missed_the_limit() {
     let outages = [6000.0..17_000.0, 23_000.0..26_000.0];
     let run = with_outages(mix(2, 0.0..0.0), &outages);
     let spec: Spec = serde_yaml::from_str("recovery: {within: 2s, from: heal}").unwrap();
-    let check = ScopedCheck::new(spec, Scope::All, None);
-    let blame =
-        Blame::of(&run, &crate::Analysis::new(&run), Some(&check), &check.spec.build().check(&run));
+    let check = RunCheck::from(spec);
+    let blame = Blame::of(&run, &crate::Analysis::new(&run), Some(&check), &check.spec.check(&run));
     assert_eq!(blame.periods.last(), Some(&[ms(23_000.0), ms(26_000.0)]));
     assert_eq!(blame.faults[0].1, Relation::Injected);
 }
@@ -265,7 +264,7 @@ fn outage_of_a_later_fault_is_not_charged_to_an_earlier_heal() {
     let codes = [21_000.0, 24_000.0].map(|end| {
         let mut record = mix(2, 14_000.0..end);
         record.faults.push(kill(1, ms(14_000.0), ms(20_000.0)));
-        Spec::Recovery(spec.clone()).build().check(&record).code
+        Spec::Recovery(spec.clone()).check(&record).code
     });
     assert_eq!(codes, [Code::Ok, Code::RecoveryTooSlow]);
 }
@@ -283,7 +282,7 @@ fn fault_between_two_operations_has_no_witness() {
     record.faults = vec![kill(0, ms(6001.0), ms(6004.0))];
     for check in ["recovery: {within: 5s}", "availability: {at_least: 99%}", "latency: {max: 1s}"] {
         let spec: Spec = serde_yaml::from_str(check).unwrap();
-        assert_eq!(spec.build().check(&record).code, Code::NoWitness, "{check}");
+        assert_eq!(spec.check(&record).code, Code::NoWitness, "{check}");
     }
 }
 
@@ -320,7 +319,7 @@ fn operation_that_an_injection_breaks_belongs_to_the_faulted_phase() {
     failed.for_each(|read| read.returned = Some(ms(6010.0)));
     let code = |when| {
         let json = format!(r#"{{"availability": {{"at_least": "99%", "when": "{when}"}}}}"#);
-        serde_json::from_str::<Spec>(&json).unwrap().build().check(&record).code
+        serde_json::from_str::<Spec>(&json).unwrap().check(&record).code
     };
     assert_eq!(["steady", "faulted"].map(code), [Code::Ok, Code::AvailabilityTooLow]);
 }
@@ -329,7 +328,7 @@ fn operation_that_an_injection_breaks_belongs_to_the_faulted_phase() {
 fn phases_of_a_full_and_of_a_lasting_outage_do_not_pass() {
     let code = |check, every, down| {
         let record = drill("register", &Call::Read { key: 0 }, every, down);
-        serde_yaml::from_str::<Spec>(check).unwrap().build().check(&record).code
+        serde_yaml::from_str::<Spec>(check).unwrap().check(&record).code
     };
     let recovered = "availability: {at_least: 99%, when: recovered}";
     assert_eq!(code(recovered, 10, 6000.0..20_000.0), Code::Ok);
@@ -337,7 +336,7 @@ fn phases_of_a_full_and_of_a_lasting_outage_do_not_pass() {
     let mut record = drill("register", &Call::Read { key: 0 }, 2, 6000.0..23_000.0);
     record.faults.push(kill(1, ms(22_000.0), ms(23_000.0)));
     let spec: Spec = serde_yaml::from_str(recovered).unwrap();
-    assert_eq!(spec.build().check(&record).code, Code::TooShort, "not back between two faults");
+    assert_eq!(spec.check(&record).code, Code::TooShort, "not back between two faults");
 
     let mut record = mix(2, 0.0..0.0);
     let is_faulted = |at| (ms(6000.0)..ms(16_000.0)).contains(&at);
@@ -345,14 +344,14 @@ fn phases_of_a_full_and_of_a_lasting_outage_do_not_pass() {
         operation.outcome = Outcome::Fail("status 503".into());
     }
     let spec: Spec = serde_yaml::from_str("latency: {p99: 1s, when: faulted}").unwrap();
-    assert_eq!(spec.build().check(&record).code, Code::NoSuccess);
+    assert_eq!(spec.check(&record).code, Code::NoSuccess);
 
     // Errors after the heal must not dilute the faulted phase.
     for operation in record.operations.iter_mut().skip(3200).step_by(25) {
         operation.outcome = Outcome::Fail("status 503".into());
     }
     let spec: Spec = serde_yaml::from_str("availability: {at_least: 50%, when: faulted}").unwrap();
-    assert_eq!(spec.build().check(&record).code, Code::AvailabilityTooLow);
+    assert_eq!(spec.check(&record).code, Code::AvailabilityTooLow);
 }
 
 #[test]
@@ -434,7 +433,7 @@ fn check_key_figure_list_and_blame_have_the_same_outages() {
     assert_eq!(key_figures::longest(&all.times).unwrap().value, 16_000.0);
     let periods: Vec<_> = all.outages.iter().map(|outage| outage.period()).collect();
     assert_eq!(periods, [(ms(5000.0), ms(7000.0)), (ms(13_000.0), ms(27_000.0))]);
-    let check = ScopedCheck::new(Spec::Recovery(rule), Scope::All, None);
+    let check = RunCheck::from(Spec::Recovery(rule));
     assert_eq!(
         Blame::of(&run, &crate::Analysis::new(&run), Some(&check), &finding).periods,
         [[ms(5000.0), ms(7000.0)], [ms(13_000.0), ms(27_000.0)]]

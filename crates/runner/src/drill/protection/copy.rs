@@ -292,8 +292,9 @@ impl<'a> Restored<'a> {
         self.options
             .prepared
             .scenario
-            .record_checks()
-            .filter_map(|check| match check.value {
+            .checks
+            .iter()
+            .filter_map(|check| match &check.value {
                 firedrill_judge::Spec::Recovery(spec::Recovery { within, .. }) => Some(within.0),
                 _ => None,
             })
@@ -328,8 +329,8 @@ impl<'a> Restored<'a> {
         }
 
         // The last removals before the restore are due only later, so the sets are read again then.
-        let checks = self.options.prepared.scenario.protection_checks();
-        if let Some(within) = checks.filter_map(|check| check.value.within()).max() {
+        let checks = self.options.prepared.scenario.checks.iter();
+        if let Some(within) = checks.filter_map(|check| check.deadline()).max() {
             let keep = |read| reads.lock().extend(erasure_read(read));
             context.unless_stopped(sleep(within.0.saturating_sub(began.elapsed()))).await?;
             let again = reader.read_all(ledger.reads(), Source::Copy(id), limit, &keep);

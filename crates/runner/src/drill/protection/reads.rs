@@ -14,7 +14,7 @@ use crate::drill::context::Context;
 use crate::drill::groups::System;
 use crate::drill::monitor::Monitor;
 use firedrill_core::event::EventKind;
-use firedrill_judge::protection::ProtectionCheck;
+use firedrill_judge::Spec;
 use firedrill_record::history::WorkloadFacts;
 use firedrill_record::history::protection::{Observation, Source};
 use firedrill_record::inventory::AddressBook;
@@ -79,9 +79,11 @@ impl<'a> Reads<'a> {
     /// Removes elements until `end`, and reads whether they are gone.
     pub(super) async fn erase(&self, search: &Search, end: &CancellationToken) {
         let Some((prepared, ledger)) = self.prepared.zip(self.ledger.as_ref()) else { return };
-        let checks = prepared.scenario.protection_checks();
-        let mut checks = checks.filter(|check| matches!(check.value, ProtectionCheck::Erasure(_)));
-        let Some(within) = checks.find_map(|check| check.value.within()) else { return };
+        let within = prepared.scenario.checks.iter().find_map(|check| match &check.value {
+            Spec::Erasure(check) => Some(check.within),
+            _ => None,
+        });
+        let Some(within) = within else { return };
         let interval = (10.0 / self.workload.rate.per_second()).clamp(0.1, 1.0);
         let record = |observation| {
             if let Observation::Removal { key, element, .. } = observation {

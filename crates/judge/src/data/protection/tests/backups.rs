@@ -1,6 +1,7 @@
 //! Tests of the contents of backups, and of the losses of restores.
 
 use super::*;
+use crate::Code;
 
 #[test]
 fn erased_elements_must_be_gone_from_a_place_in_which_others_are_visible() {
@@ -14,9 +15,7 @@ fn erased_elements_must_be_gone_from_a_place_in_which_others_are_visible() {
             skipped: vec![],
         };
         let run = with(set(&[], |element| element != 3), [removal(3, 50.0, done()), search]);
-        ProtectionCheck::Erasure(Deadline { places: vec![Place::Backups], ..WITHIN })
-            .check(&run)
-            .code
+        Spec::Erasure(Deadline { places: vec![Place::Backups], ..WITHIN }).check(&run).code
     };
     assert_eq!([code(60.0, &[], 58), code(60.0, &[3], 58)], [Code::Ok, Code::ErasedDataFound]);
     assert_eq!([code(54.0, &[3], 52), code(60.0, &[], 30)], [Code::TooShort, Code::NotExamined]);
@@ -34,7 +33,7 @@ fn restore_may_lose_only_the_grants_after_its_backup() {
             let answer = AccessCall::answer(![0, 2].contains(&key) && !refused.contains(&key));
             add(&mut run, Stage::Final, 101.0, AccessCall::Use(key), answer);
         }
-        let finding = ProtectionCheck::Revocation(WITHIN).check(&run);
+        let finding = Spec::Revocation(WITHIN).check(&run);
         (finding.code, finding.figures["granted_credentials_after_backup"])
     };
     assert_eq!(check(&[4]), (Code::Ok, 1.0));
@@ -62,8 +61,8 @@ fn read_during_a_restore_is_left_out_of_set() {
             Call::Elements { key: 0 },
             Outcome::Ok(values(9, |_| true)),
         );
-        let check = RunCheck::Record(ScopedCheck::new(Spec::Set, Scope::All, None));
-        let cases = judge_all(&run, &[check], Budget::default(), &|_| None).cases;
+        let check = RunCheck::from(Spec::Set);
+        let cases = crate::judge(&run, &[check], Budget::default()).cases;
         cases.into_iter().find(|case| case.name == "set").unwrap().finding.code
     };
     assert_eq!([70.6, 71.5].map(verdict), [Code::Ok, Code::StaleRead]);
@@ -78,7 +77,7 @@ fn backup_that_never_changes_bounds_no_loss() {
             Observation::Backup { from: at(second), to: at(second + 0.1), error: None, files }
         });
         let spec = DataLoss { at_most: Span::secs(30), backup_interval: Some(Span::secs(3)) };
-        ProtectionCheck::DataLoss(spec).check(&with(run, growing)).code
+        Spec::DataLoss(spec).check(&with(run, growing)).code
     };
     assert_eq!([69, 60].map(code), [Code::Ok, Code::TooUncertain]);
 }

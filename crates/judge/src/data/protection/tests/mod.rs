@@ -4,7 +4,7 @@ mod backups;
 
 use super::*;
 use crate::fixtures::{done, kill, ms, put, record, unknown, whole};
-use crate::{Budget, Case, RunCheck, Scope, ScopedCheck, Spec, judge_all, spec};
+use crate::{Budget, Case, Code, Finding, RunCheck, Spec, spec};
 use firedrill_record::history::protection::{AccessCall, Observation, Source};
 use firedrill_record::history::{Call, Outcome, Reply, Stage};
 
@@ -68,8 +68,7 @@ fn removal(element: i64, second: f64, outcome: Outcome) -> Observation {
 }
 
 const DISASTER: [(&str, f64); 1] = [("disaster", 70.5)];
-const LOSS: ProtectionCheck =
-    ProtectionCheck::DataLoss(DataLoss { at_most: Span::secs(30), backup_interval: None });
+const LOSS: Spec = Spec::DataLoss(DataLoss { at_most: Span::secs(30), backup_interval: None });
 const WITHIN: Deadline = Deadline { within: Span::secs(5), places: vec![] };
 
 fn losses() -> Vec<(Code, Finding)> {
@@ -140,7 +139,7 @@ fn worst_moment_of_the_backup_interval_counts() {
         let run = set(&DISASTER, |element| element <= last_kept || element > 70);
         let spec =
             DataLoss { at_most: Span::secs(30), backup_interval: Some(Span::secs(interval)) };
-        ProtectionCheck::DataLoss(spec).check(&with(run, [backup(60.5, None)])).code
+        Spec::DataLoss(spec).check(&with(run, [backup(60.5, None)])).code
     };
     let codes = [20, 30, 60].map(|interval| code(60, interval));
     assert_eq!(codes, [Code::Ok, Code::TooUncertain, Code::DataLossTooHigh]);
@@ -148,16 +147,16 @@ fn worst_moment_of_the_backup_interval_counts() {
     let idle = Observation::Backup { from: at(40.0), to: at(40.5), error: None, files: vec![] };
     let run = with(set(&DISASTER, |e| e <= 60 || e > 70), [idle, backup(60.5, None)]);
     let spec = DataLoss { at_most: Span::secs(30), backup_interval: Some(Span::secs(20)) };
-    let finding = ProtectionCheck::DataLoss(spec).check(&run);
+    let finding = Spec::DataLoss(spec).check(&run);
     assert_eq!(finding.code, Code::TooUncertain, "a backup wrote nothing");
     let hung = Observation::BackupInterrupted { from: at(62.0), to: at(70.5) };
     let run = with(set(&DISASTER, |e| e <= 60 || e > 70), [backup(60.5, None), hung]);
     let spec = DataLoss { at_most: Span::secs(30), backup_interval: Some(Span::secs(2)) };
-    assert_eq!(ProtectionCheck::DataLoss(spec).check(&run).code, Code::TooUncertain, "one hung");
+    assert_eq!(Spec::DataLoss(spec).check(&run).code, Code::TooUncertain, "one hung");
     let saved = Observation::BackupInterrupted { from: at(69.5), to: at(70.5) };
     let run = with(set(&DISASTER, |e| e != 70), [backup(9.5, None), saved]);
     let spec = DataLoss { at_most: Span::secs(30), backup_interval: Some(Span::secs(60)) };
-    let finding = ProtectionCheck::DataLoss(spec).check(&run);
+    let finding = Spec::DataLoss(spec).check(&run);
     assert_eq!(finding.code, Code::TooUncertain, "an interrupted backup may have the data");
     assert_eq!(code(69, 60), Code::Ok, "an archive has newer data than the backup");
 }
@@ -172,7 +171,7 @@ fn backups_that_may_have_saved_nothing_lengthen_the_interval() {
         });
         let spec = DataLoss { at_most: Span::secs(30), backup_interval: Some(Span::secs(20)) };
         let run = with(set(&DISASTER, |element| element <= 60 || element > 70), backups);
-        ProtectionCheck::DataLoss(spec).check(&run).code
+        Spec::DataLoss(spec).check(&run).code
     };
     assert_eq!([[1000, 2000, 3000], [4096; 3], [9000, 100, 110]].map(code), [Code::Ok; 3]);
     let doubtful = [[1000, 2, 3000], [1000, 1000, 3000], [1000, 1030, 3000]];
@@ -214,7 +213,7 @@ fn data_from_after_the_backups_gives_no_pass() {
 
 #[test]
 fn links_must_carry_the_writes() {
-    let check = ProtectionCheck::NoPlaintext(NoPlaintext { places: vec![Place::Links] });
+    let check = Spec::NoPlaintext(NoPlaintext { places: vec![Place::Links] });
     let scan =
         |bytes| Observation::Scan { place: Place::Links, bytes, found: vec![], skipped: vec![] };
     let codes =
@@ -246,7 +245,7 @@ fn erasures() -> Vec<(Code, Finding)> {
         (Code::NoSuccess, with(set(&DISASTER, |e| e > 70), [removal(3, 65.0, done())])),
         (Code::NoSuccess, with(erased(done(), false), [4, 5].map(|e| removal(e, 75.0, unknown())))),
     ];
-    cases.map(|(code, run)| (code, ProtectionCheck::Erasure(WITHIN).check(&run))).into()
+    cases.map(|(code, run)| (code, Spec::Erasure(WITHIN).check(&run))).into()
 }
 
 fn revocations() -> Vec<(Code, Finding)> {
@@ -266,7 +265,7 @@ fn revocations() -> Vec<(Code, Finding)> {
                 AccessCall::answer(*is_accepted),
             );
         }
-        ProtectionCheck::Revocation(WITHIN).check(&run)
+        Spec::Revocation(WITHIN).check(&run)
     };
     vec![
         (Code::Ok, access(done(), &[false, true, false])),
@@ -286,7 +285,7 @@ fn scans() -> Vec<(Code, Finding)> {
             set(&[], |_| true),
             [Observation::Scan { place: Place::Backups, bytes, found, skipped }],
         );
-        ProtectionCheck::NoPlaintext(NoPlaintext { places: vec![Place::Backups] }).check(&run)
+        Spec::NoPlaintext(NoPlaintext { places: vec![Place::Backups] }).check(&run)
     };
     vec![
         (Code::Ok, scan(50_000, &[], &[])),
@@ -376,17 +375,16 @@ fn loss_is_measured_from_the_oldest_missing_write() {
     assert_eq!((figures["data_loss_ms"].round(), figures["lost_writes"]), (9_490.0, 10.0));
 }
 
-fn last_case(record: &Record, spec: Spec, others: &[ProtectionCheck]) -> Case {
-    let others = others.iter().map(|check| RunCheck::Protection(check.clone(), None));
-    let checks: Vec<_> =
-        others.chain([RunCheck::Record(ScopedCheck::new(spec, Scope::All, None))]).collect();
-    judge_all(record, &checks, Budget::default(), &|_| None).cases.pop().unwrap()
+fn last_case(record: &Record, spec: Spec, others: &[Spec]) -> Case {
+    let others = others.iter().map(|check| RunCheck::from(check.clone()));
+    let checks: Vec<_> = others.chain([RunCheck::from(spec)]).collect();
+    crate::judge(record, &checks, Budget::default()).cases.pop().unwrap()
 }
 
 #[test]
 fn other_checks_skip_only_losses_that_data_loss_judges() {
     let kept = |element| !(61..=70).contains(&element);
-    for spec in [Spec::Set, Spec::LostWrites(spec::LostWrites { max: 0 })] {
+    for spec in [Spec::Set, Spec::LostWrites(spec::LostWrites { max: 0, wait: None })] {
         let code = |run: &Record, others| last_case(run, spec.clone(), others).finding.code;
         assert_eq!(code(&set(&DISASTER, kept), &[LOSS]), Code::Ok);
         assert_eq!(code(&set(&DISASTER, kept), &[]), Code::LostWrite);
@@ -418,7 +416,7 @@ fn restore_that_tests_nothing_gives_no_pass() {
     let erasure = |second| {
         let run =
             with(set(&DISASTER, |e| e != 3), [removal(3, 65.0, done()), backup(second, None)]);
-        ProtectionCheck::Erasure(WITHIN).check(&run).code
+        Spec::Erasure(WITHIN).check(&run).code
     };
     assert_eq!([60.0, 70.0].map(erasure), [Code::Ok, Code::TooShort]);
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::facts::{self, Cause, Loss, Sighting, Step, UnluckyLoss, Use};
 use super::writes::Write;
-use super::{Injected, ProtectionCheck, injected};
+use super::{Injected, injected};
 use crate::describe::{self, count};
 use crate::names::Names;
 use firedrill_record::history::protection::Source;
@@ -59,12 +59,6 @@ fn relative(at: Time, fault: Option<Injected>) -> String {
         Some(fault) => format!("after {}", name(fault)),
         None => "before any fault".into(),
     }
-}
-
-pub(super) fn other_model(check: &ProtectionCheck, model: &str) -> String {
-    let name = check.name();
-    let models = check.models().join(", ");
-    format!("check `{name}` cannot judge a workload of model `{model}`; it judges {models}")
 }
 
 pub(super) fn lost_without_fault(write: &Write) -> String {
