@@ -70,5 +70,5 @@ pub mod target {
     #[cfg(feature = "kubernetes")]
     pub use firedrill_kubernetes as kubernetes;
     pub use firedrill_local as local;
-    pub use firedrill_target::*;
+    pub use firedrill_platform::*;
 }

@@ -26,9 +26,9 @@ use self::commands::{
 pub use self::display::{live, logs};
 pub use self::error::{CliError, UsageError};
 use self::exit::Exit;
+use firedrill_platform::TargetError;
 use firedrill_runner::Runner;
 use firedrill_scenario::TargetKind;
-use firedrill_target::TargetError;
 
 /// Runs the program with the process's arguments. Invalid arguments end the process with exit code 2.
 pub fn main() -> ExitCode {

@@ -270,7 +270,7 @@ fn committed_schema_is_up_to_date() {
 
 #[test]
 fn starter_scenario_can_be_planned() {
-    let scenario = parse("starter", scenario::template());
+    let scenario = parse("starter", firedrill_starter::template());
     assert_eq!(plan("starter", &scenario, 1).faults.len(), 1);
 }
 

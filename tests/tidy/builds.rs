@@ -11,7 +11,7 @@ const WITH_OPTIONAL_PARTS: [&str; 7] = [
     "firedrill-local",
     "firedrill-runner",
     "firedrill-sites",
-    "firedrill-target",
+    "firedrill-platform",
     "firedrill-workload",
 ];
 

@@ -196,8 +196,8 @@ fn concurrent_transfers<'a>(
 mod tests {
     use super::*;
     use crate::Verdict;
-    use crate::fixtures::{add, kill, ms, record};
     use firedrill_record::history::{Outcome, Time};
+    use firedrill_testkit::records::{add, kill, ms, record};
 
     fn bank(readings: &[&[i64]]) -> Record {
         let mut record = record("bank");

@@ -107,9 +107,9 @@ fn first_unread<'a>(
 
 #[cfg(test)]
 mod tests {
-    use super::super::fixtures::{ms, put, record, value};
     use super::*;
     use firedrill_record::history::NodeEvent;
+    use firedrill_testkit::records::{ms, put, record, value};
 
     #[test]
     fn only_nodes_without_data_need_no_read() {

@@ -325,7 +325,7 @@ pub fn no_witness(fault: &FaultSpan) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixtures::{add, done, kill, ms, record};
+    use firedrill_testkit::records::{add, done, kill, ms, record};
 
     #[test]
     fn times_within_a_millisecond_use_a_finer_unit() {

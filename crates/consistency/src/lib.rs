@@ -17,9 +17,6 @@ pub mod describe;
 pub mod explanation;
 mod fifo;
 mod finding;
-#[cfg(test)]
-#[allow(dead_code)] // the tests of the judge use the other parts
-mod fixtures;
 pub mod isolation;
 pub mod legend;
 mod linearizable;

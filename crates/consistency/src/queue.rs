@@ -256,7 +256,7 @@ impl Check for Queue {
 mod tests {
     use super::*;
     use crate::Verdict::{self, Fail, Pass};
-    use crate::fixtures::{add, done, ms, record, value};
+    use firedrill_testkit::records::{add, done, ms, record, value};
 
     /// Enqueues 1 and 2, dequeues the given elements, then finds the queue empty. Returns a verdict for each
     /// guarantee.
@@ -287,7 +287,7 @@ mod tests {
         let mut record = record("queue");
         add(&mut record, 0, Call::Enqueue { key: 0, element: 1 }, ms(0.0), ms(1.0), done());
         add(&mut record, 0, Call::Dequeue { key: 0 }, ms(10.0), ms(11.0), value(None));
-        crate::fixtures::whole(&mut record, 20.0);
+        firedrill_testkit::records::whole(&mut record, 20.0);
         assert_eq!(Queue(Delivery::ExactlyOnce).check(&record).code, Code::QueueNotDrained);
         record.operations[1].stage = Stage::Final;
         assert_eq!(Queue(Delivery::ExactlyOnce).check(&record).verdict, Fail);

@@ -268,8 +268,8 @@ fn earliest_proof<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixtures::{add, done, ms, record, unknown};
     use firedrill_record::history::Outcome;
+    use firedrill_testkit::records::{add, done, ms, record, unknown};
 
     fn check(inserts: [Outcome; 2], reads: &[&[i64]]) -> Finding {
         let mut record = record("set");

@@ -39,10 +39,6 @@ mod data;
 pub mod delivery;
 mod drill;
 mod faults;
-#[cfg(test)]
-#[allow(dead_code)] // the tests of both crates use parts of it
-#[path = "../../consistency/src/fixtures.rs"]
-mod fixtures;
 mod judgement;
 pub mod logins;
 mod monitoring;

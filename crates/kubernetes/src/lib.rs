@@ -6,7 +6,7 @@
 //!
 //! Not done here: scheduling faults, knowing the nodes' software, and deploying the system.
 //!
-//! The agents and proofs are those of the Docker target (`firedrill_target::agents`). This crate adds
+//! The agents and proofs are those of the Docker target (`firedrill_platform::agents`). This crate adds
 //! how an agent gets into a pod, and how pods
 //! are replaced. A "node" is a member of the drilled system. In names, a Kubernetes node is a `machine`, as in the
 //! keys of conditions and journals.

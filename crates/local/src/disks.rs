@@ -8,9 +8,9 @@ use crate::{Local, Options, RunningTarget};
 use firedrill_agent::control::DiskAgent;
 use firedrill_agent::disks::protocol::{Done, Folder, Order, Processes};
 use firedrill_agent::folders::refuse_mount;
+use firedrill_platform::TargetError;
+use firedrill_platform::disks::Disks;
 use firedrill_record::inventory::NodeId;
-use firedrill_target::TargetError;
-use firedrill_target::disks::Disks;
 
 impl RunningTarget {
     /// Starts the agent and gives it the data folders, if a fault needs that.

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use firedrill_agent::AgentError;
 use firedrill_agent::process::ProcessExit;
+use firedrill_platform::TargetError;
 use firedrill_record::inventory::NodeId;
-use firedrill_target::TargetError;
 
 /// Why the target cannot start.
 #[derive(Debug, thiserror::Error)]

@@ -40,13 +40,13 @@ use firedrill_agent::proxy::{Fronts, Survey, Switchboard};
 use firedrill_core::condition::decryption::Decryption;
 use firedrill_core::condition::{Calls, Condition, Drive, Life, Links, Peer, Replaced};
 use firedrill_core::secret::files;
+use firedrill_platform::handle::Handle;
+use firedrill_platform::versions::RunningVersion;
+use firedrill_platform::{self as target, Notice, Proof, Target, TargetError};
+use firedrill_platform::{Network, Versions};
 use firedrill_record::history::traffic::Reading;
 use firedrill_record::inventory::{AddressBook, Inventory, Node, NodeId};
 use firedrill_scenario::Template;
-use firedrill_target::handle::Handle;
-use firedrill_target::versions::RunningVersion;
-use firedrill_target::{self as target, Notice, Proof, Target, TargetError};
-use firedrill_target::{Network, Versions};
 use node::LocalNode;
 use placeholders::Values;
 pub use provider::LocalProvider;
@@ -239,7 +239,7 @@ impl Local {
             Err(source) => Err(failed(NodeError::Folder { path: folder, source })),
         };
         let data = make(options.data.join(id.as_str()))?;
-        make(firedrill_target::provider::backups_in(&options.data))?;
+        make(firedrill_platform::provider::backups_in(&options.data))?;
         let logs = make(options.folder.join("nodes"))?;
 
         let values = Values { options, addresses, hosts, data: &data };

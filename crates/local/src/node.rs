@@ -23,9 +23,9 @@ use firedrill_agent::proxy::{Listeners, Meter, Phase};
 use firedrill_core::condition::{Life, Version};
 use firedrill_core::runtime;
 use firedrill_core::wait;
+use firedrill_platform::{Exit, Notice, TargetError};
 use firedrill_record::history::NodeEventKind;
 use firedrill_record::inventory::NodeId;
-use firedrill_target::{Exit, Notice, TargetError};
 
 /// The number of lines from the end of a log that an error shows.
 const LOG_LINES: usize = 8;

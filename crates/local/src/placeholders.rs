@@ -6,9 +6,9 @@ use std::path::Path;
 
 use crate::address::Addresses;
 use crate::{Group, Options};
+use firedrill_platform::provider::backups_in;
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::{Template, TemplateError, Variable};
-use firedrill_target::provider::backups_in;
 
 /// What placeholders can refer to.
 pub(super) struct Values<'a> {

@@ -19,8 +19,8 @@ use super::probe::{self, LinkRequest, ms};
 use firedrill_agent::process::{Member, stopped_threads};
 use firedrill_core::condition::measurement::{Measurement, confirmed, refuted};
 use firedrill_core::condition::{Life, Link, Links, Peer, Port, Replaced};
+use firedrill_platform::{Proof, TargetError};
 use firedrill_record::inventory::NodeId;
-use firedrill_target::{Proof, TargetError};
 
 /// How long a connection on the loopback interface may take before it counts as unanswered.
 const CONNECT: Duration = Duration::from_millis(1_000);

@@ -8,12 +8,12 @@ use crate::error::Error;
 use crate::supported_faults::cannot_intercept;
 use crate::{Group, Local, Options};
 use firedrill_core::condition::Condition;
-use firedrill_record::inventory::NodeId;
-use firedrill_scenario::{self as scenario, EnvValue, TargetKind, Template};
-use firedrill_target::provider::{
+use firedrill_platform::provider::{
     Inspection, Platform, Prepared, Provider, Request, RunPaths, undefined_port,
 };
-use firedrill_target::{Refused, Target, TargetError};
+use firedrill_platform::{Refused, Target, TargetError};
+use firedrill_record::inventory::NodeId;
+use firedrill_scenario::{self as scenario, EnvValue, TargetKind, Template};
 
 /// The arguments of a node of the embedded store.
 const STORE: &str = "store --name {name} --listen-client {listen.client} --listen-peer \

@@ -10,9 +10,9 @@ use crate::Local;
 use crate::placeholders::Values;
 use firedrill_agent::folders::{self, Examined};
 use firedrill_agent::plaintext::{Marks, Scan, log_files};
+use firedrill_platform::{Storage, TargetError};
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::Variable;
-use firedrill_target::{Storage, TargetError};
 
 /// How deep below the folder of a process its logs may be.
 const DEPTH_MAX: usize = 2;

@@ -1,8 +1,8 @@
 //! Which conditions local nodes can have.
 
 use firedrill_core::condition::{Condition, Delivery, Dependency, Drive, Link, Peer, Port, Server};
+use firedrill_platform as target;
 use firedrill_scenario::{EnvValue, Local, Variable};
-use firedrill_target as target;
 
 /// Returns why this target cannot apply a condition, and which target can.
 pub fn cannot(condition: &Condition) -> Option<String> {

@@ -14,10 +14,10 @@ use crate::{Local, RunningTarget};
 use firedrill_agent::process::Launch;
 use firedrill_core::condition::measurement::{Measurement, confirmed, refuted};
 use firedrill_core::condition::{Condition, Release};
+use firedrill_platform::TargetError;
+use firedrill_platform::versions::{RunningVersion, fingerprint};
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::Template;
-use firedrill_target::TargetError;
-use firedrill_target::versions::{RunningVersion, fingerprint};
 
 /// The hashes of files by device, inode and time of change, so that a replacement does not wait for them.
 static HASHES: Mutex<BTreeMap<(u64, u64, i64, i64), String>> = Mutex::new(BTreeMap::new());

@@ -1,7 +1,7 @@
 //! The kinds of targets, and what each does by itself. Plans and records name a target with a text, which only
 //! [`TargetLayout`] writes and reads.
 //!
-//! A running target hands out its abilities as traits (`firedrill_target::Target`).
+//! A running target hands out its abilities as traits (`firedrill_platform::Target`).
 
 use std::borrow::Borrow;
 use std::fmt;

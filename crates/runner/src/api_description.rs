@@ -11,7 +11,7 @@ use firedrill_core::runtime::Runtime;
 use firedrill_core::secret::Secret;
 use firedrill_http::client::{Access, body_up_to};
 use firedrill_http::root_cause;
-use firedrill_scenario::api::{ApiError, Document};
+use firedrill_starter::api::{ApiError, Document};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 const REDIRECTS_MAX: usize = 5;

@@ -8,9 +8,9 @@ use crate::folder::{CONFIG_FILE, OVERRIDES_FILE, SCENARIO_FILE};
 use crate::journal;
 use crate::journal::origin::is_owned_by_user;
 use firedrill_judge::{RunCheck, Spec};
+use firedrill_platform::Refused;
+use firedrill_platform::provider::LoginPolicy;
 use firedrill_scenario as scenario;
-use firedrill_target::Refused;
-use firedrill_target::provider::LoginPolicy;
 
 /// The folders that mark the root of a repository.
 const REPOSITORIES: [&str; 4] = [".git", ".hg", ".jj", ".svn"];

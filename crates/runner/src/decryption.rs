@@ -11,8 +11,8 @@ use crate::secrets;
 use firedrill_core::condition::decryption::{DecryptedHost, Decryption};
 use firedrill_core::secret::{self, Reference};
 use firedrill_http::authority::{Authority, authorities};
+use firedrill_platform::provider::Prepared;
 use firedrill_scenario::{Decrypt, Dependency, Diagnostic, TargetKind, TestAuthority};
-use firedrill_target::provider::Prepared;
 
 /// How long certificates are valid beyond the planned load. Steps may wait, and people may hold a fault.
 const MARGIN: Duration = Duration::from_secs(24 * 3600);

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use firedrill_agent::command::CommandError;
 use firedrill_core::wait;
+use firedrill_platform::TargetError;
 use firedrill_record::history::MemberStatus;
 use firedrill_record::history::file::HistoryError;
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::Diagnostic;
 use firedrill_scenario::fault::FaultError;
 use firedrill_scenario::plan::NotAdmitted;
-use firedrill_target::TargetError;
 use firedrill_workload::client::ClientError;
 
 /// An error of another crate.
@@ -148,7 +148,7 @@ pub(crate) enum Refusal {
     )]
     LeftBehind { run: String, left: String, option: String },
     #[error("cannot read the stop switch and the locks of {scope}: {source}")]
-    Store { scope: String, source: firedrill_target::state_store::StoreError },
+    Store { scope: String, source: firedrill_platform::state_store::StoreError },
     #[error(
         "this account may not read the stop switch of {scope}, so `firedrill halt` could not stop \
          the drill: {why}"

@@ -10,8 +10,8 @@ use crate::error::Error;
 use crate::optional_file::{read_json, read_or_warn};
 use crate::{baseline, operator};
 use firedrill_core::secret::{files, scrub};
+use firedrill_platform::provider::{Prepared, RunPaths};
 use firedrill_report::{Origin, RunReport, json};
-use firedrill_target::provider::{Prepared, RunPaths};
 
 /// The copy of the scenario.
 pub const SCENARIO_FILE: &str = "scenario.yaml";

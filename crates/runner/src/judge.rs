@@ -11,13 +11,13 @@ use crate::{assemble, baseline, config, consent};
 use firedrill_consistency::explanation::html::html;
 use firedrill_core::secret::{files, scrub};
 use firedrill_judge::{self as check, Analysis, Budget, CaseKind, Code, Spec};
+use firedrill_platform::provider::{Prepared, RunPaths, display_path};
 use firedrill_record::history::run::{RUN_FILE, Stage, find_history};
 use firedrill_record::history::test_programs::CASE_SEPARATOR;
 use firedrill_record::history::{End, Record, encoding};
 use firedrill_report::diagnosis::shown_operations;
 use firedrill_report::{CaseReport, RunReport, Status};
 use firedrill_scenario::{Input, Scenario};
-use firedrill_target::provider::{Prepared, RunPaths, display_path};
 
 /// What a drill leaves for its report, next to its folder.
 pub(crate) struct Drilled {

@@ -11,13 +11,13 @@ use crate::leftovers::{Job, LIMIT, Leftover, is_redacted};
 use crate::other_target::{self, OtherTarget};
 use crate::{Runner, assemble, folder, prepare, secrets};
 use firedrill_agent::command::{self, CommandEnv};
+use firedrill_platform::provider::{RunPaths, backups_in};
 use firedrill_record::history::protection::AccessCall;
 use firedrill_record::history::run::find_history;
 use firedrill_record::history::{Key, Outcome, Record};
 use firedrill_record::inventory::{AddressBook, Endpoints, NodeId};
 use firedrill_scenario::fault::Spec;
 use firedrill_scenario::{Scenario, replace_placeholders};
-use firedrill_target::provider::{RunPaths, backups_in};
 
 impl Job {
     /// The scenario of the run. If secrets were removed from its copy, the original has them.

@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::journal::Undo;
 use firedrill_core::secret::{self, REDACTED, files};
+use firedrill_platform::provider::{Prepared, RunPaths};
 use firedrill_record::inventory::NodeId;
-use firedrill_target::provider::{Prepared, RunPaths};
 
 /// The time limit of a removal.
 pub(crate) const LIMIT: Duration = Duration::from_secs(600);

@@ -87,7 +87,7 @@ pub use control::{Command, Commands, Controller, Demand, Injection, Steering, ch
 pub use error::{Error, InvalidScenario, Rejection};
 pub use events::{Subscriber, subscribe};
 pub use firedrill_core::event::{Event, EventKind};
-pub use firedrill_target::provider::Prepared;
+pub use firedrill_platform::provider::Prepared;
 pub use prepare::{check_unread_rules, missing_program, read_for_cleanup, read_scenario};
 pub use providers::Providers;
 pub use run::{RunOptions, not_run, not_tried, skipped};

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
+use firedrill_platform::provider::Prepared;
 use firedrill_report::Origin;
 use firedrill_scenario::Scenario;
-use firedrill_target::provider::Prepared;
 
 /// The variables in which CI systems and `sudo` name a person.
 const PERSONS: [&str; 4] = ["GITHUB_ACTOR", "GITLAB_USER_LOGIN", "BUILD_USER_ID", "SUDO_USER"];

@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use crate::Runner;
 use crate::consent::Programs;
+use firedrill_platform::provider::{Inspection, Prepared, Request, RunPaths};
+use firedrill_platform::{Refused, Target, TargetError};
 use firedrill_record::inventory::AddressBook;
 use firedrill_scenario::fault::At;
 use firedrill_scenario::{self as scenario, Scenario, plan};
-use firedrill_target::provider::{Inspection, Prepared, Request, RunPaths};
-use firedrill_target::{Refused, Target, TargetError};
 
 /// A target with the client of a scenario.
 #[derive(Debug, Clone)]
@@ -54,7 +54,7 @@ impl OtherTarget {
         Ok(task.await.map_err(TargetError::platform)??)
     }
 
-    /// See [`firedrill_target::provider::Provider::resources`].
+    /// See [`firedrill_platform::provider::Provider::resources`].
     pub async fn resources(&self, run: &str) -> Result<BTreeSet<String>, TargetError> {
         self.ask(run, |this, request| {
             this.runner.providers.get(this.scenario.target.kind())?.resources(request)

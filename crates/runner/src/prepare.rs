@@ -12,12 +12,12 @@ use firedrill_core::condition::Condition;
 use firedrill_core::model::Model;
 use firedrill_core::secret::{self, scrub};
 use firedrill_judge::{Scope, Spec};
+use firedrill_platform::Refused;
+use firedrill_platform::provider::{Inspection, Prepared, Request};
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::fault::{At, StepKind};
 use firedrill_scenario::plan::neighbours::describe_neighbours;
 use firedrill_scenario::{ClientSpec, ConfigFile, Diagnostic, Input, Outline, Scenario, plan};
-use firedrill_target::Refused;
-use firedrill_target::provider::{Inspection, Prepared, Request};
 
 impl Runner {
     /// Reads a scenario with its secrets, plans it, and checks the permissions. Blocks.

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use crate::error::RevertError;
+use firedrill_platform::provider::Provider;
+use firedrill_platform::state_store::{Scope, StateStore};
+use firedrill_platform::{PlatformChange, TargetError};
 use firedrill_scenario::TargetKind;
-use firedrill_target::provider::Provider;
-use firedrill_target::state_store::{Scope, StateStore};
-use firedrill_target::{PlatformChange, TargetError};
 
 /// The targets that a runner can use.
 #[derive(Debug, Clone, Default)]

@@ -15,6 +15,7 @@ pub use crate::folder::{JSON_FILE, stored};
 use crate::journal::{self, Runner};
 use crate::judge::{self, CheckOptions};
 use firedrill_judge::{Code, Spec};
+use firedrill_platform::provider::display_path;
 use firedrill_record::history::Record;
 use firedrill_record::history::run::find_history;
 use firedrill_record::quantity::Level;
@@ -23,7 +24,6 @@ use firedrill_report::diagnosis::Diagnosis;
 use firedrill_report::html::{self, Page, Threshold};
 use firedrill_report::{CaseReport, RunReport, Status, changes, json};
 use firedrill_scenario::{Scenario, Target};
-use firedrill_target::provider::display_path;
 
 /// The page of the run.
 pub const HTML_FILE: &str = "report.html";

@@ -5,7 +5,7 @@ use std::path::Path;
 use crate::consent::Programs;
 use crate::shared::{self, HandoverRules};
 use crate::{InvalidScenario, Overrides, Runner, prepare};
-use firedrill_target::provider::Request;
+use firedrill_platform::provider::Request;
 
 impl Runner {
     /// Starts the scenario's containers that dead drills have stopped, and scales its controllers back, so that the

@@ -21,13 +21,13 @@ use crate::watchdog::Watchdog;
 use crate::{Runner, assemble, folder, judge, node_logs, reports, runs, source_folder};
 use firedrill_core::condition::Condition;
 use firedrill_core::event::{Event, EventKind};
+use firedrill_platform::provider::{Prepared, RunPaths};
 use firedrill_record::history::Record;
 use firedrill_record::history::deliveries::DELIVERIES_FILE;
 use firedrill_record::history::file;
 use firedrill_record::history::run::HISTORY_FILE;
 use firedrill_record::inventory::NodeId;
 use firedrill_report::RunReport;
-use firedrill_target::provider::{Prepared, RunPaths};
 use firedrill_workload::remote::Generators;
 
 /// Gets the run's folder as soon as it exists, for example to add a log. An error ends the run.

@@ -5,10 +5,10 @@ use std::path::Path;
 
 use crate::error::{InvalidScenario, SecretError};
 use firedrill_core::secret::{REDACTED, Reference, Secret};
+use firedrill_platform::Refused;
+use firedrill_platform::provider::Prepared;
 use firedrill_scenario::fault::Place;
 use firedrill_scenario::{Diagnostic, EnvValue, NotifySpec, Scenario, Sources, Target};
-use firedrill_target::Refused;
-use firedrill_target::provider::Prepared;
 
 /// Reads the secrets that the scenario's drill needs, except those in its Compose file. On failure, reports every
 /// missing secret with its line.
@@ -77,7 +77,7 @@ pub(crate) fn read(reference: &Reference, folder: &Path) -> Result<String, Secre
             std::env::VarError::NotUnicode(_) => SecretError::NotUnicode(name.to_string()),
         }),
         Reference::File(path) => {
-            let path = firedrill_target::provider::locate(folder, path);
+            let path = firedrill_platform::provider::locate(folder, path);
             let text = fs::read_to_string(&path)
                 .map_err(|source| SecretError::Unreadable { path, source })?;
             let line = text.strip_suffix('\n').map(|line| line.strip_suffix('\r').unwrap_or(line));

@@ -13,7 +13,7 @@ use std::time::UNIX_EPOCH;
 use crate::folder::{self, OriginFile};
 use crate::optional_file::read_or_warn;
 use crate::runs;
-use firedrill_target::provider::SCENARIO_IN_JOB;
+use firedrill_platform::provider::SCENARIO_IN_JOB;
 
 /// In a folder of runs: the first path of each folder outside a clone, by its inode, and by its path from there.
 const NAMES_FILE: &str = ".source-folders.json";

@@ -5,11 +5,11 @@ use std::num::NonZeroU64;
 
 use firedrill_consistency::describe::count;
 use firedrill_core::model::Model;
+use firedrill_platform::provider::Prepared;
 use firedrill_record::inventory::NodeId;
 use firedrill_record::quantity::Span;
 use firedrill_scenario::Workload;
 use firedrill_scenario::{ClientSpec, Connections, HttpClient, Target};
-use firedrill_target::provider::Prepared;
 use firedrill_workload::generate::publishers;
 use firedrill_workload::messages::NEWCOMERS_PER_SERVER;
 

@@ -19,10 +19,10 @@ use crate::journal::log_redaction;
 use crate::{RunOptions, Runner, assemble, drill, folder};
 use firedrill_agent::tree;
 use firedrill_judge::traffic::{reached_groups, unreached_warnings};
+use firedrill_platform::provider::{Prepared, RunPaths};
 use firedrill_record::history::Record;
 use firedrill_record::history::deliveries::Stored;
 use firedrill_record::history::run::HISTORY_FILE;
-use firedrill_target::provider::{Prepared, RunPaths};
 
 pub use crate::drill::tryout::GroupLeader;
 

@@ -12,7 +12,6 @@
 //! | `validate` | the rules that involve several fields |
 //! | `plan` | random choices, schedule and blast radius |
 //! | `documents` | the documents other than a whole scenario |
-//! | `starter` | the scenarios of `firedrill new` |
 //! | `sections` | the sections of a scenario other than its target and its workload |
 //! | `inheritance` | merges a scenario with the files that it extends, and with an environment |
 //! | `source` | works on a scenario's text |
@@ -34,7 +33,6 @@ mod inheritance;
 pub mod plan;
 mod sections;
 mod source;
-mod starter;
 mod system;
 mod validate;
 mod values;
@@ -76,8 +74,6 @@ pub use source::input::{Files, Input};
 pub use source::paths::Lookup;
 pub use source::redact::ClearTextSecret;
 pub use source::rewrite::{Rewrite, flow_yaml};
-pub use starter::{ClientStarter, Language, Starter, System, starter, template};
-pub use starter::{api, draft};
 pub use system::dependency::{Decrypt, Dependencies, Dependency, KeySource, TestAuthority};
 pub use system::node_commands::NodeCommands;
 pub use system::targets::{
@@ -87,8 +83,9 @@ pub use system::targets::{
 };
 pub use values::address::{Address, Host};
 pub use values::braces::{folders_in, placeholders_in, replace_placeholders};
+pub use values::host::validate_host;
 pub use values::json::Json;
-pub use values::name::{ascii_name, name_hash};
+pub use values::name::{self, ascii_name, name_hash};
 pub use values::node_references::{NodeReference, ReferencedNode};
 pub use values::placeholders::{Part, Piece, Template, Variable};
 pub use values::status::StatusCodes;

@@ -8,10 +8,10 @@ use futures::future::BoxFuture;
 use tokio::sync::mpsc;
 
 use firedrill_core::condition::Condition;
+use firedrill_platform::provider::{Inspection, Platform, Prepared, Provider, Request, RunPaths};
+use firedrill_platform::{Notice, Proof, Refused, Target, TargetError};
 use firedrill_record::inventory::{Endpoints, Inventory, Node, NodeId};
 use firedrill_scenario::{self as scenario, Address, Scenario, TargetKind, split_url};
-use firedrill_target::provider::{Inspection, Platform, Prepared, Provider, Request, RunPaths};
-use firedrill_target::{Notice, Proof, Refused, Target, TargetError};
 
 /// Provides the target `external`.
 #[derive(Debug, Clone, Copy)]

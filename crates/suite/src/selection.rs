@@ -19,8 +19,8 @@ use firedrill_runner::{
     Overrides, find_scenarios, read_outline, read_scenario, reports, skipped_subfolders,
     source_folder,
 };
-use firedrill_scenario::draft::AGENT_FOLDER;
 use firedrill_scenario::{Outline, name_hint};
+use firedrill_starter::draft::AGENT_FOLDER;
 
 /// Which scenarios to take.
 #[derive(Debug, Clone, Copy, Default)]

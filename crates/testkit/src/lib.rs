@@ -25,6 +25,7 @@ pub mod mock;
 pub mod own_tests;
 pub mod parallel;
 pub mod ports;
+pub mod records;
 pub mod signals;
 pub mod terminal;
 pub mod wire;

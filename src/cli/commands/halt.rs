@@ -9,9 +9,9 @@ use crate::cli::args::steering::{HaltArgs, ScopeArgs, StatusArgs};
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, terminal};
 use firedrill_core::runtime::Runtime;
+use firedrill_platform::state_store::{Scope, StoreError};
 use firedrill_report::plain;
 use firedrill_runner::shared::{Change, DrillEntry, Fence, State, Store};
-use firedrill_target::state_store::{Scope, StoreError};
 
 /// The result for one store: lines of text, and the same as JSON.
 type Answer = Result<(Vec<String>, Value), StoreError>;

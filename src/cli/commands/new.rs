@@ -8,8 +8,8 @@ use crate::cli::args::{ClientKind, NewArgs, TargetKind};
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, UsageError, terminal};
 use firedrill_record::shell::quote_path;
-use firedrill_scenario::draft::{CHECK, Draft, Product};
-use firedrill_scenario::{self as scenario, Language};
+use firedrill_starter::draft::{CHECK, Draft, Product};
+use firedrill_starter::{ClientStarter, Language, starter};
 
 /// Whether the argument of `new` names a folder.
 pub fn is_folder(path: &Path) -> bool {
@@ -28,7 +28,7 @@ pub fn new(args: NewArgs) -> Result<Exit, CliError> {
         let draft = Draft::of_product(&args.file, product).map_err(CliError::invalid)?;
         return write_draft(&args.file, &draft, &[]);
     }
-    let starter = scenario::starter(args.target.into());
+    let starter = starter(args.target.into());
     let path = quote_path(&args.file);
     let Some(system) = starter.system else {
         write_new(&args.file, &starter.scenario(""))?;
@@ -57,7 +57,7 @@ pub fn new(args: NewArgs) -> Result<Exit, CliError> {
 
 /// Writes a scenario, its client program and a server for it.
 fn new_client(file: &Path, language: Language) -> Result<Exit, CliError> {
-    let starter = scenario::ClientStarter::of(language);
+    let starter = ClientStarter::of(language);
     let [client, server] = ["client", "server"].map(|role| {
         let mut name = file.file_stem().unwrap_or_default().to_os_string();
         name.push(format!("-{role}.{}", starter.extension));

@@ -6,7 +6,7 @@ use crate::cli::error::CliError;
 use crate::cli::exit::Exit;
 use crate::cli::terminal;
 use firedrill_record::shell::quote_path;
-use firedrill_scenario::api::ApiWorkload;
+use firedrill_starter::api::ApiWorkload;
 
 /// The workload for `--api`, if that is given.
 pub(super) fn workload(args: &NewArgs) -> Result<Option<ApiWorkload>, CliError> {

@@ -8,8 +8,8 @@ use super::new::{is_folder, write_draft};
 use crate::cli::args::NewArgs;
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, UsageError};
-use firedrill_scenario::draft::{Component, Draft, Form, Origin};
-use firedrill_target::restore_kubernetes::Kind;
+use firedrill_platform::restore_kubernetes::Kind;
+use firedrill_starter::draft::{Component, Draft, Form, Origin};
 
 pub fn new_from(args: &NewArgs) -> Result<Exit, CliError> {
     let api = super::new_api::workload(args)?;
@@ -82,7 +82,7 @@ fn from_compose(
     }
     #[cfg(not(feature = "docker"))]
     let components =
-        Err(firedrill_target::TargetError::NotBuilt(firedrill_scenario::TargetKind::Docker));
+        Err(firedrill_platform::TargetError::NotBuilt(firedrill_scenario::TargetKind::Docker));
     #[cfg(feature = "docker")]
     let components = firedrill_docker::components(&files);
     let components = components.map_err(CliError::invalid)?;
@@ -127,5 +127,5 @@ fn from_cluster(namespace: String, objects: &[Object]) -> Result<Vec<Component>,
 #[cfg(not(feature = "kubernetes"))]
 fn from_cluster(_: String, _: &[Object]) -> Result<Vec<Component>, CliError> {
     let kind = firedrill_scenario::TargetKind::Kubernetes;
-    Err(CliError::invalid(firedrill_target::TargetError::NotBuilt(kind)))
+    Err(CliError::invalid(firedrill_platform::TargetError::NotBuilt(kind)))
 }

@@ -4,10 +4,10 @@ use std::path::Path;
 
 use crate::cli::args::steering::ScopeArgs;
 use crate::cli::{CliError, not_built};
+use firedrill_platform::restore_kubernetes::Which;
+use firedrill_platform::state_store::Scope;
 use firedrill_runner::shared::Store;
 use firedrill_scenario::TargetKind;
-use firedrill_target::restore_kubernetes::Which;
-use firedrill_target::state_store::Scope;
 
 /// The selected stores.
 pub struct Scopes {

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use firedrill_platform::ZoneLoss;
 use firedrill_record::history::spared;
 use firedrill_runner::Prepared;
 use firedrill_scenario::forecast;
-use firedrill_target::ZoneLoss;
 
 /// Warns of the checks that cannot fail or cannot pass, and of the faults that will be incomplete, once for all
 /// repetitions of a scenario.

@@ -7,8 +7,8 @@ use super::cycle::{Cycle, Edge, Transaction, cycle};
 use super::html::html;
 use super::timeline::{Fault, Operation, Timeline, text, timeline};
 use super::{Explanation, Limits, oracle, svg};
-use crate::fixtures::cases;
 use crate::objects::{Object, Op};
+use firedrill_testkit::records::cases;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum Call {

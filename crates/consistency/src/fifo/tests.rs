@@ -3,8 +3,8 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::fixtures::cases;
 use firedrill_record::history::{Stage, Time};
+use firedrill_testkit::records::cases;
 
 #[derive(Debug, Clone, Copy)]
 enum Action {
@@ -131,7 +131,7 @@ fn each_violation_is_identified() {
 
 #[test]
 fn element_of_a_failed_enqueue_is_reported_with_that_enqueue() {
-    let mut record = crate::fixtures::record("queue");
+    let mut record = firedrill_testkit::records::record("queue");
     record.operations = operations(&[(Action::Enqueue, 0, 1, true), (Action::Take(0), 2, 1, true)]);
     record.operations[0].outcome = Outcome::Fail("refused".into());
     let finding = Fifo::default().check(&record);

@@ -7,8 +7,8 @@ use super::model::{Action, Cell, Op};
 use super::tests::oracle;
 use super::zones;
 use crate::Budget;
-use crate::fixtures::cases;
 use crate::objects::{Answer, alone, proof};
+use firedrill_testkit::records::cases;
 
 /// The history up to `end`. An operation that returned later is of unknown outcome; if it only observes, it is left
 /// out.

@@ -6,9 +6,9 @@ use super::judge::search;
 use super::model::{Action, Cell, Op};
 use super::*;
 use crate::Verdict;
-use crate::fixtures::{add, cases, done, ms, record, unknown, value};
 use crate::objects::{alone, proof};
 use firedrill_record::history::{Call, Outcome, Reply, Stage, Time};
+use firedrill_testkit::records::{add, cases, done, ms, record, unknown, value};
 
 fn verdict(ops: &[Op]) -> Answer {
     search(ops.to_vec(), &mut Budget::of_steps(1_000_000))
@@ -265,7 +265,7 @@ fn stale_read_names_the_missed_write() {
         add(&mut r, 2, READ, ms(t + 3.0), ms(t + 4.0), value(Some(i64::from(i))));
     }
     add(&mut r, 3, READ, ms(1995.0), ms(1996.0), value(Some(198)));
-    r.faults.push(crate::fixtures::kill(0, ms(1994.0), ms(3000.0)));
+    r.faults.push(firedrill_testkit::records::kill(0, ms(1994.0), ms(3000.0)));
     let finding = run(&r);
     assert_eq!((finding.code, finding.fault), (Code::StaleRead, Some(0)));
     assert_eq!(finding.object.as_deref(), Some("k0"));

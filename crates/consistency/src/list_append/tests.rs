@@ -6,8 +6,8 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::Verdict;
-use crate::fixtures::{add, cases, record, unknown};
 use firedrill_record::history::{Outcome, Time};
+use firedrill_testkit::records::{add, cases, record, unknown};
 
 #[derive(Debug, Clone)]
 struct Plan {

@@ -140,9 +140,9 @@ pub fn with_positions(record: &Record) -> Result<Option<Record>, Key> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixtures::{add, ms, record, unknown};
     use crate::log::Log;
     use crate::{Check, Code, Linearizable, Verdict};
+    use firedrill_testkit::records::{add, ms, record, unknown};
 
     /// Appends messages with these ids (0: the outcome is unknown), and then reads from offsets. Returns the code of
     /// `log`, and the verdict of `linearizable`.

@@ -1,9 +1,9 @@
 //! Covers losses that the final read alone does not show, and ranges where it does not show all.
 
 use super::LostWrites;
-use crate::fixtures::{add, done, ms, put, record, unknown, value};
 use crate::{Check, Code, Finding, Verdict};
 use firedrill_record::history::{Call, Outcome, Record, Stage};
+use firedrill_testkit::records::{add, done, ms, put, record, unknown, value};
 
 const KEY: u32 = 0;
 

@@ -185,9 +185,9 @@ impl Messages {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixtures::{add, ms, record, unknown};
     use crate::{Check, Linearizable, Verdict};
     use firedrill_record::history::Outcome;
+    use firedrill_testkit::records::{add, ms, record, unknown};
 
     /// A history with a successful change, a concurrent change of unknown outcome, and then a read that returns
     /// `reply`.

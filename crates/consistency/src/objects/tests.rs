@@ -9,7 +9,7 @@ use samples::Rising;
 use super::models::*;
 use super::search::{alone, search};
 use super::*;
-use crate::fixtures::cases;
+use firedrill_testkit::records::cases;
 
 pub(super) fn all() -> Budget {
     Budget::of_steps(STEPS)

@@ -26,7 +26,7 @@ use tokio::time::sleep;
 use crate::api::engine::{connect, is_already_done, is_not_found};
 use crate::error::{Error, ImageError, describe};
 use crate::image::{BINARY_LABEL, Image, Part, Reference, archive, fingerprint, this_machine};
-use firedrill_target::api;
+use firedrill_platform::api;
 
 /// The repository name of the agent's images.
 const REPOSITORY: &str = "firedrill/agent";

@@ -18,7 +18,7 @@ use crate::agents::agent_container::AgentSpec;
 use firedrill_agent::control::ProcessFaults;
 use firedrill_agent::node_process::{CGROUPS, Limits};
 use firedrill_core::condition::Condition;
-use firedrill_target::agents::ProcessSlot;
+use firedrill_platform::agents::ProcessSlot;
 
 /// The path of the control groups on the engine's host.
 const HOST_CGROUPS: &str = "/sys/fs/cgroup";

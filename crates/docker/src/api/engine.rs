@@ -15,9 +15,9 @@ use tokio::time::{Instant, sleep};
 
 use crate::api::ssh;
 use crate::error::Error;
-use firedrill_target::api;
-pub(crate) use firedrill_target::docker_client::{Address, find};
-pub(crate) use firedrill_target::restore_docker::Pin;
+use firedrill_platform::api;
+pub(crate) use firedrill_platform::docker_client::{Address, find};
+pub(crate) use firedrill_platform::restore_docker::Pin;
 
 /// Timeout of an API call, in seconds.
 const API_TIMEOUT_SECS: u64 = 120;

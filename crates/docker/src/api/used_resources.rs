@@ -18,7 +18,7 @@ use super::PROJECT_PREFIX;
 use crate::api::engine::{containers, is_local};
 use crate::api::host::Host;
 use crate::api::subnet::overlap;
-use firedrill_target::restore_docker::PROJECT;
+use firedrill_platform::restore_docker::PROJECT;
 
 /// The maximum number of files to inspect when checking whether a container writes to a folder. A folder with more
 /// files counts as written to.

@@ -14,8 +14,8 @@ use crate::api::engine::{self, containers, inspect};
 use crate::discovery::discover::{NUMBER, ONE_OFF, SERVICE};
 use crate::error::{Error, ExternalChange};
 use firedrill_agent::control::RUN_LABEL;
-pub(crate) use firedrill_target::restore_docker::Left;
-use firedrill_target::restore_docker::PROJECT;
+pub(crate) use firedrill_platform::restore_docker::Left;
+use firedrill_platform::restore_docker::PROJECT;
 
 /// Paths that many containers mount without storing data there, such as devices and sockets.
 const NO_DATA: [&str; 5] = ["/dev", "/proc", "/run", "/sys", "/var/run"];

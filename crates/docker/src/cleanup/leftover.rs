@@ -11,8 +11,8 @@ use crate::api::PROJECT_PREFIX;
 use crate::api::engine::{self, force_remove_options, is_already_done, is_not_found};
 use crate::error::Error;
 use firedrill_agent::control::RUN_LABEL;
-use firedrill_target::api;
-use firedrill_target::restore_docker::PROJECT;
+use firedrill_platform::api;
+use firedrill_platform::restore_docker::PROJECT;
 
 /// The key of the stop switch, and the run label of the container that holds it.
 pub(crate) const HALT: &str = "halt";

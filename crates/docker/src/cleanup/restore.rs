@@ -36,9 +36,9 @@ use crate::cleanup::removal::{
 use crate::error::{Error, ExternalChange};
 use firedrill_agent::control::RUN_LABEL;
 use firedrill_agent::node_process::Limits;
-use firedrill_target::api;
-use firedrill_target::restore_docker::{PROJECT, SWEEP};
-pub use firedrill_target::restore_docker::{Restore, What};
+use firedrill_platform::api;
+use firedrill_platform::restore_docker::{PROJECT, SWEEP};
+pub use firedrill_platform::restore_docker::{Restore, What};
 
 /// How long the engine may take to carry out the last request of a runner that has died. Until then, a change that
 /// must be reverted may not be visible yet.

@@ -25,9 +25,9 @@ use crate::cleanup::leftover::HALT;
 use crate::cleanup::removal;
 use crate::error::Error;
 use firedrill_agent::control::RUN_LABEL;
-use firedrill_target::api::describe;
-use firedrill_target::docker_client::context_of;
-use firedrill_target::state_store::{Fenced, Scope, StateStore, StoreError, Stored};
+use firedrill_platform::api::describe;
+use firedrill_platform::docker_client::context_of;
+use firedrill_platform::state_store::{Fenced, Scope, StateStore, StoreError, Stored};
 
 /// Has [`HALT`], or [`DRILL`] followed by an ID.
 const KEY_LABEL: &str = "firedrill.state";

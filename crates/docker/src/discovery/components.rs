@@ -10,7 +10,7 @@ use crate::compose::isolate::mount::Mount;
 use crate::compose::output::as_text;
 use crate::compose::{Compose, Service};
 use crate::error::Error;
-use firedrill_scenario::draft::Component;
+use firedrill_starter::draft::Component;
 
 /// Shorter values are often a part of a path by chance.
 const TOKEN_LENGTH_MIN: usize = 6;

@@ -22,7 +22,7 @@ use crate::error::Error;
 use firedrill_agent::copy::Order;
 use firedrill_core::secret::files;
 use firedrill_core::wait;
-use firedrill_target::provider::{copies_in, copy_in};
+use firedrill_platform::provider::{copies_in, copy_in};
 
 /// The name of the volume in its project.
 const VOLUME: &str = "firedrill-folders";

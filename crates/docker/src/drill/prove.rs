@@ -17,8 +17,8 @@ use firedrill_agent::control::judge::{Measurement, confirmed, ms, refuted};
 use firedrill_agent::control::{Agent, NetworkNode, Topology};
 use firedrill_agent::network::probe::Prober;
 use firedrill_core::condition::{Life, Peer};
+use firedrill_platform::Proof;
 use firedrill_record::inventory::NodeId;
-use firedrill_target::Proof;
 
 /// How long a running node may take to accept connections before its heal counts as unproven.
 const ACCEPT_TIMEOUT: Duration = Duration::from_secs(10);

@@ -14,10 +14,10 @@ use crate::discovery::components::all_services;
 use crate::discovery::discover::{PROJECT, SERVICE};
 use crate::error::Error;
 use firedrill_agent::control::RUN_LABEL;
+use firedrill_platform::ZoneLoss;
 use firedrill_record::history::spared::Spared;
 use firedrill_record::inventory::NodeId;
-use firedrill_scenario::draft::Component;
-use firedrill_target::ZoneLoss;
+use firedrill_starter::draft::Component;
 
 /// A node or a container next to one. In a project that is not created yet, it is a whole service.
 #[derive(Debug, Default)]

@@ -43,17 +43,17 @@ use firedrill_agent::disks::protocol::TracedCalls;
 use firedrill_agent::network::protocol::Shaping;
 use firedrill_agent::node_process::spares_buffered_writes;
 use firedrill_core::condition::{Condition, Life, Peer};
+use firedrill_platform::ZoneLoss;
+use firedrill_platform::agents::Agents;
+use firedrill_platform::handle::Handle;
+use firedrill_platform::versions::RunningVersion;
+use firedrill_platform::{Containers, Network, NodeCommand, Versions};
+use firedrill_platform::{Notice, Proof, Restore, Target, TargetError, managed};
 use firedrill_record::history::mildness::Mildness;
 use firedrill_record::history::scaling::GroupSize;
 use firedrill_record::history::spared::Spared;
 use firedrill_record::history::traffic::Reading;
 use firedrill_record::inventory::{AddressBook, Inventory, NodeId};
-use firedrill_target::ZoneLoss;
-use firedrill_target::agents::Agents;
-use firedrill_target::handle::Handle;
-use firedrill_target::versions::RunningVersion;
-use firedrill_target::{Containers, Network, NodeCommand, Versions};
-use firedrill_target::{Notice, Proof, Restore, Target, TargetError, managed};
 
 /// The Docker target.
 #[derive(Debug)]
@@ -472,11 +472,11 @@ impl Target for Docker {
         })
     }
 
-    fn storage(&self) -> Option<&dyn firedrill_target::Storage> {
+    fn storage(&self) -> Option<&dyn firedrill_platform::Storage> {
         Some(&self.volumes)
     }
 
-    fn disks(&self) -> Option<&dyn firedrill_target::disks::Disks> {
+    fn disks(&self) -> Option<&dyn firedrill_platform::disks::Disks> {
         (!self.options.drives.is_empty()).then_some(&self.drives)
     }
 

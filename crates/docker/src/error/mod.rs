@@ -21,7 +21,7 @@ pub use registry::{CredentialsError, MissingCredentials, PushStep, RegistryError
 use firedrill_agent::LaunchError;
 use firedrill_agent::control::ControlError;
 use firedrill_core::image_reference::ReferenceError;
-use firedrill_target::{Refused, TargetError, api};
+use firedrill_platform::{Refused, TargetError, api};
 
 /// An error of another crate, whose message is passed on.
 pub(crate) type BoxError = Box<dyn std::error::Error + Send + Sync>;

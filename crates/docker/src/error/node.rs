@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::Error;
 use firedrill_agent::control::ControlError;
-use firedrill_target::TargetError;
+use firedrill_platform::TargetError;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum NodeError {

@@ -24,10 +24,10 @@ use crate::nodes::running::RunningTarget;
 use crate::{Compose, Options};
 use firedrill_agent::control::DiskAgent;
 use firedrill_agent::disks::protocol::{Done, Folder, LEASE, Missing, Order, Processes};
+use firedrill_platform::TargetError;
+use firedrill_platform::disks::Disks;
+use firedrill_platform::handle::Handle;
 use firedrill_record::inventory::NodeId;
-use firedrill_target::TargetError;
-use firedrill_target::disks::Disks;
-use firedrill_target::handle::Handle;
 
 /// The drives of a target.
 #[derive(Debug)]

@@ -13,7 +13,7 @@ use firedrill_agent::control::{ProcessAgent as Agent, ProcessFaults};
 use firedrill_agent::node_process::Limits;
 use firedrill_agent::node_process::protocol::{Done, Order};
 use firedrill_core::condition::{Condition, Disk, Resources};
-use firedrill_target::TargetError;
+use firedrill_platform::TargetError;
 
 /// Returns the access of each resource agent that a condition needs.
 fn required_access(context: &Context, condition: &Condition) -> Vec<Access> {

@@ -30,10 +30,10 @@ use crate::nodes::running::RunningTarget;
 use firedrill_agent::control::Agent;
 use firedrill_core::condition::measurement::{Measurement, confirmed, refuted};
 use firedrill_core::condition::{Condition, Life, Version};
+use firedrill_platform::TargetError;
+use firedrill_platform::node_log::NOT_QUOTED;
+use firedrill_platform::versions::{RunningVersion, fingerprint, short_digest, without_secrets};
 use firedrill_record::inventory::NodeId;
-use firedrill_target::TargetError;
-use firedrill_target::node_log::NOT_QUOTED;
-use firedrill_target::versions::{RunningVersion, fingerprint, short_digest, without_secrets};
 
 /// The number of lines from the end of a log that a failure shows.
 const LOG_LINES: &str = "8";
@@ -118,7 +118,7 @@ impl RunningTarget {
             .unwrap_or_default()
         {
             let argv = hook.cmd.as_deref().unwrap_or_default();
-            let command = firedrill_target::NodeCommand::new(argv, context.options.ready_timeout);
+            let command = firedrill_platform::NodeCommand::new(argv, context.options.ready_timeout);
             let result = execute(&context.api, &new, hook, command).await;
             // If the new program has ended, its own log has the cause.
             if result.is_err() && !member.has_ended(context, state, state.observed.pid).await {

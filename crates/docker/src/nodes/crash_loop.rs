@@ -9,10 +9,10 @@ use crate::Options;
 use crate::api::engine;
 use crate::discovery::discover;
 use firedrill_core::wait;
+use firedrill_platform::TargetError;
+use firedrill_platform::node_log::NOT_QUOTED;
+use firedrill_platform::versions::without_secrets;
 use firedrill_record::inventory::NodeId;
-use firedrill_target::TargetError;
-use firedrill_target::node_log::NOT_QUOTED;
-use firedrill_target::versions::without_secrets;
 
 /// A container of the drill's own project that the engine has restarted this often is in a loop, even if it runs just
 /// now. The count of any other container includes its whole past.

@@ -20,11 +20,11 @@ use crate::nodes::member::Member;
 use crate::nodes::running::RunningTarget;
 use crate::nodes::taken_addresses;
 use firedrill_core::runtime;
+use firedrill_platform::Exit;
+use firedrill_platform::TargetError;
+use firedrill_platform::agents::Losses;
 use firedrill_record::history::NodeEventKind;
 use firedrill_record::inventory::NodeId;
-use firedrill_target::Exit;
-use firedrill_target::TargetError;
-use firedrill_target::agents::Losses;
 
 /// The delay before reconnecting to an engine that went away.
 const RECONNECT_DELAY: Duration = Duration::from_millis(200);

@@ -15,7 +15,7 @@ use crate::error::describe;
 use crate::nodes::member::Member;
 use crate::nodes::running::RunningTarget;
 use firedrill_core::secret::remember_variable;
-use firedrill_target::node_log::{self, LINES, NodeLog, READ_TIMEOUT};
+use firedrill_platform::node_log::{self, LINES, NodeLog, READ_TIMEOUT};
 
 /// The maximum number of log chunks that are written at once.
 const CHUNKS_MAX: usize = 1000;

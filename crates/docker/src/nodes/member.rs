@@ -30,12 +30,12 @@ use crate::agents::network_agent;
 use crate::agents::resource_agents::ResourceAgents;
 use firedrill_agent::control::{self, Agent};
 use firedrill_core::condition::Life;
+use firedrill_platform::Exit;
+use firedrill_platform::agents::{Agents, NodeAgents};
+use firedrill_platform::node_log::NodeLog;
+use firedrill_platform::{Notice, TargetError};
 use firedrill_record::history::NodeEventKind;
 use firedrill_record::inventory::NodeId;
-use firedrill_target::Exit;
-use firedrill_target::agents::{Agents, NodeAgents};
-use firedrill_target::node_log::NodeLog;
-use firedrill_target::{Notice, TargetError};
 
 /// How long the engine may take to complete a change after it has accepted the request.
 const TRANSITION_TIMEOUT: Duration = Duration::from_secs(10);
@@ -413,7 +413,7 @@ impl Member {
         self.wait_until(context, state, "run", |observed| observed.running).await
     }
 
-    /// See [`firedrill_target::Network::set_silent`]. The agent's part ends with the container.
+    /// See [`firedrill_platform::Network::set_silent`]. The agent's part ends with the container.
     pub async fn set_silent(
         &self,
         context: &Context,

@@ -21,9 +21,9 @@ use firedrill_agent::control::Agent;
 use firedrill_agent::mysql;
 use firedrill_agent::network::protocol::{Connect, Done, Order};
 use firedrill_core::{runtime, wait};
+use firedrill_platform::TargetError;
+use firedrill_platform::managed::ready_within;
 use firedrill_record::history::NodeEventKind;
-use firedrill_target::TargetError;
-use firedrill_target::managed::ready_within;
 
 /// The timeout of one connection attempt. A full accept queue drops an attempt, and the next one may succeed.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);

@@ -28,8 +28,8 @@ use crate::nodes::member::{Context, Member, NodeState};
 use firedrill_agent::control::Wiring;
 use firedrill_agent::network::protocol::{Done, Order};
 use firedrill_core::condition::{Condition, Life};
+use firedrill_platform::{self as target, TargetError};
 use firedrill_record::inventory::{AddressBook, Inventory, Location, Node, NodeId};
-use firedrill_target::{self as target, TargetError};
 
 /// Empty, because conditions contain port numbers here: a port name may mean a different number on each node.
 pub(crate) static PORT_NAMES: BTreeMap<String, u16> = BTreeMap::new();

@@ -15,11 +15,11 @@ use crate::nodes::member::Member;
 use crate::nodes::ready::{PortState, accepted};
 use crate::nodes::running::RunningTarget;
 use firedrill_agent::mysql;
+use firedrill_platform::{Notice, TargetError};
 use firedrill_record::history::NodeEventKind;
 use firedrill_record::history::scaling::{ALL_NODES, GroupSize};
 use firedrill_record::inventory::{Backend, NodeId};
 use firedrill_scenario::{ContainerGroup, Docker, Scenario};
-use firedrill_target::{Notice, TargetError};
 
 /// How often, and with which pause, a container that has ended is checked for its removal.
 const REMOVAL_CHECKS: (u32, Duration) = (20, Duration::from_millis(100));

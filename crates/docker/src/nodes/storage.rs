@@ -27,11 +27,11 @@ use firedrill_agent::network::protocol::{Done, Order};
 use firedrill_agent::plaintext::{Marks, Scan};
 use firedrill_agent::tree;
 use firedrill_core::secret::files;
+use firedrill_platform::handle::Handle;
+use firedrill_platform::provider::backups_in;
+use firedrill_platform::{NodeCommand, Storage, TargetError};
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::Variable;
-use firedrill_target::handle::Handle;
-use firedrill_target::provider::backups_in;
-use firedrill_target::{NodeCommand, Storage, TargetError};
 
 /// The path of `{backups}` in containers.
 pub(crate) const BACKUPS: &str = "/firedrill-backups";

@@ -1,13 +1,13 @@
 //! Tests of the blames that the simulator's shop does not have. Fault 1 lasts from 2 s to 3 s, fault 2 from 6 s to 7 s.
 
 use super::*;
-use crate::fixtures::{self, add, done, kill, ms, put, value};
 use crate::{Spec, spec};
 use firedrill_record::history::{Call, Outcome, Reply};
+use firedrill_testkit::records::{self, add, done, kill, ms, put, value};
 
 /// A drill with these operations, each at its millisecond. The last one is a final read.
 fn drill(model: &str, all: Vec<(u32, Call, Outcome)>) -> Record {
-    let mut record = fixtures::record(model);
+    let mut record = records::record(model);
     record.faults = vec![kill(0, ms(2e3), ms(3e3)), kill(1, ms(6e3), ms(7e3))];
     let count = all.len();
     for (index, (at, call, outcome)) in all.into_iter().enumerate() {
@@ -18,7 +18,7 @@ fn drill(model: &str, all: Vec<(u32, Call, Outcome)>) -> Record {
             add(&mut record, 0, call, from, to, outcome)
         }
     }
-    fixtures::whole(&mut record, 9e3);
+    records::whole(&mut record, 9e3);
     record.into()
 }
 

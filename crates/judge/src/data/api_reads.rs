@@ -57,9 +57,9 @@ fn reads_list(operation: &Operation) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixtures::{add, done, kill, ms, put, record, unknown, value};
     use crate::{Code, Spec};
     use firedrill_record::history::End;
+    use firedrill_testkit::records::{add, done, kill, ms, put, record, unknown, value};
 
     /// An insert that ends at 1 s, a read at 3 s that misses it, and a final read with this outcome.
     fn missed(last: Outcome) -> Record {

@@ -87,8 +87,8 @@ impl DuplicatesCheck {
 mod tests {
     use super::*;
     use crate::Analysis;
-    use crate::fixtures::{add, done, ms, put, record};
     use firedrill_record::history::Outcome;
+    use firedrill_testkit::records::{add, done, ms, put, record};
 
     /// Judges two inserts, a read of the load, and a final read.
     fn code(of_load: &[i64], last: &[i64], at_most: usize) -> Code {

@@ -2,10 +2,10 @@
 
 use proptest::prelude::*;
 
-use crate::fixtures::{add, cases, done, ms, put, record, unknown, value};
 use crate::spec::LostWrites;
 use crate::{Finding, Spec, Verdict};
 use firedrill_record::history::{Call, Message, Outcome, Record, Reply, Stage};
+use firedrill_testkit::records::{add, cases, done, ms, put, record, unknown, value};
 
 /// The kind of a step (a write, a write of unknown outcome, a read), and the times by which it starts before and ends
 /// after it takes effect.

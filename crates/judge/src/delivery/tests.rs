@@ -8,11 +8,11 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::*;
-use crate::fixtures::{add, cases, done, kill, ms, record, unknown, whole};
 use crate::{Finding, RunCheck, Spec, Verdict};
 use firedrill_record::history::deliveries::{Delivery, Entry, Subscriber, SubscriberEvent};
 use firedrill_record::history::deploys::DeployStep;
 use firedrill_record::history::{Call, FaultSpan, Message, Operation, Outcome};
+use firedrill_testkit::records::{add, cases, done, kill, ms, record, unknown, whole};
 use std::sync::Arc;
 
 const LOAD_MS: f64 = 8000.0;
@@ -341,6 +341,6 @@ fn stall_of_the_publishers_prevents_a_pass() {
     {
         operation.intended = operation.invoked - Duration::from_millis(700);
     }
-    run.faults = vec![crate::fixtures::kill(0, ms(5500.0), ms(7500.0))];
+    run.faults = vec![firedrill_testkit::records::kill(0, ms(5500.0), ms(7500.0))];
     assert_eq!([400, 2000].map(|millis| code(&run, millis)), [Code::RunnerBusy; 2]);
 }

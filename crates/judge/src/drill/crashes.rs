@@ -198,9 +198,9 @@ pub fn dead_nodes(record: &Record) -> Vec<DeadNode<'_>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixtures::{kill, ms, record, whole};
     use firedrill_record::history::Record;
     use firedrill_record::history::crash_loop::CrashLoop;
+    use firedrill_testkit::records::{kill, ms, record, whole};
 
     const TIMEOUT: Duration = Duration::from_secs(30);
 

@@ -2,13 +2,13 @@
 
 use std::time::{Duration, Instant};
 
-use crate::fixtures::{add, done, kill, ms, record, unknown, value, whole};
 use crate::spec::{self, Availability, LostWrites, Recovery, When};
 use crate::{Budget, CaseKind, Code, Finding, Judgement, RunCheck, Spec, Verdict};
 use firedrill_record::history::{
     Call, DelaySource, NodeEvent, NodeEventKind, Outcome, Record, Time,
 };
 use firedrill_record::quantity::{Ratio, Span};
+use firedrill_testkit::records::{add, done, kill, ms, record, unknown, value, whole};
 
 pub(crate) fn judge(record: &Record, checks: &[(Spec, Option<u32>)]) -> Judgement {
     let entry = |(spec, line): &(Spec, _)| RunCheck { line: *line, ..spec.clone().into() };

@@ -331,7 +331,7 @@ mod tests {
 
     #[test]
     fn probes_have_their_rule_and_a_figure_for_each_fault() {
-        use crate::fixtures::{kill, ms, record};
+        use firedrill_testkit::records::{kill, ms, record};
         let mut record = record("register");
         record.faults = vec![kill(0, ms(1e3), ms(9e3)), kill(1, ms(11e3), ms(19e3))];
         for second in 0..20 {

@@ -2,11 +2,11 @@
 
 use super::*;
 use crate::drill::doubts::decide;
-use crate::fixtures::{kill, ms, record, whole};
 use crate::normal::BackToNormalCheck;
 use crate::{Analysis, Budget, Finding, RunCheck, Spec};
 use firedrill_record::history::Record;
 use firedrill_record::quantity::Span;
+use firedrill_testkit::records::{kill, ms, record, whole};
 
 /// Each logout has its time, its age, and the longest life of any session, in seconds.
 fn run(logouts: &[[u32; 3]]) -> Record {

@@ -4,13 +4,13 @@ use std::ops::Range;
 
 use super::*;
 use crate::drill::doubts::decide;
-use crate::fixtures::{kill, ms, record, whole};
 use crate::{Analysis, Finding, RunCheck, Spec};
 use firedrill_record::history::Record;
 use firedrill_record::history::failing_node::FailingNode;
 use firedrill_record::history::run::NodeChange;
 use firedrill_record::history::traffic::{Party, Quiet, Reading, Route, TrafficSample, Volume};
 use firedrill_record::inventory::{Inventory, Node};
+use firedrill_testkit::records::{kill, ms, record, whole};
 
 fn at(second: u32) -> Time {
     ms(f64::from(second) * 1e3)

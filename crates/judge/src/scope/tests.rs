@@ -1,9 +1,9 @@
 //! Tests of checks that judge one kind of operation, or one group.
 
 use super::*;
-use crate::fixtures::{done, kill, ms, record, whole};
 use crate::{Budget, Code, RunCheck, Spec};
 use firedrill_record::history::{Call, NodeEvent, Outcome, Reply};
+use firedrill_testkit::records::{done, kill, ms, record, whole};
 
 /// 30 s at 100/s with a fault from 10 s to 12 s. About every tenth operation is a read, at irregular intervals.
 /// Reads fail in this interval of milliseconds.

@@ -1,10 +1,10 @@
 //! Tests `redundancy` with constructed records in which members leave and may return.
 
-use crate::fixtures::{kill, ms, record, whole};
 use crate::spec::Redundancy;
 use crate::{Code, Finding, Spec, Verdict};
 use firedrill_record::history::{MemberStatus, Membership, NodeEvent, NodeEventKind, Record};
 use firedrill_record::quantity::Span;
+use firedrill_testkit::records::{kill, ms, record, whole};
 
 pub(crate) fn check(record: &Record) -> Finding {
     Spec::Redundancy(Redundancy { within: Span::secs(5), group: None }).check(record)

@@ -1,7 +1,6 @@
 //! Tests which traffic shows that the system felt a fault, and what a pass lists as not tested.
 
 use super::*;
-use crate::fixtures::ms;
 use crate::judgement::judge_tests::passing_record;
 use crate::judgement::not_tested;
 use crate::{Budget, RunCheck, Scope, Spec, spec};
@@ -10,6 +9,7 @@ use firedrill_record::history::traffic::TrafficObservation::{Background, Idle};
 use firedrill_record::history::traffic::{FaultedLink, Quiet, Reading, TrafficSample};
 use firedrill_record::history::{NodeEvent, NodeEventKind, Outcome, Record};
 use firedrill_record::quantity::{Ratio, Span};
+use firedrill_testkit::records::ms;
 
 fn party(name: &str) -> Party {
     match name {

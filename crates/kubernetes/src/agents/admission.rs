@@ -120,7 +120,7 @@ mod tests {
         let refusal = |message: &str, namespace: &str| {
             let namespace = namespace.into();
             let message = message.into();
-            firedrill_target::Refused::from(SetupError::AgentNotAdmitted { namespace, message })
+            firedrill_platform::Refused::from(SetupError::AgentNotAdmitted { namespace, message })
         };
         let pod_security = "pods \"etcd-0\" is forbidden: violates PodSecurity \"baseline:latest\"";
         let refused = refusal(pod_security, "db");

@@ -28,7 +28,7 @@ use crate::objects::pod::PodState;
 use firedrill_agent::control::{Agent, ProcessAgent};
 use firedrill_agent::node_process::protocol::Order;
 use firedrill_core::condition::Life;
-use firedrill_target::TargetError;
+use firedrill_platform::TargetError;
 
 /// How long to wait for an API server that does not answer at the end of a drill.
 const API_OUTAGE_TIMEOUT: Duration = Duration::from_secs(60);

@@ -23,8 +23,8 @@ use crate::objects::{
     ServiceAccount,
 };
 use firedrill_http::proxy;
-use firedrill_target::restore_kubernetes::Kind;
-pub use firedrill_target::restore_kubernetes::Which;
+use firedrill_platform::restore_kubernetes::Kind;
+pub use firedrill_platform::restore_kubernetes::Which;
 
 /// Identifies the same cluster for another process or a later time, when the environment variable or the file's
 /// current context may have changed.

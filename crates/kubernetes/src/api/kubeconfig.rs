@@ -3,7 +3,7 @@
 
 use kube::config::{AuthInfo, Cluster, Kubeconfig};
 
-use firedrill_target::restore_kubernetes::Which;
+use firedrill_platform::restore_kubernetes::Which;
 
 /// The variable that replaces the current context of the environment's kubeconfig file.
 pub const CONTEXT_VARIABLE: &str = "FIREDRILL_KUBE_CONTEXT";

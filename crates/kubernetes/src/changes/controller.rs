@@ -15,7 +15,7 @@ use crate::error::{ChangeError, Subject};
 use crate::objects::Controller as Object;
 use crate::objects::managers;
 use firedrill_core::condition::{Controller, Version};
-pub use firedrill_target::restore_kubernetes::Kind;
+pub use firedrill_platform::restore_kubernetes::Kind;
 
 /// How many times to retry a patch after a conflicting change.
 pub(crate) const PATCH_ATTEMPTS: u32 = 5;

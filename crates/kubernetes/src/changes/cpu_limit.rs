@@ -17,7 +17,7 @@ use crate::error::{ChangeError, Subject};
 use crate::objects::pod::{PodState, is_terminating};
 use crate::objects::pod_limits::ContainerLimits;
 use crate::objects::{Pod, managers};
-use firedrill_target::restore_kubernetes::CPU_ANNOTATION;
+use firedrill_platform::restore_kubernetes::CPU_ANNOTATION;
 
 /// How long the kubelet may take to apply a change.
 const RESIZE_TIMEOUT: Duration = Duration::from_secs(20);

@@ -15,7 +15,7 @@ use crate::changes::ownership::Mark;
 use crate::error::{ChangeError, Subject};
 use crate::objects::pod_loss::sidecars;
 use crate::objects::{Container, MARK_ANNOTATION, Pod, managers};
-use firedrill_target::restore_kubernetes::DOWN_SUFFIX;
+use firedrill_platform::restore_kubernetes::DOWN_SUFFIX;
 
 /// The images to invalidate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

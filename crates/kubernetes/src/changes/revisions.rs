@@ -24,7 +24,7 @@ use crate::objects::pod::read_state;
 use crate::objects::pod_version::DEPLOYED_BY;
 use firedrill_agent::control::RUN_LABEL;
 use firedrill_core::condition::Release;
-use firedrill_target::versions::fingerprint;
+use firedrill_platform::versions::fingerprint;
 
 /// How often, and with which pause, to ask whether a StatefulSet has seen its rollback.
 const OBSERVATIONS: (u32, Duration) = (100, Duration::from_millis(100));

@@ -21,8 +21,8 @@ use crate::changes::machines;
 use crate::changes::ownership::{self, MachineSettings};
 use crate::changes::revisions::{Rollback, Template};
 use crate::error::{ChangeError, RestoreError, SetupError, Subject};
-use firedrill_target::api;
-pub use firedrill_target::restore_kubernetes::{Restore, What};
+use firedrill_platform::api;
+pub use firedrill_platform::restore_kubernetes::{Restore, What};
 
 /// How long to look for changes that a killed runner had requested just before its end.
 const IN_FLIGHT_TIMEOUT: Duration = Duration::from_secs(2);

@@ -16,8 +16,8 @@ use crate::discovery::discover::list_pods;
 use crate::error::describe_error;
 use crate::objects::Pod;
 use crate::objects::pod::{is_terminating, read_state};
-use firedrill_target::Refused;
-use firedrill_target::restore_kubernetes::RunningDrills;
+use firedrill_platform::Refused;
+use firedrill_platform::restore_kubernetes::RunningDrills;
 
 /// The annotation of a pod that names the runs that have to stop, separated by commas.
 const STOP_ANNOTATION: &str = "firedrill.stop";

@@ -12,7 +12,7 @@ use crate::api::cluster::{self, Cluster, Which, is_forbidden, is_missing, is_mis
 use crate::error::ApiError;
 use crate::permissions::{DRILLS_LEASE, HALT_LEASE};
 use firedrill_agent::control::RUN_LABEL;
-use firedrill_target::state_store::{Fenced, Scope, StateStore, StoreError, Stored};
+use firedrill_platform::state_store::{Fenced, Scope, StateStore, StoreError, Stored};
 
 const HALT_ANNOTATION: &str = "firedrill.halt";
 /// Is followed by an ID.

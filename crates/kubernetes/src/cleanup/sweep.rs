@@ -14,9 +14,9 @@ use crate::discovery::discover::list_pods;
 use crate::error::describe_error;
 use crate::objects::{MARK_ANNOTATION, Pod};
 use firedrill_agent::control::RUN_LABEL;
-use firedrill_target::Refused;
-use firedrill_target::restore_kubernetes::CPU_ANNOTATION;
-pub use firedrill_target::restore_kubernetes::Swept;
+use firedrill_platform::Refused;
+use firedrill_platform::restore_kubernetes::CPU_ANNOTATION;
+pub use firedrill_platform::restore_kubernetes::Swept;
 
 /// Restores all changes by runs that have ended. `is_run_active` reports whether a run is still active, as far as this
 /// process can know. Without `is_whole`, it skips Kubernetes nodes and the objects that the account may not list.

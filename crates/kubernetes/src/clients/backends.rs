@@ -33,10 +33,10 @@ use crate::nodes::member::Member;
 use crate::objects::namespace::NamespaceId;
 use crate::objects::pod::PodState;
 use firedrill_core::condition::Power;
+use firedrill_platform::{ClientNotice, TargetError};
 use firedrill_record::inventory::{
     AddressBook, Backend, Endpoints, Inventory, Location, Node, NodeId,
 };
-use firedrill_target::{ClientNotice, TargetError};
 
 /// Keeps the clients' address book up to date.
 #[derive(Debug)]

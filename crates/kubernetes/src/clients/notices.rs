@@ -3,7 +3,7 @@
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
-use firedrill_target::ClientNotice;
+use firedrill_platform::ClientNotice;
 
 /// Keeps the notices until the drill reads them.
 #[derive(Debug)]

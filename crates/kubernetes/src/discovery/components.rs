@@ -12,9 +12,9 @@ use crate::discovery::operators::Operators;
 use crate::error::{Lookup, SetupError};
 use crate::objects::namespace::NamespaceId;
 use crate::objects::selection::{PodSelector, workload};
-use firedrill_scenario::draft::{Component, Operator};
-use firedrill_target::Refused;
-use firedrill_target::restore_kubernetes::Kind;
+use firedrill_platform::Refused;
+use firedrill_platform::restore_kubernetes::Kind;
+use firedrill_starter::draft::{Component, Operator};
 
 /// The values of a label such as `role` that operators give a leader, and those for its followers.
 const LEADER_ROLES: [&str; 3] = ["primary", "master", "leader"];

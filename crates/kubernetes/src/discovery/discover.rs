@@ -19,8 +19,8 @@ use crate::objects::selection::{
 };
 use crate::objects::{Controller, ControllerSpec, Node, Pod};
 use crate::permissions;
+use firedrill_platform::restore_kubernetes::Kind;
 use firedrill_record::inventory::NodeId;
-use firedrill_target::restore_kubernetes::Kind;
 
 /// The maximum number of objects in one response.
 const PAGE_SIZE: u32 = 500;

@@ -20,7 +20,7 @@ use crate::objects::pod::is_terminating;
 use crate::objects::rbac::{Account, Binding, Role};
 use crate::objects::selection::workload;
 use crate::permissions::Permission;
-use firedrill_target::restore_kubernetes::Kind;
+use firedrill_platform::restore_kubernetes::Kind;
 
 const RBAC_GROUP: &str = "rbac.authorization.k8s.io";
 const RBAC_VERSION: &str = "rbac.authorization.k8s.io/v1";

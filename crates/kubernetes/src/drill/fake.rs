@@ -157,7 +157,7 @@ fn target_of(
         options,
         members: nodes.iter().map(member).collect(),
         added_pods: Default::default(),
-        agents: firedrill_target::agents::Agents::new().unwrap().0,
+        agents: firedrill_platform::agents::Agents::new().unwrap().0,
         notices: mpsc::unbounded_channel().0,
         machine_zones: Default::default(),
         label_selector: String::new(),

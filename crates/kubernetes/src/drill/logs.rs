@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::drill::running_target::RunningTarget;
 use crate::error::describe_error;
-use firedrill_target::node_log::{self, LINES, NodeLog, READ_TIMEOUT};
+use firedrill_platform::node_log::{self, LINES, NodeLog, READ_TIMEOUT};
 
 /// Saves the logs since the start of the drill.
 pub(crate) async fn save(target: &RunningTarget) {

@@ -10,10 +10,10 @@ use crate::nodes::context::Context;
 use crate::nodes::member::Member;
 use crate::objects::pod::PodState;
 use crate::objects::selection::{Origin, renames_pods};
+use firedrill_platform::restore_kubernetes::Kind;
 use firedrill_scenario::plan::neighbours::{Placement, Placements};
-use firedrill_target::restore_kubernetes::Kind;
 
-/// See [`firedrill_target::Orchestrator::placements`].
+/// See [`firedrill_platform::Orchestrator::placements`].
 pub(crate) async fn read(context: &Context, called: Option<&BTreeSet<SocketAddr>>) -> Placements {
     let Context { cluster, options, machine_zones, .. } = context;
     let used = match called {

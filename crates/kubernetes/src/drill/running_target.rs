@@ -24,9 +24,9 @@ use crate::nodes::pod_counts::PodCounts;
 use crate::relays::RelayKeeper;
 use firedrill_core::condition::{Condition, Life, Power};
 use firedrill_core::wait;
+use firedrill_platform::{ClientNotice, TargetError};
 use firedrill_record::history::cluster::ClusterFact;
 use firedrill_record::inventory::{AddressBook, NodeId};
-use firedrill_target::{ClientNotice, TargetError};
 
 /// The state of a target while its nodes are up.
 #[derive(Debug)]

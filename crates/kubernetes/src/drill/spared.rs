@@ -26,10 +26,10 @@ use crate::objects::selection::{PodSelection, workload};
 use crate::objects::{EndpointSlice, Pod, Service};
 use crate::permissions::Permission;
 use firedrill_core::condition::Power;
+use firedrill_platform::ZoneLoss;
+use firedrill_platform::restore_kubernetes::Kind;
 use firedrill_record::history::spared::Spared;
 use firedrill_record::inventory::NodeId;
-use firedrill_target::ZoneLoss;
-use firedrill_target::restore_kubernetes::Kind;
 
 /// How long the search may delay a fault.
 const TIMEOUT: Duration = Duration::from_secs(10);

@@ -38,6 +38,11 @@ use firedrill_agent::control::{Agent, cannot_shape, missing_feature};
 use firedrill_agent::disks::protocol::TracedCalls;
 use firedrill_core::condition::{Condition, Life};
 use firedrill_core::event::Event;
+use firedrill_platform::agents::Agents;
+use firedrill_platform::handle::Handle;
+use firedrill_platform::versions::{RolloutError, RunningVersion};
+use firedrill_platform::{ClientNotice, NodeCommand, Notice, Proof, Target, TargetError, managed};
+use firedrill_platform::{Containers, Network, Orchestrator, Versions, ZoneLoss};
 use firedrill_record::history::cluster::ClusterFact;
 use firedrill_record::history::mildness::Mildness;
 use firedrill_record::history::scaling::GroupSize;
@@ -45,11 +50,6 @@ use firedrill_record::history::spared::Spared;
 use firedrill_record::history::traffic::Reading;
 use firedrill_record::inventory::{AddressBook, Inventory, NodeId};
 use firedrill_scenario::plan::neighbours::Placements;
-use firedrill_target::agents::Agents;
-use firedrill_target::handle::Handle;
-use firedrill_target::versions::{RolloutError, RunningVersion};
-use firedrill_target::{ClientNotice, NodeCommand, Notice, Proof, Target, TargetError, managed};
-use firedrill_target::{Containers, Network, Orchestrator, Versions, ZoneLoss};
 
 /// How long the cluster may take to report that agents have exited, in addition to the lease of an agent that the
 /// runner never connected to. A shorter time would cause false warnings about leftover agents when a kubelet is busy.
@@ -385,7 +385,7 @@ impl Target for Kubernetes {
         &'a self,
         node: &'a NodeId,
         condition: &'a Condition,
-    ) -> BoxFuture<'a, Vec<firedrill_target::Restore>> {
+    ) -> BoxFuture<'a, Vec<firedrill_platform::Restore>> {
         async move {
             // `apply` reports this error.
             let Ok(target) = self.handle.up() else { return vec![] };

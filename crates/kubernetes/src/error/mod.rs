@@ -19,7 +19,7 @@ use std::time::Duration;
 use kube::runtime::watcher;
 
 use self::timeout::{REQUEST_TIMEOUT, is_timeout};
-use firedrill_target::api;
+use firedrill_platform::api;
 
 pub use change::RestoreError;
 pub(crate) use change::{ChangeError, MarkError, Subject};

@@ -13,9 +13,9 @@ use crate::objects::container_status::StatusReason;
 use crate::objects::selection::PodSelector;
 use crate::permissions::Permission;
 use firedrill_core::runtime::StartError;
+use firedrill_platform::restore_kubernetes::Kind;
+use firedrill_platform::{Refused, TargetError, api};
 use firedrill_record::inventory::NodeId;
-use firedrill_target::restore_kubernetes::Kind;
-use firedrill_target::{Refused, TargetError, api};
 
 /// The faults that need no agent, and therefore work in every namespace. `kill` works better with one.
 pub(crate) const AGENTLESS_FAULTS: [&str; 15] = [

@@ -15,8 +15,8 @@ use crate::objects::pod::{PodState, has_ended};
 use firedrill_agent::control::judge::Measurement;
 use firedrill_core::condition::{Condition, Links};
 use firedrill_core::runtime;
+use firedrill_platform::TargetError;
 use firedrill_record::inventory::NodeId;
-use firedrill_target::TargetError;
 
 #[derive(Debug, Clone)]
 pub(crate) struct AddedPodFaults {

@@ -32,7 +32,7 @@ use crate::objects::namespace::ControllerId;
 use crate::objects::pod::PodState;
 use firedrill_agent::control::judge::{Measurement, confirmed, refuted};
 use firedrill_core::condition::{Closed, Condition, Controller, Life, Machine, Power};
-use firedrill_target::{self as target, TargetError};
+use firedrill_platform::{self as target, TargetError};
 
 /// How long an evicting taint may take to remove a pod before the proof reports that the pod stays.
 const TAINT_EVICTION_TIMEOUT: Duration = Duration::from_secs(10);

@@ -12,7 +12,7 @@ use crate::nodes::context::Context;
 use crate::nodes::member::{Member, NodeState};
 use crate::objects::namespace::ControllerId;
 use firedrill_core::condition::{Condition, Life};
-use firedrill_target::TargetError;
+use firedrill_platform::TargetError;
 
 /// The fenced controllers, each with its earlier number of replicas.
 #[derive(Debug, Default)]

@@ -15,10 +15,10 @@ use firedrill_agent::mysql;
 use firedrill_agent::node_process::protocol::Order;
 use firedrill_core::condition::Life;
 use firedrill_core::wait;
+use firedrill_platform::Exit;
+use firedrill_platform::managed::ready_within;
+use firedrill_platform::{Notice, TargetError};
 use firedrill_record::history::NodeEventKind;
-use firedrill_target::Exit;
-use firedrill_target::managed::ready_within;
-use firedrill_target::{Notice, TargetError};
 
 /// Pause between attempts to connect to a port.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -98,7 +98,7 @@ impl Member {
             .map_err(|error| self.failed(error))
     }
 
-    /// See [`firedrill_target::Orchestrator::await_crash_loop`]. Returns the pod if it still crashes at the deadline.
+    /// See [`firedrill_platform::Orchestrator::await_crash_loop`]. Returns the pod if it still crashes at the deadline.
     pub async fn await_crash_loop(&self, deadline: Instant) -> Option<PodState> {
         let mut current = self.current.subscribe();
         loop {

@@ -10,8 +10,8 @@ use crate::nodes::context::Context;
 use crate::nodes::member::{Member, NodeState};
 use firedrill_agent::control::Wiring;
 use firedrill_core::condition::{Links, Peer};
+use firedrill_platform::TargetError;
 use firedrill_record::inventory::NodeId;
-use firedrill_target::TargetError;
 
 #[derive(Debug)]
 pub(crate) struct PodNetwork {

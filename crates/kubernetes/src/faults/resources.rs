@@ -11,7 +11,7 @@ use crate::nodes::context::Context;
 use crate::nodes::member::{Member, NodeState, SETTLE_TIMEOUT};
 use firedrill_agent::control::judge::{Measurement, refuted};
 use firedrill_agent::node_process::Limits;
-use firedrill_target::TargetError;
+use firedrill_platform::TargetError;
 
 impl Member {
     /// Injects the requested faults. Idempotent. Does nothing for a node without a running process.

@@ -28,8 +28,8 @@ use firedrill_agent::control::judge::{Measurement, confirmed, ms, refuted};
 use firedrill_agent::control::{ClusterPaths, Topology};
 use firedrill_agent::network::protocol::{Connect, Done, Order};
 use firedrill_core::condition::{Delivery, Peer};
+use firedrill_platform::ClientNotice;
 use firedrill_record::inventory::NodeId;
-use firedrill_target::ClientNotice;
 
 /// The permission to find out whether Services hide their callers.
 pub fn permission() -> Permission {

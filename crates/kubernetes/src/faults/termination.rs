@@ -27,7 +27,7 @@ use firedrill_agent::mysql;
 use firedrill_agent::network::protocol as network;
 use firedrill_agent::node_process::protocol::Order;
 use firedrill_core::condition::Life;
-use firedrill_target::TargetError;
+use firedrill_platform::TargetError;
 
 /// What happens to a process that no agent can kill.
 pub(crate) const SIGTERM_FIRST: &str = "asked to end first (SIGTERM, and SIGKILL up to 2 s later)";
@@ -134,7 +134,7 @@ impl Member {
         self.prepare_sidecar_kill(context, &mut state).await;
     }
 
-    /// See [`firedrill_target::Network::set_silent`]. The replacement of a killed pod does not fall silent.
+    /// See [`firedrill_platform::Network::set_silent`]. The replacement of a killed pod does not fall silent.
     pub async fn set_silent(
         &self,
         context: &Context,

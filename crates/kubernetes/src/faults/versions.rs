@@ -30,10 +30,10 @@ use crate::objects::namespace::ControllerId;
 use crate::objects::pod::{Container, IMAGE_PULL_FAILURES, PodState, has_ended};
 use firedrill_core::condition::measurement::{Measurement, confirmed, refuted};
 use firedrill_core::condition::{Condition, Controller, Release, Version};
+use firedrill_platform::TargetError;
+use firedrill_platform::node_log::NOT_QUOTED;
+use firedrill_platform::versions::{RolloutError, RunningVersion, short_digest, without_secrets};
 use firedrill_record::inventory::NodeId;
-use firedrill_target::TargetError;
-use firedrill_target::node_log::NOT_QUOTED;
-use firedrill_target::versions::{RolloutError, RunningVersion, short_digest, without_secrets};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The number of lines from the end of a log that a failure shows.

@@ -12,7 +12,7 @@ use crate::agents::pod_resources::PodResources;
 use crate::api::cluster::{self, Cluster, Which};
 use crate::error::{ApiError, JobError, JobStartError, ManifestError};
 use firedrill_agent::control::RUN_LABEL;
-use firedrill_target::Refused;
+use firedrill_platform::Refused;
 
 /// The cluster ends a reader after this time, in case firedrill dies.
 const READER_LIMIT: Duration = Duration::from_secs(30 * 60);

@@ -9,7 +9,7 @@ use super::{Job, not_created};
 use crate::error::{JobStartError, ManifestError};
 use crate::objects::pod::{JOB_LABEL, read_state};
 use firedrill_agent::control::RUN_LABEL;
-use firedrill_target::Refused;
+use firedrill_platform::Refused;
 
 /// How many generators a drill has, and where they run.
 #[derive(Debug, Clone)]

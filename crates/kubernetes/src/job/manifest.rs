@@ -15,7 +15,7 @@ use firedrill_core::condition::{Taint, TaintEffect};
 use firedrill_core::secret::Secret;
 
 /// The path of the scenario file in a drill's pod.
-pub const SCENARIO_PATH: &str = firedrill_target::provider::SCENARIO_IN_JOB;
+pub const SCENARIO_PATH: &str = firedrill_platform::provider::SCENARIO_IN_JOB;
 /// The path of the configuration file in a drill's pod.
 pub const CONFIG_PATH: &str = "/scenario/firedrill.yaml";
 /// The variable with the name of the Job, in the pod of a CronJob. The name ends with the scheduled time.

@@ -33,7 +33,7 @@ use crate::error::{ApiError, ExecError, JobError, JobStartError, ManifestError, 
 use crate::objects::pod::{IMAGE_PULL_FAILURES, JOB_LABEL};
 use crate::objects::{ContainerState, Pod};
 use crate::permissions::{Permission, roles};
-use firedrill_target::Refused;
+use firedrill_platform::Refused;
 
 /// How long the cluster may take to create a pod, or to report why it cannot.
 const POD_CREATION_TIMEOUT: Duration = Duration::from_secs(30);

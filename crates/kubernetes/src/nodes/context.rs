@@ -20,9 +20,9 @@ use crate::objects::pod_identity::label;
 use firedrill_agent::control::{NetworkNode, Topology};
 use firedrill_agent::network::probe::Prober;
 use firedrill_core::runtime;
+use firedrill_platform::agents::Agents;
+use firedrill_platform::{Notice, TargetError};
 use firedrill_record::inventory::NodeId;
-use firedrill_target::agents::Agents;
-use firedrill_target::{Notice, TargetError};
 
 /// Invariant: no task holds the lock of one member's state while it waits for the lock of another.
 #[derive(Debug)]
@@ -58,7 +58,7 @@ pub(crate) struct Silence {
 
 impl Context {
     pub fn member(&self, id: &NodeId) -> Result<&Member, TargetError> {
-        firedrill_target::node(&self.members, id)
+        firedrill_platform::node(&self.members, id)
     }
 
     /// The cluster, in the namespace of a node.

@@ -10,7 +10,7 @@ use crate::error::{ExecError, NodeError};
 use crate::objects::Pod;
 use crate::objects::pod::PodState;
 use firedrill_agent::command::{Output, OutputSink, TAIL_BYTES, quote};
-use firedrill_target::{NodeCommand, feed_input};
+use firedrill_platform::{NodeCommand, feed_input};
 
 /// Fails unless the command exits with 0 in time. The API cannot end it, so it may outlast its limit.
 pub(crate) async fn execute(

@@ -10,9 +10,9 @@ use crate::nodes::pod_counts::{CountedPod, PodCounts};
 use crate::objects::Workload;
 use crate::objects::namespace::NamespaceId;
 use firedrill_core::runtime;
+use firedrill_platform::{Notice, TargetError};
 use firedrill_record::history::NodeEventKind;
 use firedrill_record::history::scaling::{ALL_NODES, GroupSize, Obstacle};
-use firedrill_target::{Notice, TargetError};
 
 /// Sends the notices of a node. It was scaled away if its pod was deleted, and the controller wants no more pods
 /// than it had left then.

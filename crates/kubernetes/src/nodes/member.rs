@@ -22,11 +22,11 @@ use crate::objects::pod::PodState;
 use crate::objects::selection::Origin;
 use firedrill_agent::control::{self, ProcessAgent};
 use firedrill_core::condition::{Controller, Life, Links, Machine, Power};
+use firedrill_platform::TargetError;
+use firedrill_platform::agents::{NodeAgents, ProcessSlot};
 use firedrill_record::history::cluster::ClusterFact;
 use firedrill_record::inventory::NodeId;
 use firedrill_record::quantity::Cpus;
-use firedrill_target::TargetError;
-use firedrill_target::agents::{NodeAgents, ProcessSlot};
 
 /// How long the cluster may take to complete an accepted request, in addition to the pod's grace period.
 pub(crate) const SETTLE_TIMEOUT: Duration = Duration::from_secs(10);

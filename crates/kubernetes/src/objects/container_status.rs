@@ -3,8 +3,8 @@
 use std::fmt;
 
 use crate::objects::ContainerState;
-use firedrill_target::Exit;
-use firedrill_target::restore_kubernetes::DOWN_SUFFIX;
+use firedrill_platform::Exit;
+use firedrill_platform::restore_kubernetes::DOWN_SUFFIX;
 
 /// The reason for a container's status. It is displayed as the rest of a sentence about the container.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

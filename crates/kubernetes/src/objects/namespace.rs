@@ -4,7 +4,7 @@ use std::fmt;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use firedrill_target::restore_kubernetes::Kind;
+use firedrill_platform::restore_kubernetes::Kind;
 
 /// A namespace of the drill's cluster. Names of objects are unique only within one namespace.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]

@@ -11,7 +11,7 @@ use crate::objects::pod_limits::ContainerLimits;
 use crate::objects::pod_loss::LossSettings;
 use crate::objects::pod_version::PodVersion;
 use crate::objects::{ContainerState, ContainerStatus, EphemeralContainer, Pod};
-use firedrill_target::Exit;
+use firedrill_platform::Exit;
 
 /// The API's default grace period, for a pod that does not set one.
 pub(crate) const DEFAULT_GRACE_PERIOD: Duration = Duration::from_secs(30);

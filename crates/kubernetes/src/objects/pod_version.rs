@@ -1,8 +1,8 @@
 //! The image and the settings with which a pod runs. Pure.
 
 use crate::objects::Pod;
-use firedrill_target::restore_kubernetes::DOWN_SUFFIX;
-use firedrill_target::versions::fingerprint;
+use firedrill_platform::restore_kubernetes::DOWN_SUFFIX;
+use firedrill_platform::versions::fingerprint;
 
 /// The annotation of a template and its pods that names the run whose deploy they have.
 pub(crate) const DEPLOYED_BY: &str = "firedrill.deployed-by";

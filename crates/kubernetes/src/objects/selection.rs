@@ -9,7 +9,7 @@ use crate::objects::labels;
 use crate::objects::namespace::{ControllerId, NamespaceId};
 use crate::objects::pod::{self, PodState};
 use crate::objects::pod_identity::{deployment, is_firedrill_pod, runner_pod_name};
-use firedrill_target::restore_kubernetes::Kind;
+use firedrill_platform::restore_kubernetes::Kind;
 
 /// Selects the pods that are the nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -14,7 +14,7 @@ use crate::objects::selection::PodSelector;
 use crate::{closes_zone, deletes_pod, needs_agent, prefers_agent};
 use firedrill_agent::control::is_shaped;
 use firedrill_core::condition::{Condition, Life};
-use firedrill_target::restore_kubernetes::Kind;
+use firedrill_platform::restore_kubernetes::Kind;
 
 /// The maximum number of pods that a role lists by name.
 const MAX_RESOURCE_NAMES: usize = 50;

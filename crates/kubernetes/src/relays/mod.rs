@@ -34,8 +34,8 @@ use crate::nodes::context::Context;
 use crate::nodes::member::Member;
 use crate::objects::pod::PodState;
 use crate::permissions::Permission;
+use firedrill_platform::ClientNotice;
 use firedrill_record::inventory::NodeId;
-use firedrill_target::ClientNotice;
 
 /// The pause between two pings of a relay.
 const PING_INTERVAL: Duration = Duration::from_millis(50);

@@ -7,10 +7,10 @@ use std::time::Duration;
 use super::{DriverOptions, make_driver, tls_config};
 use crate::drill::groups::{Group, GroupClient, LeaderQuery};
 use firedrill_judge::{Scope, Spec};
+use firedrill_platform::provider::Prepared;
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::ClientFamily;
 use firedrill_scenario::{self as scenario, ClientSpec, Scenario};
-use firedrill_target::provider::Prepared;
 use firedrill_workload::Model;
 
 /// The time limit of an operation of a group's client.

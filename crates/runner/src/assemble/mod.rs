@@ -28,12 +28,12 @@ use crate::error::Error;
 use firedrill_consistency::streaming::Streaming;
 use firedrill_http::tls::Tls;
 use firedrill_judge::{RunCheck, Scope, Spec, spec};
+use firedrill_platform::provider::Prepared;
+use firedrill_platform::provider::RunPaths;
 use firedrill_record::history::protection::Place;
 use firedrill_record::history::{Call, Header, Outcome, Process, Time, WorkloadFacts};
 use firedrill_record::inventory::AddressBook;
 use firedrill_scenario::{self as scenario, ClientSpec, Scenario};
-use firedrill_target::provider::Prepared;
-use firedrill_target::provider::RunPaths;
 use firedrill_workload::client::access::WithAccess;
 #[cfg(feature = "etcd")]
 use firedrill_workload::client::etcd;

@@ -10,10 +10,10 @@ use crate::error::Cause;
 use firedrill_core::secret::scrub;
 use firedrill_http::{client as web, root_cause};
 use firedrill_judge::spec;
+use firedrill_platform::provider::Prepared;
 use firedrill_record::history::SampleValue;
 use firedrill_record::quantity::{Level, Span};
 use firedrill_scenario::{Preflight, PreflightWebhook};
-use firedrill_target::provider::Prepared;
 
 const TIMEOUT: Span = Span::secs(10);
 /// How much of an answer a message quotes, in characters.

@@ -14,13 +14,13 @@ use crate::error::{Cause, Error};
 use firedrill_agent::command::CommandEnv;
 use firedrill_judge::Spec;
 use firedrill_judge::spec::{self, When};
+use firedrill_platform::provider::{Prepared, RunPaths};
 use firedrill_probe::{Port, Probe, Program};
 use firedrill_probe::{page, prometheus};
 use firedrill_record::inventory::AddressBook;
 use firedrill_scenario::fault::At;
 use firedrill_scenario::plan::Plan;
 use firedrill_scenario::{NodeReference, OnNoData, ProbeSpec, Scenario};
-use firedrill_target::provider::{Prepared, RunPaths};
 
 /// The default time between two samples.
 const INTERVAL: Duration = Duration::from_secs(1);

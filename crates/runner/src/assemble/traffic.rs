@@ -12,10 +12,10 @@ use firedrill_core::secret::Secret;
 use firedrill_http::client::Access;
 use firedrill_judge::Spec;
 use firedrill_judge::normal::BackToNormalCheck;
+use firedrill_platform::provider::Prepared;
 use firedrill_record::history::traffic::RequiredGroups;
 use firedrill_record::history::{Call, Step};
 use firedrill_scenario::{ClientSpec, HttpClient, Scenario, split_url};
-use firedrill_target::provider::Prepared;
 
 /// How long the server at the `url` may take to answer the first request.
 const TIMEOUT: Duration = Duration::from_secs(2);

@@ -14,13 +14,13 @@ use crate::control::{Demand, Injection};
 use crate::error::Rejection;
 use firedrill_core::condition::Condition;
 use firedrill_core::event::EventKind;
+use firedrill_platform::provider::Prepared;
+use firedrill_platform::{Target, TargetError};
 use firedrill_record::history::Time;
 use firedrill_record::history::action::ActionKind;
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::fault::{Runbook, Spec};
 use firedrill_scenario::plan::{self, Plan, PlanError, PlannedFault, Unplanned};
-use firedrill_target::provider::Prepared;
-use firedrill_target::{Target, TargetError};
 
 fn plan_fault(
     prepared: &Prepared,

@@ -20,13 +20,13 @@ use firedrill_agent::calls::Report;
 use firedrill_core::condition::{CallAction, Condition, Watch};
 use firedrill_core::event::EventKind;
 use firedrill_judge::calls::CallsCheck;
+use firedrill_platform::Network;
 use firedrill_record::history::Time;
 use firedrill_record::history::calls::{
     Acceptance, CallFact, CallObservation, DependencyCall, Value,
 };
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::{Scenario, TargetKind};
-use firedrill_target::Network;
 
 /// The interval between two readings. A node that dies with its agent loses at most the calls of this time.
 const PERIOD: Duration = Duration::from_millis(100);

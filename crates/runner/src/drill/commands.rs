@@ -14,13 +14,13 @@ use crate::error::{Abort, GroupError};
 use firedrill_agent::command::CommandEnv;
 use firedrill_core::event::EventKind;
 use firedrill_core::wait;
+use firedrill_platform::Target;
 use firedrill_record::history::run::Stage;
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::fault::{
     At, CommandStep, Effect, Leaders, Nodes, RunnableCommand, SeededRng, Selector,
 };
 use firedrill_scenario::{Scenario, Variable, placeholders_in, replace_placeholders};
-use firedrill_target::Target;
 
 /// The pause before another attempt in a runbook, where it adds to the outage.
 const RUNBOOK_PAUSE: Duration = Duration::from_millis(250);

@@ -4,9 +4,9 @@ use std::future::pending;
 
 use super::context::Context;
 use crate::error::Abort;
+use firedrill_platform::Target;
 use firedrill_record::history::calls::{CallFact, DecryptionError};
 use firedrill_record::inventory::NodeId;
-use firedrill_target::Target;
 
 /// Keeps the first fact that reports such a call.
 pub(super) fn note(context: &Context, node: &NodeId, fact: &CallFact) {

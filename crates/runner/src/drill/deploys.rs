@@ -22,13 +22,13 @@ use super::traffic::TrafficRecorder;
 use crate::error::Abort;
 use firedrill_core::condition::Version;
 use firedrill_core::event::EventKind;
+use firedrill_platform::versions::{RolloutError, RunningVersion};
+use firedrill_platform::{Orchestrator, Target};
 use firedrill_record::history::deploys::{DeployFact, DeployStep};
 use firedrill_record::history::run::Stage;
 use firedrill_record::history::{Change, Evidence, Time};
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::fault::{Deploy, Effect};
-use firedrill_target::versions::{RolloutError, RunningVersion};
-use firedrill_target::{Orchestrator, Target};
 
 /// How often the nodes are examined during a pause or a controller's rollout.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);

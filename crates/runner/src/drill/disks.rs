@@ -20,12 +20,12 @@ use firedrill_agent::disks::protocol::{DamageOrder, Done, Hold, Order, TracedCal
 use firedrill_agent::plaintext::Marks;
 use firedrill_core::condition::{Condition, Drive, Life};
 use firedrill_core::event::EventKind;
+use firedrill_platform::Target;
+use firedrill_platform::disks::Disks;
 use firedrill_record::history::disks::{DiskFact, DiskObservation};
 use firedrill_record::history::{Change, Evidence, Time, WorkloadFacts};
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::fault::{Damage, Effect, SeededRng, Spec};
-use firedrill_target::Target;
-use firedrill_target::disks::Disks;
 
 /// How often a cut is tried if the kernel writes during the copies, and how many of these tries require that nothing
 /// has reached the disks since before the last write.

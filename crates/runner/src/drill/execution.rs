@@ -9,10 +9,10 @@ use tokio_util::sync::CancellationToken;
 use crate::error::GroupError;
 use firedrill_agent::command::{self, CommandEnv, CommandError, Output};
 use firedrill_core::wait;
+use firedrill_platform::{NodeCommand, Target, TargetError};
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::Scenario;
 use firedrill_scenario::fault::RunnableCommand;
-use firedrill_target::{NodeCommand, Target, TargetError};
 
 /// The usual pause before another attempt.
 pub(super) const PAUSE: Duration = Duration::from_secs(1);

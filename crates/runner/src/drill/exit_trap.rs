@@ -13,9 +13,9 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::error::GroupError;
 use firedrill_agent::command::OutputSink;
 use firedrill_core::runtime;
+use firedrill_platform::{NodeCommand, Target};
 use firedrill_record::inventory::NodeId;
 use firedrill_record::shell::shell_quote;
-use firedrill_target::{NodeCommand, Target};
 
 /// How long the shell may take to start, and to end.
 const SHELL_LIMIT: Duration = Duration::from_secs(15);

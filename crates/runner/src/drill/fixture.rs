@@ -20,15 +20,15 @@ use firedrill_agent::folders::Examined;
 use firedrill_agent::plaintext::{Marks, Scan};
 use firedrill_core::condition::{Condition, Life};
 use firedrill_core::event::{Event, EventKind};
+use firedrill_platform::disks::Disks;
+use firedrill_platform::versions::{RolloutError, RunningVersion};
+use firedrill_platform::{
+    ClientNotice, Network, Notice, Orchestrator, Proof, Storage, Target, TargetError, Versions,
+};
 use firedrill_record::history::traffic::Reading;
 use firedrill_record::inventory::{AddressBook, Inventory, Node, NodeId};
 use firedrill_scenario::Variable;
 use firedrill_scenario::fault::Effect;
-use firedrill_target::disks::Disks;
-use firedrill_target::versions::{RolloutError, RunningVersion};
-use firedrill_target::{
-    ClientNotice, Network, Notice, Orchestrator, Proof, Storage, Target, TargetError, Versions,
-};
 use firedrill_workload::client::none::NoClients;
 
 /// The surroundings of a part, with the nodes `a`, `b` and `c`.

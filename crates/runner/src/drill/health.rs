@@ -3,7 +3,7 @@
 use super::context::Context;
 use crate::error::Abort;
 use crate::watchdog::Watchdog;
-use firedrill_target::Target;
+use firedrill_platform::Target;
 use firedrill_workload::remote::Generators;
 
 #[derive(Clone, Copy)]

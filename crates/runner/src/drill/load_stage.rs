@@ -42,12 +42,12 @@ use super::{Options, Safety};
 use crate::control::Commands;
 use crate::error::Abort;
 use firedrill_core::event::EventKind;
+use firedrill_platform::Target;
 use firedrill_record::history::geography::GeographyFact;
 use firedrill_record::history::run::Stage;
 use firedrill_record::history::{LoadSpan, Time};
 use firedrill_record::inventory::Inventory;
 use firedrill_scenario::{Ready, Scenario};
-use firedrill_target::Target;
 use firedrill_workload::Sink;
 use firedrill_workload::engine::Summary;
 

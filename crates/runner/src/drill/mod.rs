@@ -92,13 +92,13 @@ use crate::exchanges::Exchanges;
 use crate::journal::Journal;
 use crate::providers::Providers;
 use crate::watchdog::Watchdog;
+use firedrill_platform::Target;
+use firedrill_platform::provider::Prepared;
 use firedrill_record::history::file::HistoryError;
 use firedrill_record::history::{End, Header};
 use firedrill_record::inventory::AddressBook;
 use firedrill_record::quantity::Ratio;
 use firedrill_scenario::plan::Plan;
-use firedrill_target::Target;
-use firedrill_target::provider::Prepared;
 use firedrill_workload::client::{ClientError, Driver};
 use stages::Drill;
 
@@ -223,7 +223,7 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     use super::*;
-    use firedrill_target::restore_kubernetes::{Restore, What, Which};
+    use firedrill_platform::restore_kubernetes::{Restore, What, Which};
 
     #[test]
     fn watchdog_retries_unavailable_clusters() {
@@ -235,7 +235,7 @@ mod tests {
         let what = What::Machine("n1".into());
         let journal = Journal::create(folder.path(), "r").unwrap();
         let restore = Restore { cluster, run: "r".into(), runner: 0, what };
-        journal.before(firedrill_target::Restore::from(restore).into()).unwrap();
+        journal.before(firedrill_platform::Restore::from(restore).into()).unwrap();
         // If another test forks at this moment, the script is temporarily busy (ETXTBSY).
         let start = || Watchdog::start(&path("watchdog"), folder.path(), Duration::from_secs(9));
         let watchdog = std::iter::repeat_with(start).take(10_000).find_map(Result::ok);

@@ -9,10 +9,10 @@ use super::context::Context;
 use firedrill_core::condition::Life;
 use firedrill_core::event::EventKind;
 use firedrill_core::runtime;
+use firedrill_platform::{ClientNotice, Exit, Notice, SiteEvent, Target};
 use firedrill_record::history::deploys::{DeployFact, DeployStep};
 use firedrill_record::history::{DelaySource, NodeEvent, NodeEventKind, Time};
 use firedrill_record::inventory::NodeId;
-use firedrill_target::{ClientNotice, Exit, Notice, SiteEvent, Target};
 
 /// The state of the nodes that the faults share with the watch of their processes.
 #[derive(Default)]

@@ -8,14 +8,14 @@ use super::reconcile::Reconciler;
 use super::traffic::TrafficRecorder;
 use firedrill_core::condition::Condition;
 use firedrill_core::event::EventKind;
+use firedrill_platform::Orchestrator;
+use firedrill_platform::provider::Prepared;
 use firedrill_record::history::cluster::{ClusterFact, ClusterObservation};
 use firedrill_record::history::{Fact, FaultMark, FaultSpan};
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::fault::Effect;
 use firedrill_scenario::plan::PlannedFault;
 use firedrill_scenario::plan::neighbours::{add_neighbours, affects_neighbours};
-use firedrill_target::Orchestrator;
-use firedrill_target::provider::Prepared;
 
 pub(super) struct Pods<'a> {
     pub context: &'a Context,

@@ -7,9 +7,9 @@ use tokio::time::sleep;
 use super::traffic::{Options, Url};
 use crate::error::Abort;
 use firedrill_agent::sockets;
+use firedrill_platform::Network;
 use firedrill_record::history::traffic::Reading;
 use firedrill_record::history::{Outcome, Process, Reply};
-use firedrill_target::Network;
 use firedrill_workload::client::Driver;
 
 /// How often the first request may miss the nodes, and the pause before the next one.

@@ -33,10 +33,10 @@ use crate::journal::{Journal, Undo};
 use firedrill_agent::command::{self, CommandEnv};
 use firedrill_agent::disks::protocol::Order;
 use firedrill_core::condition::{Condition, UserCommand};
+use firedrill_platform::{Proof, Restore, Target, TargetError};
 use firedrill_record::history::{Change, Evidence};
 use firedrill_record::inventory::{Inventory, NodeId};
 use firedrill_scenario::fault::Effect;
-use firedrill_target::{Proof, Restore, Target, TargetError};
 use firedrill_workload::Clock;
 
 /// How often to measure, if other changes interfere with the measurement.

@@ -6,10 +6,10 @@ use super::context::Context;
 use super::nodes::NodeStates;
 use super::timeline::Timeline;
 use firedrill_core::event::EventKind;
+use firedrill_platform::Target;
 use firedrill_record::history::action::ActionKind;
 use firedrill_record::history::{Fact, FaultMark, FaultSpan, NodeEventKind, Time};
 use firedrill_record::inventory::NodeId;
-use firedrill_target::Target;
 
 pub(super) struct Repairs<'a> {
     context: &'a Context,

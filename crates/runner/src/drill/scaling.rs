@@ -10,9 +10,9 @@ use tokio_util::sync::CancellationToken;
 use super::context::Context;
 use firedrill_core::event::EventKind;
 use firedrill_judge::scaling::{Demand, ScalingCheck};
+use firedrill_platform::Containers;
 use firedrill_record::history::scaling::SizeSample;
 use firedrill_record::history::{FaultSpan, RateCurve, Time};
-use firedrill_target::Containers;
 
 /// The pause between two counts.
 const PERIOD: Duration = Duration::from_millis(500);

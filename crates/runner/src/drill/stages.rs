@@ -47,6 +47,7 @@ use crate::events::{Bus, Subscriber};
 use crate::record::Recorder;
 use firedrill_core::event::{EventKind, Start};
 use firedrill_core::wait;
+use firedrill_platform::Target;
 use firedrill_record::history::file::HistoryError;
 use firedrill_record::history::geography::GeographyFact;
 use firedrill_record::history::run::Stage;
@@ -54,7 +55,6 @@ use firedrill_record::history::{End, Time};
 use firedrill_record::inventory::Inventory;
 use firedrill_scenario::Scenario;
 use firedrill_scenario::ZoneLink;
-use firedrill_target::Target;
 use firedrill_workload::Clock;
 use firedrill_workload::engine::Summary;
 

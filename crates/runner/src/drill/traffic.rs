@@ -14,6 +14,7 @@ use firedrill_core::condition::{Condition, Links, Peer, Port};
 use firedrill_core::event::EventKind;
 use firedrill_judge::normal::BackToNormalCheck;
 use firedrill_judge::traffic::{Share, unreached_warnings};
+use firedrill_platform::{Target, ZoneLoss};
 use firedrill_record::history::mildness::MildFault;
 use firedrill_record::history::traffic::{
     FaultScope, FaultedLink, Party, Reading, RequiredGroups, Traffic, TrafficObservation,
@@ -21,7 +22,6 @@ use firedrill_record::history::traffic::{
 };
 use firedrill_record::history::{Call, FaultSpan, RateCurve, Record, Time};
 use firedrill_record::inventory::{AddressBook, NodeId};
-use firedrill_target::{Target, ZoneLoss};
 
 /// The length of a sample.
 const PERIOD: Duration = Duration::from_secs(1);

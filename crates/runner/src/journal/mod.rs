@@ -27,8 +27,8 @@ pub use crate::error::JournalError;
 use crate::private_folder::PrivateFolder;
 use firedrill_agent::command;
 use firedrill_core::secret::{self, files, scrub};
-use firedrill_target::state_store::{Fenced, Scope};
-use firedrill_target::{PlatformChange, Restore};
+use firedrill_platform::state_store::{Fenced, Scope};
+use firedrill_platform::{PlatformChange, Restore};
 use origin::Origin;
 
 mod contents;

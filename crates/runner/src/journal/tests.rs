@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use super::*;
 use crate::Providers;
+use firedrill_platform::provider::{Inspection, Provider, Request};
+use firedrill_platform::{Refused, TargetError};
 use firedrill_scenario::TargetKind;
-use firedrill_target::provider::{Inspection, Provider, Request};
-use firedrill_target::{Refused, TargetError};
 
 fn touch(path: &Path) -> Undo {
     Undo::Command(vec!["touch".into(), path.display().to_string()])

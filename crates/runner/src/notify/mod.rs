@@ -21,12 +21,12 @@ use firedrill_core::event::{Event, EventKind, Start};
 use firedrill_core::runtime;
 use firedrill_core::secret::{Snapshot, scrub};
 use firedrill_judge::Code;
+use firedrill_platform::provider::Prepared;
 use firedrill_record::history::{FaultSpan, Time};
 use firedrill_report::notify::{About, Fault, Kind, Notice, Outbox, Publication};
 use firedrill_report::redaction::without_output;
 use firedrill_report::{Link, RunReport, Status, metrics, plural};
 use firedrill_scenario::Target;
-use firedrill_target::provider::Prepared;
 pub use not_started::not_started;
 pub use receiver_test::{Tested, test};
 

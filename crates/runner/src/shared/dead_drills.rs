@@ -15,8 +15,8 @@ use super::registration::RunEntries;
 use super::store::Store;
 use crate::journal::{self, REPLAY_LIMIT, Undo};
 use crate::providers::Providers;
+use firedrill_platform::state_store::{Scope, StoreError};
 use firedrill_report::plain;
-use firedrill_target::state_store::{Scope, StoreError};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long to wait for a watchdog, or for the renewal of a lock.

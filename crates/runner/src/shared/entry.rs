@@ -15,11 +15,11 @@ use crate::journal::{self, Contents, Runner, Undo};
 use crate::{operator, public_text};
 use firedrill_agent::process;
 use firedrill_core::secret::scrub;
+use firedrill_platform::PlatformChange;
+use firedrill_platform::restore_docker::{self, What as OfEngine};
+use firedrill_platform::restore_kubernetes::{self, What as OfCluster};
+use firedrill_platform::state_store::Scope;
 use firedrill_record::shorten;
-use firedrill_target::PlatformChange;
-use firedrill_target::restore_docker::{self, What as OfEngine};
-use firedrill_target::restore_kubernetes::{self, What as OfCluster};
-use firedrill_target::state_store::Scope;
 
 /// How many characters describe a change. All entries of a namespace share 256 KiB.
 const DESCRIPTION_MAX: usize = 1_000;
@@ -430,7 +430,7 @@ pub(super) fn format_time(second: i64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use firedrill_target::restore_kubernetes::{Kind, Which};
+    use firedrill_platform::restore_kubernetes::{Kind, Which};
 
     fn entry(expires_in: i64) -> DrillEntry {
         let pid = std::process::id();

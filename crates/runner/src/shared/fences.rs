@@ -14,7 +14,7 @@ use sha2::{Digest, Sha256};
 use super::entry::format_time;
 use super::store::{Store, json, limited};
 use crate::Providers;
-use firedrill_target::state_store::{Fenced, Scope};
+use firedrill_platform::state_store::{Fenced, Scope};
 
 /// The start of a record's ID. Because of the hyphen, no release takes it for the entry of a drill.
 const ID_PREFIX: &str = "fence-";

@@ -16,10 +16,10 @@ use super::store::Store;
 use crate::error::Refusal;
 use crate::providers::Providers;
 use firedrill_core::runtime::Runtime;
+use firedrill_platform::provider::Selection;
+use firedrill_platform::state_store::{Fenced, Scope, StoreError};
 use firedrill_report::plain;
 use firedrill_scenario::Scenario;
-use firedrill_target::provider::Selection;
-use firedrill_target::state_store::{Fenced, Scope, StoreError};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 

@@ -11,7 +11,7 @@ use rustix::fs::{Mode, OFlags};
 
 use crate::machine_folder::{FOLDER_VARIABLE, machine_folder};
 use firedrill_agent::open_files::with_reserve;
-use firedrill_target::state_store::{Scope, StateStore, StoreError, Stored};
+use firedrill_platform::state_store::{Scope, StateStore, StoreError, Stored};
 
 const HALT_FILE: &str = "halt.json";
 const ENTRY_PREFIX: &str = "drill-";

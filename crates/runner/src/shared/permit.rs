@@ -25,9 +25,9 @@ use crate::error::Refusal;
 use crate::journal::{self, origin::Origin};
 use crate::{Runner, operator, public_text};
 use firedrill_core::event::{Event, EventKind};
+use firedrill_platform::provider::Prepared;
+use firedrill_platform::state_store::{Scope, StoreError};
 use firedrill_record::inventory::NodeId;
-use firedrill_target::provider::Prepared;
-use firedrill_target::state_store::{Scope, StoreError};
 
 const POLL: Duration = Duration::from_secs(1);
 /// An entry lasts this much longer than the lease of its faults.

@@ -22,7 +22,7 @@ use crate::control::Stop;
 use crate::journal::{self, Mirror, Undo};
 use crate::providers::Providers;
 use firedrill_core::runtime::Runtime;
-use firedrill_target::state_store::{Fenced, Scope, StoreError};
+use firedrill_platform::state_store::{Fenced, Scope, StoreError};
 
 /// The entries' ID and their scopes, in the run's folder.
 const FILE: &str = "lock.json";

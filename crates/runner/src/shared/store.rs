@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::entry::{DrillEntry, State, format_time};
 use super::machine::MachineStore;
 use crate::{Providers, operator};
-use firedrill_target::state_store::{Scope, StateStore, StoreError, Stored};
+use firedrill_platform::state_store::{Scope, StateStore, StoreError, Stored};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// Protecting the switch may have to load an image.

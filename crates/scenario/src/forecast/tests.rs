@@ -1,7 +1,6 @@
 //! Tests of when each warning applies, and that the value it gives removes it.
 
 use super::*;
-use crate::starter;
 use crate::{Target, TargetKind, plan};
 
 const KILL: &str = "{at: 5s, for: 5s, inject: {kill: {nodes: one}}}";
@@ -85,19 +84,6 @@ fn recovery_needs_time_for_its_window() {
     assert_eq!(messages("50/s", &two("at: 10500ms"), check, "steady_state: {before: each}"), "");
     let message = messages("50/s", KILL, check, "duration: 10500ms");
     assert!(message.contains("until the end of the load"), "{message}");
-}
-
-#[test]
-fn starters_have_no_warning() {
-    for target in [TargetKind::Local, TargetKind::Docker, TargetKind::Kubernetes] {
-        // Only local nodes are known without a system.
-        let text = starter(target).scenario("system.yaml");
-        let (_, drill) = text.split_once("\nworkload:").unwrap();
-        let drill = drill.replace("client: http", "client: store");
-        let drill = drill.replace("model: requests", "model: register");
-        let text = format!("name: s\ntarget: {{local: {{}}}}\nworkload:{drill}");
-        assert_eq!(messages_of(&text), [""; 0]);
-    }
 }
 
 #[test]

@@ -24,7 +24,7 @@ fn seeds() -> impl Strategy<Value = String> {
     prop_oneof![
         Just(EXAMPLE.to_string()),
         Just(SMALL.to_string()),
-        Just(template().to_string()),
+        Just(include_str!("../../../starter/src/local.yaml").to_string()),
         Just(include_str!("../../../../scenarios/etcd-five.yaml").to_string()),
         Just(include_str!("../../../../scenarios/random-hour-in-small.yaml").to_string()),
     ]

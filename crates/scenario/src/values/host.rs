@@ -4,7 +4,7 @@ use crate::error::ValueError;
 
 /// Checks that the text is a valid host name (RFC 1123) or address. The host is only resolved when the fault is
 /// injected.
-pub(crate) fn validate_host(text: &str) -> Result<(), ValueError> {
+pub fn validate_host(text: &str) -> Result<(), ValueError> {
     let label = |label: &str| {
         let plain = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
         (1..=63).contains(&label.len()) && label.chars().all(plain)

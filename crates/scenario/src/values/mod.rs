@@ -8,7 +8,7 @@ pub(crate) mod bounds;
 pub(crate) mod braces;
 pub(crate) mod host;
 pub(crate) mod json;
-pub(crate) mod name;
+pub mod name;
 pub(crate) mod node_references;
 pub(crate) mod placeholders;
 pub(crate) mod status;

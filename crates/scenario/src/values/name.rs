@@ -1,10 +1,10 @@
 //! The names of scenarios, which may have the letters of any script.
 
 /// The maximum number of characters.
-pub(crate) const LENGTH_MAX: usize = 100;
+pub const LENGTH_MAX: usize = 100;
 
 /// Whether a name may have this character. Letters include the marks that combine with them.
-pub(crate) fn is_allowed(c: char) -> bool {
+pub fn is_allowed(c: char) -> bool {
     unicode_ident::is_xid_continue(c) || matches!(c, '-' | '.')
 }
 

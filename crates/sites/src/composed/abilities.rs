@@ -16,6 +16,11 @@ use firedrill_agent::folders::Examined;
 use firedrill_agent::plaintext::{Marks, Scan};
 use firedrill_core::event::{Event, EventKind};
 use firedrill_core::runtime;
+use firedrill_platform::versions::{RolloutError, RunningVersion};
+use firedrill_platform::{
+    ClientNotice, Containers, Network, NodeCommand, Orchestrator, Storage, Target, TargetError,
+    Versions, ZoneLoss,
+};
 use firedrill_record::history::FaultSpan;
 use firedrill_record::history::calls::CallFact;
 use firedrill_record::history::cluster::ClusterFact;
@@ -25,11 +30,6 @@ use firedrill_record::history::traffic::Reading;
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::Variable;
 use firedrill_scenario::plan::neighbours::Placements;
-use firedrill_target::versions::{RolloutError, RunningVersion};
-use firedrill_target::{
-    ClientNotice, Containers, Network, NodeCommand, Orchestrator, Storage, Target, TargetError,
-    Versions, ZoneLoss,
-};
 
 impl Sites {
     /// An ability of a node's site, with the site and the node's name there.

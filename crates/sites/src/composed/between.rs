@@ -22,10 +22,10 @@ use firedrill_agent::control::Agent;
 use firedrill_core::condition::measurement::{Measurement, confirmed, refuted};
 use firedrill_core::condition::{Condition, Delivery, Gateway, GatewayLinks, Link};
 use firedrill_core::runtime;
+use firedrill_platform::{Proof, SiteEvent, SiteObserver};
 use firedrill_record::history::traffic::{Reading, Volume};
 use firedrill_record::inventory::{AddressBook, Location, NodeId};
 use firedrill_scenario::Host;
-use firedrill_target::{Proof, SiteEvent, SiteObserver};
 
 /// How long to wait for a node that is being changed, outside of its own change.
 const AGENT_TIMEOUT: Duration = Duration::from_secs(2);

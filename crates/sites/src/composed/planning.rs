@@ -10,17 +10,17 @@ use super::site::RunningSite;
 use super::target::Sites;
 use crate::external::hosts_of_urls;
 use firedrill_core::condition::{Condition, Peer};
+use firedrill_platform::provider::{
+    Inspection, Platform, Prepared, Provider, Request, RunPaths, Selection,
+};
+use firedrill_platform::state_store::{Fenced, Scope, StateStore};
+use firedrill_platform::{Refused, Target, TargetError, ZoneLoss};
 use firedrill_record::history::spared::Spared;
 use firedrill_record::inventory::{Groups, Inventory, Node, NodeId};
 use firedrill_scenario::fault::{Effect, Place};
 use firedrill_scenario::plan::neighbours::Placements;
 use firedrill_scenario::plan::{self, Binding, Plan, PlannedFault};
 use firedrill_scenario::{Diagnostic, Scenario, TargetKind, ZoneLink};
-use firedrill_target::provider::{
-    Inspection, Platform, Prepared, Provider, Request, RunPaths, Selection,
-};
-use firedrill_target::state_store::{Fenced, Scope, StateStore};
-use firedrill_target::{Refused, Target, TargetError, ZoneLoss};
 
 /// Provides the target `sites`, with the providers of the other targets.
 #[derive(Debug, Clone)]

@@ -8,10 +8,10 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
+use firedrill_platform::provider::Prepared;
+use firedrill_platform::state_store::{StateStore, StoreError};
+use firedrill_platform::{Target, TargetError};
 use firedrill_record::history::scaling::ALL_NODES;
-use firedrill_target::provider::Prepared;
-use firedrill_target::state_store::{StateStore, StoreError};
-use firedrill_target::{Target, TargetError};
 
 /// The pause between two requests that test whether a site answers.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -143,7 +143,7 @@ impl RunningSite {
             }
             gone @ TargetError::SiteGone(_) => gone,
             other => {
-                firedrill_target::Refused::because(format!("site {}: {other}", self.name)).into()
+                firedrill_platform::Refused::because(format!("site {}: {other}", self.name)).into()
             }
         }
     }

@@ -15,13 +15,13 @@ use super::layout::{Layout, Split, cuts_clients};
 use super::site::{self, RunningSite};
 use firedrill_core::condition::{Condition, Life};
 use firedrill_core::runtime;
-use firedrill_record::history::mildness::Mildness;
-use firedrill_record::inventory::{AddressBook, Inventory, Node, NodeId};
-use firedrill_target::provider::RunPaths;
-use firedrill_target::{
+use firedrill_platform::provider::RunPaths;
+use firedrill_platform::{
     Containers, Network, Notice, Orchestrator, Proof, Restore, SiteEvent, SiteObserver, Storage,
     Target, TargetError, Versions, node_log,
 };
+use firedrill_record::history::mildness::Mildness;
+use firedrill_record::inventory::{AddressBook, Inventory, Node, NodeId};
 
 /// How long a site that is back may take to report the events of its nodes.
 const LATE_NOTICES: Duration = Duration::from_secs(3);

@@ -6,7 +6,7 @@ use super::entries::Entries;
 use crate::cli::CliError;
 use crate::cli::terminal;
 use firedrill_docker::{self as docker, project_of};
-use firedrill_target::state_store::Scope;
+use firedrill_platform::state_store::Scope;
 
 /// Removes the ended helpers of earlier runs at the command's Docker engine. Returns the number of runs cleaned up,
 /// which is 0 if no engine answers.

@@ -8,8 +8,8 @@ use crate::cli::commands::scopes::Scopes;
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, terminal};
 use firedrill_core::runtime::Runtime;
+use firedrill_platform::state_store::{Scope, StoreError};
 use firedrill_runner::shared::{DrillEntry, Fence, Healer, State, Store};
-use firedrill_target::state_store::{Scope, StoreError};
 
 /// An entry, with its store.
 pub struct Found {

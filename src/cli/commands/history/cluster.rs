@@ -12,10 +12,10 @@ use crate::cli::exit::Exit;
 use crate::cli::{CliError, UsageError, terminal};
 use firedrill_core::runtime::Runtime;
 use firedrill_kubernetes::{Claim, ClaimReader, Which, claims};
+use firedrill_platform::Refused;
 use firedrill_report::runs::RunSummary;
 use firedrill_report::runs::history::Document;
 use firedrill_report::{plain, plural};
-use firedrill_target::Refused;
 
 /// The runs on all claims.
 pub fn list(place: &ClusterArgs) -> Result<Vec<RunSummary>, CliError> {

@@ -28,13 +28,13 @@ use firedrill_kubernetes::{
     CONFIG_PATH, DrillManifest, GeneratorPods, JOB_RETENTION, Job, PodResources, SCENARIO_PATH,
     SecretKey, provider,
 };
+use firedrill_platform::provider::display_path;
 use firedrill_report::json::Document;
 use firedrill_runner::folder::SCENARIO_FILE;
 use firedrill_runner::generators;
 use firedrill_runner::{Commands, InvalidScenario, Prepared, metrics, not_run, operator, secrets};
 use firedrill_scenario::Target;
 use firedrill_suite::files::SuiteFile;
-use firedrill_target::provider::display_path;
 
 /// Time limit for a drill in addition to its load: startup, agents, final reads, healing.
 const EXTRA_TIME: Duration = Duration::from_secs(900);

@@ -11,8 +11,8 @@ use std::path::{self, PathBuf};
 use crate::cli::args::steering::{ScheduleArgs, Scheduler};
 use crate::cli::{CliError, UsageError};
 use firedrill_core::secret::{Reference, credentials, scrub};
+use firedrill_platform::docker_client;
 use firedrill_scenario::{Scenario, Target, TargetKind};
-use firedrill_target::docker_client;
 
 /// The variables that select the target and the switch, and firedrill's own settings.
 const SELECTION: [&str; 11] = [

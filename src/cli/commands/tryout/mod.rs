@@ -15,10 +15,10 @@ use crate::cli::{CliError, runner};
 use changes::Snapshot;
 use firedrill_core::runtime::Runtime;
 use firedrill_core::transcript;
+use firedrill_platform::provider::display_path;
 use firedrill_runner::consent::Programs;
 use firedrill_runner::tryout::{Tryout, is_same_system};
 use firedrill_runner::{Commands, Controller, Prepared, RunOptions, missing_program};
-use firedrill_target::provider::display_path;
 
 /// What follows when a system has been restored, or has not started.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

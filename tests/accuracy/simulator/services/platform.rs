@@ -31,7 +31,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::simulator::{Millis, NEVER, duration};
 use firedrill_agent::command::Output;
-use firedrill_target::{Containers, Network, NodeCommand, Versions};
+use firedrill_platform::{Containers, Network, NodeCommand, Versions};
 use firedrill_workload::client::{Leadership, Subscriptions};
 
 /// The time that an order needs to reach a node.

@@ -6,10 +6,10 @@ use proptest::prelude::*;
 
 use super::oracle::{Step, Txn, history, plan, run};
 use crate::Budget;
-use crate::fixtures::cases;
 use crate::isolation::levels::{Level, check};
 use crate::isolation::{Verdict, Workload};
 use firedrill_record::history::transactions::Outcome;
+use firedrill_testkit::records::cases;
 
 /// Stands for the writer of the initial versions.
 pub const INIT: usize = usize::MAX;

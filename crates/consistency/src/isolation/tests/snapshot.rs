@@ -9,9 +9,9 @@ use super::oracle::{
     Constraint, Corruption, Step, Txn, history, plan, run, runs, with_final_reads,
 };
 use crate::Budget;
-use crate::fixtures::cases;
 use crate::isolation::{Model, Options, Verdict, Workload, check, levels};
 use firedrill_record::history::transactions::Outcome;
+use firedrill_testkit::records::cases;
 
 const LEVEL: levels::Level = levels::Level::SnapshotIsolation;
 

@@ -7,8 +7,8 @@ use super::super::gather::gather;
 use super::super::tests::{as_record, distinct_run, oracle};
 use super::*;
 use crate::Budget;
-use crate::fixtures::cases;
 use crate::objects::Answer;
+use firedrill_testkit::records::cases;
 
 /// Random operations that each set a different value.
 fn unique_values(misses: u32) -> impl Strategy<Value = Vec<Op>> {

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 
 use super::super::{Anomaly, Undecided, Verdict, check};
 use super::{check_history, messages, oracle, text};
-use crate::fixtures::cases;
+use firedrill_testkit::records::cases;
 
 /// Process, type of operation, index of the log, and a number with a meaning that depends on the type.
 type Plan = (u32, u8, usize, u64);

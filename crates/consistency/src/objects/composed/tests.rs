@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use super::super::tests::{Raw, Sample, all, history, raw};
 use super::super::{Answer, Object, Op, evidence, models::*, oracle};
 use crate::Budget;
-use crate::fixtures::cases;
+use firedrill_testkit::records::cases;
 
 /// A history in which every answer is correct.
 fn legal<O: Sample>(object: &O, raw: &[Raw]) -> Vec<Op<O::Call>> {

@@ -4,9 +4,9 @@ use proptest::prelude::*;
 use proptest::strategy::ValueTree;
 
 use super::{history, oracle, unknown};
-use crate::fixtures::cases;
 use crate::sessions::{Guarantee, Outcome, Reason, check};
 use firedrill_record::history::{Call, Operation, Outcome as End, Reply};
+use firedrill_testkit::records::cases;
 
 const WRITES_MAX: usize = 6;
 

@@ -6,9 +6,9 @@ use proptest::prelude::*;
 
 use super::history;
 use super::random::{Plan, check_history};
-use crate::fixtures::cases;
 use crate::sessions::{Guarantee, Outcome};
 use firedrill_record::history::{Call, Operation, Outcome as End, Reply};
+use firedrill_testkit::records::cases;
 
 /// A replicated write: its timestamp, key and value, and the number of writes from each replica that precede it.
 type Write = (u32, u32, i64, Vec<usize>);

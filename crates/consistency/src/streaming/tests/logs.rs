@@ -6,9 +6,9 @@ use proptest::prelude::*;
 
 use super::fixtures::{Op, events, failed, feed, unknown};
 use crate::Code;
-use crate::fixtures::cases;
 use crate::streaming::Streaming;
 use firedrill_record::history::{Call, Message, Outcome, Reply};
+use firedrill_testkit::records::cases;
 
 /// The known result of an append.
 #[derive(Clone, Copy, PartialEq)]

@@ -5,9 +5,9 @@ use std::collections::HashSet;
 use proptest::prelude::*;
 
 use super::fixtures::{Op, events, failed, feed, unknown};
-use crate::fixtures::cases;
 use crate::streaming::{Limits, Streaming};
 use firedrill_record::history::{Call, Outcome, Reply};
+use firedrill_testkit::records::cases;
 
 /// The effect of an operation.
 #[derive(Debug, Clone, Copy)]

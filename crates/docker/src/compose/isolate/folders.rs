@@ -11,7 +11,7 @@ use serde_json::{Map, Value};
 use super::mount::{self, Mount};
 use crate::api::used_resources::UsedResources;
 use crate::error::ProjectError;
-use firedrill_target::provider::copy_in;
+use firedrill_platform::provider::copy_in;
 
 /// The folders with the host's devices and sockets, and the places in them where users keep data.
 const SYSTEM_FOLDERS: [&str; 5] = ["/dev", "/proc", "/sys", "/run", "/var/run"];

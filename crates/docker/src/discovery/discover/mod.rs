@@ -20,11 +20,11 @@ use crate::api::engine::{self, containers};
 use crate::compose::Service;
 use crate::error::Error;
 use firedrill_agent::network::protocol::{Mac, Transport};
+pub(crate) use firedrill_platform::restore_docker::PROJECT;
+use firedrill_platform::versions::without_secrets;
 use firedrill_record::inventory::NodeId;
 use firedrill_record::quantity::Bytes;
 use firedrill_record::shorten;
-pub(crate) use firedrill_target::restore_docker::PROJECT;
-use firedrill_target::versions::without_secrets;
 pub(crate) use resources::{names, resources};
 
 /// Labels that Compose sets on its containers.

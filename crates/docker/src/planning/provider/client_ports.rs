@@ -2,9 +2,9 @@
 
 use crate::clients::groups;
 use crate::clients::ports::{PortNumber, belongs_to};
+use firedrill_platform::provider::Prepared;
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::{Diagnostic, Docker};
-use firedrill_target::provider::Prepared;
 
 /// The nodes that the workload may use, each with the name of its port there. `None`: the client needs no port.
 fn of_workload(spec: &Docker, prepared: &Prepared) -> Option<Vec<(NodeId, String)>> {

@@ -14,8 +14,8 @@ use crate::image::this_machine;
 use crate::nodes::storage::BACKUPS;
 use crate::planning::supported_faults;
 use crate::{Compose, Error};
+use firedrill_platform::Refused;
 use firedrill_scenario::Scenario;
-use firedrill_target::Refused;
 
 /// The files by which Docker and Podman mark a container.
 const CONTAINER_MARKS: [&str; 2] = ["/.dockerenv", "/run/.containerenv"];

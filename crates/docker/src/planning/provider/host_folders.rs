@@ -9,13 +9,13 @@ use std::path::{Path, PathBuf};
 
 use crate::compose::isolate::folders::{HostFolders, Sharing, resolve};
 use crate::{Compose, Error};
+use firedrill_platform::Refused;
+use firedrill_platform::provider::display_path;
 use firedrill_scenario::fault::{Place, Spec as Fault};
 use firedrill_scenario::{
     self as scenario, ClientSpec, Diagnostic, LeaderQuery, Scenario, folders_in,
     replace_placeholders,
 };
-use firedrill_target::Refused;
-use firedrill_target::provider::display_path;
 
 /// Programs whose arguments are files, even without a slash.
 const FILE_TOOLS: &str = "cat cd cmp cp dd diff du find grep head ls md5sum mkdir mv rm rsync sed \

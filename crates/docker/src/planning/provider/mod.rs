@@ -24,17 +24,17 @@ use crate::{self as docker, Compose, Docker, Error, PlannedNode, Selector, Zones
 use firedrill_agent::control;
 use firedrill_agent::disks::protocol::Missing;
 use firedrill_core::condition::{Condition, Drive};
+use firedrill_platform::managed::{ShapingSupport, describe_shaping};
+use firedrill_platform::provider::{
+    Inspection, Platform, Prepared, Provider, Request, RunPaths, Selection, display_path, locate,
+    undefined_port,
+};
+use firedrill_platform::state_store::{Fenced, Scope, StateStore};
+use firedrill_platform::{PlatformChange, Refused, Target, TargetError, ZoneLoss, api};
 use firedrill_record::history::spared::Spared;
 use firedrill_record::inventory::{Inventory, Node, NodeId};
 use firedrill_scenario::plan::Plan;
 use firedrill_scenario::{self as scenario, Diagnostic, TargetKind};
-use firedrill_target::managed::{ShapingSupport, describe_shaping};
-use firedrill_target::provider::{
-    Inspection, Platform, Prepared, Provider, Request, RunPaths, Selection, display_path, locate,
-    undefined_port,
-};
-use firedrill_target::state_store::{Fenced, Scope, StateStore};
-use firedrill_target::{PlatformChange, Refused, Target, TargetError, ZoneLoss, api};
 
 /// Provides the target `docker`.
 #[derive(Debug, Clone, Copy)]
@@ -443,7 +443,7 @@ impl Platform for DockerPlatform {
             .or_else(|| self.cannot_use_host(node, condition))
             .or_else(|| self.cannot_replace(node, condition))
             .or_else(|| self.cannot_shape(condition))
-            .or_else(|| firedrill_target::disks::conflict(condition))
+            .or_else(|| firedrill_platform::disks::conflict(condition))
             .or_else(|| self.prepares_drives().then(|| self.cannot_mount(&condition.drive))?)
     }
 

@@ -8,9 +8,9 @@ use crate::compose::address_changes::AddressChanges;
 use crate::error::{AddressError, ScenarioConflict};
 use firedrill_core::secret::Secret;
 use firedrill_judge::Spec;
+use firedrill_platform::provider::Prepared;
 use firedrill_scenario::fault::{Argv, Place, StepKind};
 use firedrill_scenario::{ClientSpec, Diagnostic, LeaderQuery, Scenario, Target, clients_mut};
-use firedrill_target::provider::Prepared;
 
 /// A conflict, and its place in the scenario.
 type Located = (Place, Box<ScenarioConflict>);

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use super::{Period, Seen};
 use crate::Code;
-use crate::fixtures::{kill, ms, record};
 use crate::spec::Since;
+use firedrill_testkit::records::{kill, ms, record};
 
 /// Judges the first of these faults with a limit of 1 s. The system is down until `back`: from the start, or, if the
 /// time counts from the heal, from the injection of the second fault.

@@ -1,8 +1,8 @@
 //! Tests that no check of data passes a drill without evidence.
 
-use crate::fixtures::{add, done, kill, ms, put, record, unknown, value, whole};
 use crate::{Code, Spec, Verdict};
 use firedrill_record::history::{Call, Message, Outcome, Record, Reply, Stage, Step};
+use firedrill_testkit::records::{add, done, kill, ms, put, record, unknown, value, whole};
 
 /// A model with its checks, a write and its reply, and a read with its replies before and after that write.
 struct Model(&'static str, &'static [&'static str], (Call, Reply), (Call, [Reply; 2]));

@@ -71,8 +71,8 @@ impl InvariantCheck {
 pub(crate) mod tests {
     use super::*;
     use crate::Finding;
-    use crate::fixtures::ms;
     use firedrill_record::history::invariant::InvariantResult;
+    use firedrill_testkit::records::ms;
 
     pub(crate) fn all() -> Vec<Finding> {
         let check: InvariantCheck = serde_json::from_str(r#"{"run": ["./compare"]}"#).unwrap();
@@ -80,7 +80,7 @@ pub(crate) mod tests {
         let outcomes =
             [InvariantOutcome::Holds, violated, InvariantOutcome::NotRun("no such program".into())];
         let judge = |outcome| {
-            let mut run = crate::fixtures::record("requests");
+            let mut run = firedrill_testkit::records::record("requests");
             run.invariants.push(InvariantResult::new(
                 "compare".into(),
                 [ms(0.0), ms(2e3)],

@@ -2,11 +2,12 @@
 
 use super::*;
 use crate::claims::requirement::{Average, Drill};
-use crate::{Budget, Finding, RunCheck, Spec, fixtures, spec};
+use crate::{Budget, Finding, RunCheck, Spec, spec};
 use firedrill_record::history::{
     Call, Change, Evidence, LoadSpan, Operation, Outcome, Record, Reply, Sample, SampleValue, Stage,
 };
 use firedrill_record::quantity::{Ratio, Span};
+use firedrill_testkit::records;
 
 fn second(at: u64) -> Time {
     Time(at * 1_000_000_000)
@@ -146,15 +147,15 @@ fn hold_does_not_dilute_an_outage() {
 
 /// A minute of load, with a fault of 4 s from 50 s on, in which operations are slow and a probe fails.
 fn delayed(planned_at: u64, spec: &str) -> Code {
-    let mut record = fixtures::record("register");
+    let mut record = records::record("register");
     let is_bad = |n| (500..540).contains(&n);
-    fixtures::whole(&mut record, 60e3);
+    records::whole(&mut record, 60e3);
     record.header.workload.rate = "10/s".parse().unwrap();
     for n in 0..600 {
         let at = Time(n * 100_000_000);
         let end = Some(at + Duration::from_millis(if is_bad(n) { 90 } else { 1 }));
         let outcome = Outcome::Ok(Reply::Value(None));
-        fixtures::put(&mut record, 0, Stage::Load, Call::Read { key: 0 }, at, end, outcome);
+        records::put(&mut record, 0, Stage::Load, Call::Read { key: 0 }, at, end, outcome);
         let value = if is_bad(n) { SampleValue::Fails("down".into()) } else { SampleValue::Holds };
         record.samples.push(Sample { probe: "page".into(), at, returned: at, value });
     }
@@ -169,7 +170,7 @@ fn delayed(planned_at: u64, spec: &str) -> Code {
 /// A planned fault of 4 s.
 fn planned(id: u32, planned_at: u64, at: u64) -> FaultSpan {
     let [planned_at, planned_for] = [planned_at, 4].map(Duration::from_secs);
-    FaultSpan { line: 7, planned_at, planned_for, ..fixtures::kill(id, second(at), second(at + 4)) }
+    FaultSpan { line: 7, planned_at, planned_for, ..records::kill(id, second(at), second(at + 4)) }
 }
 
 #[test]
@@ -184,7 +185,7 @@ fn wait_dilutes_neither_probes_nor_percentiles() {
 #[test]
 fn drill_needs_its_faults_and_their_planned_overlap() {
     let has = |code, faults, kind| {
-        let mut run = Record { faults, ..fixtures::record("register") };
+        let mut run = Record { faults, ..records::record("register") };
         run.actions.push(Action::new(second(5), Some("ops".into()), kind));
         let check = RunCheck::from(Spec::Linearizable);
         let cases = crate::judge(&run, &[check], Budget::default()).cases;
@@ -209,7 +210,7 @@ fn sample_that_waits_for_the_heal_shows_no_return() {
         };
         let samples = [(9, 9), (10, answered_at), (16, 16)].map(sample).into();
         let record =
-            Record { samples, faults: vec![planned(0, 10, 10)], ..fixtures::record("register") };
+            Record { samples, faults: vec![planned(0, 10, 10)], ..records::record("register") };
         let spec = serde_json::from_str(r#"{"probe": {"name": "page", "within": "8s"}}"#).unwrap();
         crate::judgement::judge_tests::judge(&record, &[(spec, None)])
             .cases
@@ -224,8 +225,8 @@ fn sample_that_waits_for_the_heal_shows_no_return() {
 #[test]
 fn merged_faults_and_faults_on_demand_dilute_no_share() {
     let is_diluted = |second_fault, when, (percent, least)| {
-        let mut record = fixtures::record("register");
-        fixtures::whole(&mut record, 40e3);
+        let mut record = records::record("register");
+        records::whole(&mut record, 40e3);
         record.faults = vec![planned(0, 20, 20), second_fault];
         let mut run = record;
         run.actions.push(Action::new(second(5), None, ActionKind::InjectNow { fault: 1 }));
@@ -255,7 +256,7 @@ fn served(mut faults: Vec<FaultSpan>, action: ActionKind, kind: CaseKind) -> Opt
         let proof = Evidence { node: "n1".into(), measured: "m".into() };
         fault.healed.iter_mut().for_each(|heal| heal.evidence = vec![proof.clone()]);
     }
-    let mut run = Record { faults, ..fixtures::record("register") };
+    let mut run = Record { faults, ..records::record("register") };
     run.actions.push(Action::new(second(20), Some("firedrill".into()), action));
     let check = RunCheck::from(Spec::Linearizable);
     let cases = crate::judge(&run, &[check], Budget::default()).cases;

@@ -3,12 +3,12 @@
 use std::ops::Range;
 
 use super::*;
-use crate::fixtures::{kill, ms};
 use crate::judgement::judge_tests::passing_record;
 use crate::{Budget, RunCheck};
 use firedrill_record::history::calls::{CallFact, ProxyError};
 use firedrill_record::history::disks::{DiskFact, DiskObservation};
 use firedrill_record::history::{DelaySource, Outcome};
+use firedrill_testkit::records::{kill, ms};
 
 /// The runner stalls, and the operations that are due in `errors` fail. Times are in milliseconds.
 fn stalled(stall: Range<f64>, errors: Range<f64>) -> Record {

@@ -219,7 +219,7 @@ pub(crate) fn not_tested(record: &Record) -> Option<String> {
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
-    use crate::fixtures::{ms, record};
+    use firedrill_testkit::records::{ms, record};
 
     pub(crate) fn all() -> Vec<Finding> {
         let finding = |(outcome, refused_requests)| {
@@ -243,7 +243,7 @@ pub(crate) mod tests {
     fn cases_without_a_fault_are_named_or_listed() {
         let with_spared = |count: usize| {
             let mut run = record("requests");
-            run.faults.push(crate::fixtures::kill(0, ms(5e3), ms(6e3)));
+            run.faults.push(firedrill_testkit::records::kill(0, ms(5e3), ms(6e3)));
             let mut program = TestProgram::default();
             program.outcome = TestOutcome::Exited(0);
             program.to = ms(9e3);

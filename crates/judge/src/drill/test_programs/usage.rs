@@ -95,9 +95,9 @@ fn has_caller(sample: &TrafficSample, is_selected: impl Fn(&Party) -> bool) -> b
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixtures::{kill, ms, record};
     use firedrill_record::history::run::NodeChange;
     use firedrill_record::history::traffic::{Reading, Route, Volume};
+    use firedrill_testkit::records::{kill, ms, record};
 
     /// A program runs for 20 s, and has traffic in these seconds. The fault lasts from 3.5 s to 5.5 s.
     fn usage(seconds: &[u32], is_measured: bool) -> Usage {

@@ -1,11 +1,11 @@
 //! Tests the verdict and the wording of each kind of caller.
 
 use super::*;
-use crate::fixtures::{add, done, kill, ms, record, whole};
 use crate::{Budget, Finding, RunCheck};
 use firedrill_record::history::calls::{Acceptance, Answer, CallFact};
 use firedrill_record::history::run::NodeChange;
 use firedrill_record::history::{Call, Record};
+use firedrill_testkit::records::{add, done, kill, ms, record, whole};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -170,7 +170,7 @@ fn connections_count_where_there_is_no_http() {
 fn failed_writes_are_counted_apart() {
     let mut run = run(&[(0.0, 200), (500.0, 200)], |_, _| ());
     for operation in &mut run.operations[50..60] {
-        operation.outcome = crate::fixtures::unknown();
+        operation.outcome = firedrill_testkit::records::unknown();
     }
     let summary = judge(r#""guarantee": "exactly-once""#, &run).summary;
     let failed = "10 writes that failed or timed out";

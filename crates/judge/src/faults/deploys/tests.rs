@@ -1,10 +1,10 @@
 //! Tests the verdict and the wording of each outcome of a deploy.
 
 use super::*;
-use crate::fixtures::{add, done, kill, ms, record, whole};
 use firedrill_record::history::deliveries::{Entry, SubscriberEvent, Subscriptions};
 use firedrill_record::history::traffic::TrafficSample;
 use firedrill_record::history::{Call, NodeEvent, Outcome, Record};
+use firedrill_testkit::records::{add, done, kill, ms, record, whole};
 use std::sync::Arc;
 
 fn replaced(node: &str, is_same: bool) -> DeployFact {

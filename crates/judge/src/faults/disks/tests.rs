@@ -1,10 +1,10 @@
 //! Tests the verdict and the wording of each kind of facts.
 
 use super::*;
-use crate::fixtures::{add, done, kill, ms, record, whole};
 use firedrill_record::history::disks::{DamageKind, DiskObservation};
 use firedrill_record::history::{Call, NodeEvent, Outcome, Record, Reply};
 use firedrill_record::inventory::{Inventory, Node};
+use firedrill_testkit::records::{add, done, kill, ms, record, whole};
 
 /// A run of two nodes with one write, and a fault with these facts about n1.
 fn run(facts: &[DiskFact]) -> Record {

@@ -1,11 +1,11 @@
 //! Tests the verdict and the wording of each kind of facts.
 
 use super::*;
-use crate::fixtures::{add, done, kill, ms, record, whole};
 use crate::{Budget, RunCheck, Spec, spec};
 use firedrill_record::history::cluster::ClusterObservation;
 use firedrill_record::history::{Call, Fact, FaultMark, NodeEvent, Outcome, Record};
 use firedrill_record::quantity::Span;
+use firedrill_testkit::records::{add, done, kill, ms, record, whole};
 
 /// A run of 60 s on Kubernetes that kills n1 from 5 s to 45 s. Each third operation fails from then until this second.
 fn run(errors_until: u32, facts: &[ClusterFact]) -> Record {

@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::Budget;
-use crate::fixtures::{add, done, kill, ms, put, record, unknown, whole};
 use firedrill_record::history::{Call, Outcome, Record, Reply, Stage};
+use firedrill_testkit::records::{add, done, kill, ms, put, record, unknown, whole};
 
 /// A minute of inserts, with a fault from 10 s to 20 s. Each element is its time in ms, and takes `latency`.
 fn drill(latency: f64, fails: impl Fn(f64) -> bool, is_lost: impl Fn(i64) -> bool) -> Record {

@@ -1,9 +1,9 @@
 //! Judges scripted sizes of a group.
 
 use super::*;
-use crate::fixtures::{put, unknown, whole};
 use crate::{Finding, RunCheck, Spec};
 use firedrill_record::history::{Call, Stage};
+use firedrill_testkit::records::{put, unknown, whole};
 
 fn at(seconds: u64) -> Time {
     Time::after_start(Duration::from_secs(seconds))

@@ -41,12 +41,12 @@ fn ends_in_outage(drill: Drill) -> bool {
 #[cfg(test)]
 mod tests {
     use crate::Spec;
-    use crate::fixtures::{add, done, ms, put, value};
     use crate::judgement::judge_tests::passing_record;
     use crate::judgement::not_tested::{self, NotTestedCode};
     use crate::{Analysis, Budget, Code, Judgement, RunCheck, Verdict};
     use firedrill_record::history::Record;
     use firedrill_record::history::{Call, Stage};
+    use firedrill_testkit::records::{add, done, ms, put, value};
 
     fn checks(own: &[&str]) -> Vec<RunCheck> {
         let parse = |json: &str| RunCheck::from(serde_json::from_str::<Spec>(json).unwrap());

@@ -1,7 +1,6 @@
 //! Tests of when each entry applies.
 
 use super::*;
-use crate::fixtures::{add, done, kill, ms, record, unknown, whole};
 use crate::{Case, CaseKind, Code, Finding};
 use firedrill_record::history::mildness::{MildFault, Mildness};
 use firedrill_record::history::protection::Observation;
@@ -9,6 +8,7 @@ use firedrill_record::history::run::{NodeChange, NodeState};
 use firedrill_record::history::spared::{self, Spared};
 use firedrill_record::history::traffic::{Party, Reading, Route, TrafficSample, Volume};
 use firedrill_record::history::{Call, FaultSpan, Record};
+use firedrill_testkit::records::{add, done, kill, ms, record, unknown, whole};
 
 /// A run of 10 s with this number of operations, and these faults from 5 s to 6 s.
 fn run(operations: u32, faults: &[&str]) -> Record {

@@ -3,11 +3,11 @@
 
 use std::path::Path;
 
-use crate::fixtures::{kill, ms, unknown};
 use crate::{Code, Finding, Spec};
 use firedrill_record::history::deliveries::SubscriberEvent;
 use firedrill_record::history::run::HISTORY_FILE;
 use firedrill_record::history::{Call, Record};
+use firedrill_testkit::records::{kill, ms, unknown};
 use std::sync::Arc;
 
 fn judged() -> Vec<(String, Finding)> {

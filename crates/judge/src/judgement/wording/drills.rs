@@ -2,7 +2,6 @@
 
 use super::{evidence_lines, summaries};
 use crate::drill::validity;
-use crate::fixtures::{kill, ms, unknown};
 use crate::judgement::injection;
 use crate::judgement::judge_tests::{judge, passing_record};
 use crate::service_levels::redundancy_tests::{
@@ -14,6 +13,7 @@ use firedrill_record::history::{
     MemberStatus, NodeEvent, NodeEventKind, Outcome, Record, Sample, SampleValue, Time,
 };
 use firedrill_record::quantity::{Level, Ratio, Span};
+use firedrill_testkit::records::{kill, ms, unknown};
 
 /// Returns a good drill after a change.
 fn changed(change: impl FnOnce(&mut Record)) -> Record {

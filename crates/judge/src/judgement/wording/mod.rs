@@ -8,9 +8,9 @@ mod recorded;
 
 use std::collections::BTreeSet;
 
-use crate::fixtures::{ms, put, record, whole};
 use crate::{Code, Finding};
 use firedrill_record::history::{Call, Outcome, Process, Record, Stage};
+use firedrill_testkit::records::{ms, put, record, whole};
 
 /// Lists findings as `code: summary`.
 fn summaries(findings: &[Finding]) -> String {

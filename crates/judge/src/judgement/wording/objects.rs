@@ -1,13 +1,13 @@
 //! Findings about registers, counters, sets, queues, logs and banks.
 
 use super::{sequential_record, summaries};
-use crate::fixtures::{done, ms, put, unknown, value};
 use crate::spec::LostWrites;
 use crate::{Budget, Check, Finding, Names, Spec};
 use firedrill_consistency::linearized::Linearized;
 use firedrill_consistency::sessions::{Guarantee, Sessions};
 use firedrill_consistency::{Bank, Fifo, Linearizable};
 use firedrill_record::history::{Call, Message, Outcome, Process, Record, Reply, Stage};
+use firedrill_testkit::records::{done, ms, put, unknown, value};
 
 const READ: Call = Call::Read { key: 0 };
 

@@ -2,12 +2,12 @@
 //! which a node is down from 2 s to 4 s.
 
 use super::deliveries::recorded;
-use crate::fixtures::{ms, unknown};
 use crate::{Code, Finding, Spec};
 use firedrill_record::history::deliveries::{
     Cursor, DAMAGED, Delivery, Entry, Listing, Role, Stored, SubscriberEvent, Subscriptions,
 };
 use firedrill_record::history::{Call, Message, Record};
+use firedrill_testkit::records::{ms, unknown};
 use std::sync::Arc;
 
 /// The messages of channel 0, one every 500 ms from 100 ms.

@@ -1,9 +1,9 @@
 //! Tests of the check `alert`, with a fault from 3 s to 5 s, and the alert's state each 100 ms until 9 s.
 
 use super::*;
-use crate::fixtures::{add, done, kill, ms, record, unknown, whole};
 use firedrill_record::history::{Call, Detail, LoadSpan, NodeEvent, NodeEventKind};
 use firedrill_record::quantity::Span;
+use firedrill_testkit::records::{add, done, kill, ms, record, unknown, whole};
 
 /// The alert fires from `from` to `to`, in ms.
 fn drill(from: u64, to: u64) -> Record {

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use super::*;
 use crate::Code;
-use crate::fixtures::{kill, ms, record};
 use crate::spec::{Since, When};
 use firedrill_record::history::{Detail, Sample, SampleValue, Time, Timing};
 use firedrill_record::quantity::{Level, Ratio, Span};
+use firedrill_testkit::records::{kill, ms, record};
 
 /// A drill in which the probe `p` has these values, by the time in ms.
 fn drill(value: impl Fn(u64) -> SampleValue) -> Record {
@@ -205,7 +205,7 @@ fn limit_within_the_resolution_is_inconclusive() {
 #[test]
 fn interrupted_drill_does_not_fail_a_share_of_the_time() {
     let mut record = raised(3000, 5000);
-    crate::fixtures::whole(&mut record, 9000.0);
+    firedrill_testkit::records::whole(&mut record, 9000.0);
     assert_eq!(code(holds(0.9), &record), Code::ProbeFailed);
     record.end.as_mut().unwrap().aborted = Some("interrupted".into());
     assert_eq!(code(holds(0.9), &record), Code::Aborted);
@@ -346,7 +346,7 @@ fn empty_samples_count_only_from_the_steady_state_on() {
             }
         };
         let mut record = drill(value);
-        crate::fixtures::whole(&mut record, 9000.0);
+        firedrill_testkit::records::whole(&mut record, 9000.0);
         record.steady.as_mut().unwrap().from = ms(1000.0);
         code(below(), &record).verdict()
     };

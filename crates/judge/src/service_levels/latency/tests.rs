@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::Timeouts;
-use crate::fixtures::{add, done, ms, record, unknown, whole};
 use firedrill_record::history::{Call, Outcome, Record};
+use firedrill_testkit::records::{add, done, ms, record, unknown, whole};
 
 /// Returns 1,000 operations with a timeout of 1 s. Those from 5.0 s to 5.5 s take this long, with this outcome.
 fn drill(time: f64, outcome: &Outcome) -> Record {

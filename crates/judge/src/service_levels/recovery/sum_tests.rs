@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use super::tests::{drill, failing, judge, pattern};
-use crate::fixtures::{kill, ms};
 use crate::key_figures::{KeyFigures, Metric};
 use crate::regression::{Baseline, RegressionCheck};
 use crate::{Budget, Code, RunCheck, Spec};
 use firedrill_record::history::{Call, FaultSpan, Outcome, Record};
+use firedrill_testkit::records::{kill, ms};
 
 fn seconds(record: &Record, limit: u64) -> f64 {
     (judge(record, limit).figures["recovery_ms"] / 100.0).round() / 10.0

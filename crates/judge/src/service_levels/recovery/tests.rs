@@ -3,7 +3,6 @@
 use std::ops::Range;
 
 use crate::blame::{Blame, Relation};
-use crate::fixtures::{add, done, kill, ms, record, whole};
 use crate::service_levels::recovery::Context;
 use crate::spec::{Recovery, Since};
 use crate::{Analysis, Code, Finding, RunCheck, Spec, key_figures};
@@ -12,6 +11,7 @@ use firedrill_record::history::run::{NodeChange, NodeState};
 use firedrill_record::history::traffic::{FaultScope, FaultedLink, Party};
 use firedrill_record::history::{Call, NodeEvent, NodeEventKind, Outcome, Record};
 use firedrill_record::quantity::{Rate, Span};
+use firedrill_testkit::records::{add, done, kill, ms, record, whole};
 
 /// Returns a load of 30 s at 200/s, with a fault from 6 s to 16 s. One operation in `every` is `rare`. Those fail
 /// during `down`, in ms.

@@ -146,9 +146,9 @@ pub fn ongoing_outage(tail: &Record, check: &spec::Recovery, steady: f64) -> Opt
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixtures::{add, done, kill, ms, record, unknown, whole};
     use firedrill_record::history::Call;
     use firedrill_record::quantity::Span;
+    use firedrill_testkit::records::{add, done, kill, ms, record, unknown, whole};
 
     /// A server hangs from 5 s to 20 s, and then answers the operations that have not timed out, the oldest first.
     fn ongoing_at(now: f64) -> Option<Time> {

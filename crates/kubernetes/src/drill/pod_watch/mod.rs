@@ -29,10 +29,10 @@ use crate::objects::namespace::NamespaceId;
 use crate::objects::pod::{PodState, read_state};
 use crate::objects::selection::{may_be_renamed, workload};
 use firedrill_core::runtime;
+use firedrill_platform::agents::Losses;
+use firedrill_platform::{Exit, Notice, TargetError};
 use firedrill_record::history::NodeEventKind;
 use firedrill_record::inventory::NodeId;
-use firedrill_target::agents::Losses;
-use firedrill_target::{Exit, Notice, TargetError};
 
 /// Watches until the end of the drill. `agents` receives each new agent, to replace it when it is gone.
 pub(crate) fn watch(target: Arc<RunningTarget>, agents: Losses) {

@@ -5,9 +5,9 @@ use std::net::ToSocketAddrs;
 use crate::EntryPoint;
 use crate::error::UnresolvedHost;
 use firedrill_core::secret::Secret;
+use firedrill_platform::provider::Prepared;
 use firedrill_scenario::fault::At;
 use firedrill_scenario::{Diagnostic, Scenario, Target};
-use firedrill_target::provider::Prepared;
 
 /// Gives the workload's client the host and the TLS setting of an Ingress.
 pub(super) fn adapt(scenario: &mut Scenario, entry_point: &EntryPoint) {

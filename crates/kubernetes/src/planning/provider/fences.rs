@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use crate::{FaultNeeds, Kind, Survey};
 use firedrill_core::condition::{Condition, Life};
+use firedrill_platform::Refused;
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::{Diagnostic, Scenario, plan};
-use firedrill_target::Refused;
 
 /// All nodes that these steps may select.
 pub(super) fn nodes(scenario: &Scenario, survey: &Survey) -> BTreeSet<NodeId> {

@@ -26,19 +26,19 @@ use crate::{FaultNeeds, Kind};
 use firedrill_agent::control::{self, is_networked, is_shaped};
 use firedrill_core::condition::{Closed, Condition, Limit, Power};
 use firedrill_core::runtime::Runtime;
+use firedrill_platform::managed::{ShapingSupport, describe_shaping};
+use firedrill_platform::provider::{
+    Inspection, LoginPolicy, Platform, Prepared, Provider, Request, RunPaths, Selection,
+    undefined_port,
+};
+use firedrill_platform::restore_kubernetes::RunningDrills;
+use firedrill_platform::state_store::{Fenced, Scope, StateStore};
+use firedrill_platform::{PlatformChange, Refused, Target, TargetError, ZoneLoss};
 use firedrill_record::history::spared::Spared;
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::fault::Argv;
 use firedrill_scenario::plan::neighbours::Placements;
 use firedrill_scenario::{self as scenario, Diagnostic, PullPolicy, Scenario, TargetKind, plan};
-use firedrill_target::managed::{ShapingSupport, describe_shaping};
-use firedrill_target::provider::{
-    Inspection, LoginPolicy, Platform, Prepared, Provider, Request, RunPaths, Selection,
-    undefined_port,
-};
-use firedrill_target::restore_kubernetes::RunningDrills;
-use firedrill_target::state_store::{Fenced, Scope, StateStore};
-use firedrill_target::{PlatformChange, Refused, Target, TargetError, ZoneLoss};
 
 /// The name of a CronJob has at most 52 characters, including the prefix `firedrill-`.
 const OBJECT_NAME_MAX: usize = 42;
@@ -390,7 +390,7 @@ impl Platform for KubernetesPlatform {
             })
             .or_else(|| self.survey.scale_blocker(node, condition))
             .or_else(|| self.survey.limit_blocker(node, condition))
-            .or_else(|| firedrill_target::disks::conflict(condition))
+            .or_else(|| firedrill_platform::disks::conflict(condition))
             .or_else(|| Some(ports::ambiguous(&self.ports, condition)?.to_string()))
             .or_else(|| {
                 let support = self.shaping.get(node)?.as_ref().ok()?;

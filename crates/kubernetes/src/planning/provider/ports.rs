@@ -114,8 +114,8 @@ pub(super) fn ambiguous(ports: &Ports, condition: &Condition) -> Option<Unsuppor
 #[cfg(test)]
 mod tests {
     use super::*;
+    use firedrill_platform::managed;
     use firedrill_scenario::Target;
-    use firedrill_target::managed;
 
     fn assigned(ports: &str) -> Result<Ports, SetupError> {
         let text = format!(

@@ -8,7 +8,7 @@ use crate::Which;
 use crate::api::cluster;
 use crate::discovery::discover;
 use crate::objects::selection::{PodSelection, PodSelector, PodSource};
-use firedrill_target::Refused;
+use firedrill_platform::Refused;
 
 /// The selected pods, ready or not, and the claims and folders that they can write to.
 pub(super) async fn resources(

@@ -22,8 +22,8 @@ use crate::permissions::{self, DrillFacts, Permission, merged, roles};
 use crate::relays;
 use crate::{needs_network_agent, needs_process_agent, needs_services, prefers_agent};
 use firedrill_core::condition::Condition;
-use firedrill_target::Refused;
-use firedrill_target::restore_kubernetes::Kind;
+use firedrill_platform::Refused;
+use firedrill_platform::restore_kubernetes::Kind;
 
 const HIDDEN_ZONES_NOTE: &str = "the zones of the nodes are unknown, because this account may \
     not list the Kubernetes nodes; the scenario does not use zones";

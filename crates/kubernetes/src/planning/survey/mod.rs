@@ -34,12 +34,12 @@ use crate::{needs_network_agent, needs_process_agent, terminates_pod};
 use firedrill_agent::control::is_old_kernel;
 use firedrill_agent::network::protocol::Shaping;
 use firedrill_core::condition::{Condition, Peer, Power, Release, Version};
+use firedrill_platform::{Refused, TargetError, ZoneLoss, managed};
 use firedrill_record::history::spared::Spared;
 use firedrill_record::inventory::{Groups, Inventory, NodeId};
 use firedrill_record::quantity::Span;
 use firedrill_record::shorten;
 use firedrill_scenario::plan::neighbours::Placements;
-use firedrill_target::{Refused, TargetError, ZoneLoss, managed};
 
 /// The maximum number of concurrent requests.
 const MAX_CONCURRENT_REQUESTS: usize = 16;

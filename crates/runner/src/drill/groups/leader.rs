@@ -17,9 +17,9 @@ use crate::error::GroupError;
 use firedrill_agent::command::{self, CommandEnv};
 use firedrill_http::tls::Tls;
 use firedrill_http::{DirectClient, root_cause};
+use firedrill_platform::{Orchestrator, Target};
 use firedrill_record::inventory::{AddressBook, NodeId};
 use firedrill_record::shorten;
-use firedrill_target::{Orchestrator, Target};
 use firedrill_workload::client::answer_times::{ANSWER_LIMIT, AnswerTimes};
 
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use super::Group;
 use crate::error::GroupError;
+use firedrill_platform::Target;
 use firedrill_record::inventory::{AddressBook, Inventory, NodeId};
 use firedrill_scenario::fault::Leaders;
 use firedrill_scenario::{NodeReference, Part, ReferencedNode, replace_placeholders};
-use firedrill_target::Target;
 
 /// The values of placeholders.
 #[derive(Clone)]

@@ -30,6 +30,8 @@ use crate::providers::Providers;
 use firedrill_core::event::EventKind;
 use firedrill_core::secret::files;
 use firedrill_judge::spec;
+use firedrill_platform::Target;
+use firedrill_platform::provider::{RunPaths, backups_in};
 use firedrill_record::history::protection::{Observation, Source};
 use firedrill_record::history::run::Stage;
 use firedrill_record::history::{Call, Reply};
@@ -37,8 +39,6 @@ use firedrill_record::inventory::{AddressBook, NodeId};
 use firedrill_record::quantity::Span;
 use firedrill_scenario::fault::{CopyTarget, RestoreCopy, RestorePhase, RunnableCommand, Spec};
 use firedrill_scenario::replace_placeholders;
-use firedrill_target::Target;
-use firedrill_target::provider::{RunPaths, backups_in};
 use firedrill_workload::ledger::Reader;
 
 /// How long the source may take to acknowledge a write.

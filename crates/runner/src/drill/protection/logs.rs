@@ -14,9 +14,9 @@ use parking_lot::Mutex;
 
 use crate::node_logs::time_of;
 use firedrill_agent::plaintext::{Goal, Marks, Scan};
+use firedrill_platform::Storage;
+use firedrill_platform::node_log::INCOMPLETE;
 use firedrill_record::inventory::{Inventory, NodeId};
-use firedrill_target::Storage;
-use firedrill_target::node_log::INCOMPLETE;
 
 /// How much earlier than their change the times of files may be.
 const TIME_MARGIN: Duration = Duration::from_secs(1);

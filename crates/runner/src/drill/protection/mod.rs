@@ -31,7 +31,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::error::Abort;
 use firedrill_core::secret::files;
-use firedrill_target::provider::{Prepared, RunPaths, backups_in};
+use firedrill_platform::provider::{Prepared, RunPaths, backups_in};
 use firedrill_workload::client::access;
 
 pub(super) use backups::Backups;

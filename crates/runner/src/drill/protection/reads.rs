@@ -15,11 +15,11 @@ use crate::drill::groups::System;
 use crate::drill::monitor::Monitor;
 use firedrill_core::event::EventKind;
 use firedrill_judge::Spec;
+use firedrill_platform::provider::Prepared;
 use firedrill_record::history::WorkloadFacts;
 use firedrill_record::history::protection::{Observation, Source};
 use firedrill_record::inventory::AddressBook;
 use firedrill_scenario::Scenario;
-use firedrill_target::provider::Prepared;
 use firedrill_workload::client::Driver;
 use firedrill_workload::ledger::{Ledger, Reader};
 

@@ -17,12 +17,12 @@ use crate::error::{Abort, CopyError};
 use crate::providers::Providers;
 use firedrill_agent::plaintext::Scan;
 use firedrill_core::event::EventKind;
+use firedrill_platform::Storage;
 use firedrill_record::history::protection::{Observation, Place};
 use firedrill_record::history::run::Stage;
 use firedrill_record::history::{Change, Evidence};
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::fault::{Disaster, Effect, RestoreCopy, RestorePhase, Spec};
-use firedrill_target::Storage;
 
 /// A fault whose restore has not begun.
 struct Pending {

@@ -15,10 +15,10 @@ use crate::drill::context::Context;
 use firedrill_agent::plaintext::{Goal, Label, Marks, Scan};
 use firedrill_core::condition::{Condition, Life};
 use firedrill_core::event::EventKind;
+use firedrill_platform::{Storage, Target};
 use firedrill_record::history::Time;
 use firedrill_record::history::protection::{Observation, Place};
 use firedrill_record::inventory::NodeId;
-use firedrill_target::{Storage, Target};
 
 /// How often the results of links are collected. An agent loses its own when its node ends.
 const PERIOD: Duration = Duration::from_millis(250);

@@ -9,8 +9,8 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 
+use firedrill_platform::Target;
 use firedrill_record::inventory::NodeId;
-use firedrill_target::Target;
 
 /// The address that replaces the API server of a lost cluster. Nothing listens there.
 pub(super) const LOST_SERVER: &str = "127.0.0.9:1";

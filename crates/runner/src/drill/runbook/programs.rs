@@ -6,8 +6,8 @@ use std::time::Duration;
 use super::Runbooks;
 use crate::error::Abort;
 use crate::programs::is_installed;
+use firedrill_platform::NodeCommand;
 use firedrill_scenario::fault::Nodes;
-use firedrill_target::NodeCommand;
 
 const LOOKUP_LIMIT: Duration = Duration::from_secs(10);
 const LOOKUP: &str = r#"command -v "$0" >/dev/null || echo missing"#;

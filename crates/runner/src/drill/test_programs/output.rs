@@ -14,11 +14,11 @@ use firedrill_agent::command::OutputSink;
 use firedrill_core::event::EventKind;
 use firedrill_core::secret::{files, scrub};
 use firedrill_core::transcript::mask;
+use firedrill_platform::node_log::NodeLog;
 use firedrill_record::history::Time;
 use firedrill_record::history::test_programs::{LOG_FOLDER, TestProgram};
 use firedrill_record::shorten;
 use firedrill_report::plain;
-use firedrill_target::node_log::NodeLog;
 
 /// How many bytes of its end the file keeps. It grows to twice that size before it is shortened.
 const FILE_MAX: u64 = 10_000_000;

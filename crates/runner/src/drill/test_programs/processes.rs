@@ -16,9 +16,9 @@ use crate::drill::exit_trap::ExitTrap;
 use crate::journal::Undo;
 use firedrill_agent::process::{self, Roster};
 use firedrill_core::event::EventKind;
+use firedrill_platform::{NodeCommand, Target};
 use firedrill_record::history::test_programs::TestProgram;
 use firedrill_record::inventory::NodeId;
-use firedrill_target::{NodeCommand, Target};
 
 /// How long a program may clean up after SIGINT.
 pub(super) const CLEANUP_LIMIT: Duration = Duration::from_secs(10);

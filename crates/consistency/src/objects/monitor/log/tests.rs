@@ -7,7 +7,7 @@ use super::super::super::search::search;
 use super::super::super::tests::{Sample, agrees, all, history, raw, some};
 use super::super::super::{Answer, Budget, oracle};
 use super::*;
-use crate::fixtures::cases;
+use firedrill_testkit::records::cases;
 
 impl Sample for Log {
     fn sample(&self, state: &Self::State, pick: u8, value: i64, lie: Option<i64>) -> LogCall {

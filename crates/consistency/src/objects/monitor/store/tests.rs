@@ -7,7 +7,7 @@ use super::super::super::search::search;
 use super::super::super::tests::{Raw, all, raw, some};
 use super::super::super::{Answer, Budget, Object, oracle, proof};
 use super::*;
-use crate::fixtures::cases;
+use firedrill_testkit::records::cases;
 
 /// The value that each operation would write, by its index.
 type Naming = fn(usize) -> String;

@@ -3,10 +3,10 @@
 mod backups;
 
 use super::*;
-use crate::fixtures::{done, kill, ms, put, record, unknown, whole};
 use crate::{Budget, Case, Code, Finding, RunCheck, Spec, spec};
 use firedrill_record::history::protection::{AccessCall, Observation, Source};
 use firedrill_record::history::{Call, Outcome, Reply, Stage};
+use firedrill_testkit::records::{done, kill, ms, put, record, unknown, whole};
 
 fn at(second: f64) -> Time {
     ms(second * 1e3)

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::recognize::DraftGroup;
 use super::{Component, quote};
-use crate::values::host::validate_host;
+use firedrill_scenario::validate_host;
 
 /// The host and the port of each such URL in a text.
 fn addresses(text: &str) -> impl Iterator<Item = (&str, u16)> {

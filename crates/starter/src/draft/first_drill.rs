@@ -2,7 +2,7 @@
 
 use super::recognize::{DraftGroup, Importance};
 use super::{Draft, Layout, Load};
-use crate::starter::quote;
+use crate::quote;
 
 pub(super) const HEAD: &str = "\
 # A first drill of this system: the groups that matter most each lose one member.

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::*;
-use crate::Scenario;
+use firedrill_scenario::Scenario;
 
 fn load(files: &[(&str, &[u8])]) -> Result<Document, ApiError> {
     let mut read = |url: &Url, _| {

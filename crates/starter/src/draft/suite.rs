@@ -5,7 +5,7 @@ use std::path::Path;
 use super::recognize::{DraftGroup, Importance, used_databases};
 use super::spares::Failover;
 use super::{Draft, Layout, Load};
-use crate::starter::{name_of, quote};
+use crate::{name_of, quote};
 
 pub(super) const HEAD: &str = "\
 # What the drills in this folder share. Describe your workload here, once.

@@ -4,7 +4,7 @@ use super::database::Password;
 use super::evidence::{has_word, words};
 use super::recognize::DraftGroup;
 use super::{Component, Draft, Layout, doubts, program};
-use crate::starter::quote;
+use crate::quote;
 
 /// The protocol of a broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -5,7 +5,7 @@ use std::path::Path;
 use super::products::Product;
 use super::recognize::DraftGroup;
 use super::{Component, Draft, Form, Layout, Origin, doubts, first_drill, stem_of};
-use crate::starter::{quote, shipped};
+use crate::{quote, shipped};
 
 const PACKAGE: &[(&str, &str)] = &[
     shipped!("firedrill_exec/__init__.py"),

@@ -1,7 +1,7 @@
 //! Tests of the scenarios that are written for existing systems.
 
 use super::*;
-use crate::Scenario;
+use firedrill_scenario::Scenario;
 
 fn service(name: &str, image: &str, ports: &[u16]) -> Component {
     let name = name.into();

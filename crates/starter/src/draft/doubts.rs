@@ -3,7 +3,7 @@
 use super::Component;
 use super::evidence::HTTP_PORTS;
 use super::recognize::DraftGroup;
-use crate::starter::quote;
+use crate::quote;
 
 /// The start of a comment that the user must read.
 pub const CHECK: &str = "# CHECK";

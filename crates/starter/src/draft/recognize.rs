@@ -4,7 +4,7 @@ use super::Component;
 use super::database::{Database, is_database_port};
 use super::evidence::{HTTP_PORTS, PROXIES, has_word, is_listed};
 use super::products::{MANAGEMENT_PORT, Product};
-use crate::fault::NODE_KEYWORDS;
+use firedrill_scenario::fault::NODE_KEYWORDS;
 
 /// Components that are replicas of each other.
 #[derive(Debug)]

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::starter::quote;
+use crate::quote;
 
 /// The value of a field.
 #[derive(Debug, Clone)]

@@ -3,7 +3,7 @@
 use super::Component;
 use super::database::is_other_program;
 use super::evidence::{HTTP_PORTS, has_word, is_listed};
-use crate::starter::shipped;
+use crate::shipped;
 
 /// A server for which `new` writes a client program.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

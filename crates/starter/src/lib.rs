@@ -1,12 +1,11 @@
 //! The commented scenarios that `firedrill new` writes. Each runs without changes.
 //!
-//! May use `values`, `system` and `fault`.
 
 pub mod api;
 pub mod draft;
 
-use crate::TargetKind;
-use crate::values::name;
+use firedrill_scenario::TargetKind;
+use firedrill_scenario::name;
 
 /// The place of the system's file name in a starter.
 const SYSTEM: &str = "SYSTEM_FILE";
@@ -77,7 +76,7 @@ pub fn starter(target: TargetKind) -> Starter {
             scenario: include_str!("kubernetes.yaml"),
             system: system(
                 "-pods.yaml",
-                include_str!("../../../../scenarios/kubernetes/manifests/web.yaml"),
+                include_str!("../../../scenarios/kubernetes/manifests/web.yaml"),
             ),
         },
     }
@@ -149,5 +148,27 @@ impl ClientStarter {
         let quote = |path: &str| serde_json::Value::from(path).to_string();
         let text = include_str!("client.yaml").replace("PROGRAM", self.program);
         text.replace("SERVER_FILE", &quote(server)).replace("CLIENT_FILE", &quote(client))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use firedrill_scenario::{Scenario, Target, forecast, plan};
+
+    #[test]
+    fn starters_have_no_warning() {
+        for target in [TargetKind::Local, TargetKind::Docker, TargetKind::Kubernetes] {
+            // Only local nodes are known without a system.
+            let text = starter(target).scenario("system.yaml");
+            let (_, drill) = text.split_once("\nworkload:").unwrap();
+            let drill = drill.replace("client: http", "client: store");
+            let drill = drill.replace("model: requests", "model: register");
+            let text = format!("name: s\ntarget: {{local: {{}}}}\nworkload:{drill}");
+            let scenario = Scenario::parse("s.yaml", &text, &[]).unwrap();
+            let Target::Local(local) = &scenario.target.value else { panic!("not local") };
+            let plan = plan::build(&scenario, &local.inventory(), 1, &|_, _| None).unwrap();
+            assert!(forecast::warnings(&scenario, &plan).is_empty(), "{target}");
+        }
     }
 }
