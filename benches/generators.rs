@@ -15,6 +15,7 @@ use firedrill::history::{Call, Outcome, Process, Reply};
 use firedrill::inventory::NodeId;
 use firedrill::workload::client::{Client, ClientError, Driver};
 use firedrill::workload::remote;
+use firedrill_core::wait::ReadyWait;
 use futures::future::BoxFuture;
 
 const SECONDS: u32 = 12;
@@ -40,7 +41,7 @@ impl Driver for Instant {
         Ok(Box::new(Instant))
     }
 
-    fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
+    fn prepare(&self, _: ReadyWait) -> BoxFuture<'_, Result<(), ClientError>> {
         Box::pin(async { Ok(()) })
     }
 }

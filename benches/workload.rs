@@ -14,6 +14,7 @@ use firedrill::quantity::{Rate, Span};
 use firedrill::workload::client::{Client, ClientError, Driver};
 use firedrill::workload::generate::Mix;
 use firedrill::workload::{Clock, Model, Sink, engine};
+use firedrill_core::wait::ReadyWait;
 use futures::future::BoxFuture;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -35,7 +36,7 @@ impl Driver for Null {
         Ok(Box::new(Null))
     }
 
-    fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
+    fn prepare(&self, _: ReadyWait) -> BoxFuture<'_, Result<(), ClientError>> {
         Box::pin(async { Ok(()) })
     }
 }

@@ -13,6 +13,7 @@ use firedrill::workload::client::{Client, Driver};
 use firedrill::workload::client::{Leadership, Replicas};
 use firedrill::workload::generate::Mix;
 use firedrill::workload::{Clock, Model, Sink, engine, final_reads};
+use firedrill_core::wait::ReadyWait;
 use firedrill_testkit::{ports, signals};
 use rustix::process::Signal;
 use tempfile::TempDir;
@@ -106,8 +107,8 @@ async fn ok(client: &mut Box<dyn Client>, call: Call) -> Reply {
 async fn every_model_works_with_a_real_etcd() {
     let Some(cluster) = Cluster::start(1) else { return };
     let driver = cluster.driver(Model::Bank, 10 * SECOND);
-    driver.prepare().await.unwrap();
-    driver.prepare().await.expect("preparing twice changes nothing");
+    driver.prepare(ReadyWait::default()).await.unwrap();
+    driver.prepare(ReadyWait::default()).await.expect("preparing twice changes nothing");
     let mut c = driver.client(0).unwrap();
 
     assert_eq!(ok(&mut c, Call::Read { key: 1 }).await, Reply::Value(None));
@@ -196,7 +197,7 @@ async fn no_operation_fails_because_its_token_is_stale() {
         return;
     };
     let driver = cluster.driver(Model::Counter, 20 * SECOND);
-    driver.prepare().await.unwrap();
+    driver.prepare(ReadyWait::default()).await.unwrap();
     let address = &cluster.inventory.nodes()[0].endpoints["client"];
     let request = format!(
         "ask() {{ curl -sSf --noproxy '*' -H \"Authorization: $3\" http://{address}/v3/auth/$1 -d \"$2\"; }}
@@ -223,7 +224,7 @@ async fn no_operation_fails_because_its_token_is_stale() {
 async fn concurrent_transactions_lose_no_update() {
     let Some(cluster) = Cluster::start(1) else { return };
     let driver = cluster.driver(Model::Counter, 20 * SECOND);
-    driver.prepare().await.unwrap();
+    driver.prepare(ReadyWait::default()).await.unwrap();
     let adding = (0..4).map(|process| {
         let mut client = driver.client(process).unwrap();
         tokio::spawn(async move {
@@ -243,7 +244,7 @@ async fn concurrent_transactions_lose_no_update() {
 async fn frozen_member_makes_writes_unknown_and_reads_fail() {
     let Some(cluster) = Cluster::start(1) else { return };
     let driver = cluster.driver(Model::Register, 3 * SECOND);
-    driver.prepare().await.unwrap();
+    driver.prepare(ReadyWait::default()).await.unwrap();
     let mut client = driver.client(0).unwrap();
     ok(&mut client, Call::Write { key: 0, value: 1 }).await;
     cluster.signal(&"n1".into(), Signal::STOP);
@@ -258,7 +259,7 @@ async fn frozen_member_makes_writes_unknown_and_reads_fail() {
 async fn clients_of_a_killed_leader_fail_and_a_new_leader_is_elected() {
     let Some(mut cluster) = Cluster::start(3) else { return };
     let driver = cluster.driver(Model::Register, 2 * SECOND);
-    driver.prepare().await.unwrap();
+    driver.prepare(ReadyWait::default()).await.unwrap();
     let first = leader_other_than(&driver, None).await;
     let place = cluster.inventory.ids().position(|id| *id == first).unwrap();
     let mut client = driver.client(place as u32).unwrap();
@@ -300,7 +301,7 @@ async fn clients_of_a_killed_leader_fail_and_a_new_leader_is_elected() {
 async fn frozen_or_killed_member_is_absent_until_it_has_caught_up() {
     let Some(mut cluster) = Cluster::start(3) else { return };
     let driver = cluster.driver(Model::Register, 10 * SECOND);
-    driver.prepare().await.unwrap();
+    driver.prepare(ReadyWait::default()).await.unwrap();
     member_statuses(&driver, ["full", "full", "full"]).await;
     let leader = leader_other_than(&driver, None).await;
     let place = cluster.inventory.ids().position(|id| *id != leader).unwrap();
@@ -373,7 +374,7 @@ async fn all_members_return_the_same_data_after_the_load() {
     let Some(cluster) = Cluster::start(3) else { return };
     for model in [Model::Register, Model::Log, Model::ListAppend] {
         let driver = Arc::new(cluster.driver(model, 2 * SECOND));
-        driver.prepare().await.unwrap();
+        driver.prepare(ReadyWait::default()).await.unwrap();
         let book = Arc::new(Recorder::default());
         let clock = Clock::start();
         let options = engine::Options {
@@ -430,7 +431,7 @@ async fn member_is_found_at_its_new_address() {
     assert!(matches!(client.invoke(&write).await, Outcome::Fail(_)), "nobody listens there");
     assert_eq!(driver.leader().await, None);
     book.write(&n1, cluster.inventory.get("n1").unwrap().endpoints.clone());
-    driver.prepare().await.unwrap();
+    driver.prepare(ReadyWait::default()).await.unwrap();
     assert_eq!(ok(&mut client, write).await, Reply::Done);
     assert_eq!(leader_other_than(&driver, None).await, n1);
     let replica = driver.read_replica(&n1, &Call::Read { key: 0 }).await;

@@ -14,6 +14,7 @@ use firedrill::workload::Model;
 use firedrill::workload::client::exec::{Exec, Options};
 use firedrill::workload::client::{Client, Driver};
 use firedrill::workload::client::{Leadership, Replicas};
+use firedrill_core::wait::ReadyWait;
 use firedrill_testkit::ports;
 use serde_json::{Value, json};
 
@@ -62,9 +63,12 @@ async fn answer_of_the_child_is_the_outcome() {
 #[tokio::test]
 async fn child_names_the_members_and_removes_its_data_only_if_it_offers_to() {
     let plain = answering(r#""ok":"done""#);
-    plain.prepare().await.unwrap();
+    plain.prepare(ReadyWait::default()).await.unwrap();
     assert_eq!((plain.members().await, plain.data()), (None, None));
-    let outsider = answering(r#""ok":"done","members":["n9"]"#).prepare().await.unwrap_err();
+    let outsider = answering(r#""ok":"done","members":["n9"]"#)
+        .prepare(ReadyWait::default())
+        .await
+        .unwrap_err();
     assert!(outsider.to_string().contains("names `n9` in `members`"), "{outsider}");
 
     let script = r#"read -r hello; read -r prepare
@@ -72,7 +76,7 @@ async fn child_names_the_members_and_removes_its_data_only_if_it_offers_to() {
         read -r line; case $line in *cleanup*) echo '{"id":2,"fail":"read-only"}';; esac"#;
     let node = |id: &str| Node { id: id.into(), zone: "a".into(), endpoints: Endpoints::new() };
     let driver = driver(&["sh", "-c", script], Inventory::new(vec![node("db"), node("web")]));
-    driver.prepare().await.unwrap();
+    driver.prepare(ReadyWait::default()).await.unwrap();
     let members: Vec<_> = driver.members().await.unwrap().into_values().collect();
     assert_eq!(members, [Membership::Replica, Membership::Outsider]);
     assert!(driver.data().is_some());
@@ -125,7 +129,7 @@ async fn late_answer_is_not_used_for_the_next_call() {
 #[tokio::test]
 async fn missing_command_is_reported_before_the_load() {
     let driver = driver(&["no-such-command-at-all"], Inventory::default());
-    let output = driver.prepare().await.unwrap_err().to_string();
+    let output = driver.prepare(ReadyWait::default()).await.unwrap_err().to_string();
     assert!(output.starts_with("client `exec`: cannot start `no-such-command-at-all`"), "{output}");
     assert!(output.contains("PATH"), "{output}");
 }
@@ -133,7 +137,7 @@ async fn missing_command_is_reported_before_the_load() {
 #[tokio::test]
 async fn child_that_exits_immediately_is_reported_before_the_load() {
     let driver = driver(&["sh", "-c", "exit 4"], Inventory::default());
-    let output = driver.prepare().await.unwrap_err().to_string();
+    let output = driver.prepare(ReadyWait::default()).await.unwrap_err().to_string();
     assert!(output.contains("exited with code 4") && output.contains("`sh -c exit 4`"), "{output}");
 }
 
@@ -141,7 +145,7 @@ async fn child_that_exits_immediately_is_reported_before_the_load() {
 async fn requests_about_the_system_are_optional() {
     let n1 = NodeId::new("n1");
     let knows_nothing = answering(r#""unsupported":true"#);
-    knows_nothing.prepare().await.unwrap();
+    knows_nothing.prepare(ReadyWait::default()).await.unwrap();
     assert_eq!(knows_nothing.leader().await, None);
     assert_eq!(knows_nothing.leader().await, None);
     assert_eq!(knows_nothing.read_replica(&n1, &READ).await, None);
@@ -325,7 +329,7 @@ async fn python_example_is_short_and_finds_the_leader() {
     let store = FakeStore::start();
     let driver =
         driver_with_long_timeout(&["python3", &example], store.inventory.clone(), LONG_TIMEOUT);
-    driver.prepare().await.unwrap();
+    driver.prepare(ReadyWait::default()).await.unwrap();
     let mut client = driver.client(0).unwrap();
     let request = async |client: &mut Box<dyn Client>, call| client.invoke(&call).await;
     let write = Call::Write { key: 1, value: 5 };

@@ -9,6 +9,7 @@ use firedrill::workload::Model;
 use firedrill::workload::client::Driver;
 use firedrill::workload::client::exec::{Exec, Options};
 use firedrill::workload::client::{Leadership, Replicas};
+use firedrill_core::wait::ReadyWait;
 use firedrill_testkit::{Home, WAIT_TIMEOUT, repository};
 use futures::future::join_all;
 use rustix::process::{Pid, Signal, kill_process};
@@ -92,7 +93,7 @@ fn driver(script: &str, argument: &str, timeout: Duration, book: AddressBook) ->
 }
 
 async fn prepared(driver: Exec) -> Exec {
-    driver.prepare().await.unwrap();
+    driver.prepare(ReadyWait::default()).await.unwrap();
     driver
 }
 
@@ -192,7 +193,11 @@ async fn unknown_version_is_reported_before_the_load() {
     if !has_python() {
         return;
     }
-    let error = driver(SCRIPTED, "3", LONG, book()).prepare().await.unwrap_err().to_string();
+    let error = driver(SCRIPTED, "3", LONG, book())
+        .prepare(ReadyWait::default())
+        .await
+        .unwrap_err()
+        .to_string();
     assert!(error.ends_with("chose version 3 of the protocol; expected 1 or 2"), "{error}");
 }
 

@@ -12,6 +12,7 @@ use firedrill::inventory::{AddressBook, Backend, Endpoints, Inventory, Node, Nod
 use firedrill::workload::client::RunState;
 use firedrill::workload::client::http::{Api, Http, Options, Request, Routing};
 use firedrill::workload::client::{Client, Driver};
+use firedrill_core::wait::ReadyWait;
 use firedrill_testkit::Home;
 use firedrill_testkit::mock::{MockServer, Response};
 use firedrill_testkit::ports;
@@ -169,7 +170,8 @@ async fn redirects_are_followed_unless_they_count_as_success() {
 #[tokio::test]
 async fn rejected_login_is_reported_with_the_remedy() {
     let address = with_status(401);
-    let reason = driver(&[address], nodes("/")).prepare().await.unwrap_err().to_string();
+    let reason =
+        driver(&[address], nodes("/")).prepare(ReadyWait::default()).await.unwrap_err().to_string();
     let expected = "client `http`: n1: status 401; `headers` or `login` identifies the client";
     assert_eq!(reason, expected);
 }
@@ -383,7 +385,7 @@ async fn health_check_sends_no_get_to_the_path_of_a_post() {
     let post = Request { method: "POST".parse().unwrap(), ..Request::get("/orders") };
     let driver =
         driver(&[address, address], options(Routing::Nodes { port: None, is_https: false }, post));
-    driver.prepare().await.unwrap();
+    driver.prepare(ReadyWait::default()).await.unwrap();
     assert!(matches!(read(&mut driver.client(0).unwrap()).await, Outcome::Fail(_)));
     let expected = ["OPTIONS", "POST", "OPTIONS"].map(|method| format!("{method} /orders"));
     // The last health check runs in the background.

@@ -10,6 +10,7 @@ use firedrill::workload::Model;
 use firedrill::workload::client::postgres::{Login, Postgres};
 use firedrill::workload::client::{Client, Driver};
 use firedrill::workload::client::{Leadership, Replicas};
+use firedrill_core::wait::ReadyWait;
 use firedrill_testkit::ports;
 use rustix::process::Signal;
 
@@ -26,8 +27,8 @@ async fn ok(client: &mut Box<dyn Client>, call: Call) -> Reply {
 async fn every_model_works_with_a_real_postgresql() {
     let Some(pair) = Pair::start() else { return };
     let driver = pair.driver(Model::Bank, 10 * SECOND);
-    driver.prepare().await.unwrap();
-    driver.prepare().await.expect("preparing twice changes nothing");
+    driver.prepare(ReadyWait::default()).await.unwrap();
+    driver.prepare(ReadyWait::default()).await.expect("preparing twice changes nothing");
     let mut c = driver.client(0).unwrap();
 
     assert_eq!(ok(&mut c, Call::Read { key: 1 }).await, Reply::Value(None));
@@ -85,14 +86,14 @@ async fn every_model_works_with_a_real_postgresql() {
     pair.psql(0, "CREATE SCHEMA firedrill AUTHORIZATION drill");
     let owner = Login { user: "drill".into(), ..Login::default() };
     let driver = pair.driver_with(owner, Model::Bank, 10 * SECOND);
-    driver.prepare().await.unwrap();
+    driver.prepare(ReadyWait::default()).await.unwrap();
     assert_eq!(driver.leader().await, Some("n1".into()));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn hanging_server_makes_writes_unknown_and_reads_fail() {
     let Some(pair) = Pair::start() else { return };
-    pair.driver(Model::Register, SECOND).prepare().await.unwrap();
+    pair.driver(Model::Register, SECOND).prepare(ReadyWait::default()).await.unwrap();
     let driver = pair.driver(Model::Register, 3 * SECOND);
     let mut writer = driver.client(0).unwrap();
     let mut reader = driver.client(2).unwrap();
@@ -120,7 +121,7 @@ async fn clients_fail_until_the_standby_is_promoted() {
     let Some(mut pair) = Pair::start() else { return };
     pair.follow();
     let driver = pair.driver(Model::Register, 5 * SECOND);
-    driver.prepare().await.unwrap();
+    driver.prepare(ReadyWait::default()).await.unwrap();
     assert_eq!(driver.leader().await, Some("n1".into()));
     let mut client = driver.client(1).unwrap();
     assert_eq!(client.node(&READ), Some("n1".into()), "the last primary is tried first");
@@ -180,12 +181,13 @@ async fn replicated(driver: &Postgres, value: i64) {
 
 mod long {
     use super::*;
+    use firedrill_core::wait::ReadyWait;
 
     #[tokio::test(flavor = "multi_thread")]
     async fn conflicting_transactions_are_retried_and_lose_nothing() {
         let Some(pair) = Pair::start() else { return };
         let driver = pair.driver(Model::ListAppend, 30 * SECOND);
-        driver.prepare().await.unwrap();
+        driver.prepare(ReadyWait::default()).await.unwrap();
         let appending = (0..4).map(|process| {
             let mut client = driver.client(process).unwrap();
             tokio::spawn(async move {
@@ -212,7 +214,7 @@ mod long {
     async fn each_operation_waits_its_whole_timeout_for_a_login() {
         let Some(pair) = Pair::start() else { return };
         let driver = pair.driver(Model::Register, 8 * SECOND);
-        driver.prepare().await.unwrap();
+        driver.prepare(ReadyWait::default()).await.unwrap();
         let mut client = driver.client(0).unwrap();
         pair.signal(0, Signal::STOP);
         let first = client.invoke(&READ).await;
@@ -228,7 +230,7 @@ mod long {
     async fn client_leaves_a_server_that_became_read_only() {
         let Some(pair) = Pair::start() else { return };
         let driver = pair.driver(Model::Register, 5 * SECOND);
-        driver.prepare().await.unwrap();
+        driver.prepare(ReadyWait::default()).await.unwrap();
         let mut client = driver.client(0).unwrap();
         ok(&mut client, Call::Write { key: 0, value: 1 }).await;
         pair.psql(0, "ALTER SYSTEM SET default_transaction_read_only = on");
@@ -263,7 +265,7 @@ mod long {
         let write = Call::Write { key: 0, value: 7 };
         assert!(matches!(client.invoke(&write).await, Outcome::Fail(_)), "nobody listens there");
         book.write(&"n1".into(), [("client".to_string(), n1)].into());
-        driver.prepare().await.unwrap();
+        driver.prepare(ReadyWait::default()).await.unwrap();
         assert_eq!(ok(&mut client, write).await, Reply::Done);
         assert_eq!(driver.leader().await, Some("n1".into()));
         let replica = driver.read_replica(&"n1".into(), &READ).await;

@@ -12,6 +12,7 @@ use firedrill::workload::client::postgres::Login;
 use firedrill::workload::client::ssl_mode::SslMode;
 use firedrill::workload::client::tls::Tls;
 use firedrill::workload::client::{Client, Driver};
+use firedrill_core::wait::ReadyWait;
 use firedrill_testkit::certificates;
 use tempfile::TempDir;
 
@@ -56,7 +57,7 @@ fn login(user: &str, sslmode: SslMode, tls: &Tls) -> Login {
 /// Asserts that a client works, and returns it with its session.
 async fn works(pair: &Pair, login: Login) -> Box<dyn Client> {
     let driver = pair.driver_with(login.clone(), Model::Register, 10 * SECOND);
-    driver.prepare().await.unwrap_or_else(|e| panic!("{login:?}: {e}"));
+    driver.prepare(ReadyWait::default()).await.unwrap_or_else(|e| panic!("{login:?}: {e}"));
     let mut client = driver.client(0).unwrap();
     let read = client.invoke(&Call::Read { key: 0 }).await;
     assert!(matches!(read, Outcome::Ok(_)), "{login:?}: {read:?}");
@@ -65,7 +66,10 @@ async fn works(pair: &Pair, login: Login) -> Box<dyn Client> {
 
 /// Asserts that `prepare` fails with these words, before its time limit.
 async fn refused(pair: &Pair, login: Login, expected: &[&str]) {
-    let failed = pair.driver_with(login.clone(), Model::Register, SECOND).prepare().await;
+    let failed = pair
+        .driver_with(login.clone(), Model::Register, SECOND)
+        .prepare(ReadyWait::default())
+        .await;
     let reason = failed.expect_err(&format!("{login:?} is wrong")).to_string();
     assert!(expected.iter().all(|expected| reason.contains(expected)), "{expected:?}: {reason}");
     assert!(!reason.contains("no server accepted writes within"), "{reason}");

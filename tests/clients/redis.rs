@@ -12,6 +12,7 @@ use firedrill::inventory::{AddressBook, NodeId};
 use firedrill::workload::client::Driver;
 use firedrill::workload::client::redis::{Options, Redis};
 use firedrill::workload::client::{Leadership, Replicas};
+use firedrill_core::wait::ReadyWait;
 use firedrill_testkit::ports;
 use rustix::process::Signal;
 
@@ -27,7 +28,7 @@ async fn unrelated_primaries_are_refused() {
             .into_iter()
             .collect();
     let driver = Redis::new(&book, Options::default(), SECOND, "run").unwrap();
-    let reason = driver.prepare().await.unwrap_err().to_string();
+    let reason = driver.prepare(ReadyWait::default()).await.unwrap_err().to_string();
     assert!(reason.contains("cache and sessions are separate primaries"), "{reason}");
 }
 
@@ -35,8 +36,8 @@ async fn unrelated_primaries_are_refused() {
 async fn every_model_works_with_a_real_redis() {
     let Some(group) = Group::start(1, 0) else { return };
     let driver = group.driver(SECOND);
-    driver.prepare().await.unwrap();
-    driver.prepare().await.expect("preparing twice changes nothing");
+    driver.prepare(ReadyWait::default()).await.unwrap();
+    driver.prepare(ReadyWait::default()).await.expect("preparing twice changes nothing");
     let mut c = driver.client(0).unwrap();
 
     assert_eq!(ok(&mut c, Call::Read { key: 1 }).await, Reply::Value(None));
@@ -101,7 +102,7 @@ async fn announced_server_that_is_no_node_receives_nothing() {
     let sentinel = format!("127.0.0.1:{}", users.ports["s1"]);
     book.write(&"s1".into(), [("sentinel".to_string(), sentinel)].into());
     let driver = Redis::new(&book, Options::default(), 10 * SECOND, "test").unwrap();
-    let reason = driver.prepare().await.unwrap_err().error.to_string();
+    let reason = driver.prepare(ReadyWait::default()).await.unwrap_err().error.to_string();
     let port = users.ports["r1"];
     assert!(reason.contains(&format!("127.0.0.1:{port} is neither an address nor")), "{reason}");
     let write = driver.client(0).unwrap().invoke(&Call::Write { key: 0, value: 1 }).await;
@@ -115,7 +116,7 @@ async fn announced_server_that_is_no_node_receives_nothing() {
 async fn frozen_server_makes_writes_unknown_and_reads_fail() {
     let Some(group) = Group::start(1, 0) else { return };
     let driver = group.driver(SECOND);
-    driver.prepare().await.unwrap();
+    driver.prepare(ReadyWait::default()).await.unwrap();
     let mut writer = driver.client(0).unwrap();
     let mut reader = driver.client(1).unwrap();
     ok(&mut writer, Call::Write { key: 0, value: 1 }).await;
@@ -137,7 +138,7 @@ async fn frozen_server_makes_writes_unknown_and_reads_fail() {
 async fn new_client_waits_its_whole_timeout_for_a_frozen_server() {
     let Some(group) = Group::start(1, 0) else { return };
     let driver = group.driver(10 * SECOND);
-    driver.prepare().await.unwrap();
+    driver.prepare(ReadyWait::default()).await.unwrap();
     group.signal("r1", Signal::STOP);
     let resume = async {
         tokio::time::sleep(6 * SECOND).await;
@@ -151,7 +152,7 @@ async fn client_leaves_a_demoted_primary() {
     let Some(group) = Group::start(2, 0) else { return };
     group.wait_until("r2", "INFO replication", &["master_link_status:up"]);
     let driver = group.driver(2 * SECOND);
-    driver.prepare().await.unwrap();
+    driver.prepare(ReadyWait::default()).await.unwrap();
     let mut client = driver.client(1).unwrap();
     ok(&mut client, Call::Write { key: 0, value: 1 }).await;
     assert_eq!(client.node(&Call::Read { key: 0 }), Some("r1".into()));
@@ -183,7 +184,7 @@ async fn sentinel_reports_the_new_primary_after_a_kill() {
     }
     group.wait_until("r2", "INFO replication", &["master_link_status:up"]);
     let driver = group.driver(2 * SECOND);
-    driver.prepare().await.unwrap();
+    driver.prepare(ReadyWait::default()).await.unwrap();
     assert_eq!(driver.leader().await, Some("r1".into()));
     let read = Call::Read { key: 0 };
     assert_eq!(driver.read_replica(&"s1".into(), &read).await, None, "a Sentinel holds no data");

@@ -11,6 +11,7 @@ use firedrill::workload::client::Driver;
 use firedrill::workload::client::Leadership;
 use firedrill::workload::client::redis::{Login, Options};
 use firedrill::workload::client::tls::Tls;
+use firedrill_core::wait::ReadyWait;
 use firedrill_testkit::certificates;
 use tempfile::TempDir;
 
@@ -22,7 +23,7 @@ fn login(username: Option<&str>, password: &str) -> Login {
 
 /// Asserts that `prepare` fails with these words, before its time limit.
 async fn refused(group: &Group, options: Options, expected: &[&str]) {
-    let failed = group.driver_with(options.clone(), SECOND).prepare().await;
+    let failed = group.driver_with(options.clone(), SECOND).prepare(ReadyWait::default()).await;
     let reason = failed.expect_err(&format!("{options:?} is wrong")).to_string();
     assert!(expected.iter().all(|expected| reason.contains(expected)), "{expected:?}: {reason}");
     assert!(!reason.contains("was not ready within"), "{reason}");
@@ -62,7 +63,7 @@ async fn client_logs_in_to_servers_and_sentinels() {
     );
 
     let driver = group.driver_with(right, 2 * SECOND);
-    driver.prepare().await.unwrap();
+    driver.prepare(ReadyWait::default()).await.unwrap();
     assert_eq!(driver.leader().await, Some("r1".into()));
     member_statuses(&driver, "r1 full, r2 full, s1 full").await;
     let mut client = driver.client(0).unwrap();
@@ -111,7 +112,7 @@ async fn client_uses_tls_for_servers_and_sentinels() {
     let name = Some("shop.example");
     let right = tls(&ca, true, name);
     let driver = group.driver_with(right.clone(), 5 * SECOND);
-    driver.prepare().await.unwrap();
+    driver.prepare(ReadyWait::default()).await.unwrap();
     let written = driver.client(0).unwrap().invoke(&Call::Write { key: 0, value: 1 }).await;
     assert!(matches!(written, Outcome::Ok(_)), "{written:?}");
     assert_eq!(driver.leader().await, Some("r1".into()));
@@ -129,7 +130,7 @@ async fn primary_is_found_without_the_command_role() {
     let extra = Extra { servers: "rename-command ROLE \"\"", ..Extra::default() };
     let Some(group) = Group::with(2, 0, TempDir::new().unwrap(), &extra) else { return };
     let driver = group.driver(10 * SECOND);
-    driver.prepare().await.unwrap();
+    driver.prepare(ReadyWait::default()).await.unwrap();
     assert_eq!(driver.primaries().await, Some(vec!["r1".into()]));
     member_statuses(&driver, "r1 full, r2 full").await;
 }

@@ -9,6 +9,7 @@ use firedrill::inventory::Inventory;
 use firedrill::workload::client::Driver;
 use firedrill::workload::client::redis::{Options, Redis};
 use firedrill::workload::client::{Leadership, Replicas};
+use firedrill_core::wait::ReadyWait;
 use firedrill_testkit::Home;
 use tempfile::TempDir;
 
@@ -35,7 +36,7 @@ fn cluster(program: &str) -> Option<Group> {
 async fn use_cluster(program: &str) {
     let Some(mut group) = cluster(program) else { return };
     let driver = group.driver(5 * SECOND);
-    driver.prepare().await.unwrap();
+    driver.prepare(ReadyWait::default()).await.unwrap();
     member_statuses(&driver, "r1 full, r2 full, r3 full, r4 full, r5 full, r6 full").await;
     let mut client = driver.client(0).unwrap();
     for key in 0..10 {
@@ -85,7 +86,7 @@ async fn avoid_stranger(group: &Group) {
     let nodes = group.inventory().nodes().to_vec().into_iter();
     let nodes = Inventory::new(nodes.filter(|node| node.id.as_str() != "r2").collect());
     let driver = Redis::new(&(&nodes).into(), Options::default(), 5 * SECOND, "test").unwrap();
-    let reason = driver.prepare().await.unwrap_err().error.to_string();
+    let reason = driver.prepare(ReadyWait::default()).await.unwrap_err().error.to_string();
     assert!(reason.contains("so firedrill sends nothing to it"), "{reason}");
     let write = driver.client(0).unwrap().invoke(&Call::Write { key: 1, value: 1 }).await;
     assert!(

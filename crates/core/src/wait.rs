@@ -20,8 +20,6 @@ const ADVICE: &str = "; if it only needs more time, set the target's `ready.time
 
 tokio::task_local! {
     static REASON: Reason;
-    static READY_TIMEOUT: Duration;
-    static IS_TRYOUT: bool;
 }
 
 /// Why a wait has not ended yet. Other threads can set it.
@@ -64,28 +62,21 @@ pub fn announce<F: Future>(subject: String, future: F) -> impl Future<Output = F
     }
 }
 
-/// Lets the clients in a future wait for at least the target's `ready.timeout`.
-pub fn with_ready_timeout<F: Future>(
-    timeout: Duration,
-    future: F,
-) -> impl Future<Output = F::Output> {
-    READY_TIMEOUT.scope(timeout, future)
+/// How clients wait for the system before the load.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct ReadyWait {
+    /// The target's `ready.timeout`.
+    pub timeout: Duration,
+    /// Whether a person is testing the scenario with `firedrill try`. An answer that suggests a mistake in it then ends
+    /// a wait soon, although a system that is still starting may give the same answer.
+    pub is_tryout: bool,
 }
 
-/// How long a client waits for the system: its own minimum, or the time of the enclosing [`with_ready_timeout`].
-pub fn ready_timeout(minimum: Duration) -> Duration {
-    READY_TIMEOUT.try_with(|timeout| minimum.max(*timeout)).unwrap_or(minimum)
-}
-
-/// Tells the clients in a future whether they work for `firedrill try`.
-pub fn with_tryout<F: Future>(is_tryout: bool, future: F) -> impl Future<Output = F::Output> {
-    IS_TRYOUT.scope(is_tryout, future)
-}
-
-/// Whether a person is testing the scenario. An answer that suggests a mistake in it then ends a wait soon, although a
-/// system that is still starting may give the same answer.
-pub fn is_tryout() -> bool {
-    IS_TRYOUT.try_with(|is_tryout| *is_tryout).unwrap_or(false)
+impl ReadyWait {
+    /// How long a client with this minimum waits.
+    pub fn limit(self, minimum: Duration) -> Duration {
+        minimum.max(self.timeout)
+    }
 }
 
 /// The end of the message about a wait that has run out after this time.

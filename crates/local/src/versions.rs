@@ -117,10 +117,7 @@ fn hash(path: &Path) -> Option<String> {
 }
 
 fn program(launch: &Launch) -> Option<PathBuf> {
-    let name = launch.argv.first()?;
-    let folders = std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()).collect();
-    let folders: Vec<PathBuf> = if name.contains('/') { vec![PathBuf::new()] } else { folders };
-    folders.into_iter().map(|folder| folder.join(name)).find(|path| path.is_file())
+    which::which(launch.argv.first()?).ok()
 }
 
 /// Reads the program and the environment of a replaced node from the kernel.

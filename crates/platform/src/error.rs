@@ -176,3 +176,17 @@ pub(crate) enum ContextDefect {
     #[error("it skips TLS verification, which firedrill does not support")]
     Unverified,
 }
+
+impl TargetError {
+    /// Whether a container lacks the program of a command. Container runtimes report that only in these words.
+    pub fn is_missing_program(&self) -> bool {
+        const NO_PROGRAM: &str = "executable file not found";
+        match self {
+            TargetError::Exited { why, output, .. } => {
+                why.contains(NO_PROGRAM) || output.contains(NO_PROGRAM)
+            }
+            TargetError::Node { why, .. } => why.contains(NO_PROGRAM),
+            _ => false,
+        }
+    }
+}

@@ -6,9 +6,6 @@ use firedrill_record::history::{FaultKind, FaultSpan, NodeEvent, NodeEventKind, 
 
 use crate::run::EventReport;
 
-/// What marks the events with the times of a response, which are known only after the drill.
-pub(crate) const RESPONSE: &str = ": time to ";
-
 /// Describes an action in one line, without its time.
 pub fn describe(action: &Action) -> String {
     let by = action.by.as_deref().unwrap_or("firedrill");
@@ -57,20 +54,20 @@ pub(crate) fn events(record: &Record) -> Vec<EventReport> {
     if record.actions.is_empty() {
         return vec![];
     }
-    let actions =
-        record.actions.iter().map(|a| EventReport { at_s: a.at.as_secs_f64(), what: describe(a) });
+    let actions = record.actions.iter().map(|a| EventReport::new(a.at.as_secs_f64(), describe(a)));
     let responses = record.faults.iter().flat_map(|fault| {
         let times = response(record, fault);
         [("detect", times.time_to_detect), ("mitigate", times.time_to_mitigate)].map(
             |(verb, time)| {
                 let what = format!(
-                    "fault {}{RESPONSE}{verb} {:.1} s",
+                    "fault {}: time to {verb} {:.1} s",
                     fault.number(),
                     time?.as_secs_f64()
                 );
                 Some(EventReport {
                     at_s: (fault.injected.as_ref()?.effective + time?).as_secs_f64(),
                     what,
+                    is_response: true,
                 })
             },
         )

@@ -57,6 +57,9 @@ pub struct Limit {
     pub status: Status,
     /// The limit, and the check's own figure if that is not the headline's.
     pub text: String,
+    /// That figure.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub measured: Option<String>,
     /// The name of the check's case.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub case: Option<String>,

@@ -96,15 +96,15 @@ impl RunReport {
         report.events.extend(crate::actions::events(record));
         for program in record.tests.iter().filter(|program| program.to > program.from) {
             let state = firedrill_judge::test_programs::describe(program);
-            report.events.push(EventReport {
-                at_s: program.to.as_secs_f64(),
-                what: format!("{}: {state}", program.label()),
-            });
+            report.events.push(EventReport::new(
+                program.to.as_secs_f64(),
+                format!("{}: {state}", program.label()),
+            ));
         }
         report.events.extend(record.runbooks.steps.iter().filter_map(|step| {
             let what =
                 crate::causes::first_clause(&firedrill_judge::runbooks::describe_step(step)).0;
-            Some(EventReport { at_s: step.to?.as_secs_f64(), what })
+            Some(EventReport::new(step.to?.as_secs_f64(), what))
         }));
         let dead_nodes = crashes::dead_nodes(record).into_iter();
         report.dead_nodes = dead_nodes
@@ -357,7 +357,7 @@ fn events(all: &[NodeEvent]) -> Vec<EventReport> {
                 }
             }
         };
-        events.push(EventReport { at_s: event.at.as_secs_f64(), what });
+        events.push(EventReport::new(event.at.as_secs_f64(), what));
     }
     events
 }

@@ -70,10 +70,10 @@ fn limit(case: &Case, mut text: String, usual_name: &str, figure: Option<String>
     if case.name != usual_name {
         text = format!("{}: {text}", case.name);
     }
-    text.extend(figure.map(|figure| format!("; measured {figure}")));
+    text.extend(figure.as_ref().map(|figure| format!("; measured {figure}")));
     let is_skipped = matches!(case.finding.code, Code::NotApplicable | Code::NotJudged);
     let status = if is_skipped { Status::Skipped } else { case.finding.verdict.into() };
-    Limit { status, text, case: Some(case.name.clone()) }
+    Limit { status, text, measured: figure, case: Some(case.name.clone()) }
 }
 
 /// The checks `regression` that this figure keeps from passing.

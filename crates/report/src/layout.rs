@@ -42,20 +42,11 @@ pub fn wrap(first: &str, text: &str) -> Vec<String> {
 /// Like [`wrap`], for another width.
 pub(crate) fn wrap_to(columns: usize, first: &str, text: &str) -> Vec<String> {
     let indent = first.chars().count();
-    let text_width = columns.saturating_sub(indent).max(20);
-    let mut lines: Vec<String> = vec![];
-    let mut line = String::new();
-    for word in text.split_whitespace() {
-        let width = line.chars().count() + 1 + word.chars().count();
-        if !line.is_empty() && width > text_width {
-            lines.push(std::mem::take(&mut line));
-        }
-        if !line.is_empty() {
-            line.push(' ');
-        }
-        line.push_str(word);
-    }
-    lines.push(line);
+    let options = textwrap::Options::new(columns.saturating_sub(indent).max(20))
+        .word_splitter(textwrap::WordSplitter::NoHyphenation)
+        .break_words(false);
+    let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    let lines = textwrap::wrap(&text, options);
     let prefix = |i: usize| if i == 0 { first.to_string() } else { " ".repeat(indent) };
     lines.iter().enumerate().map(|(i, l)| format!("{}{l}", prefix(i)).trim_end().into()).collect()
 }

@@ -362,6 +362,15 @@ pub struct EventReport {
     pub at_s: f64,
     /// Description of the event.
     pub what: String,
+    /// Whether it is a time to detect or to mitigate, which is known only after the drill.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_response: bool,
+}
+
+impl EventReport {
+    pub(crate) fn new(at_s: f64, what: String) -> EventReport {
+        EventReport { at_s, what, is_response: false }
+    }
 }
 
 /// A requirement and the result of checking it.

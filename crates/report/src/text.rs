@@ -130,7 +130,7 @@ fn summary(run: &RunReport, name: &str, detail: Detail, colour: Colour) -> Strin
 fn headlines(run: &RunReport) -> Vec<String> {
     let all = run.headlines.iter().map(|figure| {
         // A check may have its own figure for the same thing.
-        let differs = figure.limits.iter().any(|limit| limit.text.contains("; measured "));
+        let differs = figure.limits.iter().any(|limit| limit.measured.is_some());
         let is_usual = figure.note.starts_with(crate::headlines::USUAL_OUTAGE) && !differs;
         let is_measured = figure.value.contains(|c: char| c.is_ascii_digit());
         let is_explained = figure.label == "Outage" && is_measured && !is_usual;
@@ -211,7 +211,8 @@ fn timeline_with(run: &RunReport, detail: Detail) -> String {
     }
     if detail == Detail::AfterEvents {
         let omitted = run.faults.iter().filter(|fault| fault.injected.is_none());
-        rows.retain(|(_, what, _)| what.contains(crate::actions::RESPONSE));
+        let responses = run.events.iter().filter(|event| event.is_response);
+        rows = responses.map(|event| (event.at_s, one_line(&event.what), vec![])).collect();
         rows.extend(omitted.flat_map(|fault| fault_rows(fault, false)));
     }
     rows.sort_by(|a, b| a.0.total_cmp(&b.0));

@@ -189,7 +189,7 @@ fn timeline(report: &RunReport, run: Option<&Record>) -> String {
     }
     // The table of the faults has the times to detect and to mitigate, and the start of the nodes is no news.
     for event in &report.events {
-        if event.at_s >= origin && !event.what.contains(crate::actions::RESPONSE) {
+        if event.at_s >= origin && !event.is_response {
             events.push((event.at_s, event.what.clone()));
         }
     }
@@ -291,7 +291,7 @@ mod tests {
     fn note_stays_text() {
         let mut report = fixtures::failed();
         let what = "x | y\n# <img src=a> [link](b) ~~c~~".into();
-        report.events.push(EventReport { at_s: 12.0, what });
+        report.events.push(EventReport::new(12.0, what));
         let text = render(&report, None);
         let row = text.lines().find(|line| line.starts_with("| 0:10 | x")).unwrap();
         assert!(row.ends_with(r"&lt;img src=a> \[link\](b) \~\~c\~\~ |"), "{row}");

@@ -75,12 +75,7 @@ fn local_commands(scenario: &Scenario) -> Vec<(Place, String)> {
 }
 
 pub(crate) fn is_installed(program: &str) -> bool {
-    if program.contains('/') {
-        Path::new(program).exists()
-    } else {
-        std::env::var_os("PATH")
-            .is_some_and(|path| std::env::split_paths(&path).any(|p| p.join(program).is_file()))
-    }
+    if program.contains('/') { Path::new(program).exists() } else { which::which(program).is_ok() }
 }
 
 #[cfg(test)]

@@ -48,17 +48,12 @@ fn has_scenario(folder: &Path) -> bool {
     texts.any(|text| text.lines().any(is_field))
 }
 
-fn is_in_path(program: &Path) -> bool {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    std::env::split_paths(&path).any(|folder| folder.join(program).is_file())
-}
-
 /// Whether a word names a folder of scenarios or a YAML file. A scenario may have any name, but is not executable then.
 fn is_scenario(path: &Path) -> bool {
     let extension = path.extension().unwrap_or_default().to_ascii_lowercase();
     if path.is_dir() {
         // A project may keep its tests in a folder with the name of their runner.
-        return path.components().count() > 1 || has_scenario(path) || !is_in_path(path);
+        return path.components().count() > 1 || has_scenario(path) || !which::which(path).is_ok();
     }
     if extension == "yaml" || extension == "yml" {
         return true;

@@ -224,23 +224,12 @@ fn fit(text: &str, width: usize) -> String {
 
 /// Wraps the text to lines of at most `width` characters, at spaces if possible.
 pub(super) fn wrap(text: &str, width: usize) -> Vec<String> {
-    let mut lines = vec![];
-    let mut rest: Vec<char> = text.chars().collect();
-    let mut indent = 0;
-    while rest.len() + indent > width {
-        let room = width.saturating_sub(indent).max(1);
-        let line = &rest[..room.min(rest.len())];
-        let space = line.iter().rposition(|c| *c == ' ').filter(|at| *at > room / 2);
-        let tail = rest.split_off(space.map_or(line.len(), |at| at + 1));
-        lines.push(" ".repeat(indent) + rest.iter().collect::<String>().trim_end());
-        rest = tail;
-        indent = 14.min(width / 2); // aligns with the text after the time
-        if rest.is_empty() {
-            return lines;
-        }
-    }
-    lines.push(" ".repeat(indent) + &rest.iter().collect::<String>());
-    lines
+    // Further lines align with the text after the time.
+    let indent = " ".repeat(14.min(width / 2));
+    let options = textwrap::Options::new(width)
+        .subsequent_indent(&indent)
+        .word_splitter(textwrap::WordSplitter::NoHyphenation);
+    textwrap::wrap(text, options).into_iter().map(String::from).collect()
 }
 
 #[cfg(test)]

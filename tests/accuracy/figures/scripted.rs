@@ -10,6 +10,7 @@ use firedrill::history::{Call, Outcome, Process, Reply};
 use firedrill::inventory::{Inventory, Node, NodeId};
 use firedrill::target::{Notice, Proof, Target, TargetError};
 use firedrill::workload::client::{Client, ClientError, Driver};
+use firedrill_core::wait::ReadyWait;
 use firedrill_workload::client::{Leadership, Replicas};
 use futures::future::BoxFuture;
 use tokio::sync::mpsc;
@@ -199,7 +200,7 @@ impl Driver for ScriptedDriver {
         Ok(Box::new(ScriptedClient { system: self.system.clone(), timeout: self.timeout }))
     }
 
-    fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
+    fn prepare(&self, _: ReadyWait) -> BoxFuture<'_, Result<(), ClientError>> {
         Box::pin(async { Ok(()) })
     }
 

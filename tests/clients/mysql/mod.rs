@@ -9,6 +9,7 @@ use firedrill::workload::Model;
 use firedrill::workload::client::mysql::{Login, Mysql};
 use firedrill::workload::client::{Client, Driver};
 use firedrill::workload::client::{Leadership, Replicas};
+use firedrill_core::wait::ReadyWait;
 use servers::{Product, SECOND, Servers};
 
 const READ: Call = Call::Read { key: 0 };
@@ -35,7 +36,7 @@ async fn fails(client: &mut Box<dyn Client>, call: Call, expected: &str) {
 
 /// Asserts that `prepare` fails with these words, before its time limit.
 async fn refused(driver: Mysql, expected: &str) {
-    let reason = driver.prepare().await.expect_err(expected).to_string();
+    let reason = driver.prepare(ReadyWait::default()).await.expect_err(expected).to_string();
     assert!(reason.contains(expected) && !reason.contains("writes within"), "{expected}: {reason}");
 }
 
@@ -93,7 +94,7 @@ async fn transactions_lock_their_reads_if_serializable_is_refused() {
         ..Login::default()
     };
     let driver = servers::driver(&[port], login, Model::Bank, 20 * SECOND);
-    driver.prepare().await.unwrap();
+    driver.prepare(ReadyWait::default()).await.unwrap();
     let mut client = driver.client(0).unwrap();
     ok(&mut client, Call::Transfer { from: 0, to: 1, amount: 30 }).await;
     let steps = [Step::Append { key: 0, value: 7 }, Step::Read { key: 0 }];
@@ -118,7 +119,7 @@ async fn every_model_works(product: Product) {
     assert!(!servers.sql(0, "SHOW DATABASES").contains("a`b"), "only `prepare` creates something");
 
     let driver = servers.driver(Login { database: database(), ..user("drill") }, Model::Bank);
-    driver.prepare().await.unwrap();
+    driver.prepare(ReadyWait::default()).await.unwrap();
     let mut c = driver.client(0).unwrap();
     assert_eq!(ok(&mut c, READ).await, Reply::Value(None));
     assert_eq!(ok(&mut c, write(-5)).await, Reply::Done);
@@ -145,7 +146,7 @@ async fn every_model_works(product: Product) {
     assert_eq!(overdraft, Reply::Swapped(false));
     fails(&mut c, Call::Transfer { from: 8, to: 1, amount: 1 }, "account 8 does not exist").await;
     fails(&mut c, Call::Transfer { from: 1, to: 9, amount: 1 }, "account 9 does not exist").await;
-    driver.prepare().await.expect("preparing twice changes nothing");
+    driver.prepare(ReadyWait::default()).await.expect("preparing twice changes nothing");
     let balances = [(0, 70), (1, 100), (2, 100), (3, 100), (4, 130)];
     assert_eq!(ok(&mut c, Call::Balances).await, Reply::Balances(Box::new(balances.into())));
 

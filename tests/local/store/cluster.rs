@@ -15,6 +15,7 @@ use firedrill_testkit::signals;
 use rustix::process::Signal;
 
 use super::network::Net;
+use firedrill_core::wait::ReadyWait;
 
 pub struct Cluster {
     pub net: Net,
@@ -162,7 +163,7 @@ impl Cluster {
     }
 
     pub async fn ready(&self) {
-        self.driver().prepare().await.expect("the cluster comes up");
+        self.driver().prepare(ReadyWait::default()).await.expect("the cluster comes up");
     }
 
     /// Waits until one of `nodes` reports that it is the leader.

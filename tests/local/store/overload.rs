@@ -16,6 +16,7 @@ use firedrill::workload::client::Driver;
 use firedrill::workload::client::store::StoreDriver;
 use firedrill::workload::generate::Mix;
 use firedrill::workload::{Clock, Model, Sink, engine};
+use firedrill_core::wait::ReadyWait;
 use firedrill_testkit::ports;
 
 const NODES: usize = 3;
@@ -65,7 +66,7 @@ impl Cluster {
     /// Offers `rate` writes per second, with at most `workers` in flight. Each call is a separate drill.
     async fn load(&self, drill: u32, rate: f64, workers: u32, seconds: u64) -> engine::Summary {
         let driver = Arc::new(StoreDriver::new(&self.book, TIMEOUT, drill, None));
-        driver.prepare().await.unwrap();
+        driver.prepare(ReadyWait::default()).await.unwrap();
         let clock = Clock::start();
         let options = engine::Options {
             regular_workers: None,

@@ -46,10 +46,9 @@ pub(super) fn find_program(
     program: &'static str,
     package: &'static str,
 ) -> Result<PathBuf, MissingRequirement> {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let folders = std::env::split_paths(&path).chain(std::env::split_paths(SYSTEM_PATH));
-    let all: Vec<_> =
-        folders.map(|folder| folder.join(program)).filter(|path| path.is_file()).collect();
+    let in_path = which::which_all(program).into_iter().flatten();
+    let in_system = which::which_in_global(program, Some(SYSTEM_PATH)).into_iter().flatten();
+    let all: Vec<_> = in_path.chain(in_system).collect();
     let is_busybox = |path: &PathBuf| path.canonicalize().is_ok_and(|to| to.ends_with("busybox"));
     match all.iter().find(|path| !is_busybox(path)) {
         Some(path) => Ok(path.clone()),

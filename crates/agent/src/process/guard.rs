@@ -49,12 +49,7 @@ fn find_program(program: &str) -> Result<(), LaunchError> {
     if program.contains('/') {
         return if Path::new(program).is_file() { Ok(()) } else { Err(LaunchError::NoSuchFile) };
     }
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    if std::env::split_paths(&path).any(|folder| folder.join(program).is_file()) {
-        Ok(())
-    } else {
-        Err(LaunchError::NotInPath)
-    }
+    which::which(program).map(drop).map_err(|_| LaunchError::NotInPath)
 }
 
 /// Executes `args` (program and arguments, without a leading `--`) under the guard. Returns only on an error.

@@ -80,8 +80,6 @@ pub enum Malformed {
     Empty,
     #[error("it is no UTF-8")]
     NotUtf8,
-    #[error("it begins as UTF-16, and is none: save it as UTF-8")]
-    InvalidUtf16,
     #[error("line {line} is not in UTF-8: save the file as UTF-8")]
     UnsupportedEncoding { line: usize },
     #[cfg(not(feature = "zstd"))]

@@ -119,8 +119,12 @@ fn chart_shows_a_known_outage_and_no_other_drop() {
 
 #[test]
 fn first_tile_is_the_failed_check() {
-    let limit =
-        Limit { status: Status::Fail, text: "limit 30s".into(), case: Some("recovery".into()) };
+    let limit = Limit {
+        measured: None,
+        status: Status::Fail,
+        text: "limit 30s".into(),
+        case: Some("recovery".into()),
+    };
     let headline = |label: &str, limits| Headline {
         label: label.into(),
         value: "1".into(),

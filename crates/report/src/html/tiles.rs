@@ -42,6 +42,7 @@ fn failure_tile(case: &CaseReport, report: &RunReport) -> Headline {
     let note =
         if case.is_of_suite() { own_faults(case, report).trim().into() } else { String::new() };
     let limit = Limit {
+        measured: None,
         status: Status::Fail,
         text: case.line.map(|line| format!("line {line} of the scenario")).unwrap_or_default(),
         case: None,
@@ -60,6 +61,7 @@ fn tests_tile(report: &RunReport) -> Option<Headline> {
     }
     let passed = counted.iter().filter(|case| case.status == Status::Pass).count();
     let limits = programs.iter().map(|program| Limit {
+        measured: None,
         status: program.status,
         text: program.name.clone(),
         case: Some(program.name.clone()),

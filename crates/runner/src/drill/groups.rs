@@ -24,6 +24,7 @@ use super::context::Context;
 use super::members::Roster;
 use crate::error::{Abort, GroupError};
 use firedrill_core::event::EventKind;
+use firedrill_core::wait::ReadyWait;
 use firedrill_core::{runtime, wait};
 use firedrill_platform::Target;
 use firedrill_record::abilities::TargetKind;
@@ -260,12 +261,12 @@ impl System {
     }
 
     /// Waits until a group can answer what the drill will ask, so that a wrong setting shows before the first fault.
-    async fn prepare(&self, group: &Group) -> Result<(), GroupError> {
+    async fn prepare(&self, group: &Group, ready_wait: ReadyWait) -> Result<(), GroupError> {
         if group.client.as_ref().is_some_and(|client| group.convergence || !client.prepare_writes) {
-            self.driver.prepare().await?;
+            self.driver.prepare(ready_wait).await?;
         }
         let needs_client = group.client.is_some() && group.redundancy.is_some();
-        let limit = wait::ready_timeout(READY_TIMEOUT);
+        let limit = ready_wait.limit(READY_TIMEOUT);
         let mut last = GroupError::NoLeader;
         let attempts = async {
             loop {
@@ -283,7 +284,7 @@ impl System {
                     Err(refusal @ GroupError::RoleRefused(_)) => return Err(refusal),
                     Err(error) => error,
                 };
-                if wait::is_tryout() {
+                if ready_wait.is_tryout {
                     self.test_login().await?;
                 }
                 wait::report(&last);
@@ -445,20 +446,26 @@ impl Systems {
     }
 
     /// Prepares the groups, and then the workload, whose system may depend on them.
-    pub async fn prepare(&self) -> Result<(), Abort> {
+    pub async fn prepare(&self, ready_wait: ReadyWait) -> Result<(), Abort> {
         let with_client = |has_client: bool| {
             let systems = self.groups.iter().filter(move |s| s.has_client() == has_client);
             try_join_all(systems.filter_map(|system| {
                 let group = system.group.as_ref()?;
                 let failed = |error| Abort::Group { group: group.name.clone(), error };
-                let ready = wait::announce(format!("group {}", group.name), system.prepare(group));
+                let ready = wait::announce(
+                    format!("group {}", group.name),
+                    system.prepare(group, ready_wait),
+                );
                 Some(async move { ready.await.map_err(failed) })
             }))
         };
         with_client(true).await?;
-        wait::announce("the workload's first answers".into(), self.workload.driver.prepare())
-            .await
-            .map_err(Abort::failed)?;
+        wait::announce(
+            "the workload's first answers".into(),
+            self.workload.driver.prepare(ready_wait),
+        )
+        .await
+        .map_err(Abort::failed)?;
         with_client(false).await.map(drop)
     }
 }

@@ -47,6 +47,7 @@ use crate::events::{Bus, Subscriber};
 use crate::record::Recorder;
 use firedrill_core::event::{EventKind, Start};
 use firedrill_core::wait;
+use firedrill_core::wait::ReadyWait;
 use firedrill_platform::Target;
 use firedrill_record::history::file::HistoryError;
 use firedrill_record::history::geography::GeographyFact;
@@ -398,8 +399,7 @@ impl Drill {
     /// Waits until the systems answer, and tests that an exec client reaches the nodes.
     async fn prepare_clients(&self, systems: &Systems) -> Result<(), Abort> {
         let timeout = self.scenario().map(Scenario::ready_timeout).unwrap_or_default();
-        let prepared = wait::with_tryout(self.is_tryout, systems.prepare());
-        wait::with_ready_timeout(timeout, prepared).await?;
+        systems.prepare(ReadyWait { timeout, is_tryout: self.is_tryout }).await?;
         self.reach().program(systems.workload.driver.as_ref()).await
     }
 

@@ -112,13 +112,8 @@ impl Document {
 }
 
 fn parse(bytes: &[u8]) -> Result<Value, ApiError> {
-    let encoding = match bytes {
-        [1..=255, 0, ..] => encoding_rs::UTF_16LE,
-        [0, 1..=255, ..] => encoding_rs::UTF_16BE,
-        _ => encoding_rs::UTF_8,
-    };
-    // A byte-order mark has priority.
-    let text = encoding.decode(bytes).0;
+    // A byte-order mark selects UTF-16.
+    let text = encoding_rs::UTF_8.decode(bytes).0;
     let yaml = || {
         let budget = serde_yaml::budget! { max_events: BYTES_MAX, max_nodes: BYTES_MAX / 2 };
         let options = serde_yaml::options! {

@@ -28,7 +28,7 @@ impl Record {
     /// Formats the record as a line.
     pub(super) fn line(&self) -> Result<Vec<u8>, serde_json::Error> {
         let json = serde_json::to_vec(self)?;
-        let mut line = format!("{:08x} ", crc32(&json)).into_bytes();
+        let mut line = format!("{:08x} ", crc32fast::hash(&json)).into_bytes();
         line.extend_from_slice(&json);
         line.push(b'\n');
         Ok(line)
@@ -40,7 +40,7 @@ impl Record {
             _ => return Err(Corruption::NoChecksum),
         };
         let expected = std::str::from_utf8(sum).ok().and_then(|s| u32::from_str_radix(s, 16).ok());
-        let found = crc32(json);
+        let found = crc32fast::hash(json);
         if expected != Some(found) {
             let stored = String::from_utf8_lossy(sum).into_owned();
             return Err(Corruption::ChecksumMismatch { stored, computed: found });
@@ -89,32 +89,6 @@ fn replay(entries: &mut Vec<LogEntry>, record: Record) -> Result<(), Corruption>
     Ok(())
 }
 
-/// Computes the CRC-32 of ISO 3309, which zlib also uses.
-pub(super) fn crc32(bytes: &[u8]) -> u32 {
-    const TABLE: [u32; 256] = table();
-    let mut crc = u32::MAX;
-    for byte in bytes {
-        crc = TABLE[((crc ^ u32::from(*byte)) & 0xff) as usize] ^ (crc >> 8);
-    }
-    !crc
-}
-
-const fn table() -> [u32; 256] {
-    let mut table = [0; 256];
-    let mut i = 0;
-    while i < 256 {
-        let mut value = i as u32;
-        let mut bit = 0;
-        while bit < 8 {
-            value = if value & 1 == 1 { 0xedb8_8320 ^ (value >> 1) } else { value >> 1 };
-            bit += 1;
-        }
-        table[i] = value;
-        i += 1;
-    }
-    table
-}
-
 #[cfg(test)]
 mod tests {
     use std::path::PathBuf;
@@ -134,11 +108,6 @@ mod tests {
         let bytes: Vec<u8> = records.iter().flat_map(|r| r.line().unwrap()).collect();
         std::fs::write(&path, &bytes).unwrap();
         (folder, path, bytes)
-    }
-
-    #[test]
-    fn checksum_matches_the_standard() {
-        assert_eq!(crc32(b"123456789"), 0xcbf4_3926);
     }
 
     #[test]

@@ -18,6 +18,7 @@ use super::health::Health;
 use super::{Client, ClientError, Driver};
 use crate::client::{Leadership, Replicas};
 use crate::error::Error;
+use firedrill_core::wait::ReadyWait;
 use firedrill_record::history::protection::AccessCall;
 use firedrill_record::history::{Call, Key, MemberStatus, Members, Outcome, Process};
 use firedrill_record::inventory::{AddressBook, NodeId};
@@ -180,9 +181,9 @@ impl Driver for WithAccess {
         Ok(Box::new(self.user(inner)))
     }
 
-    fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
-        Box::pin(async {
-            self.inner.prepare().await?;
+    fn prepare(&self, ready_wait: ReadyWait) -> BoxFuture<'_, Result<(), ClientError>> {
+        Box::pin(async move {
+            self.inner.prepare(ready_wait).await?;
             self.try_credential().await.map_err(|error| ClientError { client: "access", error })
         })
     }

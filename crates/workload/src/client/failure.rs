@@ -6,6 +6,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::error::{Error, Unready};
 use firedrill_core::wait;
+use firedrill_core::wait::ReadyWait;
 
 /// How long a server may reject the client's settings. Some systems create their users after they start.
 pub(super) const SETUP_GRACE: Duration = Duration::from_secs(5);
@@ -57,17 +58,18 @@ impl<E: Into<Error>> From<E> for Failure {
 /// Repeats an attempt until it succeeds, at most for `limit` or a longer `ready.timeout`. After that time, the error
 /// reports `state`.
 pub(super) async fn retry<F: Future<Output = Result<(), Failure>>>(
+    ready_wait: ReadyWait,
     limit: Duration,
     state: Unready,
     attempt: impl Fn() -> F,
 ) -> Result<(), Error> {
     let started_at = Instant::now();
-    let limit = wait::ready_timeout(limit);
+    let limit = ready_wait.limit(limit);
     let mut rejected_since: Option<Instant> = None;
     loop {
         let Err(Failure { error, cause }) = attempt().await else { return Ok(()) };
         let is_late = started_at.elapsed() >= limit;
-        if cause == Cause::Settings || cause == Cause::Path && wait::is_tryout() {
+        if cause == Cause::Settings || cause == Cause::Path && ready_wait.is_tryout {
             rejected_since.get_or_insert_with(Instant::now);
         } else {
             rejected_since = None;
@@ -90,8 +92,13 @@ pub(super) async fn retry<F: Future<Output = Result<(), Failure>>>(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use firedrill_core::wait::ReadyWait;
 
     async fn retry_with(causes: &[Cause]) -> (Result<(), String>, Duration) {
+        retry_as(ReadyWait::default(), causes).await
+    }
+
+    async fn retry_as(ready_wait: ReadyWait, causes: &[Cause]) -> (Result<(), String>, Duration) {
         let started_at = Instant::now();
         let count = std::cell::Cell::new(0);
         let attempt = || {
@@ -100,7 +107,7 @@ mod tests {
                 |cause: &Cause| Err(Failure { error: Error::external("no"), cause: *cause });
             std::future::ready(cause.map_or(Ok(()), failure))
         };
-        let result = retry(Duration::from_secs(30), Unready::Etcd, attempt).await;
+        let result = retry(ready_wait, Duration::from_secs(30), Unready::Etcd, attempt).await;
         (result.map_err(|e| e.to_string()), started_at.elapsed())
     }
 
@@ -111,11 +118,12 @@ mod tests {
         assert_eq!(retry_with(&[Cause::Settings]).await, (Err("no".into()), SETUP_GRACE));
         let late = Err("etcd was not ready within 30s: no; if it only needs more time, set the target's `ready.timeout` above 30s".to_string());
         assert_eq!(retry_with(&[Cause::Server]).await, (late, Duration::from_secs(30)));
-        let wrong_path = |is_tryout| wait::with_tryout(is_tryout, retry_with(&[Cause::Path]));
+        let wrong_path =
+            |is_tryout| retry_as(ReadyWait { is_tryout, ..ReadyWait::default() }, &[Cause::Path]);
         assert_eq!(wrong_path(true).await, (Err("no".into()), SETUP_GRACE));
         assert_eq!(wrong_path(false).await, (Err("no".into()), Duration::from_secs(30)));
-        let longer = Duration::from_secs(90);
-        assert_eq!(wait::with_ready_timeout(longer, retry_with(&[Cause::Server])).await.1, longer);
+        let longer = ReadyWait { timeout: Duration::from_secs(90), is_tryout: false };
+        assert_eq!(retry_as(longer, &[Cause::Server]).await.1, longer.timeout);
         let (_, elapsed) = retry_with(&[Cause::Settings, Cause::Server, Cause::Settings]).await;
         assert_eq!(elapsed, SETUP_GRACE + Duration::from_millis(200));
     }

@@ -75,6 +75,7 @@ use crate::error::{Error, HttpError, MessagingError};
 use balancer::Balancer;
 use connection::Connection;
 use firedrill_core::secret::Secret;
+use firedrill_core::wait::ReadyWait;
 use firedrill_record::history::logins::Logins;
 use firedrill_record::history::{Key, Message, Process, Time};
 use firedrill_record::inventory::{AddressBook, Endpoints, NodeId};
@@ -545,17 +546,17 @@ impl Driver for Http {
         Some(Box::new(self.user_at(node)?))
     }
 
-    fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
-        Box::pin(async {
-            self.reach_regions().await.map_err(client_error)?;
-            self.run_prepare().await.map_err(client_error)?;
+    fn prepare(&self, ready_wait: ReadyWait) -> BoxFuture<'_, Result<(), ClientError>> {
+        Box::pin(async move {
+            self.reach_regions(ready_wait).await.map_err(client_error)?;
+            self.run_prepare(ready_wait).await.map_err(client_error)?;
             let ready = match (&self.service.data, &self.service.messaging) {
                 (Some(data), _) if data.operations.model == crate::Model::Access => {
-                    self.wait_until_ready().await
+                    self.wait_until_ready(ready_wait).await
                 }
-                (Some(data), _) => self.test_mapping(data).await,
-                (None, Some(messaging)) => self.test_publishing(messaging).await,
-                (None, None) => self.wait_until_ready().await,
+                (Some(data), _) => self.test_mapping(ready_wait, data).await,
+                (None, Some(messaging)) => self.test_publishing(ready_wait, messaging).await,
+                (None, None) => self.wait_until_ready(ready_wait).await,
             };
             ready.map_err(|error| ClientError { client: self.service.client_name(), error })
         })

@@ -76,6 +76,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 
 use crate::error::{Error, MessagingError};
+use firedrill_core::wait::ReadyWait;
 use firedrill_record::history::logins::Logins;
 use firedrill_record::history::protection::AccessCall;
 use firedrill_record::history::{
@@ -175,7 +176,7 @@ pub trait Driver: Send + Sync {
     }
     /// Creates the initial state for the workload (such as a bank's accounts), and returns when the system answers.
     /// The error names the missing condition.
-    fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>>;
+    fn prepare(&self, ready_wait: ReadyWait) -> BoxFuture<'_, Result<(), ClientError>>;
     /// Whether a [`Driver::prepare`] that did not finish may have left data to remove.
     fn is_partly_prepared(&self) -> bool {
         false

@@ -4,6 +4,7 @@ use futures::future::BoxFuture;
 
 use super::{Client, ClientError, Driver};
 use crate::Error;
+use firedrill_core::wait::ReadyWait;
 use firedrill_record::history::Process;
 
 /// A driver that creates no clients.
@@ -15,7 +16,7 @@ impl Driver for NoClients {
         Err(ClientError { client: "none", error: Error::NoWorkload })
     }
 
-    fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
+    fn prepare(&self, _: ReadyWait) -> BoxFuture<'_, Result<(), ClientError>> {
         Box::pin(async { Ok(()) })
     }
 }

@@ -38,6 +38,7 @@ mod subscriber;
 use crate::client::{Leadership, Replicas, RunState, Subscriptions};
 use backoff::Backoff;
 use connection::{Connection, Pool};
+use firedrill_core::wait::ReadyWait;
 
 /// The timeout for a node's status.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(300);
@@ -151,7 +152,7 @@ impl Driver for StoreDriver {
         Ok(Box::new(self.connect(process)?))
     }
 
-    fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
+    fn prepare(&self, _: ReadyWait) -> BoxFuture<'_, Result<(), ClientError>> {
         self.wait_until_ready().boxed()
     }
 

@@ -9,6 +9,7 @@ use tokio::time::Instant;
 use super::*;
 use crate::Error;
 use crate::client::{Client, ClientError};
+use firedrill_core::wait::ReadyWait;
 use firedrill_record::history::Reply;
 use firedrill_record::inventory::NodeId;
 
@@ -101,7 +102,7 @@ impl Driver for Scripted {
         }
     }
 
-    fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
+    fn prepare(&self, _: ReadyWait) -> BoxFuture<'_, Result<(), ClientError>> {
         Box::pin(async { Ok(()) })
     }
 }

@@ -7,6 +7,7 @@ use futures::future::BoxFuture;
 use super::*;
 use crate::client::Replicas;
 use crate::client::{Client, ClientError};
+use firedrill_core::wait::ReadyWait;
 
 /// A system with a queue and a register. Its first answers can be errors or missing, and its replicas can be behind.
 #[derive(Default)]
@@ -60,7 +61,7 @@ impl Driver for System {
         Ok(Box::new(FakeClient { queue: Arc::clone(&self.queue), refusals, hangs }))
     }
 
-    fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
+    fn prepare(&self, _: ReadyWait) -> BoxFuture<'_, Result<(), ClientError>> {
         Box::pin(async { Ok(()) })
     }
 
@@ -227,7 +228,7 @@ impl Driver for Draining {
         Ok(Box::new(self.clone()))
     }
 
-    fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
+    fn prepare(&self, _: ReadyWait) -> BoxFuture<'_, Result<(), ClientError>> {
         Box::pin(async { Ok(()) })
     }
 }

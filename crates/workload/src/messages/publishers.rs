@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use crate::Clock;
 use crate::client::subscriber::Status;
 use crate::client::{Client, ClientError, Driver};
+use firedrill_core::wait::ReadyWait;
 use firedrill_record::history::{Call, Key, Message, Outcome, Process, Reply, Time};
 use firedrill_record::inventory::NodeId;
 
@@ -154,8 +155,8 @@ impl Driver for Publishers {
         true
     }
 
-    fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
-        self.driver.prepare()
+    fn prepare(&self, ready_wait: ReadyWait) -> BoxFuture<'_, Result<(), ClientError>> {
+        self.driver.prepare(ready_wait)
     }
 
     fn take_client_delay(&self) -> Option<Duration> {

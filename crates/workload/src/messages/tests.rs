@@ -12,6 +12,7 @@ use crate::client::subscriber::{self, Inbox, Subscriber};
 use crate::client::{Client, ClientError, Driver};
 use crate::generate::{Generator, Mix};
 use crate::{Clock, Error, Model, Sink};
+use firedrill_core::wait::ReadyWait;
 use firedrill_record::history::deliveries::{Entry, SubscriberEvent, Subscriptions};
 use firedrill_record::history::file::Invocation;
 use firedrill_record::history::{Call, Key, Message, Outcome, Process, Reply, Time};
@@ -78,7 +79,7 @@ impl Driver for Server {
         Ok(Box::new(self.clone()))
     }
 
-    fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
+    fn prepare(&self, _: ReadyWait) -> BoxFuture<'_, Result<(), ClientError>> {
         Box::pin(async { Ok(()) })
     }
 

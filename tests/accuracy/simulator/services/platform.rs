@@ -31,6 +31,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::simulator::{Millis, NEVER, duration};
 use firedrill_agent::command::Output;
+use firedrill_core::wait::ReadyWait;
 use firedrill_platform::{Containers, Network, NodeCommand, Versions};
 use firedrill_workload::client::{Leadership, Subscriptions};
 
@@ -449,7 +450,7 @@ impl Driver for Platform {
         Some(MARK.into())
     }
 
-    fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
+    fn prepare(&self, _: ReadyWait) -> BoxFuture<'_, Result<(), ClientError>> {
         Box::pin(async { Ok(()) })
     }
 

@@ -19,6 +19,7 @@ use super::defects::Defect;
 use super::draw::Setup;
 use super::system::{Gateway, System};
 use crate::simulator::duration;
+use firedrill_core::wait::ReadyWait;
 use firedrill_workload::client::{Leadership, Replicas};
 
 /// The time that an order needs to reach a node.
@@ -298,7 +299,7 @@ impl Driver for Platform {
         Ok(Box::new(Connection(self.clone(), process)))
     }
 
-    fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
+    fn prepare(&self, _: ReadyWait) -> BoxFuture<'_, Result<(), ClientError>> {
         Box::pin(async { Ok(()) })
     }
 

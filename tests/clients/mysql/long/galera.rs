@@ -2,6 +2,7 @@
 
 use super::*;
 use firedrill::workload::client::{Leadership, Replicas};
+use firedrill_core::wait::ReadyWait;
 use firedrill_testkit::ports;
 
 const PROVIDER: &str = "/usr/lib/galera/libgalera_smm.so";
@@ -37,7 +38,7 @@ async fn members_of_galera_are_judged() {
     member_statuses(&root, &["full"; 3]).await;
     servers.sql(0, "CREATE USER drill IDENTIFIED BY 'secret'; GRANT ALL ON firedrill.* TO drill");
     let driver = servers.driver(user("drill"), Model::Counter);
-    driver.prepare().await.unwrap();
+    driver.prepare(ReadyWait::default()).await.unwrap();
     member_statuses(&driver, &["full"; 3]).await;
     assert_eq!(driver.leader().await, Some("n1".into()));
 

@@ -3,6 +3,7 @@
 use super::*;
 use firedrill::workload::client::ssl_mode::SslMode;
 use firedrill::workload::client::tls::Tls;
+use firedrill_core::wait::ReadyWait;
 use firedrill_testkit::certificates;
 
 fn login(name: &str, sslmode: SslMode, tls: &Tls) -> Login {
@@ -15,7 +16,7 @@ async fn mariadb_is_verified_as_sslmode_says() {
     servers.start(0, &["--plugin-load-add=auth_ed25519"]);
     servers.sql(0, "CREATE USER curve IDENTIFIED VIA ed25519 USING PASSWORD('secret')");
     let driver = |login| servers.driver(login, Model::Set);
-    driver(user("anyhow")).prepare().await.unwrap();
+    driver(user("anyhow")).prepare(ReadyWait::default()).await.unwrap();
     let required = login("anyhow", SslMode::Require, &Tls::default());
     refused(driver(required), "the server does not use TLS").await;
     refused(driver(user("curve")), "the user logs in with `client_ed25519`").await;
@@ -28,7 +29,7 @@ async fn mysql_is_verified_as_sslmode_says() {
     servers.start(0, &["--require-secure-transport=OFF"]);
     let tls = Tls { ca: Some(servers.folder(0).join("ca.pem")), ..Tls::default() };
     let driver = |mode, tls| servers.driver(login("anyhow", mode, tls), Model::Set);
-    driver(SslMode::VerifyCa, &tls).prepare().await.unwrap();
+    driver(SslMode::VerifyCa, &tls).prepare(ReadyWait::default()).await.unwrap();
     refused(driver(SslMode::VerifyFull, &tls), "subjectAltName").await;
 }
 
@@ -61,7 +62,10 @@ async fn sslmode_is_followed(product: Product) -> Option<Servers> {
         login("encrypted", SslMode::VerifyFull, &full),
         login("cert", SslMode::VerifyFull, &Tls { identity, ..full.clone() }),
     ] {
-        driver(login.clone()).prepare().await.unwrap_or_else(|e| panic!("{login:?}: {e}"));
+        driver(login.clone())
+            .prepare(ReadyWait::default())
+            .await
+            .unwrap_or_else(|e| panic!("{login:?}: {e}"));
     }
     tokio::join!(
         refused(driver(login("anyhow", SslMode::Prefer, &other)), "UnknownIssuer"),
@@ -76,7 +80,7 @@ async fn sslmode_is_followed(product: Product) -> Option<Servers> {
     servers.sql(0, "SET GLOBAL require_secure_transport = ON");
     // MariaDB 10.11 answers as for a wrong password.
     refused(driver(login("anyhow", SslMode::Disable, &none)), "TLS").await;
-    driver(login("anyhow", SslMode::Allow, &none)).prepare().await.unwrap();
+    driver(login("anyhow", SslMode::Allow, &none)).prepare(ReadyWait::default()).await.unwrap();
     servers.kill(0);
     Some(servers)
 }

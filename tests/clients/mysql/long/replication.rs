@@ -3,6 +3,7 @@
 use super::*;
 use firedrill::history::Membership;
 use firedrill::workload::client::{Leadership, Replicas};
+use firedrill_core::wait::ReadyWait;
 use firedrill_testkit::eventually;
 use firedrill_testkit::ports;
 
@@ -31,7 +32,7 @@ async fn replicas_are_judged(product: Product, options: &[&str], has_gtids: bool
 
     // The replica is the first node, and accepts writes.
     servers.follow(0, 1);
-    driver.prepare().await.unwrap();
+    driver.prepare(ReadyWait::default()).await.unwrap();
     let mut client = driver.client(0).unwrap();
     ok(&mut client, write(1)).await;
     assert_eq!(client.node(&READ), Some("n2".into()));
@@ -86,7 +87,7 @@ async fn write_that_waits_for_a_semi_synchronous_replica_is_unknown() {
     let Some(mut servers) = Servers::new(Product::Mariadb, 1) else { return };
     servers.start(0, &["--rpl-semi-sync-master-timeout=3600000"]);
     let driver = servers.driver(Login::default(), Model::Register);
-    driver.prepare().await.unwrap();
+    driver.prepare(ReadyWait::default()).await.unwrap();
     servers.sql(0, "SET GLOBAL rpl_semi_sync_master_enabled = ON");
     let mut client = driver.client(0).unwrap();
     let waiting = tokio::spawn(async move { client.invoke(&write(1)).await });
@@ -121,7 +122,7 @@ async fn proxy_is_not_taken_for_its_server() {
         }
     });
     let driver = servers::driver(&[front, back], Login::default(), Model::Register, 20 * SECOND);
-    driver.prepare().await.unwrap();
+    driver.prepare(ReadyWait::default()).await.unwrap();
     member_statuses(&driver, &["unknown: another server answers", "full"]).await;
     assert_eq!(driver.leader().await, Some("n2".into()));
     let members = driver.members().await.unwrap().into_values();

@@ -97,24 +97,9 @@ fn short(text: &str) -> String {
 
 /// Wraps text into lines of at most [`LABEL_LEN_MAX`] characters and breaks longer words.
 fn wrapped(text: &str) -> Vec<String> {
-    let mut lines = vec![String::new()];
-    for word in text.split(' ') {
-        let mut line = lines.pop().unwrap_or_default();
-        if !line.is_empty() && line.chars().count() + 1 + word.chars().count() > LABEL_LEN_MAX {
-            lines.push(std::mem::take(&mut line));
-        }
-        if !line.is_empty() {
-            line.push(' ');
-        }
-        for c in word.chars() {
-            if line.chars().count() == LABEL_LEN_MAX {
-                lines.push(std::mem::take(&mut line));
-            }
-            line.push(c);
-        }
-        lines.push(line);
-    }
-    lines
+    let options =
+        textwrap::Options::new(LABEL_LEN_MAX).word_splitter(textwrap::WordSplitter::NoHyphenation);
+    textwrap::wrap(text, options).into_iter().map(String::from).collect()
 }
 
 /// The position of a text: left, top, width.

@@ -6,6 +6,7 @@ use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep};
 
 use super::*;
+use firedrill_core::wait::ReadyWait;
 use firedrill_record::history::file;
 use firedrill_record::history::{Call, Outcome, Process};
 use firedrill_workload::client::Replicas;
@@ -25,7 +26,7 @@ impl Driver for Scripted {
         Err(ClientError { client: "scripted", error: firedrill_workload::Error::NoWorkload })
     }
 
-    fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
+    fn prepare(&self, _: ReadyWait) -> BoxFuture<'_, Result<(), ClientError>> {
         Box::pin(async { Ok(()) })
     }
 

@@ -19,8 +19,6 @@ use firedrill_record::inventory::NodeId;
 const COMMAND_LIMIT: Duration = Duration::from_secs(600);
 /// How long a heal waits for the `prove` command to report whether the fault is still active.
 const LAST_PROOF_LIMIT: Duration = Duration::from_secs(5);
-/// What runc says if it cannot start a program. The exit code 127 may also come from the middle of a script.
-const NO_PROGRAM: &str = "executable file not found";
 
 impl Reconciler {
     /// The node in whose container the commands of a fault run.
@@ -64,7 +62,9 @@ impl Reconciler {
         };
         let result = execution.run(custom.timeout.unwrap_or(COMMAND_LIMIT)).await;
         // The container lacks the program, so there is nothing to heal.
-        if result.as_ref().is_err_and(|error| error.to_string().contains(NO_PROGRAM)) {
+        if result.as_ref().is_err_and(
+            |error| matches!(error, GroupError::Target(cause) if cause.is_missing_program()),
+        ) {
             self.remove_trap(custom).await;
         }
         result.map(drop)

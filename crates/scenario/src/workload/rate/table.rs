@@ -42,12 +42,10 @@ pub fn decode(mut file: impl Read) -> Result<String, RateError> {
     }
     let encoding = match bytes[..] {
         [b'P', b'K', 3, 4, ..] | [0xd0, 0xcf, 0x11, 0xe0, ..] => return Err(RateError::Workbook),
-        [1..=255, 0, ..] => encoding_rs::UTF_16LE,
-        [0, 1..=255, ..] => encoding_rs::UTF_16BE,
         _ if std::str::from_utf8(&bytes).is_ok() => encoding_rs::UTF_8,
         _ => encoding_rs::WINDOWS_1252,
     };
-    // A byte-order mark has priority.
+    // A byte-order mark selects UTF-16.
     Ok(encoding.decode(&bytes).0.replace("\r\n", "\n").replace('\r', "\n").replace('\x1a', ""))
 }
 

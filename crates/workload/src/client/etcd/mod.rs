@@ -30,6 +30,7 @@ use crate::Model;
 use crate::client::{Leadership, Replicas};
 use crate::error::{Error, EtcdError, Unready};
 use firedrill_core::secret::Secret;
+use firedrill_core::wait::ReadyWait;
 use firedrill_record::history::{self, Call, MemberStatus, Outcome, Process};
 use firedrill_record::inventory::{AddressBook, NodeId};
 use gateway::{Access, Gateway, Members, revision_equals};
@@ -221,8 +222,8 @@ impl Driver for Etcd {
         Ok(Box::new(Connection { etcd, objects, timeout: self.timeout, home, health }))
     }
 
-    fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
-        Box::pin(async {
+    fn prepare(&self, ready_wait: ReadyWait) -> BoxFuture<'_, Result<(), ClientError>> {
+        Box::pin(async move {
             let next = AtomicUsize::new(0);
             let attempt = || async {
                 let first = next.fetch_add(1, Ordering::Relaxed) % self.members.nodes.len();
@@ -232,7 +233,7 @@ impl Driver for Etcd {
                     Err(error) => Err(self.explain(first, error).await),
                 }
             };
-            retry(PREPARE_TIMEOUT, Unready::Etcd, attempt).await.map_err(client_error)
+            retry(ready_wait, PREPARE_TIMEOUT, Unready::Etcd, attempt).await.map_err(client_error)
         })
     }
 

@@ -31,7 +31,7 @@ use crate::client::{Leadership, Replicas, RunState, Subscriptions, Users};
 use crate::error::{Error, ExecError, Unready};
 use child::{AddressUpdates, Child, NoResponse};
 use firedrill_core::secret::Secret;
-use firedrill_core::wait;
+use firedrill_core::wait::ReadyWait;
 use firedrill_record::history::protection::AccessCall;
 use firedrill_record::history::{
     Call, Key, MemberStatus, Members, Membership, Outcome, Process, Reply,
@@ -192,10 +192,10 @@ impl Exec {
     }
 
     /// Asks the child to prepare. Only if it answers with an error can another attempt succeed.
-    async fn try_to_prepare(&self) -> Result<(), Failure> {
+    async fn try_to_prepare(&self, ready_wait: ReadyWait) -> Result<(), Failure> {
         let command = self.options.command.join(" ");
         let request = Request::Prepare { prepare: true };
-        let error = match self.send(&request, wait::ready_timeout(PREPARE_TIMEOUT)).await {
+        let error = match self.send(&request, ready_wait.limit(PREPARE_TIMEOUT)).await {
             Ok(Response::Unsupported | Response::Outcome(Outcome::Ok(Reply::Done))) => {
                 return Ok(());
             }
@@ -287,9 +287,11 @@ impl Driver for Exec {
         })
     }
 
-    fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
-        let ready = retry(READY_TIMEOUT, Unready::Program, || self.try_to_prepare());
-        Box::pin(async { ready.await.map_err(client_error) })
+    fn prepare(&self, ready_wait: ReadyWait) -> BoxFuture<'_, Result<(), ClientError>> {
+        let ready = retry(ready_wait, READY_TIMEOUT, Unready::Program, move || {
+            self.try_to_prepare(ready_wait)
+        });
+        Box::pin(async move { ready.await.map_err(client_error) })
     }
 
     fn read_at<'a>(&'a self, server: &'a NodeId, call: &'a Call) -> BoxFuture<'a, Option<Outcome>> {

@@ -8,18 +8,23 @@ use super::operations::SLOW_REQUEST_LIMIT;
 use super::prepare::Attempts;
 use super::{Http, User};
 use crate::Error;
+use firedrill_core::wait::ReadyWait;
 use firedrill_record::history::Key;
 
 impl Http {
     /// Waits until the service accepts a message, and has it in its history.
-    pub(super) async fn test_publishing(&self, messaging: &Arc<Messaging>) -> Result<(), Error> {
+    pub(super) async fn test_publishing(
+        &self,
+        ready_wait: ReadyWait,
+        messaging: &Arc<Messaging>,
+    ) -> Result<(), Error> {
         let mut user = self.new_user(0);
-        let text = user.publish_remark(messaging, 0, "starts").await?;
+        let text = user.publish_remark(messaging, 0, "starts", ready_wait).await?;
         // A sender of direct messages may not read those of the recipient.
         let mut reader = self.user_of(Arc::default(), false);
         let is_direct = self.service.users.is_some_and(|users| users.recipients.is_some());
         let reader = if is_direct { &mut reader } else { &mut user };
-        reader.test_history(messaging, &text).await
+        reader.test_history(messaging, &text, ready_wait).await
     }
 }
 
@@ -30,6 +35,7 @@ impl User {
         messaging: &Arc<Messaging>,
         key: Key,
         remark: &str,
+        ready_wait: ReadyWait,
     ) -> Result<String, Error> {
         let mut attempts = Attempts::new("publish".into());
         let limit = self.service.timeout.max(SLOW_REQUEST_LIMIT);
@@ -51,7 +57,7 @@ impl User {
             match sent {
                 Ok(Ok(())) => return Ok(text),
                 Ok(Err::<(), Error>(error)) => return Err(attempts.error(error, None)),
-                Err(failure) => attempts.pause(self, failure).await?,
+                Err(failure) => attempts.pause(self, failure, ready_wait).await?,
             }
         }
     }

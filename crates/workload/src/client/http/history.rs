@@ -20,6 +20,7 @@ use super::template::text_of;
 use super::{Http, User, base64_text};
 use crate::client::subscriber::{History, Texts};
 use crate::error::{Error, MappingError};
+use firedrill_core::wait::ReadyWait;
 use firedrill_record::history::deliveries::{DAMAGED, Listing, Stored};
 use firedrill_record::history::{Key, Message};
 
@@ -172,6 +173,7 @@ impl User {
         &mut self,
         messaging: &Messaging,
         text: &str,
+        ready_wait: ReadyWait,
     ) -> Result<(), Error> {
         let Some(read) = &messaging.history else { return Ok(()) };
         let mut attempts = Attempts::new("history".into());
@@ -184,7 +186,7 @@ impl User {
                         .unwrap_or(MappingError::NotInHistory);
                     return Err(attempts.error(error, Some(&listing.answer)));
                 }
-                Err(failure) => attempts.pause(self, failure).await?,
+                Err(failure) => attempts.pause(self, failure, ready_wait).await?,
             }
         }
     }
@@ -206,7 +208,10 @@ impl Reader {
             // A list that has lost messages still grows, and one that is cut does not. When it has this text, it is
             // also as new as the last message.
             let remark = format!("ends {key}.{:08x}", rand::random::<u32>());
-            let text = self.publisher.publish_remark(&messaging, key, &remark).await?;
+            let text = self
+                .publisher
+                .publish_remark(&messaging, key, &remark, ReadyWait::default())
+                .await?;
             let later = self.user.await_text(read, key, &text).await;
             let later = later.map_err(|failure| failure.error)?;
             let has_pages = answers.pages.iter().filter(|page| !page.is_empty()).count() > 1;

@@ -17,6 +17,7 @@ use super::template::{Variables, text_of};
 use super::{Http, User};
 use crate::client::failure::{Cause, Failure, SETUP_GRACE};
 use crate::error::{Error, HttpError, Unready};
+use firedrill_core::wait::ReadyWait;
 use firedrill_core::{secret, wait};
 use firedrill_record::history::Key;
 
@@ -92,7 +93,12 @@ impl Attempts {
     }
 
     /// Waits for the next attempt, or returns the error if no attempt follows.
-    pub(super) async fn pause(&mut self, user: &User, failure: RequestError) -> Result<(), Error> {
+    pub(super) async fn pause(
+        &mut self,
+        user: &User,
+        failure: RequestError,
+        ready_wait: ReadyWait,
+    ) -> Result<(), Error> {
         let status = failure.status();
         let Failure { error, cause } = match status {
             None | Some(400) => user.service.explain(&user.server(), failure.error).await,
@@ -113,7 +119,7 @@ impl Attempts {
             return Err(error);
         }
         let state = Unready::Http;
-        let limit = wait::ready_timeout(READY_TIMEOUT);
+        let limit = ready_wait.limit(READY_TIMEOUT);
         if self.started_at.elapsed() >= limit {
             return Err(Error::NotReady { state, limit, last: error.into() });
         }
@@ -145,7 +151,7 @@ impl Http {
         }
     }
 
-    pub(super) async fn run_prepare(&self) -> Result<(), Error> {
+    pub(super) async fn run_prepare(&self, ready_wait: ReadyWait) -> Result<(), Error> {
         let mut user = self.user_of(Arc::clone(&self.steps.sessions[0]), false);
         let limit = self.service.timeout.max(SLOW_REQUEST_LIMIT);
         for (index, step, number, key) in self.expand(&self.steps.prepare).collect::<Vec<_>>() {
@@ -162,7 +168,7 @@ impl Http {
                             attempts.error(HttpError::NotRepeated(failure.error.into()), None)
                         );
                     }
-                    Err(failure) => attempts.pause(&user, failure).await?,
+                    Err(failure) => attempts.pause(&user, failure, ready_wait).await?,
                 }
             };
             self.steps.has_begun.store(true, Ordering::Relaxed);

@@ -8,6 +8,7 @@ use super::{Http, Request, Routing, Service};
 use crate::client::failure::{Cause, Failure, retry};
 use crate::client::tls;
 use crate::error::{Error, HttpError, Unready};
+use firedrill_core::wait::ReadyWait;
 
 /// How long the service may take to start.
 const READY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -17,7 +18,7 @@ const PROXIES: &[&str] =
 
 impl Http {
     /// Waits until the first entry of each region answers. Otherwise its users would be elsewhere from the start.
-    pub(super) async fn reach_regions(&self) -> Result<(), Error> {
+    pub(super) async fn reach_regions(&self, ready_wait: ReadyWait) -> Result<(), Error> {
         let service = &self.service;
         let first = service.book.regions().iter().filter_map(|region| region.entries.first());
         for at in first
@@ -30,13 +31,13 @@ impl Http {
                     .await
                     .map_err(|error| Failure::from(error).at_server(&service.nodes[at]))
             };
-            retry(READY_TIMEOUT, Unready::Http, attempt).await?;
+            retry(ready_wait, READY_TIMEOUT, Unready::Http, attempt).await?;
         }
         Ok(())
     }
 
     /// Waits until one of the requests that change nothing succeeds.
-    pub(super) async fn wait_until_ready(&self) -> Result<(), Error> {
+    pub(super) async fn wait_until_ready(&self, ready_wait: ReadyWait) -> Result<(), Error> {
         let service = &self.service;
         let all = service.requests.all();
         let mut safe: Vec<&Request> = all.iter().filter(|request| request.is_safe()).collect();
@@ -58,7 +59,7 @@ impl Http {
                 Err(failure) => Err(service.explain(&server, failure.error).await),
             }
         };
-        retry(READY_TIMEOUT, Unready::Http, attempt).await
+        retry(ready_wait, READY_TIMEOUT, Unready::Http, attempt).await
     }
 }
 

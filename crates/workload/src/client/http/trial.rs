@@ -18,6 +18,7 @@ use super::values::{Found, Item};
 use super::{Http, User};
 use crate::Model;
 use crate::error::{Error, MappingError};
+use firedrill_core::wait::ReadyWait;
 use firedrill_record::history::Key;
 
 const POLL_PAUSE: Duration = Duration::from_millis(200);
@@ -37,6 +38,7 @@ struct Trial<'a> {
     key: Key,
     /// The number of the next value.
     next: u32,
+    ready_wait: ReadyWait,
 }
 
 /// A list as it was read after the load.
@@ -54,7 +56,7 @@ macro_rules! persist {
         loop {
             match $request.await {
                 Ok(result) => break result,
-                Err(failure) => attempts.pause(&$trial.user, failure).await?,
+                Err(failure) => attempts.pause(&$trial.user, failure, $trial.ready_wait).await?,
             }
         }
     }};
@@ -191,7 +193,7 @@ impl Trial<'_> {
                 Err(failure) if failure.is_without_match() => {
                     break (false, failure.answer.map(|answer| *answer));
                 }
-                Err(failure) => attempts.pause(&self.user, failure).await?,
+                Err(failure) => attempts.pause(&self.user, failure, self.ready_wait).await?,
             }
         };
         if is_used {
@@ -446,14 +448,26 @@ impl Trial<'_> {
 
 impl Http {
     fn trial<'a>(&self, data: &'a Data, key: Key) -> Trial<'a> {
-        Trial { user: self.user_of(Arc::default(), false), data, key, next: 0 }
+        Trial {
+            user: self.user_of(Arc::default(), false),
+            data,
+            key,
+            next: 0,
+            ready_wait: ReadyWait::default(),
+        }
     }
 
     /// Writes to each key and reads it back.
-    pub(super) async fn test_mapping(&self, data: &Data) -> Result<(), Error> {
+    pub(super) async fn test_mapping(
+        &self,
+        ready_wait: ReadyWait,
+        data: &Data,
+    ) -> Result<(), Error> {
+        let trial = |key| Trial { ready_wait, ..self.trial(data, key) };
+
         // A second attempt would find the first one's additions.
         if data.operations.may_have_existing_data && !data.is_unused.load(Ordering::Relaxed) {
-            let require = |key| async move { self.trial(data, key).require_unused().await };
+            let require = |key| async move { trial(key).require_unused().await };
             stream::iter(0..self.keys)
                 .map(Ok)
                 .try_for_each_concurrent(CONCURRENCY, require)
@@ -465,10 +479,10 @@ impl Http {
         let is_counter = data.operations.model == Model::Counter;
         let settle = || sleep(data.operations.visible_within * u32::from(is_counter));
         settle().await;
-        let mut first = self.trial(data, 0);
+        let mut first = trial(0);
         first.run().await?;
         let others = stream::iter(1..self.keys).map(Ok);
-        let run = |key| async move { self.trial(data, key).run().await };
+        let run = |key| async move { trial(key).run().await };
         others.try_for_each_concurrent(CONCURRENCY, run).await?;
         settle().await;
         if data.operations.model != Model::Queue && !data.operations.is_by_id {

@@ -29,6 +29,7 @@ use super::{Client, ClientError, Driver};
 use crate::client::{RunState, Subscriptions};
 use crate::error::{Error, MessagingError, Unready};
 use firedrill_core::secret::Secret;
+use firedrill_core::wait::ReadyWait;
 use firedrill_record::history::{Key, Message, Outcome, Process, Reply};
 use firedrill_record::inventory::AddressBook;
 use packets::{Incoming, Outgoing};
@@ -198,9 +199,9 @@ impl Driver for Mqtt {
         Ok(Box::new(Publisher::new(protocol, Some(route), self.0.timeout)))
     }
 
-    fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
-        let ready = retry(READY_TIMEOUT, Unready::Broker, || self.0.check_servers());
-        Box::pin(async { ready.await.map_err(client_error) })
+    fn prepare(&self, ready_wait: ReadyWait) -> BoxFuture<'_, Result<(), ClientError>> {
+        let ready = retry(ready_wait, READY_TIMEOUT, Unready::Broker, || self.0.check_servers());
+        Box::pin(async move { ready.await.map_err(client_error) })
     }
 
     fn data(&self) -> Option<String> {

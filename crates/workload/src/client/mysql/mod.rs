@@ -32,6 +32,7 @@ use crate::client::answer_times::ANSWER_LIMIT;
 use crate::client::{Leadership, Replicas};
 use crate::error::{Error, Unready};
 use firedrill_core::secret::Secret;
+use firedrill_core::wait::ReadyWait;
 use firedrill_record::history::{Call, MemberStatus, Members, Outcome, Process};
 use firedrill_record::inventory::{AddressBook, NodeId};
 use login::Access;
@@ -156,9 +157,10 @@ impl Driver for Mysql {
         Ok(Box::new(Connection { slot, objects: Arc::clone(&self.objects), timeout: self.timeout }))
     }
 
-    fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
-        Box::pin(async {
-            let ready = retry(PREPARE_TIMEOUT, Unready::Sql, || self.create_tables()).await;
+    fn prepare(&self, ready_wait: ReadyWait) -> BoxFuture<'_, Result<(), ClientError>> {
+        Box::pin(async move {
+            let ready =
+                retry(ready_wait, PREPARE_TIMEOUT, Unready::Sql, || self.create_tables()).await;
             ready.map_err(client_error)
         })
     }

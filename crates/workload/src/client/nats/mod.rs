@@ -28,6 +28,7 @@ use crate::client::{Leadership, RunState, Subscriptions};
 use crate::error::{Error, MessagingError, Unready};
 pub use connection::Login;
 use connection::{Connection, Incoming, new_inbox};
+use firedrill_core::wait::ReadyWait;
 use firedrill_record::history::{Key, Message, Outcome, Process, Reply};
 use firedrill_record::inventory::{AddressBook, NodeId};
 use subscriber::Subscription;
@@ -242,9 +243,9 @@ impl Driver for Nats {
         Ok(Box::new(Publisher::new(Arc::clone(&self.0), Some(route), self.0.timeout)))
     }
 
-    fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
-        let ready = retry(READY_TIMEOUT, Unready::Broker, || self.0.prepare());
-        Box::pin(async { ready.await.map_err(client_error) })
+    fn prepare(&self, ready_wait: ReadyWait) -> BoxFuture<'_, Result<(), ClientError>> {
+        let ready = retry(ready_wait, READY_TIMEOUT, Unready::Broker, || self.0.prepare());
+        Box::pin(async move { ready.await.map_err(client_error) })
     }
 
     fn is_partly_prepared(&self) -> bool {

@@ -31,6 +31,7 @@ use crate::client::{Leadership, Replicas};
 use crate::error::{Error, Unready};
 use encryption::Access;
 use firedrill_core::secret::Secret;
+use firedrill_core::wait::ReadyWait;
 use firedrill_record::history::{Call, MemberStatus, Members, Outcome, Process};
 use firedrill_record::inventory::{AddressBook, NodeId};
 use objects::Objects;
@@ -121,9 +122,10 @@ impl Driver for Postgres {
         Ok(Box::new(Connection { slot, objects: self.objects.clone(), timeout: self.timeout }))
     }
 
-    fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
-        Box::pin(async {
-            let ready = retry(PREPARE_TIMEOUT, Unready::Sql, || self.create_schema()).await;
+    fn prepare(&self, ready_wait: ReadyWait) -> BoxFuture<'_, Result<(), ClientError>> {
+        Box::pin(async move {
+            let ready =
+                retry(ready_wait, PREPARE_TIMEOUT, Unready::Sql, || self.create_schema()).await;
             ready.map_err(client_error)
         })
     }

@@ -40,6 +40,7 @@ use cluster::Links;
 use connect::{Link, SERVER_LOGIN};
 use directory::{Directory, SENTINEL, SERVER};
 use firedrill_core::secret::Secret;
+use firedrill_core::wait::ReadyWait;
 use firedrill_record::history::{Call, MemberStatus, Members, Outcome, Process};
 use firedrill_record::inventory::{AddressBook, NodeId};
 use objects::Objects;
@@ -264,9 +265,11 @@ impl Driver for Redis {
         Ok(Box::new(self.connection(process)))
     }
 
-    fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
-        Box::pin(async {
-            retry(PREPARE_TIMEOUT, Unready::Redis, || self.discover()).await.map_err(client_error)
+    fn prepare(&self, ready_wait: ReadyWait) -> BoxFuture<'_, Result<(), ClientError>> {
+        Box::pin(async move {
+            retry(ready_wait, PREPARE_TIMEOUT, Unready::Redis, || self.discover())
+                .await
+                .map_err(client_error)
         })
     }
 
