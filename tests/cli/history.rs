@@ -38,7 +38,7 @@ fn history_has_the_released_runs_with_any_index() {
     let folders = released_runs(&home);
     let runs = listed(&home);
     assert_eq!(runs.len(), folders.len());
-    assert_eq!(runs.iter().filter(|run| run["verdict"] == "fail").count(), 6);
+    assert_eq!(runs.iter().filter(|run| run["verdict"] == "fail").count(), 17);
     assert_eq!(listed(&home), runs);
     home.write("reports/.history-index.json", "{\"version\": \"0.");
     assert_eq!(listed(&home), runs);

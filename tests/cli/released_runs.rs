@@ -1,4 +1,4 @@
-//! Runs that released versions recorded: every later version opens them, and reaches the same verdicts.
+//! What released versions have stored: every later version opens it, and reaches the same verdicts.
 //!
 //! `released/VERSION/expected.tsv` has a line for each run: its folder, the exit code of `firedrill check`, and the
 //! status of each check.
@@ -7,6 +7,8 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use firedrill::drill::journal::{self, Undo};
+use firedrill_testkit::{Home, repository};
 use serde_json::Value;
 
 /// `linearizable=pass recovery=pass ...`, as in the expectations.
@@ -49,5 +51,27 @@ fn recorded_runs_keep_their_verdicts() {
             runs += 1;
         }
     }
-    assert!(runs >= 12, "{runs}");
+    assert!(runs >= 28, "{runs}");
+}
+
+#[test]
+fn suite_and_baseline_keep_their_results() {
+    let home = Home::new();
+    let stored = repository().join("tests/fixtures/released/363b8e1/.");
+    assert!(
+        Command::new("cp").arg("-r").arg(stored).arg(home.path("")).status().unwrap().success()
+    );
+    home.run("report suite").expect(0, &["2 drills in slow: 1 passed, 1 known failure"]);
+    let compared = home.run("compare suite/baseline.json runs/released-extends");
+    let outage = compared.out.lines().find(|line| line.starts_with("released-extends"));
+    assert_eq!(outage.unwrap().matches("91 ms").count(), 2, "{}", compared.out);
+}
+
+#[test]
+fn journal_keeps_its_open_changes() {
+    let found =
+        journal::find(&repository().join("tests/fixtures/released/363b8e1/journal")).unwrap();
+    let ids: Vec<_> = found.open.iter().map(|(id, _)| *id).collect();
+    assert_eq!((ids, found.closed), (vec![3, 2, 1], false));
+    assert_eq!(found.open[0].1, Undo::Command(vec!["rm".into(), "injected".into()]));
 }

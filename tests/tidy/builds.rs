@@ -9,9 +9,9 @@ const WITH_OPTIONAL_PARTS: [&str; 7] = [
     "firedrill",
     "firedrill-agent",
     "firedrill-local",
+    "firedrill-platform",
     "firedrill-runner",
     "firedrill-sites",
-    "firedrill-platform",
     "firedrill-workload",
 ];
 

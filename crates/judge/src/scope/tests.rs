@@ -133,7 +133,7 @@ fn convergence_of_a_group_compares_each_replica() {
                 )
             }));
         });
-        code(&run, "convergence", Scope::Group(name.into()))
+        code(&run, "convergence: {}", Scope::Group(name.into()))
     };
     let same = [(None, &[1, 2][..]), (Some("n1"), &[2, 1]), (Some("n2"), &[1, 2])];
     assert_eq!(judge(&same, "db"), Code::Ok);

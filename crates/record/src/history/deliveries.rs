@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::file::HistoryError;
+use super::error::HistoryError;
 use super::{Key, Message, Process, Time, entries, packed};
 
 /// The name of the file in a run's folder. After the drill, it ends in `.zst`.

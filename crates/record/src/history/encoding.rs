@@ -1,6 +1,6 @@
 //! Decodes text files as editors and shells write them: UTF-8, and UTF-16 with a byte-order mark.
 
-use std::io::{self, BufRead, BufReader, Read};
+use std::io::{self, BufRead, BufReader};
 use std::path::Path;
 
 use encoding_rs_io::DecodeReaderBytesBuilder;
@@ -15,9 +15,13 @@ pub(super) type Text = Box<dyn BufRead + Send>;
 const BUFFER: usize = 1 << 18;
 
 /// Converts text to UTF-8 without a byte-order mark.
-pub(super) fn to_utf8(text: impl Read + Send + 'static) -> Text {
+pub(super) fn to_utf8(mut text: impl BufRead + Send + 'static) -> io::Result<Text> {
+    // The decoder would return the first three bytes alone, which is too little to detect a format.
+    if encoding_rs::Encoding::for_bom(text.fill_buf()?).is_none() {
+        return Ok(Box::new(text));
+    }
     let decoded = DecodeReaderBytesBuilder::new().utf8_passthru(true).strip_bom(true).build(text);
-    Box::new(BufReader::with_capacity(BUFFER, decoded))
+    Ok(Box::new(BufReader::with_capacity(BUFFER, decoded)))
 }
 
 /// Reads the text of a file.
@@ -26,16 +30,16 @@ pub(super) fn to_utf8(text: impl Read + Send + 'static) -> Text {
 ///
 /// Returns an error if the file cannot be read, or with the line number if its encoding is not supported.
 pub fn read(path: &Path) -> io::Result<String> {
-    let mut bytes = vec![];
-    to_utf8(std::fs::File::open(path)?).read_to_end(&mut bytes)?;
-    // UTF-16 without its mark is valid UTF-8 with zeros.
-    let valid = bytes.utf8_chunks().next().map_or("", |chunk| chunk.valid());
-    let text = valid.split('\0').next().unwrap_or_default();
-    if text.len() < bytes.len() {
-        let line = 1 + message::count_line_breaks(text.as_bytes());
-        return Err(io::Error::other(Malformed::UnsupportedEncoding { line }));
+    let bytes = std::fs::read(path)?;
+    // A byte-order mark selects UTF-16. Without its mark, UTF-16 is valid UTF-8 with zeros.
+    let (text, _, has_errors) = encoding_rs::UTF_8.decode(&bytes);
+    match text.find(|c| c == '\0' || has_errors && c == char::REPLACEMENT_CHARACTER) {
+        Some(at) => {
+            let line = 1 + message::count_line_breaks(&text.as_bytes()[..at]);
+            Err(io::Error::other(Malformed::UnsupportedEncoding { line }))
+        }
+        None => Ok(text.into()),
     }
-    Ok(text.into())
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use serde::de::{DeserializeOwned, IgnoredAny};
 
-use super::file::HistoryError;
+use super::error::HistoryError;
 
 /// Passes each entry to `add`. Skips the entries of later releases, and a last line without an end, which a dead runner
 /// leaves. Fails at any other line that is not JSON.

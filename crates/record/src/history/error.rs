@@ -35,6 +35,29 @@ impl fmt::Display for LineError {
     }
 }
 
+/// An error while a history is written or read.
+#[derive(Debug, thiserror::Error)]
+pub enum HistoryError {
+    /// An I/O error.
+    #[error("{path}: {source}", path = path.display())]
+    Io {
+        /// The file.
+        path: std::path::PathBuf,
+        /// The cause.
+        source: std::io::Error,
+    },
+    /// A line does not match the format.
+    #[error("{path}:{line}: {why}", path = path.display())]
+    Format {
+        /// The file.
+        path: std::path::PathBuf,
+        /// The line, from 1.
+        line: usize,
+        /// The reason.
+        why: String,
+    },
+}
+
 /// A history that cannot be read.
 #[derive(Debug, thiserror::Error)]
 pub enum ForeignError {

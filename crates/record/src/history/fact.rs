@@ -1,31 +1,31 @@
-//! Small facts about the load, the faults and the probes, as a drill reports them and a [`Record`] keeps them.
+//! Small facts about the load, the faults and the probes, as a drill reports them and a [`Record`](super::Record) keeps them.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{RateCurve, Record, Sample, Time};
+use super::Time;
 
-/// A fact of a drill. Each is a field of [`Record`], which describes it.
+/// A fact of a drill. Each is a field of [`Record`](super::Record), which describes it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum Fact {
-    /// See [`Record::end_of_plan`].
+    /// See [`end_of_plan`](super::Record::end_of_plan).
     EndOfPlan(Time),
-    /// See [`Record::outage_watch`].
+    /// See [`outage_watch`](super::Record::outage_watch).
     OutageWatch(Time),
-    /// See [`Record::rate_corners`].
+    /// See [`rate_corners`](super::Record::rate_corners).
     RateCorner(Time, f64),
-    /// See [`Record::rate_factors`].
+    /// See [`rate_factors`](super::Record::rate_factors).
     RateFactor(Time, f64),
-    /// See [`Record::delays`].
+    /// See [`delays`](super::Record::delays).
     Delay(Delay),
-    /// See [`Record::new_users`].
+    /// See [`new_users`](super::Record::new_users).
     NewUser(u64, Time),
-    /// See [`Record::fault_marks`].
+    /// See [`fault_marks`](super::Record::fault_marks).
     Fault(u32, FaultMark, Time),
-    /// See [`Record::probe_details`].
+    /// See [`probe_details`](super::Record::probe_details).
     Probe(ProbeDetail),
 }
 
@@ -108,13 +108,6 @@ impl Timing {
         Timing { lag, min_lag: min_lag.min(lag), refresh }
     }
 
-    /// Returns the timing of a probe. Later details replace earlier ones.
-    pub fn of(record: &Record, probe: &str) -> Timing {
-        let read =
-            |kind| record.details(probe, kind).last().map_or(Duration::ZERO, |one| one.length);
-        Timing::new(read(Detail::Lag), read(Detail::MinLag), read(Detail::Refresh))
-    }
-
     /// Returns the facts that record this timing.
     pub fn facts(&self, probe: &str, at: Time) -> [Fact; 3] {
         [(Detail::Lag, self.lag), (Detail::MinLag, self.min_lag), (Detail::Refresh, self.refresh)]
@@ -165,73 +158,4 @@ pub struct Delay {
     pub to: Time,
     /// How much it may have added to each operation.
     pub length: Duration,
-}
-
-impl Extend<Fact> for Record {
-    fn extend<T: IntoIterator<Item = Fact>>(&mut self, facts: T) {
-        facts.into_iter().for_each(|fact| self.add_fact(fact));
-    }
-}
-
-impl Record {
-    /// Puts a fact into its field.
-    pub fn add_fact(&mut self, fact: Fact) {
-        match fact {
-            Fact::EndOfPlan(at) => self.end_of_plan = self.end_of_plan.or(Some(at)),
-            Fact::OutageWatch(at) => self.outage_watch = self.outage_watch.or(Some(at)),
-            Fact::RateCorner(at, rate) => self.rate_corners.push((at, rate)),
-            Fact::RateFactor(at, factor) => self.rate_factors.push((at, factor)),
-            Fact::Delay(delay) => self.delays.push(delay),
-            Fact::NewUser(operation, at) => self.new_users.push((operation, at)),
-            Fact::Fault(fault, mark, at) => self.fault_marks.push((fault, mark, at)),
-            Fact::Probe(detail) => self.probe_details.push(detail),
-        }
-    }
-
-    /// Returns all facts that were added.
-    pub(super) fn facts(&self) -> Vec<Fact> {
-        let mut all = vec![];
-        all.extend(self.end_of_plan.map(Fact::EndOfPlan));
-        all.extend(self.outage_watch.map(Fact::OutageWatch));
-        all.extend(self.rate_corners.iter().map(|&(at, rate)| Fact::RateCorner(at, rate)));
-        all.extend(self.rate_factors.iter().map(|&(at, factor)| Fact::RateFactor(at, factor)));
-        all.extend(self.delays.iter().copied().map(Fact::Delay));
-        all.extend(self.new_users.iter().map(|&(operation, at)| Fact::NewUser(operation, at)));
-        all.extend(self.fault_marks.iter().map(|&(fault, mark, at)| Fact::Fault(fault, mark, at)));
-        all.extend(self.probe_details.iter().cloned().map(Fact::Probe));
-        all
-    }
-
-    /// Returns the planned rate over time, with all surges. `None`: it is constant.
-    pub fn planned_rate(&self) -> Option<RateCurve> {
-        let curve = RateCurve::new(self.rate_corners.iter().copied())?;
-        self.rate_factors
-            .iter()
-            .try_fold(curve, |curve, &(at, factor)| curve.multiplied(at, factor))
-    }
-
-    /// Returns the highest rate of the scenario's curve, without surges. `None`: the rate is constant.
-    pub fn planned_peak(&self) -> Option<f64> {
-        self.rate_corners.iter().map(|(_, rate)| *rate).reduce(f64::max)
-    }
-
-    /// Returns the times in which this part of firedrill was slow, in order.
-    pub fn delays(&self, source: DelaySource) -> impl Iterator<Item = Delay> {
-        self.delays.iter().copied().filter(move |delay| delay.source == source)
-    }
-
-    /// Returns the details of one kind about a probe, in order.
-    pub fn details(&self, probe: &str, kind: Detail) -> impl Iterator<Item = &ProbeDetail> {
-        self.probe_details.iter().filter(move |one| one.kind == kind && one.probe == probe)
-    }
-
-    /// Returns the samples of the scenario's probes and alerts, without the diagnoses of alerts.
-    pub fn probe_samples(&self) -> impl Iterator<Item = &Sample> + Clone {
-        self.samples.iter().filter(|sample| !Sample::is_diagnosis(&sample.probe))
-    }
-
-    /// Whether the fault at this position in the plan has this mark.
-    pub fn is_marked(&self, fault: u32, mark: FaultMark) -> bool {
-        self.fault_marks.iter().any(|(id, other, _)| (*id, *other) == (fault, mark))
-    }
 }

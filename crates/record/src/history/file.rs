@@ -20,6 +20,7 @@ use std::sync::{Arc, Mutex};
 
 use serde::{Deserialize, Serialize};
 
+pub use super::error::HistoryError;
 use super::packed::open;
 use super::{
     Call, End, Fact, FaultSpan, Header, LoadSpan, NodeEvent, Operation, Outcome, Process, Record,
@@ -30,29 +31,6 @@ pub use compression::compress;
 
 /// The version of the format. Readers reject newer versions.
 pub const VERSION: u32 = 1;
-
-/// An error while a history is written or read.
-#[derive(Debug, thiserror::Error)]
-pub enum HistoryError {
-    /// An I/O error.
-    #[error("{path}: {source}", path = path.display())]
-    Io {
-        /// The file.
-        path: PathBuf,
-        /// The cause.
-        source: std::io::Error,
-    },
-    /// A line does not match the format.
-    #[error("{path}:{line}: {why}", path = path.display())]
-    Format {
-        /// The file.
-        path: PathBuf,
-        /// The line, from 1.
-        line: usize,
-        /// The reason.
-        why: String,
-    },
-}
 
 /// The reason given for an operation that never returned.
 const NO_OUTCOME: &str = "no outcome when the record ended";

@@ -20,11 +20,15 @@ mod fault_kind;
 pub mod file;
 pub mod foreign;
 pub mod geography;
+mod group;
+mod header;
 pub mod invariant;
 pub mod logins;
 mod membership;
 mod message;
 pub mod mildness;
+mod node_change;
+mod node_event;
 mod operation;
 mod orchestrator;
 mod packed;
@@ -36,7 +40,9 @@ pub mod run;
 pub mod runbook;
 mod sample;
 pub mod scaling;
+mod spans;
 pub mod spared;
+mod stages;
 pub mod test_programs;
 mod time;
 pub mod traffic;
@@ -44,15 +50,15 @@ pub mod transactions;
 
 pub use fact::{Delay, DelaySource, Detail, Fact, FaultMark, ProbeDetail, Timing};
 pub use fault_kind::FaultKind;
+pub use header::{Header, WorkloadFacts};
 pub use membership::{Members, Membership};
+pub use node_event::{MemberStatus, NodeEvent, NodeEventKind};
 pub use operation::{
     Call, Key, Message, OPENING_BALANCE, Operation, Outcome, Process, Reply, Stage, Step,
 };
 pub use orchestrator::Noticed;
 pub use rate_curve::RateCurve;
-pub use record::{
-    Change, End, Evidence, FaultSpan, Header, LoadSpan, MemberStatus, NodeEvent, NodeEventKind,
-    Record, Steady, WorkloadFacts,
-};
+pub use record::Record;
 pub use sample::{Sample, SampleValue};
+pub use spans::{Change, End, Evidence, FaultSpan, LoadSpan, Steady};
 pub use time::{LoadClock, Time};

@@ -28,11 +28,11 @@ pub(super) fn open(path: &Path) -> io::Result<Text> {
     let buffer = usize::try_from(length).map_or(MAX_BUFFER, |length| MAX_BUFFER.min(length + 4096));
     let mut file = BufReader::with_capacity(buffer, file);
     let magic = file.fill_buf()?;
-    Ok(match magic {
+    match magic {
         [0x28, 0xb5, 0x2f, 0xfd, ..] => to_utf8(limited(zstd(file)?, remaining)),
         [0x1f, 0x8b, ..] => to_utf8(limited(flate2::bufread::MultiGzDecoder::new(file), remaining)),
         _ => to_utf8(file),
-    })
+    }
 }
 
 #[cfg(feature = "zstd")]

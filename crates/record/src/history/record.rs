@@ -6,9 +6,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-
-use super::FaultKind;
 use super::action::Action;
 use super::calls::Calls;
 use super::cluster::ClusterObservation;
@@ -18,22 +15,24 @@ use super::deploys::DeployStep;
 use super::disks::{DiskFact, DiskObservation};
 use super::failing_node::FailingNode;
 use super::geography::Geography;
+use super::group::GroupRecord;
 use super::invariant::InvariantResult;
 use super::logins::Logins;
 use super::mildness::MildFault;
-use super::orchestrator::Noticed;
+use super::node_change::NodeChange;
 use super::protection::{AccessCall, Observation};
-use super::run::{GroupRecord, NodeChange, ShortWait, Stage, Step};
 use super::runbook::Runbooks;
 use super::scaling::SizeSample;
 use super::spared::Spared;
+use super::stages::{ShortWait, Stage, Step};
 use super::test_programs::TestProgram;
 use super::traffic::Traffic;
-use super::{Call, Delay, FaultMark, Operation, ProbeDetail, Sample, Time};
-use crate::abilities::TargetLayout;
-use crate::inventory::{Inventory, NodeId};
+use super::{
+    Call, Delay, DelaySource, Detail, End, Fact, FaultMark, FaultSpan, Header, LoadSpan, NodeEvent,
+    Operation, ProbeDetail, RateCurve, Sample, Steady, Time, Timing,
+};
+use crate::inventory::NodeId;
 use crate::parallel;
-use crate::quantity::{Rate, Ratio, Span};
 
 /// All facts of a drill. Later versions add fields, so build one with `..Record::empty(header)`. A fact that a stored
 /// run lacks has its default.
@@ -58,7 +57,7 @@ pub struct Record {
     pub steady: Option<Steady>,
     /// The end of the drill. `None`: the runner died before.
     pub end: Option<End>,
-    /// When the load would have ended, if the drill continued to observe. Figures of the load exclude the time after it.
+    /// When the load would have ended, if the drill continued to observe. Figures of the load end there.
     pub end_of_plan: Option<Time>,
     /// When the drill decided that the check `recovery` also judges the load after the end of the plan.
     pub outage_watch: Option<Time>,
@@ -224,280 +223,77 @@ impl Record {
             Call::Txn { .. } => "txn",
         })
     }
-}
 
-/// The description of a drill.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub struct Header {
-    /// The unique name of the run, which is also the name of its folder.
-    pub run: String,
-    /// The name of the scenario.
-    pub scenario: String,
-    /// The path of the scenario file, as given by the user.
-    pub file: String,
-    /// The path of the configuration file. `None`: there was none.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub config: Option<String>,
-    /// The labels that the user gave.
-    #[serde(default)]
-    pub labels: BTreeMap<String, String>,
-    /// The seed of the plan.
-    pub seed: u64,
-    /// A digest of the plan. Equal plans have equal digests.
-    pub plan_digest: String,
-    /// `local`, `docker` or `kubernetes`.
-    pub target: String,
-    /// The version of firedrill.
-    pub version: String,
-    /// The start of the drill (time zero) by the wall clock, as RFC 3339 in UTC.
-    pub began: String,
-    /// The nodes.
-    pub inventory: Inventory,
-    /// The workload.
-    pub workload: WorkloadFacts,
-}
-
-impl Header {
-    /// The kind of its target, and of each site.
-    #[doc(hidden)]
-    pub fn layout(&self) -> TargetLayout {
-        TargetLayout::parse(&self.target)
-    }
-}
-
-/// The configuration of the clients.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct WorkloadFacts {
-    /// The name of the client (`store`, `etcd`, `exec`).
-    pub client: String,
-    /// The name of the model (`register`, `counter`, ...).
-    pub model: String,
-    /// The maximum number of operations in flight.
-    pub workers: u32,
-    /// The offered rate.
-    pub rate: Rate,
-    /// The number of objects.
-    pub keys: u32,
-    /// How long a client waits for a reply.
-    pub timeout: Span,
-}
-
-/// The name of the client and of the model in the record of a drill without a workload.
-const NONE: &str = "none";
-
-impl Default for WorkloadFacts {
-    fn default() -> WorkloadFacts {
-        WorkloadFacts {
-            client: String::new(),
-            model: String::new(),
-            workers: 0,
-            rate: Rate::ONE,
-            keys: 0,
-            timeout: Span::default(),
+    /// Puts a fact into its field.
+    pub fn add_fact(&mut self, fact: Fact) {
+        match fact {
+            Fact::EndOfPlan(at) => self.end_of_plan = self.end_of_plan.or(Some(at)),
+            Fact::OutageWatch(at) => self.outage_watch = self.outage_watch.or(Some(at)),
+            Fact::RateCorner(at, rate) => self.rate_corners.push((at, rate)),
+            Fact::RateFactor(at, factor) => self.rate_factors.push((at, factor)),
+            Fact::Delay(delay) => self.delays.push(delay),
+            Fact::NewUser(operation, at) => self.new_users.push((operation, at)),
+            Fact::Fault(fault, mark, at) => self.fault_marks.push((fault, mark, at)),
+            Fact::Probe(detail) => self.probe_details.push(detail),
         }
     }
-}
 
-impl WorkloadFacts {
-    /// Describes a drill on real traffic, without clients of its own.
-    pub fn none() -> WorkloadFacts {
-        WorkloadFacts { client: NONE.into(), model: NONE.into(), ..WorkloadFacts::default() }
+    /// Returns all facts that were added.
+    pub(super) fn facts(&self) -> Vec<Fact> {
+        let mut all = vec![];
+        all.extend(self.end_of_plan.map(Fact::EndOfPlan));
+        all.extend(self.outage_watch.map(Fact::OutageWatch));
+        all.extend(self.rate_corners.iter().map(|&(at, rate)| Fact::RateCorner(at, rate)));
+        all.extend(self.rate_factors.iter().map(|&(at, factor)| Fact::RateFactor(at, factor)));
+        all.extend(self.delays.iter().copied().map(Fact::Delay));
+        all.extend(self.new_users.iter().map(|&(operation, at)| Fact::NewUser(operation, at)));
+        all.extend(self.fault_marks.iter().map(|&(fault, mark, at)| Fact::Fault(fault, mark, at)));
+        all.extend(self.probe_details.iter().cloned().map(Fact::Probe));
+        all
     }
 
-    /// Whether the drill had clients.
-    pub fn has_clients(&self) -> bool {
-        self.client != NONE
-    }
-}
-
-/// A fault of the plan, and how its injection and heal went.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct FaultSpan {
-    /// The position in the plan, from 0. Unique in a drill.
-    pub id: u32,
-    /// The name of the fault in the catalogue (`datacenter-loss`).
-    pub fault: String,
-    /// A description with the affected nodes (`kill n1, n2`), as resolved when the fault was injected.
-    pub what: String,
-    /// The line of the scenario that requests it, from 1.
-    pub line: u32,
-    /// The affected nodes.
-    pub nodes: Vec<NodeId>,
-    /// The planned start, relative to the start of the load.
-    pub planned_at: Duration,
-    /// The planned duration.
-    pub planned_for: Duration,
-    /// The result of the injection. `None`: the fault was never injected.
-    pub injected: Option<Change>,
-    /// The result of the heal. `None`: the fault was never healed.
-    pub healed: Option<Change>,
-}
-
-impl FaultSpan {
-    /// Returns its kind.
-    pub fn kind(&self) -> FaultKind {
-        FaultKind::of(&self.fault)
+    /// Returns the planned rate over time, with all surges. `None`: it is constant.
+    pub fn planned_rate(&self) -> Option<RateCurve> {
+        let curve = RateCurve::new(self.rate_corners.iter().copied())?;
+        self.rate_factors
+            .iter()
+            .try_fold(curve, |curve, &(at, factor)| curve.multiplied(at, factor))
     }
 
-    /// Returns the position in the plan, from 1, for display.
-    pub fn number(&self) -> u64 {
-        u64::from(self.id) + 1
+    /// Returns the highest rate of the scenario's curve, without surges. `None`: the rate is constant.
+    pub fn planned_peak(&self) -> Option<f64> {
+        self.rate_corners.iter().map(|(_, rate)| *rate).reduce(f64::max)
     }
 
-    /// Returns its line in the scenario. `None`: a person or a program has asked for it during the drill.
-    pub fn planned_line(&self) -> Option<u32> {
-        (self.line > 0).then_some(self.line)
+    /// Returns the times in which this part of firedrill was slow, in order.
+    pub fn delays(&self, source: DelaySource) -> impl Iterator<Item = Delay> {
+        self.delays.iter().copied().filter(move |delay| delay.source == source)
     }
 
-    /// Whether it is a fault of the scenario's plan.
-    pub fn is_planned(&self) -> bool {
-        self.planned_line().is_some()
+    /// Returns the details of one kind about a probe, in order.
+    pub fn details(&self, probe: &str, kind: Detail) -> impl Iterator<Item = &ProbeDetail> {
+        self.probe_details.iter().filter(move |one| one.kind == kind && one.probe == probe)
     }
 
-    /// Returns when a change of this fault was complete, if it takes effect with its first node, as a deploy does.
-    pub fn late_completion(&self, change: &Change) -> Option<Time> {
-        matches!(self.kind(), FaultKind::Deploy | FaultKind::Switchover).then_some(change.measured)
+    /// Returns the samples of the scenario's probes and alerts, without the diagnoses of alerts.
+    pub fn probe_samples(&self) -> impl Iterator<Item = &Sample> + Clone {
+        self.samples.iter().filter(|sample| !Sample::is_diagnosis(&sample.probe))
+    }
+
+    /// Whether the fault at this position in the plan has this mark.
+    pub fn is_marked(&self, fault: u32, mark: FaultMark) -> bool {
+        self.fault_marks.iter().any(|(id, other, _)| (*id, *other) == (fault, mark))
+    }
+
+    /// Returns the timing of a probe. Later details replace earlier ones.
+    pub fn timing(&self, probe: &str) -> Timing {
+        let read = |kind| self.details(probe, kind).last().map_or(Duration::ZERO, |one| one.length);
+        Timing::new(read(Detail::Lag), read(Detail::MinLag), read(Detail::Refresh))
     }
 }
 
-/// A measured injection or heal.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Change {
-    /// When the change started. Nothing had changed before this time.
-    pub issued: Time,
-    /// When the change was complete on all nodes. If it is proven, the duration of the fault starts here.
-    pub effective: Time,
-    /// When the measurements were complete.
-    pub measured: Time,
-    /// The measurements at each node.
-    pub evidence: Vec<Evidence>,
-    /// Why the change is not proven. `None`: it is.
-    pub unproven: Option<String>,
-}
-
-/// A measurement at a node.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Evidence {
-    /// The node.
-    pub node: NodeId,
-    /// The result with figures (`connect refused after 0.2 ms`).
-    pub measured: String,
-}
-
-/// An event of a node.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NodeEvent {
-    /// When the event was observed.
-    pub at: Time,
-    /// The node.
-    pub node: NodeId,
-    /// The event.
-    pub kind: NodeEventKind,
-}
-
-/// The kinds of node events.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum NodeEventKind {
-    /// The process was started.
-    Started,
-    /// The process accepts connections.
-    Ready,
-    /// firedrill ended the process.
-    Ended(String),
-    /// The process ended without firedrill's action; contains how (`exit code 1`, `signal 6`).
-    Died(String),
-    /// The node was observed to be the leader.
-    Leads,
-    /// The orchestrator reported this event about the node.
-    Noticed(Noticed),
-    /// The state of the node as a member of the system. Recorded when it changes, and after the last poll.
-    Stands {
-        /// The state.
-        standing: MemberStatus,
-        /// The start of the previous poll; the change happened after it. For the first poll, its own start.
-        after: Time,
-    },
-}
-
-impl NodeEventKind {
-    /// Whether the process ended by itself with exit code 0. All targets record that with the same words.
-    pub fn is_regular_exit(&self) -> bool {
-        matches!(self, NodeEventKind::Died(cause) if cause.starts_with("exit code 0"))
+impl Extend<Fact> for Record {
+    fn extend<T: IntoIterator<Item = Fact>>(&mut self, facts: T) {
+        facts.into_iter().for_each(|fact| self.add_fact(fact));
     }
-}
-
-/// The state of a member, as the system reports it to a client. Reasons are lower-case fragments for reports, based
-/// on the member's answer.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum MemberStatus {
-    /// The member is healthy and caught up, so the system has full redundancy from it.
-    Full,
-    /// The member answers, but is unhealthy or not caught up, for this reason.
-    Behind(String),
-    /// The member does not answer, or its peers do not know it, for this reason.
-    Absent(String),
-    /// The state cannot be determined, for this reason.
-    Unknown(String),
-}
-
-impl MemberStatus {
-    /// Formats the state as `full`, `behind: why`, `absent: why` or `unknown: why`.
-    pub fn describe(&self) -> String {
-        match self {
-            MemberStatus::Full => "full".into(),
-            MemberStatus::Behind(why) => format!("behind: {why}"),
-            MemberStatus::Absent(why) => format!("absent: {why}"),
-            MemberStatus::Unknown(why) => format!("unknown: {why}"),
-        }
-    }
-    /// Whether both states are equal, ignoring digits in their reasons.
-    pub fn eq_ignoring_digits(&self, other: &MemberStatus) -> bool {
-        use MemberStatus::{Absent, Behind, Full, Unknown};
-        let without_digits = |reason: &str| reason.replace(|c: char| c.is_ascii_digit(), "");
-        match (self, other) {
-            (Full, Full) => true,
-            (Behind(a), Behind(b)) | (Absent(a), Absent(b)) | (Unknown(a), Unknown(b)) => {
-                without_digits(a) == without_digits(b)
-            }
-            _ => false,
-        }
-    }
-}
-
-/// The duration of the load. All operations of [`super::Stage::Load`] start within it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LoadSpan {
-    /// Time zero of the plan. Earlier operations belong to the preparation of the system.
-    pub began: Time,
-    /// When the last operation was allowed to start. `None`: the record ended before.
-    pub ended: Option<Time>,
-}
-
-/// The steady state before the first fault.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
-pub struct Steady {
-    /// The start of the measured window.
-    pub from: Time,
-    /// The end of the window.
-    pub to: Time,
-    /// The share of scheduled operations that succeeded in the window. Dropped operations are included.
-    pub success: Ratio,
-    /// The number of operations that returned per second.
-    pub rate: f64,
-    /// Whether the steady state met the requirements.
-    pub held: bool,
-}
-
-/// The end of a drill.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct End {
-    /// When the drill ended.
-    pub at: Time,
-    /// Why the drill ended early. `None`: the plan was completed.
-    pub aborted: Option<String>,
-    /// Changes that could not be reverted, each with the command that reverts it.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub left_behind: Vec<String>,
 }

@@ -1,4 +1,4 @@
-//! The file `run.jsonl`, with the facts of a [`Record`] that are not in `history.jsonl`, and their types.
+//! The file `run.jsonl`, with the facts of a [`Record`] that are not in `history.jsonl`.
 //!
 //! Programs read the history line by line, so it gets no new kinds of lines. This file does: its readers skip lines
 //! that they do not know.
@@ -30,9 +30,12 @@ use super::scaling::SizeSample;
 use super::spared::Spared;
 use super::test_programs::TestProgram;
 use super::traffic::TrafficObservation;
-use super::{Call, NodeEvent, Outcome, Record, Time, entries, partial};
-use crate::inventory::NodeId;
+use super::{NodeEvent, Record, Time, entries, partial};
 use crate::quantity::Span;
+
+pub use super::group::{GroupOperation, GroupRecord};
+pub use super::node_change::{NodeChange, NodeState};
+pub use super::stages::{ShortWait, Stage, Step};
 
 /// The name of the history in a run's folder. After the drill, it ends in `.zst`.
 pub const HISTORY_FILE: &str = "history.jsonl";
@@ -40,165 +43,6 @@ pub const HISTORY_FILE: &str = "history.jsonl";
 pub const RUN_FILE: &str = "run.jsonl";
 /// The notes of runs that have no [`RUN_FILE`].
 const NOTES_FILE: &str = "notes.json";
-
-/// Why the final reads have waited only briefly for missing writes.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-#[non_exhaustive]
-pub enum ShortWait {
-    /// This check had failed.
-    Failed(String),
-    /// The drill was stopped.
-    Stopped,
-}
-
-/// What a fault changed on one node.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct NodeChange {
-    /// The fault's position in the plan, from 0.
-    pub fault: u32,
-    /// The node.
-    pub node: NodeId,
-    /// Its state during the fault. `None`: only its links to the fault's victims changed.
-    pub state: Option<NodeState>,
-    /// Describes the change.
-    pub what: String,
-    /// Whether it was killed with `how: dark` or `silent: true`.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_silent: bool,
-}
-
-impl NodeChange {
-    /// Creates a change.
-    pub fn new(fault: u32, node: NodeId, state: Option<NodeState>, what: String) -> NodeChange {
-        NodeChange { fault, node, state, what, is_silent: false }
-    }
-}
-
-/// The state into which a fault puts a node, from the mildest to the most severe.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
-pub enum NodeState {
-    /// Another fault affects it, such as latency, a limit or a command.
-    Degraded,
-    /// Some or all of its links are cut.
-    CutOff,
-    /// Its process does not run, but exists.
-    Paused,
-    /// It has no process.
-    Down,
-}
-
-/// A group of nodes, and what its own client has observed. The history has only what the workload's client has.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct GroupRecord {
-    /// Its name.
-    pub name: String,
-    /// Its members.
-    pub nodes: Vec<NodeId>,
-    /// The name of its own client, if it has one.
-    pub client: Option<String>,
-    /// The states of its members.
-    #[serde(skip)]
-    pub events: Vec<NodeEvent>,
-    /// Its last write, and the reads of its replicas after that.
-    #[serde(skip)]
-    pub operations: Vec<GroupOperation>,
-}
-
-impl GroupRecord {
-    /// Creates a group without observations.
-    pub fn new(name: String, nodes: Vec<NodeId>, client: Option<String>) -> GroupRecord {
-        GroupRecord { name, nodes, client, events: vec![], operations: vec![] }
-    }
-}
-
-/// An operation of a group's client, for `convergence`.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct GroupOperation {
-    /// The node whose replica was read. `None`: the call went through the system.
-    pub node: Option<NodeId>,
-    /// When it returned.
-    pub at: Time,
-    /// Its call.
-    pub call: Call,
-    /// Its outcome.
-    pub outcome: Outcome,
-}
-
-impl GroupOperation {
-    /// Creates an operation.
-    pub fn new(node: Option<NodeId>, at: Time, call: Call, outcome: Outcome) -> GroupOperation {
-        GroupOperation { node, at, call, outcome }
-    }
-}
-
-/// A stage of a drill. It lasts until the next one starts.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
-pub enum Stage {
-    /// The commands of `setup` run.
-    Setup,
-    /// The nodes, agents and clients start.
-    Startup,
-    /// The commands of `initialize` run. The startup continues afterwards.
-    Initialize,
-    /// The clients work, and faults are injected and healed.
-    Load,
-    /// The command of `backup` runs, during the load. Only steps have this stage.
-    Backup,
-    /// A command of a restore runs, during the load. Only steps have this stage.
-    Recovery,
-    /// The drill waits for the subscribers to receive the last messages.
-    Drain,
-    /// The drill waits for the members to catch up.
-    CatchUp,
-    /// The clients read all data.
-    FinalReads,
-    /// The clients' data is removed.
-    Cleanup,
-    /// The target is restored.
-    Restore,
-    /// The commands of `teardown` run.
-    Teardown,
-    /// A command of a deploy's `before` runs, during the load. Only steps have this stage.
-    Migration,
-    /// A command of a runbook runs, during the load. Only steps have this stage.
-    Runbook,
-    /// The commands of the checks `invariant` run, after the final reads.
-    Invariants,
-}
-
-/// A command of the scenario.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct Step {
-    /// The stage to which it belongs.
-    pub stage: Stage,
-    /// The command line.
-    pub command: String,
-    /// Its start.
-    pub started_at: Time,
-    /// Its end. `None`: it still runs, or the runner died first.
-    pub ended_at: Option<Time>,
-    /// Why it failed, if it did.
-    pub error: Option<String>,
-    /// The end of its output, if it succeeded and belongs to a backup, a restore or a runbook.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub output: String,
-}
-
-impl Step {
-    /// Creates a step that has just started.
-    pub fn new(stage: Stage, command: String, started_at: Time) -> Step {
-        Step { stage, command, started_at, ended_at: None, error: None, output: String::new() }
-    }
-}
 
 /// A line of [`RUN_FILE`].
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -299,7 +143,7 @@ impl Record {
         Ok((run, bytes))
     }
 
-    /// Like [`Record::read`], but keeps the intact part of damaged files. Also returns the first error, if there was one.
+    /// Like [`Record::read`], but keeps the intact part of damaged files. Also returns the first error, if any.
     pub fn read_intact(history: &Path) -> Result<(Record, Option<HistoryError>), HistoryError> {
         let (mut run, damage) = match file::read(history) {
             Ok(record) => (record, None),

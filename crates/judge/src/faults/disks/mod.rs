@@ -7,10 +7,10 @@ pub(crate) mod text;
 
 use std::collections::HashMap;
 
-use crate::claims::requirement::Drill;
+use crate::claims::requirement::{Drill, Requirement};
 use crate::drill::doubts::decide;
 use crate::times::window::Window;
-use crate::{Case, CaseKind, Code, Finding, RunCheck, Spec, Verdict, legend};
+use crate::{Case, CaseKind, Code, Finding, Verdict, legend};
 use firedrill_record::history::disks::DiskFact;
 use firedrill_record::history::{
     FaultSpan, Key, NodeEventKind, Operation, Outcome, Record, Stage, Time,
@@ -33,10 +33,14 @@ fn facts<'a>(record: &'a Record, fault: &FaultSpan) -> Vec<(&'a NodeId, &'a Disk
 }
 
 /// One case for each of these faults that was injected. `checks_data`: a check judges what the system has stored.
-pub(crate) fn cases(record: &Record, checks_data: bool) -> Vec<Case> {
+pub(crate) fn cases(
+    record: &Record,
+    checks_data: bool,
+    convergence: &dyn Requirement,
+) -> Vec<Case> {
     let case = |fault: &FaultSpan| {
         let facts = facts(record, fault);
-        let mut finding = judge(record, &facts, checks_data)?;
+        let mut finding = judge(record, &facts, checks_data, convergence)?;
         if finding.verdict != Verdict::Fail
             && let Some(failure) = unreadable(record, fault)
         {
@@ -55,7 +59,12 @@ pub(crate) fn cases(record: &Record, checks_data: bool) -> Vec<Case> {
 }
 
 /// `None`: the fault did not get far enough, which its other cases say.
-fn judge(record: &Record, facts: &Facts, checks_data: bool) -> Option<Finding> {
+fn judge(
+    record: &Record,
+    facts: &Facts,
+    checks_data: bool,
+    convergence: &dyn Requirement,
+) -> Option<Finding> {
     let mut lost = None::<Vec<_>>;
     let mut syncs = None;
     let mut damaged = vec![];
@@ -79,7 +88,8 @@ fn judge(record: &Record, facts: &Facts, checks_data: bool) -> Option<Finding> {
     }
     if !damaged.is_empty() {
         return Some(
-            wrong_replica(record, &damaged).unwrap_or_else(|| Finding::pass(text::damaged(facts))),
+            wrong_replica(record, &damaged, convergence)
+                .unwrap_or_else(|| Finding::pass(text::damaged(facts))),
         );
     }
     // A power loss also tests the service of nodes that store nothing.
@@ -178,12 +188,15 @@ fn has_answered(operations: &[&Operation], replica: Option<&NodeId>, since: Time
 
 /// Compares the replicas of damaged nodes with the system's answers, also if the scenario has no `convergence`. Another
 /// node may have answered all other reads.
-fn wrong_replica(record: &Record, damaged: &[&NodeId]) -> Option<Finding> {
+fn wrong_replica(
+    record: &Record,
+    damaged: &[&NodeId],
+    convergence: &dyn Requirement,
+) -> Option<Finding> {
     let mut record = record.clone();
     let is_damaged = |node: &Option<NodeId>| node.as_ref().is_some_and(|n| damaged.contains(&n));
     record.operations.retain(|read| read.stage != Stage::Replica || is_damaged(&read.node));
-    let check = RunCheck::from(Spec::Convergence(Default::default()));
-    let finding = decide(&check, Drill::of(&record, &crate::Analysis::new(&record)));
+    let finding = decide(convergence, Drill::of(&record, &crate::Analysis::new(&record)));
     (finding.verdict == Verdict::Fail).then_some(finding)
 }
 

@@ -1,6 +1,7 @@
 //! Tests the verdict and the wording of each kind of facts.
 
 use super::*;
+use crate::{RunCheck, Spec};
 use firedrill_record::history::disks::{DamageKind, DiskObservation};
 use firedrill_record::history::{Call, NodeEvent, Outcome, Record, Reply};
 use firedrill_record::inventory::{Inventory, Node};
@@ -128,4 +129,8 @@ fn asynchronous_io_is_named_if_a_stall_cannot_reach_it() {
     assert_eq!((only_async.code, &*only_async.summary), (Code::NoSyncs, text::ONLY_ASYNC_IO));
     assert_eq!(nodes_with_async_io(&run(&[syncs(3), traced(true)])).len(), 1);
     assert!(nodes_with_async_io(&run(&[syncs(3), traced(false)])).is_empty());
+}
+
+fn cases(record: &Record, checks_data: bool) -> Vec<Case> {
+    super::cases(record, checks_data, &RunCheck::from(Spec::Convergence(Default::default())))
 }

@@ -175,7 +175,9 @@ fn cases_of_drill(
         check.spec.judges_protection()
             || matches!(check.subject(), Subject::Data(_) | Subject::Effects)
     };
-    cases.extend(disks::cases(record, checks.iter().any(is_of_data) || !record.tests.is_empty()));
+    let checks_data = checks.iter().any(is_of_data) || !record.tests.is_empty();
+    let convergence = RunCheck::from(Spec::Convergence(Default::default()));
+    cases.extend(disks::cases(record, checks_data, &convergence));
     cases.extend(crate::faults::calls::cases(record));
     cases
 }

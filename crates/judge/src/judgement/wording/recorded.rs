@@ -13,6 +13,7 @@ fn described(path: &Path) -> String {
     let spec: Spec = match record.header.labels.get("check") {
         Some(text) => serde_json::from_str(text).unwrap(),
         None if check == "queue" => Spec::Queue(Default::default()),
+        None if check == "convergence" => Spec::Convergence(Default::default()),
         None => serde_json::from_value(check.into()).unwrap(),
     };
     format!("{name}\n    {}", spec.check(&record).summary)

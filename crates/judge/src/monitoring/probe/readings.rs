@@ -72,7 +72,7 @@ impl<'a> Readings<'a> {
         }
         samples.retain(|sample| sample.at >= ready_at || !is_empty(sample));
 
-        let timing = Timing::of(record, &spec.name);
+        let timing = record.timing(&spec.name);
         let stalls = uncovered_stalls(spec, record, timing);
         Readings { spec, samples, timing, stalls, started_at, ended_at }
     }
