@@ -53,8 +53,8 @@ fn history_has_the_released_runs_with_any_index() {
     );
     home.run("history released-set --stale 1s")
         .expect(0, &["released-set on local: 1 run", "STALE"]);
-    home.run("history relased-set")
-        .expect(2, &["no run of scenario `relased-set`", "released-set"]);
+    home.run("history relased-bank")
+        .expect(2, &["no run of scenario `relased-bank`", "released-bank"]);
     assert_eq!(home.run("history --csv").out.lines().count(), runs.len());
     home.run("report released-set").expect(0, &[]);
     home.run("history --html site/index.html").expect(0, &[]);

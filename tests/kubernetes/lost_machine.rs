@@ -142,7 +142,7 @@ fn short_silence_and_kill_without_replacement_keep_their_pods() {
 }
 
 #[test]
-fn role_of_an_earlier_release_deletes_the_pod_and_says_so() {
+fn role_that_cannot_patch_deletes_the_pod_and_says_so() {
     let Some(members) = deploy() else { return };
     let faults = "{at: 3s, for: 3s, inject: {kill: {nodes: db-0}}}, \
                   {at: 9s, for: 1s, inject: {partition: {isolate: db-0}}}";
@@ -151,7 +151,7 @@ fn role_of_an_earlier_release_deletes_the_pod_and_says_so() {
     let run = |fields: &str| {
         let kill = format!("{{at: 3s, for: 3s, inject: {{kill: {{nodes: db-0, {fields}}}}}}}");
         write_scenario(&members, &kill, "{availability: {at_least: 30%}}");
-        let mut command = members.as_admin("run s.yaml");
+        let mut command = members.as_admin("run s.yaml --set accept=[unused-node]");
         command.env("KUBECONFIG", &kubeconfig);
         members.home.run_command(command)
     };

@@ -297,4 +297,11 @@ mod tests {
         assert!(row.ends_with(r"&lt;img src=a> \[link\](b) \~\~c\~\~ |"), "{row}");
         assert!(row.contains(r"x \| y"), "{row}");
     }
+
+    #[test]
+    fn note_that_looks_like_a_response_time_is_kept() {
+        let mut report = fixtures::failed();
+        report.events.push(EventReport::new(12.0, "ana notes: time to call the vendor".into()));
+        assert!(render(&report, None).contains("time to call the vendor"));
+    }
 }

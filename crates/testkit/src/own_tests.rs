@@ -21,7 +21,8 @@ pub fn address_outlasts_its_node(
         &format!(
             "name: address\ntarget: {target}
 tests: [{{run: [sh, -c, '{script}'], env: {{ADDRESS: '{{nodes.{node}.client}}'}}}}]
-faults: [{{at: 1s, for: 4s, inject: {fault}}}]"
+faults: [{{at: 1s, for: 4s, inject: {fault}}}]
+accept: [unused-node]"
         ),
     );
     let mut drill = home.start_command(run());

@@ -44,9 +44,10 @@ fn daemon_set_stays_out_of_the_zone_and_spared_pods_are_listed() {
     members.await_ready("daemonsets/cache");
     write_scenario(&members, "");
     let dark = "plan s.yaml --set faults.0.inject.datacenter-loss.how=null";
-    members.home.run(dark).expect(2, &["raise `for` above", "`how: kill`"]);
+    let as_admin = |arguments: &str| members.home.run_command(members.as_admin(arguments));
+    as_admin(dark).expect(2, &["raise `for` above", "`how: kill`"]);
     let without_agent = format!("{dark} --set target.kubernetes.agent_image=null");
-    members.home.run(&without_agent).expect(2, &["`agent_image` is not set", "`how: kill`"]);
+    as_admin(&without_agent).expect(2, &["`agent_image` is not set", "`how: kill`"]);
     let line = format!("add `db: {{namespace: {}, deployment: db}}`", data.namespace);
     members.run("plan s.yaml").expect(0, &["ends only nodes", &line]);
 

@@ -100,9 +100,8 @@ mod tests {
         let found = |all: &[i64]| Outcome::Ok(Reply::Values(all.to_vec()));
         add(&mut record, 0, read.clone(), ms(3.0), ms(4.0), found(of_load));
         put(&mut record, 1, Stage::Final, read, ms(5.0), Some(ms(6.0)), found(last));
-        let run = record;
-        let analysis = Analysis::new(&run);
-        DuplicatesCheck { at_most }.measure(Drill::of(&run, &analysis)).evaluation.code()
+        let analysis = Analysis::new(&record);
+        DuplicatesCheck { at_most }.measure(Drill::of(&record, &analysis)).evaluation.code()
     }
 
     #[test]

@@ -187,7 +187,7 @@ fn measure(
     else {
         return Measurement::new(Code::NoDeliveries, text::NO_SUBSCRIBERS);
     };
-    let facts = Facts::new(record, record, subscriptions);
+    let facts = Facts::new(record, subscriptions);
     reconnect::with_interruption(&facts, judge(&facts), within)
 }
 
@@ -214,12 +214,12 @@ pub(crate) fn untested_nodes(record: &Record) -> Vec<&str> {
     if all.additional.iter().all(|one| one.server.is_none()) {
         return vec![];
     }
-    newcomers::untested(&Facts::new(record, record, all)).into_keys().collect()
+    newcomers::untested(&Facts::new(record, all)).into_keys().collect()
 }
 
 impl<'a> Facts<'a> {
-    fn new(run: &Record, record: &'a Record, subscriptions: &'a Subscriptions) -> Facts<'a> {
-        let steps = run
+    fn new(record: &'a Record, subscriptions: &'a Subscriptions) -> Facts<'a> {
+        let steps = record
             .deploys
             .iter()
             .filter(|step| step.node().is_some() || step.fact == DeployFact::Settled);
@@ -231,7 +231,7 @@ impl<'a> Facts<'a> {
             delays.chain(subscriptions.stalls.iter().map(|(from, to)| *from..*to)).collect();
         Facts {
             replacements,
-            heals: Heals::of(run),
+            heals: Heals::of(record),
             record,
             subscriptions,
             users: devices::users(subscriptions),

@@ -39,7 +39,7 @@ pub(super) fn is_untested(facts: &Facts) -> bool {
 /// The faults at whose start no message waited for an offline subscriber.
 pub(crate) fn faults_without_backlog(record: &Record) -> Vec<&FaultSpan> {
     let Some(subscriptions) = &record.subscriptions else { return vec![] };
-    let facts = Facts::new(record, record, subscriptions);
+    let facts = Facts::new(record, subscriptions);
     let offline = facts.subscribers().map(|(_, one)| one).filter(|one| one.role == Role::Offline);
     let all: Vec<_> =
         offline.flat_map(|one| absences(one).into_iter().map(|times| (one.key, times))).collect();

@@ -66,7 +66,7 @@ impl Spec {
         }
     }
 
-    /// Why it has nothing to judge in a run, if that is no mistake. A base may have it for all of its drills.
+    /// Why it has nothing to judge in a run, if that is not a mistake. A base may have it for all of its drills.
     pub(crate) fn why_not_applicable(&self, record: &Record) -> Option<&'static str> {
         match self {
             Spec::OnePrimary(check) => check.why_not_applicable(record),

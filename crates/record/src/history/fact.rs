@@ -1,4 +1,4 @@
-//! Small facts about the load, the faults and the probes, as a drill reports them and a [`Record`](super::Record) keeps them.
+//! Small facts about the load, the faults and the probes, as a drill reports them.
 
 use std::time::Duration;
 
@@ -29,7 +29,7 @@ pub enum Fact {
     Probe(ProbeDetail),
 }
 
-/// What is known about a fault in addition to its span.
+/// A property of a fault that its span does not have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
@@ -47,7 +47,7 @@ pub enum FaultMark {
 pub struct ProbeDetail {
     /// The name of the probe.
     pub probe: String,
-    /// What the length is.
+    /// The meaning of the length.
     pub kind: Detail,
     /// The start of the sample, or when the detail was found.
     pub at: Time,
@@ -150,7 +150,7 @@ impl DelaySource {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Delay {
-    /// What was slow.
+    /// The part that was slow.
     pub source: DelaySource,
     /// Its start.
     pub from: Time,

@@ -69,9 +69,9 @@ pub struct Record {
     pub delays: Vec<Delay>,
     /// The IDs and the starts of the operations that opened a connection of their own, with a full handshake.
     pub new_users: Vec<(u64, Time)>,
-    /// What is known about faults in addition to their spans.
+    /// The marks of the faults, each with its position in the plan and its time.
     pub fault_marks: Vec<(u32, FaultMark, Time)>,
-    /// What is known about probes in addition to their samples.
+    /// The lags and stalls of the probes, and the ages of alerts.
     pub probe_details: Vec<ProbeDetail>,
     /// The stages that the drill reached, each with its start, in order.
     pub stages: Vec<(Time, Stage)>,
