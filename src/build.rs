@@ -5,6 +5,9 @@
 use std::path::Path;
 use std::process::Command;
 
+// These are dependencies only for their features: see Cargo.toml.
+use {syn as _, syn2 as _};
+
 fn git(arguments: &[&str]) -> Option<String> {
     (std::env::var("PROFILE").ok()? == "release").then_some(())?;
     // A copy of the sources may lie inside the repository of another project.

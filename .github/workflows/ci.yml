@@ -24,8 +24,8 @@ jobs:
       # A fixed version, because each new one has new warnings.
       - name: Install Rust
         run: |
-          rustup toolchain install 1.95.0 --profile minimal --component clippy,rustfmt
-          rustup default 1.95.0
+          rustup toolchain install 1.100.1 --profile minimal --component clippy,rustfmt
+          rustup default 1.100.1
       - uses: actions/cache@v5
         with:
           path: |
@@ -38,19 +38,6 @@ jobs:
         env:
           PROPTEST_RNG_SEED: 1
       - run: make drill
-
-  # The oldest Rust that Cargo.toml promises.
-  rust-version:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 30
-    steps:
-      - uses: actions/checkout@v5
-        with:
-          persist-credentials: false
-      - run: |
-          version=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
-          rustup toolchain install "$version" --profile minimal
-          cargo "+$version" check --locked --all-targets
 
   # The pipeline with its own Docker engine and Kubernetes cluster. The cluster needs cgroup v1 and Debian
   # packages, which GitHub-hosted runners lack: set the variable CI_RUNNER to the label of a runner that has both. Pull

@@ -29,8 +29,8 @@ jobs:
           fi
       - name: Install Rust
         run: |
-          rustup toolchain install 1.95.0 --profile minimal
-          rustup default 1.95.0
+          rustup toolchain install 1.100.1 --profile minimal
+          rustup default 1.100.1
       - run: make dist
       - name: Run a drill with the packed binary
         run: |

@@ -3,7 +3,7 @@
 # One of two gateways of a WebSocket chat is killed. Its subscribers connect to the other one, and resume from a Redis
 # stream after their last message.
 #
-# Needs Redis (Debian: redis-server), and two libraries for Python 3.11. Run it from the root of the repository:
+# Needs Redis (Debian: redis-server), and two libraries for Python 3.15. Run it from the root of the repository:
 #
 #   python3 -m venv target/chat && . target/chat/bin/activate && pip install aiohttp redis
 #   firedrill run scenarios/chat/gateway-killed.yaml

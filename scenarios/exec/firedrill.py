@@ -62,7 +62,7 @@ def _wrap_test_method(item: pytest.Item, case: unittest.TestCase) -> None:
 
 
 @pytest.hookimpl(hookwrapper=True, trylast=True)
-def pytest_runtest_call(item: pytest.Item) -> Generator[None, object, None]:
+def pytest_runtest_call(item: pytest.Item) -> Generator[None, object]:
     """Asks for faults around the body of a test."""
     instance = getattr(item, "instance", None)
     if not _ADDRESS:

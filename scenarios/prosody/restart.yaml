@@ -3,7 +3,7 @@
 # The XMPP server Prosody is restarted while users send each other direct messages. Two users are offline with both of
 # their devices, and must get what waited for them. The client is the library slixmpp.
 #
-# Needs Prosody (Debian: prosody), and Python 3.11. Run it from the root of the repository:
+# Needs Prosody (Debian: prosody), and Python 3.15. Run it from the root of the repository:
 #
 #   python3 -m venv target/venv && . target/venv/bin/activate && pip install slixmpp
 #   firedrill run scenarios/prosody/restart.yaml

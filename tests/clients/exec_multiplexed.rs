@@ -73,11 +73,11 @@ asyncio.run(serve(Example))
 "#;
 
 fn has_python() -> bool {
-    let check = ["-c", "import asyncio; asyncio.timeout"];
+    let check = ["-c", "import sys; assert sys.version_info >= (3, 15)"];
     let found = std::process::Command::new("python3").args(check).output();
     let found = found.is_ok_and(|output| output.status.success());
     if !found {
-        println!("skipped: Python 3.11 is not installed");
+        println!("skipped: Python 3.15 is not installed");
     }
     found
 }

@@ -7,11 +7,24 @@ use std::process::Command;
 use firedrill_testkit::containers::{Nodes, Outsider, docker, engine};
 use firedrill_testkit::{Home, RunOutput};
 
+fn entries(folder: &Path) -> Vec<PathBuf> {
+    std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect()
+}
+
 /// Links the binary without the project's flags, against the library of this test build. This takes seconds, whereas
 /// `cargo install` would compile all dependencies again.
 fn dynamic(home: &Home) -> PathBuf {
-    let built = Path::new(env!("CARGO_BIN_EXE_firedrill")).parent().unwrap().join("deps");
-    let libraries = std::fs::read_dir(&built).unwrap().map(|entry| entry.unwrap().path());
+    let built = Path::new(env!("CARGO_BIN_EXE_firedrill")).parent().unwrap();
+    // Proc macros are built for the host, without `--target`, so they are in target/debug instead of
+    // target/TRIPLE/debug.
+    let outputs: Vec<PathBuf> = [built.join("build"), built.join("../../debug/build")]
+        .iter()
+        .flat_map(|folder| entries(folder))
+        .flat_map(|package| entries(&package))
+        .map(|unit| unit.join("out"))
+        .filter(|folder| folder.is_dir())
+        .collect();
+    let libraries = outputs.iter().flat_map(|folder| entries(folder));
     let of_library = |path: &PathBuf| {
         let name = path.file_name().unwrap().to_string_lossy();
         name.starts_with("libfiredrill-") && name.ends_with(".rlib")
@@ -26,10 +39,7 @@ fn dynamic(home: &Home) -> PathBuf {
     // The library was compiled for a fixed address.
     rustc.args(["-C", "relocation-model=static", "-C", "strip=symbols"]);
     rustc.arg("--extern").arg(format!("firedrill={}", newest.display()));
-    // Proc macros are built for the host, without `--target`, so they are in target/debug instead of
-    // target/TRIPLE/debug.
-    let macros = built.join("../../../debug/deps");
-    for folder in [&built, &macros] {
+    for folder in &outputs {
         rustc.arg("-L").arg(format!("dependency={}", folder.display()));
     }
     rustc.arg("-o").arg(&binary);

@@ -34,7 +34,7 @@ impl Tls {
 
     /// Like [`Tls::config`], for a client that trusts these servers.
     pub fn config_for(&self, trust: Trust) -> Result<ClientConfig, Error> {
-        let provider = Arc::new(ring::default_provider());
+        let provider = provider();
         let name = self.name()?;
         let verifier: Arc<dyn ServerCertVerifier> = match trust {
             Trust::Anything => Arc::new(NoVerifier(Arc::clone(&provider))),
@@ -117,20 +117,25 @@ pub enum Trust {
     Anything,
 }
 
+/// The cryptography of all TLS connections.
+#[expect(deprecated, reason = "only aws-lc-rs has post-quantum algorithms, and deny.toml bans it")]
+pub fn provider() -> Arc<CryptoProvider> {
+    Arc::new(ring::default_provider())
+}
+
 /// The usual verification of servers, with the authorities in this PEM text.
 pub fn verifier(authorities: &str) -> Result<Arc<dyn ServerCertVerifier>, Error> {
     let pinned: Vec<_> = CertificateDer::pem_slice_iter(authorities.as_bytes()).flatten().collect();
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(pinned.iter().cloned());
-    let provider = Arc::new(ring::default_provider());
-    let inner = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider);
+    let inner = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider());
     let inner = inner.build().map_err(Error::NoUsableAuthority)?;
     Ok(Arc::new(Verifier { inner, name: None, any_name: false, pinned }))
 }
 
 /// For connections without TLS: it trusts no authority, and reads no file.
 pub fn plain() -> Result<ClientConfig, Error> {
-    let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
+    let builder = ClientConfig::builder_with_provider(provider());
     let builder = builder.with_safe_default_protocol_versions()?;
     Ok(builder.with_root_certificates(RootCertStore::empty()).with_no_client_auth())
 }

@@ -391,7 +391,7 @@ mod outage_tests {
         stop.issued = ms(10_000);
         stop.effective = ms(11_100);
         stop.measured = ms(11_100);
-        let report = RunReport::judged(&record.into(), &[], &[], None, |_| Judgement::of(vec![]));
+        let report = RunReport::judged(&record, &[], &[], None, |_| Judgement::of(vec![]));
         let Headline { value, note, .. } = &report.headlines[0];
         assert!(
             value.starts_with('1') && value.ends_with(" s") && note.contains("injection"),

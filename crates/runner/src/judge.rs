@@ -54,7 +54,7 @@ pub(crate) fn after_drill(
         }
     };
 
-    let shown = run.as_ref().map(|run| shown_operations(&report, &run)).unwrap_or_default();
+    let shown = run.as_ref().map(|run| shown_operations(&report, run)).unwrap_or_default();
     let saved = exchanges.save(&paths.folder, &shown);
     let written = write_pages(&mut report, &paths.folder);
     if let Err(e) = saved.and(written) {

@@ -90,7 +90,7 @@ pub fn template() -> &'static str {
 /// A language that has a package for client programs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Language {
-    /// Python 3.11 and later.
+    /// Python 3.15 and later.
     Python,
     /// JavaScript or TypeScript on Node.js.
     Node,

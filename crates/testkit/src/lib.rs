@@ -42,12 +42,15 @@ pub fn repository() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).unwrap()
 }
 
-/// The firedrill binary that cargo built for this test program or benchmark, which is in `deps` next to it, or else
-/// the one in `FIREDRILL_TEST_BINARY`.
+/// The firedrill binary that cargo built for this test program or benchmark, or else the one in
+/// `FIREDRILL_TEST_BINARY`.
 pub fn binary() -> &'static Path {
     static PATH: LazyLock<PathBuf> = LazyLock::new(|| {
-        let built = std::env::current_exe().unwrap().ancestors().nth(2).unwrap().join("firedrill");
-        std::env::var_os("FIREDRILL_TEST_BINARY").map_or(built, PathBuf::from)
+        if let Some(path) = std::env::var_os("FIREDRILL_TEST_BINARY") {
+            return path.into();
+        }
+        // This program is build/PACKAGE/HASH/out/NAME, in the folder of the binary.
+        std::env::current_exe().unwrap().ancestors().nth(5).unwrap().join("firedrill")
     });
     &PATH
 }

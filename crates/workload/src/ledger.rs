@@ -336,7 +336,7 @@ impl Reader {
     ) {
         let mut session = None;
         let mut done = 0;
-        for turn in 0.. {
+        for turn in 0..=usize::MAX {
             sleep(2 * PAUSE).await;
             let mut keys: Vec<Key> = {
                 let due = &erased.lock().due;

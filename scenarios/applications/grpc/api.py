@@ -27,8 +27,8 @@ options = [
     ("grpc.service_config", json.dumps(config)),
 ]
 channel = grpc.insecure_channel(f"ipv4:{sys.argv[2]}", options)
-get: "grpc.UnaryUnaryMultiCallable[bytes, bytes]" = channel.unary_unary("/Users/Get")
-watch: "grpc.UnaryStreamMultiCallable[bytes, bytes]" = channel.unary_stream("/Users/Watch")
+get: grpc.UnaryUnaryMultiCallable[bytes, bytes] = channel.unary_unary("/Users/Get")
+watch: grpc.UnaryStreamMultiCallable[bytes, bytes] = channel.unary_stream("/Users/Watch")
 app = Flask(__name__)
 
 

@@ -26,7 +26,7 @@ def watch_users(_request: bytes, context: grpc.ServicerContext) -> Iterator[byte
         time.sleep(1)
 
 
-methods: "dict[str, grpc.RpcMethodHandler[bytes, bytes]]" = {
+methods: dict[str, grpc.RpcMethodHandler[bytes, bytes]] = {
     "Get": grpc.unary_unary_rpc_method_handler(get_user),
     "Watch": grpc.unary_stream_rpc_method_handler(watch_users),
 }

@@ -4,7 +4,7 @@
 # other brokers, and continues to acknowledge messages. The controller elects a new leader. After the heal, the old one
 # truncates its log. Compare kafka-acks-all.yaml.
 #
-# Needs Docker, Python 3.11, and:
+# Needs Docker, Python 3.15, and:
 #   scenarios/images/build kafka
 #   pip install --requirement scenarios/exec/requirements.txt
 # Run from the folder that contains `scenarios`: firedrill run scenarios/exec/docker/kafka-acks-1.yaml

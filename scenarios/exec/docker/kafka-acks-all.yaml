@@ -3,7 +3,7 @@
 # The drill of kafka-acks-1.yaml with `acks=all`. The leader that is cut off acknowledges nothing, so it truncates no
 # acknowledged message.
 #
-# Needs Docker, Python 3.11, and:
+# Needs Docker, Python 3.15, and:
 #   scenarios/images/build kafka
 #   pip install --requirement scenarios/exec/requirements.txt
 # Run from the folder that contains `scenarios`: firedrill run scenarios/exec/docker/kafka-acks-all.yaml

@@ -3,7 +3,7 @@
 # The drill of mongodb-w1.yaml with the write concern `w: majority`. The primary that is cut off acknowledges nothing, so
 # its rollback loses no acknowledged write.
 #
-# Needs Docker, Python 3.11, and:
+# Needs Docker, Python 3.15, and:
 #   scenarios/images/build mongodb
 #   pip install --requirement scenarios/exec/requirements.txt
 # Run from the folder that contains `scenarios`: firedrill run scenarios/exec/docker/mongodb-majority.yaml

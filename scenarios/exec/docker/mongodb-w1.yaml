@@ -4,7 +4,7 @@
 # from the other members, and acknowledges writes until it steps down. The others elect a new primary. After the heal,
 # the old one rolls these writes back. Compare mongodb-majority.yaml.
 #
-# Needs Docker, Python 3.11, and:
+# Needs Docker, Python 3.15, and:
 #   scenarios/images/build mongodb
 #   pip install --requirement scenarios/exec/requirements.txt
 # Run from the folder that contains `scenarios`: firedrill run scenarios/exec/docker/mongodb-w1.yaml

@@ -1,4 +1,4 @@
-"""Version 2 of firedrill's exec protocol (docs/exec-client.md), for Python 3.11. Subclass Client, and call serve."""
+"""Version 2 of firedrill's exec protocol (docs/exec-client.md), for Python 3.15. Subclass Client, and call serve."""
 
 import asyncio
 import functools

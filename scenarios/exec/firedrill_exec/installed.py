@@ -20,8 +20,8 @@ def install_command(requirements: str) -> str:
 
 
 def main(requirements: str) -> None:
-    if sys.hexversion < 0x030B0000:
-        sys.exit(f"the client needs Python 3.11 or later, and python3 is {sys.version.split()[0]}")
+    if sys.hexversion < 0x030F0000:
+        sys.exit(f"the client needs Python 3.15 or later, and python3 is {sys.version.split()[0]}")
     for name in re.findall(r"^\w[\w.-]*(?![\w.+:-])", Path(requirements).read_text("utf-8-sig"), re.MULTILINE):
         try:
             importlib.metadata.version(name)

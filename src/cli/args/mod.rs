@@ -498,9 +498,9 @@ pub struct NewArgs {
 /// The client program that `new` writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum ClientKind {
-    /// A chat client in Python 3.11 or later
+    /// A chat client in Python 3.15 or later
     Python,
-    /// A chat client in JavaScript, on Node.js 18 or later
+    /// A chat client in JavaScript, on Node.js 26 or later
     Node,
     /// A client for Kafka, in Python
     Kafka,

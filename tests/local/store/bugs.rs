@@ -177,7 +177,7 @@ async fn sums(bugs: &[&'static str], enough: impl Fn(&BTreeMap<i64, u32>) -> boo
     let movers = [1, 2].map(|process| {
         let mut client = cluster.client(process);
         tokio::spawn(async move {
-            for n in 0_u32.. {
+            for n in 0..=u32::MAX {
                 let (from, to) = (n % 5, (n + process) % 5);
                 client.invoke(&Call::Transfer { from, to, amount: 1 }).await;
             }

@@ -9,7 +9,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use rustls::client::ResolvesClientCert;
 use rustls::client::danger::HandshakeSignatureValid;
-use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
@@ -64,7 +63,7 @@ impl Decryptor {
         host: &DecryptedHost,
         system_authorities: &str,
     ) -> Result<Decryptor, Box<dyn std::error::Error>> {
-        let provider = Arc::new(ring::default_provider());
+        let provider = firedrill_http::tls::provider();
         let chain = CertificateDer::pem_slice_iter(host.chain.as_bytes());
         let key = PrivateKeyDer::from_pem_slice(host.key.as_bytes())?;
         let identity = CertifiedKey::from_der(chain.collect::<Result<_, _>>()?, key, &provider)?;
@@ -301,6 +300,6 @@ impl ClientCertVerifier for AnyCertificate {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        ring::default_provider().signature_verification_algorithms.supported_schemes()
+        firedrill_http::tls::provider().signature_verification_algorithms.supported_schemes()
     }
 }

@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 use bollard::Docker as Api;
 use bollard::errors::Error as ApiError;
 use bollard::models::ContainerCreateBody;
+use bollard::query_parameters::InspectImageOptions;
 use bollard::query_parameters::{
     CreateContainerOptionsBuilder, ImportImageOptions, ListImagesOptions, ListImagesOptionsBuilder,
     RemoveImageOptions, TagImageOptionsBuilder,
@@ -202,7 +203,7 @@ async fn import(api: &Api, archive: Bytes, name: &str) -> Result<(), ApiError> {
         step?;
     }
     // An engine may accept an archive in which it finds no image.
-    api.inspect_image(name).await.map(drop)
+    api.inspect_image(name, None::<InspectImageOptions>).await.map(drop)
 }
 
 /// Whether the engine answered with an error, as opposed to a failed connection.

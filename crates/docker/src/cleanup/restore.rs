@@ -79,7 +79,7 @@ async fn revert_async(restore: &Restore) -> Result<Option<String>, Error> {
                 return Ok(Some(format!("left {name} unchanged: {reason}")));
             }
             let started = api.start_container(container, None::<StartContainerOptions>).await;
-            report_change(started, format!("started {name}"))
+            report_change(started.map(drop), format!("started {name}"))
         }
         What::Unpause { container, name, since_ms } => {
             let is_paused = |(_, paused): (bool, bool)| paused;

@@ -116,7 +116,8 @@ async fn hold(api: &Api, volume: &str) -> Result<(), Error> {
         ..ContainerCreateBody::default()
     };
     let id = agent_image::create_container(api, HALT, volume, body).await?;
-    Ok(api.start_container(&id, None::<StartContainerOptions>).await?)
+    api.start_container(&id, None::<StartContainerOptions>).await?;
+    Ok(())
 }
 
 fn text(mut volume: Volume) -> String {

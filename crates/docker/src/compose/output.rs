@@ -18,20 +18,24 @@ pub(crate) fn parse(text: &str) -> Result<Value, ProjectError> {
     let mut anchors = HashMap::new();
     for event in Parser::new_from_str(text) {
         let (anchor, value) = match event.map_err(|e| ProjectError::InvalidOutput(e.into()))?.0 {
-            Event::Scalar(text, ScalarStyle::Plain, anchor, _) => {
-                (anchor, parse_plain_scalar(&text))
+            Event::Scalar { value, style: ScalarStyle::Plain { .. }, anchor_id, .. } => {
+                (anchor_id, parse_plain_scalar(&value))
             }
-            Event::Scalar(text, _, anchor, _) => (anchor, Value::String(text.into_owned())),
-            Event::Alias(anchor) => (0, anchors.get(&anchor).cloned().unwrap_or_default()),
-            Event::SequenceStart(_, anchor, _) | Event::MappingStart(_, anchor, _) => {
-                open.push((anchor, vec![]));
+            Event::Scalar { value, anchor_id, .. } => {
+                (anchor_id, Value::String(value.into_owned()))
+            }
+            Event::Alias { anchor_id, .. } => {
+                (0, anchors.get(&anchor_id).cloned().unwrap_or_default())
+            }
+            Event::SequenceStart { anchor_id, .. } | Event::MappingStart { anchor_id, .. } => {
+                open.push((anchor_id, vec![]));
                 continue;
             }
-            Event::SequenceEnd => {
+            Event::SequenceEnd { .. } => {
                 let (anchor, items) = open.pop().unwrap_or_default();
                 (anchor, Value::Array(items))
             }
-            Event::MappingEnd => {
+            Event::MappingEnd { .. } => {
                 let (anchor, items) = open.pop().unwrap_or_default();
                 let mut items = items.into_iter();
                 let entries = std::iter::from_fn(|| Some((as_text(&items.next()?), items.next()?)));

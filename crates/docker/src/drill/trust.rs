@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 
 use bollard::Docker as Api;
 use bollard::models::{ContainerCreateBody, ContainerSummary, HostConfig};
+use bollard::query_parameters::InspectImageOptions;
 use bollard::query_parameters::{
     DownloadFromContainerOptionsBuilder, UploadToContainerOptionsBuilder,
 };
@@ -153,7 +154,12 @@ impl<'a> Trust<'a> {
         // Without such a file, its programs bring their own list, which the variables replace.
         let mut files = vec![system.unwrap_or_else(|| self.decryption.system_authorities.clone())];
 
-        let image = api.inspect_image(container.image_id.as_deref().unwrap_or_default()).await?;
+        let image = api
+            .inspect_image(
+                container.image_id.as_deref().unwrap_or_default(),
+                None::<InspectImageOptions>,
+            )
+            .await?;
         let image_env = image.config.and_then(|config| config.env).unwrap_or_default();
         let config = api.inspect_container(id, None).await?.config;
         let folder = Path::new("/").join(config.and_then(|it| it.working_dir).unwrap_or_default());

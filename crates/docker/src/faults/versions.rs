@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use bollard::query_parameters::InspectImageOptions;
 use bollard::query_parameters::{
     CreateContainerOptionsBuilder, LogsOptionsBuilder, RemoveContainerOptionsBuilder,
     RenameContainerOptionsBuilder,
@@ -52,9 +53,10 @@ impl RunningTarget {
         let Context { api, options, .. } = &self.context;
         let releases = upcoming.values().flat_map(|condition| condition.version.releases());
         for image in releases.filter_map(|release| release.image.clone()).collect::<BTreeSet<_>>() {
-            if let (Err(_), Some((compose, _))) =
-                (api.inspect_image(&image).await, options.compose.clone())
-            {
+            if let (Err(_), Some((compose, _))) = (
+                api.inspect_image(&image, None::<InspectImageOptions>).await,
+                options.compose.clone(),
+            ) {
                 let name = image.clone();
                 let guard = options.binary.clone();
                 let pull = move |progress: &Progress| compose.pull(&name, &guard, progress);
@@ -65,7 +67,7 @@ impl RunningTarget {
                     }
                     other => other.err().map(|error| error.to_string()).unwrap_or_default(),
                 };
-                if api.inspect_image(&image).await.is_err() {
+                if api.inspect_image(&image, None::<InspectImageOptions>).await.is_err() {
                     return Err(Error::NoImage { image, reason });
                 }
             }
@@ -144,7 +146,10 @@ impl RunningTarget {
                 let container = inspect(context, &old).await?;
                 let image = context
                     .api
-                    .inspect_image(container["Image"].as_str().unwrap_or_default())
+                    .inspect_image(
+                        container["Image"].as_str().unwrap_or_default(),
+                        None::<InspectImageOptions>,
+                    )
                     .await?;
                 let model = context
                     .options
@@ -253,9 +258,13 @@ impl RunningTarget {
         let name = &observed.name;
         let release = replacement.version.combined();
         let expected = match &release.image {
-            Some(image) => {
-                self.context.api.inspect_image(image).await.ok().and_then(|image| image.id)
-            }
+            Some(image) => self
+                .context
+                .api
+                .inspect_image(image, None::<InspectImageOptions>)
+                .await
+                .ok()
+                .and_then(|image| image.id),
             None => original.container["Image"].as_str().map(String::from),
         };
         let [found, expected] =

@@ -405,7 +405,7 @@ impl Member {
             state.ready = false;
             let result =
                 context.api.start_container(&container, None::<StartContainerOptions>).await;
-            self.check_response(result)?;
+            self.check_response(result.map(drop))?;
         }
         if state.replacement.is_on_trial {
             return self.refresh(context, state).await; // a new version may end at once
@@ -450,7 +450,7 @@ impl Member {
             let options = StopContainerOptionsBuilder::default().t(seconds).build();
             // The engine answers only after the container has ended.
             let api = context.api.clone().with_timeout(context.api.timeout() + grace);
-            api.stop_container(container, Some(options)).await
+            api.stop_container(container, Some(options)).await.map(drop)
         })?;
         // The kernel of a killed node still answers, until the engine has removed its interfaces.
         let _silence = state.agents.network.silent_agent();

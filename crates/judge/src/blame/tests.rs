@@ -19,7 +19,7 @@ fn drill(model: &str, all: Vec<(u32, Call, Outcome)>) -> Record {
         }
     }
     records::whole(&mut record, 9e3);
-    record.into()
+    record
 }
 
 fn named(record: &Record, check: Spec) -> Vec<(u64, Relation)> {

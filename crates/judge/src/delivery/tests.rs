@@ -331,7 +331,7 @@ fn stall_of_the_publishers_prevents_a_pass() {
         let check = Spec::Delivery(DeliveryCheck { within, ..DeliveryCheck::default() });
         crate::drill::doubts::decide(
             &RunCheck::from(check),
-            Drill::of(&run, &crate::Analysis::new(&run)),
+            Drill::of(run, &crate::Analysis::new(run)),
         )
         .code
     };

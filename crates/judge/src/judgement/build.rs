@@ -225,13 +225,13 @@ impl Requirement for RunCheck {
         };
 
         if let Spec::Recovery(rule) = &self.spec {
-            let record = part.record.as_ref().unwrap_or(&run);
+            let record = part.record.as_ref().unwrap_or(run);
             if let Some(in_steps) = deploys::in_steps(run, record, rule.from) {
                 part.record = Some(in_steps);
             }
         }
         if self.average().is_some_and(|average| average.when == spec::When::Faulted) {
-            let record = part.record.as_ref().unwrap_or(&run);
+            let record = part.record.as_ref().unwrap_or(run);
             if let Some(without_end) = deploys::without_end(run, record) {
                 part.record = Some(without_end);
             }

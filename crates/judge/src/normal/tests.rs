@@ -195,7 +195,7 @@ fn default_fails_only_for_what_stays_missing_after_the_end_of_the_heal() {
     let code = |run: &Record| {
         decide(
             &RunCheck::from(Spec::BackToNormal(check.clone())),
-            Drill::of(run, &Analysis::new(&run)),
+            Drill::of(run, &Analysis::new(run)),
         )
         .code
     };

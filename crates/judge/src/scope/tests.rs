@@ -26,7 +26,7 @@ fn mixed_run(outage: std::ops::Range<u32>) -> Record {
     }
     record.faults.push(kill(0, ms(10_000.0), ms(12_000.0)));
     whole(&mut record, 30_000.0);
-    record.into()
+    record
 }
 
 fn code(record: &Record, check: &str, scope: Scope) -> Code {

@@ -109,7 +109,7 @@ impl<'a> NetworkFault<'a> {
     pub(crate) fn was_noticed(&self) -> bool {
         let from = self.window.injected.issued;
         let to = self.window.end();
-        let active_faults = Window::all(&self.run)
+        let active_faults = Window::all(self.run)
             .filter(|other| other.injected.issued <= to && other.end() >= from)
             .count();
         if active_faults != 1 {

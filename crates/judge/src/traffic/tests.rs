@@ -362,7 +362,7 @@ pub(crate) fn all() -> Vec<Finding> {
         missed,
         unused,
     ];
-    runs.iter().map(|run| judge(run, &crate::Analysis::new(&run), true).unwrap()).collect()
+    runs.iter().map(|run| judge(run, &crate::Analysis::new(run), true).unwrap()).collect()
 }
 
 #[test]

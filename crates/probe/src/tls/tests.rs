@@ -6,9 +6,9 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
+use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use tokio_rustls::rustls::{ServerConfig, crypto};
 
 use super::connection::NodeTest;
 use super::{Options, Protocol};
@@ -31,7 +31,7 @@ fn acceptor() -> TlsAcceptor {
     firedrill_testkit::certificates::make(folder.path());
     let certificate = CertificateDer::from_pem_file(folder.path().join("server.pem")).unwrap();
     let key = PrivateKeyDer::from_pem_file(folder.path().join("server.key")).unwrap();
-    let config = ServerConfig::builder_with_provider(crypto::ring::default_provider().into());
+    let config = ServerConfig::builder_with_provider(firedrill_http::tls::provider());
     let config = config.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
     TlsAcceptor::from(Arc::new(config.with_single_cert(vec![certificate], key).unwrap()))
 }

@@ -179,7 +179,7 @@ fn describe_case(case: &CaseReport, page: Page, limit: usize) -> Value {
         "explanation": report.explanation(case),
         "when": when(case, page),
         "evidence": evidence,
-        "facts": diagnosed.map(|(run, found)| found.facts(case, &run)),
+        "facts": diagnosed.map(|(run, found)| found.facts(case, run)),
         "stories": diagnosed.map_or(vec![], |(run, found)| stories(case, run, found)),
         "drawings": drawings.collect::<Vec<_>>(),
     })

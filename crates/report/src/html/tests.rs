@@ -53,7 +53,7 @@ fn large_run_fits_the_limit() {
     let mut report = fixtures::failed();
     report.faults[0].injected.as_mut().unwrap().proof = vec!["x".repeat(500); 300];
     report.faults = vec![report.faults[0].clone(); 60];
-    let page = render_run(&report, &record.into(), None);
+    let page = render_run(&report, &record, None);
     assert!(page.len() <= SIZE_MAX && page.contains("and 180 more"), "{}", page.len());
     assert!(page.contains("other errors <b>19,996</b>"));
 }
@@ -87,7 +87,7 @@ fn frozen_run() -> Record {
     record.faults = vec![];
     record.dropped = vec![];
     record.steady = None;
-    record.into()
+    record
 }
 
 #[test]

@@ -9,8 +9,7 @@ fn logs(all: &[(u64, &str)], texts: &[&str]) -> Logs {
         text.lines()
             .map(move |line| Line { at: Time(second * 1_000_000_000), text: line.as_bytes() })
     });
-    let search =
-        Search::new(&fixtures::record().into(), texts.iter().map(|t| (*t).into()).collect());
+    let search = Search::new(&fixtures::record(), texts.iter().map(|t| (*t).into()).collect());
     let mut logs = Logs::default();
     logs.add("n1", &lines.into_iter().collect::<Vec<_>>(), &search);
     logs
@@ -123,7 +122,7 @@ fn an_id_of_the_answer_counts_after_a_word_for_its_kind() {
         answer: r#"status 202 {"jobId":"327","room_id":2,"id": 99}"#.into(),
         ..Default::default()
     };
-    let search = Search::new(&fixtures::record().into(), wanted(&exchange));
+    let search = Search::new(&fixtures::record(), wanted(&exchange));
     let has = |line: &str| search.find(line.as_bytes()).count() > 0;
     for line in ["job 327 failed", "jobId=327", "Job id: 327.", "message #99 dropped"] {
         assert!(has(line), "{line}");
@@ -136,7 +135,7 @@ fn an_id_of_the_answer_counts_after_a_word_for_its_kind() {
 #[test]
 fn lines_from_the_time_of_the_failure_are_shown_with_a_promotion_first() {
     let blame = BlameReport { times_s: vec![[20.0, 23.0]], faults: vec![1], ..Default::default() };
-    let search = Search::new(&fixtures::record().into(), vec![]).focused_on([&blame].into_iter());
+    let search = Search::new(&fixtures::record(), vec![]).focused_on([&blame].into_iter());
     let all = [
         (11, "WARNING api2 is DOWN"),
         (12, "ERROR no route to pg1"),

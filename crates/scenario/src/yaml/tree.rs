@@ -234,8 +234,8 @@ impl<'a> Reader<'a> {
         while let Some(next) = events.next() {
             let (event, span) = next.map_err(|e| self.scan_error(&e))?;
             match event {
-                Event::StreamEnd => break,
-                Event::DocumentStart(..) if root.is_some() => {
+                Event::StreamEnd { .. } => break,
+                Event::DocumentStart { .. } if root.is_some() => {
                     return self.refuse(&span, YamlError::SecondDocument);
                 }
                 event if event.is_node() => root = Some(self.node(event, span, events, 0)?),
@@ -265,13 +265,13 @@ impl<'a> Reader<'a> {
         let place = self.place(&span);
         let id = self.ids.next();
         let (value, anchor) = match event {
-            Event::Scalar(text, style, anchor, _) => {
-                let plain = style == ScalarStyle::Plain;
-                (Value::Scalar { text: text.into_owned(), plain }, anchor)
+            Event::Scalar { value, style, anchor_id, .. } => {
+                let plain = matches!(style, ScalarStyle::Plain { .. });
+                (Value::Scalar { text: value.into_owned(), plain }, anchor_id)
             }
-            Event::SequenceStart(_, anchor, _) => (self.list(events, depth)?, anchor),
-            Event::MappingStart(_, anchor, _) => (self.map(events, depth)?, anchor),
-            Event::Alias(anchor) => return self.alias(anchor, &span, depth),
+            Event::SequenceStart { anchor_id, .. } => (self.list(events, depth)?, anchor_id),
+            Event::MappingStart { anchor_id, .. } => (self.map(events, depth)?, anchor_id),
+            Event::Alias { anchor_id, .. } => return self.alias(anchor_id, &span, depth),
             _ => return self.refuse(&span, YamlError::MissingValue),
         };
         let bytes = span.byte_range().unwrap_or_default();
@@ -286,7 +286,7 @@ impl<'a> Reader<'a> {
         let mut items = vec![];
         loop {
             match self.next(events)? {
-                (Event::SequenceEnd, _) => return Ok(Value::List(items)),
+                (Event::SequenceEnd { .. }, _) => return Ok(Value::List(items)),
                 (event, span) if event.is_node() => {
                     items.push(self.node(event, span, events, depth + 1)?);
                 }
@@ -301,8 +301,8 @@ impl<'a> Reader<'a> {
         loop {
             let (event, span) = self.next(events)?;
             let key = match event {
-                Event::MappingEnd => return Ok(Value::Map(entries)),
-                Event::Scalar(text, ..) => text.into_owned(),
+                Event::MappingEnd { .. } => return Ok(Value::Map(entries)),
+                Event::Scalar { value, .. } => value.into_owned(),
                 event if event.is_node() => {
                     return self.refuse(&span, YamlError::ComplexKey);
                 }

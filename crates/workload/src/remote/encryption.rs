@@ -36,7 +36,7 @@ impl Key {
         let private = ring::sign::any_eddsa_type(&PrivatePkcs8KeyDer::from(bytes))?;
         let public = private.public_key().ok_or(Error::NoCertificatesPresented)?.to_vec();
         let pair = Arc::new(CertifiedKey::new(vec![public.into()], private));
-        Ok(Arc::new(Key { pair, provider: Arc::new(ring::default_provider()) }))
+        Ok(Arc::new(Key { pair, provider: firedrill_http::tls::provider() }))
     }
 
     fn require_same(&self, key: &CertificateDer) -> Result<(), Error> {

@@ -183,7 +183,7 @@ async fn check_version(job: &Job) -> Result<(), UsageError> {
     let output = job.run(&["/firedrill", "-V"]).await.unwrap_or_default();
     match String::from_utf8_lossy(&output).split_whitespace().nth(1) {
         Some(found) if found != VERSION => {
-            Err(UsageError::ImageVersion(firedrill_report::plain(found).into()))
+            Err(UsageError::ImageVersion(firedrill_report::plain(found)))
         }
         _ => Ok(()),
     }

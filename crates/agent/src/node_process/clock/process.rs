@@ -107,10 +107,11 @@ fn seize(thread: Pid) -> io::Result<()> {
 }
 
 fn vdso_of(vector: &[u8]) -> Option<u64> {
-    let word = |bytes: &[u8]| Some(u64::from_le_bytes(bytes.try_into().ok()?));
-    let mut entries = vector.chunks_exact(16);
-    let entry = entries.find(|entry| word(&entry[..8]) == Some(AT_SYSINFO_EHDR))?;
-    word(&entry[8..]).filter(|base| *base != 0)
+    let (words, _) = vector.as_chunks::<8>();
+    let (entries, _) = words.as_chunks::<2>();
+    let [_, base] =
+        entries.iter().find(|[kind, _]| u64::from_le_bytes(*kind) == AT_SYSINFO_EHDR)?;
+    Some(u64::from_le_bytes(*base)).filter(|base| *base != 0)
 }
 
 /// Lock timeout. A write takes microseconds, but its process may be stopped while it holds the lock.

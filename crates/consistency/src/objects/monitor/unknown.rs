@@ -27,7 +27,7 @@ impl PrefixMin {
         let mut at = key as usize + 1;
         while let Some(least) = self.0.get_mut(at) {
             *least = number.min(*least);
-            at += at & at.wrapping_neg();
+            at += at.isolate_lowest_one();
         }
     }
     /// The minimum over all lower keys.

@@ -209,7 +209,7 @@ impl Doubts<'_> {
         let long_stalls = self.stalls.iter().filter(|stall| length(stall) > run.tolerated_stall);
         let stalls: Intervals = long_stalls.into_iter().collect();
         let errors = run.calls.proxy_errors();
-        let clients = ClientDelays::from_record(&run);
+        let clients = ClientDelays::from_record(run);
         let reason = if is_explained_by(&|record| saturation::without_stalls(record, &stalls)) {
             text::changed_drill(record, &stalls)
         } else if is_explained_by(&|record| proxy_errors::best_case(&errors, record)) {

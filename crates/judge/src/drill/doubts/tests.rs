@@ -25,7 +25,7 @@ fn stalled(stall: Range<f64>, errors: Range<f64>) -> Record {
         }
     }
     record.add_fact(DelaySource::Runner.fact(from, to, to.since(from)));
-    record.into()
+    record
 }
 
 fn code(record: &Record, check: &str) -> Code {

@@ -112,7 +112,7 @@ fn hidden_duplicates(facts: &Facts, writes: &[Write]) -> Option<Doubt> {
 /// Whether the observation ended so soon after a fault or a write that a repetition may still have followed.
 fn has_ended_early(facts: &Facts, writes: &[Write]) -> bool {
     let needed = facts.check.observation(has_lost_answers(facts));
-    Window::all(&facts.run).any(|window| facts.ended.since(window.end()) < needed)
+    Window::all(facts.run).any(|window| facts.ended.since(window.end()) < needed)
         || writes.iter().any(|write| facts.ended < write.operation.invoked + facts.check.within())
 }
 

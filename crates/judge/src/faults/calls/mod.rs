@@ -267,7 +267,7 @@ impl<'a> Facts<'a> {
     /// that go on in that time show that it needs no lookup, or finds another node.
     fn doubt_of_names(&self) -> Option<Doubt> {
         let nodes = self.run.calls.named_nodes.get(&self.check.to)?;
-        for window in Window::all(&self.run) {
+        for window in Window::all(self.run) {
             let mut changes = self.run.changes.iter().filter(|one| one.fault == window.fault.id);
             let is_down =
                 changes.any(|one| one.state == Some(NodeState::Down) && nodes.contains(&one.node));

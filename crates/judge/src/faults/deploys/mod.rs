@@ -161,7 +161,7 @@ impl<'a> Deploy<'a> {
 
     /// The faults that can keep a correct version from running. Another deploy and a surge are normal operation.
     fn other_faults(&self) -> impl Iterator<Item = Window<'a>> {
-        Window::all(&self.run)
+        Window::all(self.run)
             .filter(|other| !matches!(other.fault.kind(), FaultKind::Deploy | FaultKind::Surge))
     }
 

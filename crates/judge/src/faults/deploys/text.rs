@@ -138,7 +138,7 @@ pub fn done(deploy: &Deploy) -> String {
 
 /// Names another fault at the same time, if there is one.
 pub fn overlap(deploy: &Deploy) -> String {
-    let Some(own) = Window::of(&deploy.run, deploy.fault) else { return String::new() };
+    let Some(own) = Window::of(deploy.run, deploy.fault) else { return String::new() };
     let other = deploy
         .other_faults()
         .find(|other| other.injected.issued < own.end() && own.injected.issued < other.end());

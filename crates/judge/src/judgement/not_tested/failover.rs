@@ -22,7 +22,7 @@ pub(super) fn excused_outage(Pass { run, analysis, passed, .. }: &Pass) -> Optio
 
     // The first fault of each group.
     let mut excused: BTreeMap<&str, &FaultSpan> = BTreeMap::new();
-    for window in Window::all(&run) {
+    for window in Window::all(run) {
         let lasted_until_heal = times
             .iter()
             .flatten()

@@ -23,7 +23,7 @@ const SEVERITY: [(&str, f64); 3] =
 pub fn analyze<T>(record: &Record, work: impl FnOnce(&Analysis) -> T) -> T {
     let parts: Vec<_> = split(record).collect();
     let mut analysis = Analysis::new(record);
-    analysis.regions = parts.iter().map(|part| (part, Analysis::new(&part))).collect();
+    analysis.regions = parts.iter().map(|part| (part, Analysis::new(part))).collect();
     work(&analysis)
 }
 

@@ -77,10 +77,16 @@ impl Block {
     fn fill(&mut self, partial_line: &[u8], text: &mut impl Read) {
         self.text.clear();
         self.text.extend_from_slice(partial_line);
-        // Read at least as much as there is of a long line, because that part is searched again.
-        let size = BLOCK_BYTES.max(partial_line.len() as u64);
-        let read = text.by_ref().take(size).read_to_end(&mut self.text);
-        self.ended = read.map(|read| ((read as u64) < size).then_some(())).transpose();
+        // A long line makes this block grow, so that it is never copied to the next one.
+        self.ended = loop {
+            let from = self.text.len();
+            match text.by_ref().take(BLOCK_BYTES).read_to_end(&mut self.text) {
+                Err(error) => break Some(Err(error)),
+                Ok(read) if (read as u64) < BLOCK_BYTES => break Some(Ok(())),
+                Ok(_) if memchr::memchr(b'\n', &self.text[from..]).is_some() => break None,
+                Ok(_) => {}
+            }
+        };
         self.lines.clear();
         self.lines.reserve(self.text.len() / ESTIMATED_LINE_BYTES);
         self.complete_len = 0;

@@ -179,7 +179,7 @@ fn names_stay_text() {
 
 #[test]
 fn no_map_without_traffic_or_for_blind_readers() {
-    assert!(!render(&fixtures::record().into()).contains("id=\"traffic\""));
+    assert!(!render(&fixtures::record()).contains("id=\"traffic\""));
     let mut run = failover();
     assert!(render(&run).contains("id=\"traffic\""));
     run.header.inventory = Inventory::default();

@@ -172,23 +172,23 @@ impl Report {
                     let is_failure = report.start(&element, &mut case, run);
                     failure = is_failure.then(String::new);
                 }
-                (Event::Text(text), Some(failure)) => failure.push_str(&text.decode()?),
-                (Event::CData(text), Some(failure)) => failure.push_str(&text.decode()?),
+                (Event::Text(text), Some(failure)) => failure.push_str(&text),
+                (Event::CData(text), Some(failure)) => failure.push_str(&text),
                 (Event::GeneralRef(name), Some(failure)) => {
                     failure.extend(name.resolve_char_ref().ok().flatten());
-                    failure.extend(resolve_predefined_entity(&name.decode()?));
+                    failure.extend(resolve_predefined_entity(&name));
                 }
                 (Event::End(_), Some(text)) => {
                     case.iter_mut().for_each(|case| add_failure(case, text));
                     failure = None;
                 }
-                (Event::End(element), None) if element.local_name().as_ref() == b"testcase" => {
+                (Event::End(element), None) if element.local_name().as_ref() == "testcase" => {
                     if let Some(case) = case.take() {
                         report.cases.push(case);
                         report.suites_of_cases.push(report.open_suite());
                     }
                 }
-                (Event::End(element), None) if element.local_name().as_ref() == b"testsuite" => {
+                (Event::End(element), None) if element.local_name().as_ref() == "testsuite" => {
                     report.open_suites.pop();
                 }
                 _ => {}
@@ -221,31 +221,31 @@ impl Report {
     fn start(&mut self, element: &BytesStart, case: &mut Option<SuiteCase>, run: LastRun) -> bool {
         let get = |name| attribute(element, name);
         match (element.local_name().as_ref(), case) {
-            (b"testsuite", _) => {
+            ("testsuite", _) => {
                 self.suites += 1;
                 let path = format!("{}{}{CASE_SEPARATOR}", self.open_suite().path, get("name"));
                 self.open_suites.push(Suite { number: self.suites, path });
                 self.duration = self.duration.or(seconds(&get("time")));
             }
-            (b"testcase", case) => {
+            ("testcase", case) => {
                 self.is_todo = false;
                 let new = case.insert(SuiteCase::default());
                 new.name = clean(&full_name(&get("classname"), &get("name")));
                 new.duration = seconds(&get("time")).unwrap_or_default();
             }
-            (b"property", None) => self.is_sorted |= get("name") == "go.version",
-            (b"property", Some(case)) if get("name") == "firedrill.time" => {
+            ("property", None) => self.is_sorted |= get("name") == "go.version",
+            ("property", Some(case)) if get("name") == "firedrill.time" => {
                 let time = |text| Some(run.time_of(SystemTime::UNIX_EPOCH + seconds(text)?));
                 let value = get("value");
                 let ends = value.split_once(' ');
                 case.time = ends.and_then(|(from, to)| Some([time(from)?, time(to)?]));
             }
-            (b"skipped", Some(case)) => {
+            ("skipped", Some(case)) => {
                 case.result = SuiteResult::Skipped;
                 self.is_todo = get("type") == "todo";
             }
-            (b"failure" | b"error", Some(_)) if self.is_todo => {}
-            (b"failure" | b"error", Some(case)) if case.result != SuiteResult::Failed => {
+            ("failure" | "error", Some(_)) if self.is_todo => {}
+            ("failure" | "error", Some(case)) if case.result != SuiteResult::Failed => {
                 case.result = SuiteResult::Failed;
                 case.message = clean(get("message").lines().next().unwrap_or_default());
                 return true;

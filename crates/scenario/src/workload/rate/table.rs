@@ -56,7 +56,7 @@ pub fn delimiters(text: &str) -> Vec<u8> {
     }
     let lines: Vec<_> =
         text.lines().filter(|line| line.contains(char::is_numeric)).take(SAMPLE).collect();
-    let counts = [b'\t', b';', b'|', b',']
+    let counts = b"\t;|,"
         .map(|sign| (sign, lines.iter().filter(|line| line.as_bytes().contains(&sign)).count()));
     let most = counts.iter().map(|(_, count)| *count).max().unwrap_or(0);
     counts

@@ -271,6 +271,7 @@ impl Transport {
 
 impl Sender {
     /// Queues a request at once. An error has the request if no byte of it has left.
+    #[expect(clippy::result_large_err, reason = "the error is hyper's")]
     fn send(
         &mut self,
         Outgoing { method, to, headers, body, .. }: &Outgoing,

@@ -1,7 +1,8 @@
 //! Logs in to a server over TCP, with or without TLS. It never uses a Unix socket, which would bypass the faults.
 
+use mysql_common::auth::plugins::caching_sha2_password::scramble_sha256;
+use mysql_common::auth::plugins::mysql_native_password::scramble_native;
 use mysql_common::io::ParseBuf;
-use mysql_common::scramble::{scramble_native, scramble_sha256};
 use tokio::net::TcpStream;
 
 use super::Login;
@@ -33,8 +34,6 @@ const SWITCH_PLUGIN: u8 = 0xfe;
 const REQUEST_KEY: u8 = 2;
 const PASSWORD_IS_CACHED: u8 = 3;
 const PASSWORD_IS_NEEDED: u8 = 4;
-/// The capacity of an RSA key of 2,048 bits, with OAEP padding.
-const MAX_ENCRYPTED_BYTES: usize = 214;
 
 const ER_BAD_DB_ERROR: u16 = 1049;
 const ER_SECURE_TRANSPORT_REQUIRED: u16 = 3159;
@@ -59,10 +58,13 @@ pub(super) struct Access {
     has_choice: bool,
 }
 
+/// The random bytes that a server mixes into the proof of the password.
+type Nonce = [u8; 20];
+
 /// The first packet of a server.
 struct Greeting {
     supports_tls: bool,
-    nonce: Vec<u8>,
+    nonce: Nonce,
     plugin: String,
 }
 
@@ -74,7 +76,7 @@ impl Greeting {
         let fixed = rest.checked_eat(31)?;
         let supports_tls = u32::from(u16::from_le_bytes([fixed[13], fixed[14]])) & SSL != 0;
         let more = rest.checked_eat(usize::from(fixed[20]).max(21) - 8)?;
-        let nonce = [&fixed[4..12], &more[..12]].concat();
+        let nonce = [&fixed[4..12], &more[..12]].concat().try_into().ok()?;
         Some(Greeting { supports_tls, nonce, plugin: text(rest.eat_null_str()) })
     }
 }
@@ -247,7 +249,8 @@ impl Access {
                 [SWITCH_PLUGIN, rest @ ..] => {
                     let mut rest = ParseBuf(rest);
                     let plugin = text(rest.eat_null_str());
-                    nonce = rest.0.iter().copied().take(20).collect();
+                    // Other plugins send a shorter nonce, or none.
+                    nonce = rest.0.first_chunk().copied().unwrap_or_default();
                     scramble(&plugin, &nonce, password)?
                 }
                 [MORE_DATA, PASSWORD_IS_CACHED] => continue,
@@ -268,7 +271,7 @@ fn response_header(uses_tls: bool) -> Vec<u8> {
 }
 
 /// Returns the proof that the client knows the password. It is empty if the password is.
-fn scramble(plugin: &str, nonce: &[u8], password: &[u8]) -> Result<Vec<u8>, MysqlError> {
+fn scramble(plugin: &str, nonce: &Nonce, password: &[u8]) -> Result<Vec<u8>, MysqlError> {
     match plugin {
         NATIVE => Ok(scramble_native(nonce, password).map(Vec::from).unwrap_or_default()),
         SHA2 => Ok(scramble_sha256(nonce, password).map(Vec::from).unwrap_or_default()),
@@ -277,11 +280,7 @@ fn scramble(plugin: &str, nonce: &[u8], password: &[u8]) -> Result<Vec<u8>, Mysq
 }
 
 /// Encrypts the password with the server's public key, for a login without TLS.
-fn encrypt(password: &[u8], nonce: &[u8], key: &[u8]) -> Result<Vec<u8>, MysqlError> {
-    // The crate panics in these cases.
-    if password.len() > MAX_ENCRYPTED_BYTES || !key.starts_with(b"-----BEGIN PUBLIC KEY-----") {
-        return Err(MysqlError::NoPasswordEncryption);
-    }
+fn encrypt(password: &[u8], nonce: &Nonce, key: &[u8]) -> Result<Vec<u8>, MysqlError> {
     let masked: Vec<u8> = password.iter().zip(nonce.iter().cycle()).map(|(a, b)| a ^ b).collect();
-    Ok(mysql_common::crypto::encrypt(&masked, key))
+    mysql_common::crypto::encrypt(&masked, key).map_err(|_| MysqlError::NoPasswordEncryption)
 }

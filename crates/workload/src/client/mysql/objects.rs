@@ -273,8 +273,10 @@ impl Attempt<'_> {
         let table = self.objects.table("accounts");
         let run = &self.objects.run;
         let numbers = self.numbers(format!("SELECT id, balance FROM {table} WHERE run = {run}"));
-        let account = |row: &[i64]| (Key::try_from(row[0]).unwrap_or(Key::MAX), row[1]);
-        Ok(Reply::Balances(Box::new(numbers.await?.chunks_exact(2).map(account).collect())))
+        let account = |&[id, balance]: &[i64; 2]| (Key::try_from(id).unwrap_or(Key::MAX), balance);
+        let numbers = numbers.await?;
+        let (rows, _) = numbers.as_chunks();
+        Ok(Reply::Balances(Box::new(rows.iter().map(account).collect())))
     }
 
     async fn transfer(&mut self, from: Key, to: Key, amount: i64) -> Result<Reply, Error> {
