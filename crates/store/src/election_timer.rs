@@ -18,12 +18,14 @@ use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt};
 use openraft::ServerState;
+use openraft::async_runtime::WatchReceiver;
 use parking_lot::Mutex;
 use rand::RngExt;
 use tokio::time::Instant;
 
+use super::consensus::{Raft, since_quorum_ack};
 use super::peer::{self, Links, Poll};
-use super::raft::{self, Raft};
+use super::raft;
 
 /// What a node knows about its leader.
 pub(crate) struct ElectionTimer {
@@ -55,7 +57,7 @@ impl ElectionTimer {
     /// Whether this node would vote for the sender: it does not hear a leader, and the sender's log is at least as
     /// long as its own.
     pub(crate) fn grants_pre_vote(&self, raft: &Raft, request: &Poll) -> bool {
-        let last_log = raft.data_metrics().borrow().last_log;
+        let last_log = raft.data_metrics().borrow_watched().last_log;
         // The lease of a voter is slightly longer than the timeout.
         let lease = self.election + Duration::from_millis(10);
         self.silence() >= lease && request.last_log >= last_log
@@ -76,8 +78,8 @@ impl ElectionTimer {
             delay = (delay.mul_f64(0.9)).max(lateness).min(self.election / 2);
             let (state, since_quorum_ack) = {
                 let metrics = raft.metrics();
-                let metrics = metrics.borrow();
-                (metrics.state, metrics.millis_since_quorum_ack.map(Duration::from_millis))
+                let metrics = metrics.borrow_watched();
+                (metrics.state, since_quorum_ack(&metrics))
             };
             if state == ServerState::Leader {
                 let since = leads_since.get_or_insert_with(Instant::now).elapsed();
@@ -93,7 +95,7 @@ impl ElectionTimer {
             let voter = matches!(state, ServerState::Follower | ServerState::Candidate);
             if voter && self.silence().min(campaigned_at.elapsed()) >= timeout + delay * 4 {
                 if poll(raft, links, me, self.poll_timeout(), |granted| granted).await {
-                    let _ = raft.trigger().elect().await;
+                    let _ = raft.trigger().elect(false).await;
                 }
                 campaigned_at = Instant::now();
                 timeout = self.random_timeout();
@@ -137,7 +139,7 @@ async fn poll(
     limit: Duration,
     is_vote: impl Fn(bool) -> bool,
 ) -> bool {
-    let request = Poll { last_log: raft.data_metrics().borrow().last_log };
+    let request = Poll { last_log: raft.data_metrics().borrow_watched().last_log };
     let polls = links.others(me).map(|link| peer::poll(link, request.clone(), limit));
     let mut answers: FuturesUnordered<_> = polls.collect();
     let mut votes = 1;

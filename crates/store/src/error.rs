@@ -148,10 +148,8 @@ pub(crate) enum UnknownOutcome {
 pub(crate) enum BackendError {
     #[error("the disk thread has stopped")]
     WriterStopped,
-    #[error("the leader lacks applied entries")]
-    Diverged,
     #[error("this log is never purged (asked up to {0})")]
-    PurgeUnsupported(openraft::LogId<u64>),
+    PurgeUnsupported(u64),
     #[error("this store takes no snapshots")]
     SnapshotsUnsupported,
     #[error("no majority answers this leader")]

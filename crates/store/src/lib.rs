@@ -10,13 +10,14 @@
 //! and elections. There are no snapshots, log compaction or membership changes: a drill takes minutes, and a restarted
 //! node applies the whole log again.
 //!
-//! Raft is openraft 0.9, the released version, with its own timers off; `raft` and `election_timer` explain why. The
+//! Raft is openraft, with its own timers off; `raft` and `election_timer` explain why. The
 //! store is a package of its own so that the development profile can optimise it: most processes of a drill are its
 //! nodes.
 
 mod accept;
 mod backlog;
 mod command;
+mod consensus;
 mod disk;
 mod election_timer;
 mod error;

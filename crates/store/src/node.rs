@@ -5,16 +5,18 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use openraft::BasicNode;
-use openraft::error::{InitializeError, RaftError};
+use openraft::async_runtime::WatchReceiver;
+use openraft::errors::{InitializeError, RaftError};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
+use super::consensus::Raft;
 use super::disk::{DiskLog, SyncMode};
 use super::election_timer::ElectionTimer;
 use super::options::{Cluster, Options};
 use super::peer::Links;
 use super::propose::Proposer;
-use super::raft::{self, Raft};
+use super::raft;
 use super::read_index::ReadIndex;
 use super::replica::Replica;
 use super::service::Service;
@@ -32,17 +34,18 @@ pub fn serve(
 }
 
 async fn run(options: Options, shutdown: CancellationToken) -> Result<(), StoreError> {
-    let me = options.cluster()?.me;
+    options.cluster()?;
     let mut listeners = bind_both(&options).await?;
     let mode = match (options.has(Bug::LostFsync), options.has(Bug::NoFsync)) {
         (true, _) => SyncMode::Deferred,
         (_, true) => SyncMode::Never,
         _ => SyncMode::Always,
     };
-    let log = DiskLog::open(&options.data, me, mode)?;
+    let log = DiskLog::open(&options.data, mode)?;
     let result = loop {
-        let result = run_consensus(&options, listeners, &log, &shutdown).await;
-        if !log.take_diverged() {
+        let diverged = CancellationToken::new();
+        let result = run_consensus(&options, listeners, &log, &shutdown, &diverged).await;
+        if !diverged.is_cancelled() {
             break result;
         }
         tracing::warn!("the other nodes lost committed writes; this node discards them, too");
@@ -52,12 +55,14 @@ async fn run(options: Options, shutdown: CancellationToken) -> Result<(), StoreE
     result
 }
 
-/// Builds a replica from the log, and serves clients and peers until the shutdown or until the consensus stops.
+/// Builds a replica from the log, and serves clients and peers until the shutdown, until the consensus stops, or
+/// until the replica has `diverged` from the leader's log.
 async fn run_consensus(
     options: &Options,
     [clients, peers]: [TcpListener; 2],
     log: &DiskLog,
     shutdown: &CancellationToken,
+    diverged: &CancellationToken,
 ) -> Result<(), StoreError> {
     let cluster = options.cluster()?;
     let links = Links::new(
@@ -95,11 +100,18 @@ async fn run_consensus(
 
     let stop = shutdown.child_token();
     let tasks = [
-        tokio::spawn(super::peer_server::serve(peers, raft.clone(), timer.clone(), stop.clone())),
+        tokio::spawn(super::peer_server::serve(
+            peers,
+            raft.clone(),
+            timer.clone(),
+            diverged.clone(),
+            stop.clone(),
+        )),
         tokio::spawn(listen::serve(clients, service, stop.clone())),
     ];
     let result = tokio::select! {
         () = shutdown.cancelled() => Ok(()),
+        () = diverged.cancelled() => Ok(()),
         () = timer.run(&raft, &links, me) => Ok(()),
         error = wait_for_failure(&raft) => Err(error),
     };
@@ -137,7 +149,12 @@ async fn initialize(raft: &Raft, cluster: &Cluster) -> Result<(), StoreError> {
 /// Returns the reason when the consensus stops by itself.
 async fn wait_for_failure(raft: &Raft) -> StoreError {
     let mut metrics = raft.metrics();
-    let stopped = metrics.wait_for(|metrics| metrics.running_state.is_err()).await;
-    let fatal = stopped.ok().and_then(|metrics| metrics.running_state.clone().err());
-    fatal.map_or(StoreError::ConsensusEnded, StoreError::stopped)
+    loop {
+        if let Err(fatal) = metrics.borrow_watched().running_state.clone() {
+            return StoreError::stopped(fatal);
+        }
+        if metrics.changed().await.is_err() {
+            return StoreError::ConsensusEnded;
+        }
+    }
 }

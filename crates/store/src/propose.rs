@@ -6,14 +6,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use openraft::ServerState;
+use openraft::errors::{ClientWriteError, ForwardReason, RaftError};
 use tokio::sync::Semaphore;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::backlog::{Backlog, BacklogError, Reply};
 use super::command::{Answer, Batch, Command};
+use super::consensus::{Raft, is_leading};
 use super::error::UnknownOutcome;
-use super::raft::Raft;
+use super::raft::TypeConfig;
 
 /// How long a node waits for a commit before it answers that the outcome is unknown.
 pub(crate) const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -23,6 +24,8 @@ const MAX_BATCH: usize = 64;
 /// The maximum number of entries that wait for their commit. Meanwhile, new commands are collected for the next
 /// entry.
 const MAX_IN_FLIGHT: usize = 2;
+/// The pause before a leader without a majority tries again to propose an entry.
+const RETRY_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The reason why a command has no answer.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,11 +45,6 @@ type Queue = Backlog<Command, Result<Answer, ProposeError>>;
 pub(crate) struct Proposer {
     queue: Queue,
     _stop: DropGuard,
-}
-
-/// Whether this node considers itself the leader.
-pub(crate) fn is_leading(raft: &Raft) -> bool {
-    raft.metrics().borrow().state == ServerState::Leader
 }
 
 impl Proposer {
@@ -78,23 +76,38 @@ async fn run(raft: Raft, queue: Queue) {
     while let Ok(slot) = slots.clone().acquire_owned().await {
         let (commands, replies): (Vec<_>, Vec<_>) =
             queue.take(MAX_BATCH).await.into_iter().map(|pending| pending.split()).unzip();
-        if !is_leading(&raft) {
-            reply_all(replies, &ProposeError::NotLeader);
-            continue;
-        }
         let raft = raft.clone();
         tokio::spawn(async move {
-            match raft.client_write(Batch(commands)).await {
-                Ok(written) => {
-                    replies.into_iter().zip(written.data.0).for_each(|(reply, answer)| {
+            match write(&raft, Batch(commands)).await {
+                Ok(answers) => {
+                    replies.into_iter().zip(answers).for_each(|(reply, answer)| {
                         let _ = reply.send(Ok(Ok(answer))); // the client may be gone
                     })
                 }
-                Err(error) => reply_all(replies, &leadership_lost(&error)),
+                Err(error) => reply_all(replies, &error),
             }
             drop(slot);
         });
     }
+}
+
+/// Proposes an entry, and waits until it is applied. A leader that has lost its majority waits for it to return.
+async fn write(raft: &Raft, batch: Batch) -> Result<Vec<Answer>, ProposeError> {
+    while is_leading(raft) {
+        match raft.client_write(batch.clone()).await {
+            Ok(written) => return Ok(written.data.0),
+            Err(RaftError::APIError(error)) if lacks_majority(&error) => {}
+            Err(error) => return Err(leadership_lost(&error)),
+        }
+        tokio::time::sleep(RETRY_INTERVAL).await;
+    }
+    Err(ProposeError::NotLeader)
+}
+
+/// Whether the library has refused an entry, because no majority has answered for an election timeout.
+pub(crate) fn lacks_majority(error: &ClientWriteError<TypeConfig>) -> bool {
+    let ClientWriteError::ForwardToLeader(forward) = error else { return false };
+    forward.reason == ForwardReason::LeaseExpired
 }
 
 fn reply_all(replies: Vec<Reply<Result<Answer, ProposeError>>>, error: &ProposeError) {
@@ -103,7 +116,7 @@ fn reply_all(replies: Vec<Reply<Result<Answer, ProposeError>>>, error: &ProposeE
     }
 }
 
-/// The consensus library returns the same errors before and after an entry is in the log, so the outcome is unknown.
+/// The entry may already be in the log, so the outcome is unknown.
 pub(crate) fn leadership_lost(error: &impl std::fmt::Display) -> ProposeError {
     ProposeError::Unknown(UnknownOutcome::LeadershipLost(error.to_string()))
 }

@@ -4,10 +4,10 @@
 //! heartbeat interval as the time limit of replication calls, which must be longer than the round trip of a slow
 //! link.
 
-use std::io::Cursor;
 use std::time::Duration;
 
-use openraft::{BasicNode, Config, Entry, SnapshotPolicy};
+use openraft::type_config::alias::{EntryOf, LogIdOf, VoteOf};
+use openraft::{Config, SnapshotPolicy};
 
 use super::command::{Answers, Batch};
 
@@ -16,17 +16,11 @@ openraft::declare_raft_types!(
     pub(crate) TypeConfig:
         D = Batch,
         R = Answers,
-        NodeId = u64,
-        Node = BasicNode,
-        Entry = Entry<TypeConfig>,
-        SnapshotData = Cursor<Vec<u8>>,
 );
 
-pub(crate) type Raft = openraft::Raft<TypeConfig>;
-pub(crate) type LogId = openraft::LogId<u64>;
-pub(crate) type Vote = openraft::Vote<u64>;
-pub(crate) type LogEntry = Entry<TypeConfig>;
-pub(crate) type StorageError = openraft::StorageError<u64>;
+pub(crate) type LogId = LogIdOf<TypeConfig>;
+pub(crate) type Vote = VoteOf<TypeConfig>;
+pub(crate) type LogEntry = EntryOf<TypeConfig>;
 
 /// Returns how long a call between nodes waits for a sign of life: less than the election timeout, more than the
 /// round trip of a slow link.
@@ -58,6 +52,10 @@ fn settings(election: Duration) -> Config {
         election_timeout_max: election + 1,
         enable_heartbeat: false,
         enable_elect: false,
+        // A restarted leader waits for an election, like any other node.
+        enable_leader_restore: Some(false),
+        // A follower may have lost its disk, or run with the bug `lost-fsync`.
+        allow_log_reversion: Some(true),
         snapshot_policy: SnapshotPolicy::Never,
         replication_lag_threshold: u64::MAX,
         max_payload_entries: 300,

@@ -4,11 +4,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use openraft::error::{CheckIsLeaderError, RaftError};
+use openraft::ReadPolicy;
+use openraft::errors::{LinearizableReadError, RaftError};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::backlog::{Backlog, BacklogError};
-use super::raft::Raft;
+use super::consensus::Raft;
 
 /// The maximum number of reads in a round.
 const MAX_BATCH: usize = 1024;
@@ -62,9 +63,9 @@ impl ReadIndex {
 }
 
 async fn confirm(raft: &Raft, limit: Duration) -> Result<(), ReadError> {
-    match tokio::time::timeout(limit, raft.ensure_linearizable()).await {
+    match tokio::time::timeout(limit, raft.ensure_linearizable(ReadPolicy::ReadIndex)).await {
         Ok(Ok(_)) => Ok(()),
-        Ok(Err(RaftError::APIError(CheckIsLeaderError::ForwardToLeader(_)))) => {
+        Ok(Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(_)))) => {
             Err(ReadError::NotLeader)
         }
         Ok(Err(_)) | Err(_) => Err(ReadError::Unconfirmed),

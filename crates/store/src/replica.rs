@@ -2,14 +2,13 @@
 //!
 //! It exists only in memory: a restarted node applies the whole log again. There are no snapshots.
 
-use std::io::Cursor;
+use std::io;
 use std::sync::Arc;
 
-use openraft::storage::RaftStateMachine;
-use openraft::{
-    AnyError, BasicNode, EntryPayload, ErrorSubject, ErrorVerb, OptionalSend, RaftSnapshotBuilder,
-    Snapshot, SnapshotMeta, StorageIOError, StoredMembership,
-};
+use futures::{Stream, TryStreamExt};
+use openraft::storage::{EntryResponder, RaftStateMachine};
+use openraft::type_config::alias::{SnapshotMetaOf, SnapshotOf, StoredMembershipOf};
+use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder, StoredMembership};
 
 use firedrill_record::history::{Call, Key, Message};
 use parking_lot::RwLock;
@@ -18,7 +17,7 @@ use tokio::sync::watch;
 use super::command::{Answer, Answers};
 use super::error::BackendError;
 use super::machine::Machine;
-use super::raft::{LogEntry, LogId, StorageError, TypeConfig};
+use super::raft::{LogEntry, LogId, TypeConfig};
 
 /// Shared between the consensus, which writes, and the client service, which reads.
 #[derive(Debug, Clone, Default)]
@@ -30,7 +29,7 @@ struct Applied {
     /// Wakes the subscribers.
     changes: watch::Sender<()>,
     last_log_id: Option<LogId>,
-    membership: StoredMembership<u64, BasicNode>,
+    membership: StoredMembershipOf<TypeConfig>,
 }
 
 impl Replica {
@@ -50,68 +49,66 @@ impl Replica {
     pub(crate) fn copy(&self) -> Machine {
         self.0.read().machine.clone()
     }
-}
 
-fn no_snapshots(verb: ErrorVerb) -> StorageError {
-    let error = AnyError::error(BackendError::SnapshotsUnsupported);
-    StorageIOError::new(ErrorSubject::Snapshot(None), verb, error).into()
+    fn apply_entry(&self, entry: LogEntry) -> Answers {
+        let applied = &mut *self.0.write();
+        applied.last_log_id = Some(entry.log_id);
+        let answers = match entry.payload {
+            EntryPayload::Blank => vec![],
+            EntryPayload::Normal(batch) => {
+                batch.0.iter().map(|command| applied.machine.apply(command)).collect()
+            }
+            EntryPayload::Membership(membership) => {
+                applied.membership = StoredMembership::new(Some(entry.log_id), membership);
+                vec![]
+            }
+        };
+        applied.changes.send_replace(());
+        Answers(answers)
+    }
 }
 
 impl RaftSnapshotBuilder<TypeConfig> for Replica {
-    async fn build_snapshot(&mut self) -> Result<Snapshot<TypeConfig>, StorageError> {
-        Err(no_snapshots(ErrorVerb::Write))
+    type SnapshotData = ();
+
+    async fn build_snapshot(&mut self) -> io::Result<SnapshotOf<TypeConfig, ()>> {
+        Err(io::Error::other(BackendError::SnapshotsUnsupported))
     }
 }
 
 impl RaftStateMachine<TypeConfig> for Replica {
+    type SnapshotData = ();
     type SnapshotBuilder = Replica;
 
     async fn applied_state(
         &mut self,
-    ) -> Result<(Option<LogId>, StoredMembership<u64, BasicNode>), StorageError> {
+    ) -> io::Result<(Option<LogId>, StoredMembershipOf<TypeConfig>)> {
         let applied = self.0.read();
         Ok((applied.last_log_id, applied.membership.clone()))
     }
 
-    async fn apply<I>(&mut self, entries: I) -> Result<Vec<Answers>, StorageError>
+    async fn apply<S>(&mut self, mut entries: S) -> io::Result<()>
     where
-        I: IntoIterator<Item = LogEntry> + OptionalSend,
-        I::IntoIter: OptionalSend,
+        S: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + OptionalSend,
     {
-        let mut applied = self.0.write();
-        let applied = &mut *applied;
-        let mut answers = vec![];
-        for entry in entries {
-            applied.last_log_id = Some(entry.log_id);
-            answers.push(Answers(match entry.payload {
-                EntryPayload::Blank => vec![],
-                EntryPayload::Normal(batch) => {
-                    batch.0.iter().map(|command| applied.machine.apply(command)).collect()
-                }
-                EntryPayload::Membership(membership) => {
-                    applied.membership = StoredMembership::new(Some(entry.log_id), membership);
-                    vec![]
-                }
-            }));
+        while let Some((entry, responder)) = entries.try_next().await? {
+            let answers = self.apply_entry(entry);
+            if let Some(responder) = responder {
+                responder.send(answers);
+            }
         }
-        applied.changes.send_replace(());
-        Ok(answers)
+        Ok(())
     }
 
     async fn get_snapshot_builder(&mut self) -> Replica {
         self.clone()
     }
-    async fn begin_receiving_snapshot(&mut self) -> Result<Box<Cursor<Vec<u8>>>, StorageError> {
-        Err(no_snapshots(ErrorVerb::Write))
+
+    async fn install_snapshot(&mut self, _: &SnapshotMetaOf<TypeConfig>, _: ()) -> io::Result<()> {
+        Err(io::Error::other(BackendError::SnapshotsUnsupported))
     }
-    async fn install_snapshot(
-        &mut self,
-        _meta: &SnapshotMeta<u64, BasicNode>,
-        _snapshot: Box<Cursor<Vec<u8>>>,
-    ) -> Result<(), StorageError> {
-        Err(no_snapshots(ErrorVerb::Write))
-    }
-    async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<TypeConfig>>, StorageError> {
+
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<SnapshotOf<TypeConfig, ()>>> {
         Ok(None)
     }
 }

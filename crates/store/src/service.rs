@@ -5,19 +5,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::ServerState;
+use openraft::async_runtime::WatchReceiver;
 
 use firedrill_record::history::{Call, Reply};
 
 use super::Bug;
 use super::command::{Answer, Command, Op, Origin};
+use super::consensus::{Raft, is_leading, since_quorum_ack};
 use super::election_timer::ElectionTimer;
 use super::error::{Refusal, UnknownOutcome};
 use super::metrics::{self, ConsensusMetrics, RequestMetrics};
 use super::options::Cluster;
 use super::peer::Links;
-use super::propose::{COMMIT_TIMEOUT, ProposeError, Proposer, is_leading, leadership_lost};
+use super::propose::{COMMIT_TIMEOUT, ProposeError, Proposer, lacks_majority, leadership_lost};
 use super::protocol::{Redirect, Request, Response, Status, drill};
-use super::raft::Raft;
 use super::read_index::{ReadError, ReadIndex};
 use super::replica::Replica;
 use super::speculative::{Committed, SpeculativeState};
@@ -189,6 +190,7 @@ impl Service {
             biased;
             written = committed => match written {
                 Ok(Ok(written)) => Ok(written.data.0.into_iter().next().unwrap_or(answer)),
+                Ok(Err(error)) if lacks_majority(&error) => Ok(answer),
                 Ok(Err(error)) => Err(leadership_lost(&error)),
                 Err(error) => Err(leadership_lost(&error)),
             },
@@ -213,8 +215,8 @@ impl Service {
     /// Whether this node is the leader but has not heard from a majority for longer than `limit`.
     fn lacks_quorum_for(&self, limit: Duration) -> bool {
         let metrics = self.raft.metrics();
-        let metrics = metrics.borrow();
-        let since_quorum_ack = metrics.millis_since_quorum_ack.map(Duration::from_millis);
+        let metrics = metrics.borrow_watched();
+        let since_quorum_ack = since_quorum_ack(&metrics);
         metrics.state == ServerState::Leader && since_quorum_ack.is_some_and(|t| t > limit)
     }
 
@@ -224,7 +226,7 @@ impl Service {
     }
 
     fn redirect(&self) -> Response {
-        let leader = self.raft.metrics().borrow().current_leader;
+        let leader = self.raft.metrics().borrow_watched().current_leader;
         // Do not redirect the client to this node, which has just refused the request.
         let leader = self.name_of(leader.filter(|id| *id != self.cluster.me));
         let address = leader.as_ref().and_then(|name| self.cluster.clients.get(name).cloned());
@@ -233,14 +235,13 @@ impl Service {
 
     /// Returns the metrics of this node in Prometheus' text format.
     pub(crate) async fn metrics(&self) -> String {
-        let committed = self.raft.with_raft_state(|state| state.committed).await;
-        let metrics = self.raft.metrics().borrow().clone();
+        let metrics = self.raft.metrics().borrow_watched().clone();
         let is_leader = metrics.state == ServerState::Leader;
         let reachable = self.links.count_reachable(self.cluster.me, self.election * 2) + 1;
         let consensus = ConsensusMetrics {
             is_leader,
             term: metrics.current_term,
-            committed: committed.ok().flatten().map_or(0, |id| id.index),
+            committed: metrics.local_committed.map_or(0, |id| id.index),
             reachable: if is_leader { reachable } else { 0 },
         };
         metrics::render(&self.requests, consensus)
@@ -249,7 +250,7 @@ impl Service {
     /// Returns the status of this node.
     pub(crate) fn status(&self) -> Status {
         let metrics = self.raft.metrics();
-        let metrics = metrics.borrow();
+        let metrics = metrics.borrow_watched();
         Status {
             name: self.name_of(Some(self.cluster.me)).unwrap_or_default(),
             role: role(metrics.state).into(),

@@ -5,21 +5,25 @@
 //! applies proposals in log order. If one of the two bugs is on, all proposals pass through this module.
 
 use openraft::ServerState;
+use openraft::async_runtime::WatchReceiver;
+use openraft::impls::ProgressResponder;
 use openraft::raft::ClientWriteResult;
-use tokio::sync::{Mutex, oneshot};
+use openraft::type_config::alias::OneshotReceiverOf;
+use tokio::sync::Mutex;
 
 use firedrill_record::history::Call;
 
 use super::command::{Answer, Batch, Command};
+use super::consensus::Raft;
 use super::error::UnknownOutcome;
 use super::machine::Machine;
 use super::propose::{COMMIT_TIMEOUT, ProposeError};
-use super::raft::{Raft, TypeConfig};
+use super::raft::TypeConfig;
 use super::read_index::{ReadError, ReadIndex};
 use super::replica::Replica;
 
 /// Resolves when the proposal is committed, or has failed.
-pub(crate) type Committed = oneshot::Receiver<ClientWriteResult<TypeConfig>>;
+pub(crate) type Committed = OneshotReceiverOf<TypeConfig, ClientWriteResult<TypeConfig>>;
 
 /// The state ahead of the commit index.
 pub(crate) struct SpeculativeState {
@@ -49,7 +53,7 @@ impl SpeculativeState {
     /// Returns the current term if this node is the leader.
     fn term(&self) -> Option<u64> {
         let metrics = self.raft.metrics();
-        let metrics = metrics.borrow();
+        let metrics = metrics.borrow_watched();
         (metrics.state == ServerState::Leader).then_some(metrics.current_term)
     }
 
@@ -61,8 +65,9 @@ impl SpeculativeState {
         let mut state = self.state.lock().await;
         let machine = self.current(&mut state).await.map_err(|_| ProposeError::NotLeader)?;
         let answer = machine.apply(&command);
-        match self.raft.client_write_ff(Batch(vec![command])).await {
-            Ok(committed) => Ok((answer, committed)),
+        let (responder, committed) = ProgressResponder::complete_only();
+        match self.raft.client_write_ff(Batch(vec![command]), Some(responder)).await {
+            Ok(()) => Ok((answer, committed)),
             Err(stopped) => {
                 Err(ProposeError::Unknown(UnknownOutcome::ConsensusStopped(stopped.to_string())))
             }

@@ -93,12 +93,12 @@ fn replay(entries: &mut Vec<LogEntry>, record: Record) -> Result<(), Corruption>
 mod tests {
     use std::path::PathBuf;
 
-    use openraft::{CommittedLeaderId, EntryPayload, LogId};
+    use openraft::EntryPayload;
 
     use super::*;
 
     fn entry(index: u64) -> LogEntry {
-        let log_id = LogId::new(CommittedLeaderId::new(1, 0), index);
+        let log_id = openraft::testing::log_id::<crate::raft::TypeConfig>(1, 0, index);
         LogEntry { log_id, payload: EntryPayload::Blank }
     }
 

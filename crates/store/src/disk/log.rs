@@ -2,20 +2,18 @@
 
 use std::fmt::Debug;
 use std::fs::{File, TryLockError};
+use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, mpsc};
 
-use openraft::storage::{LogFlushed, RaftLogStorage};
-use openraft::{
-    AnyError, EntryPayload, LogState, OptionalSend, RaftLogReader, RaftTypeConfig, StorageIOError,
-};
+use openraft::storage::{IOFlushed, RaftLogStorage};
+use openraft::{EntryPayload, LogState, OptionalSend, RaftLogReader};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::oneshot;
 
 use crate::error::{BackendError, DiskError};
-use crate::raft::{LogEntry, LogId, StorageError, TypeConfig, Vote};
+use crate::raft::{LogEntry, LogId, TypeConfig, Vote};
 
 use super::journal::{self, Record};
 use super::writer::{self, Completion, Job, SyncMode, Writer};
@@ -32,14 +30,12 @@ struct Shared {
     vote: Mutex<Option<Vote>>,
     jobs: Mutex<Option<mpsc::Sender<Job>>>,
     thread: Mutex<Option<std::thread::JoinHandle<()>>>,
-    mode: SyncMode,
-    diverged: AtomicBool,
     _lock: File,
 }
 
 impl DiskLog {
     /// Opens the folder, creates it if necessary, and locks it against other processes.
-    pub(crate) fn open(folder: &Path, me: u64, mode: SyncMode) -> Result<DiskLog, DiskError> {
+    pub(crate) fn open(folder: &Path, mode: SyncMode) -> Result<DiskLog, DiskError> {
         let io = |source| DiskError::Io { path: folder.to_path_buf(), source };
         std::fs::create_dir_all(folder).map_err(io)?;
         let lock = File::create(folder.join("lock")).map_err(io)?;
@@ -50,15 +46,13 @@ impl DiskLog {
         let (entries, file) = journal::open(&folder.join("log"))?;
         File::open(folder).and_then(|folder| folder.sync_all()).map_err(io)?;
         let path = folder.join("vote");
-        let vote = super::vote::read(&path)?.map(|vote| step_down(vote, me));
+        let vote = super::vote::read(&path)?;
         let (jobs, thread) = writer::start(Writer { file, vote: path, mode }).map_err(io)?;
         Ok(DiskLog(Arc::new(Shared {
             entries: RwLock::new(entries),
             vote: Mutex::new(vote),
             jobs: Mutex::new(Some(jobs)),
             thread: Mutex::new(Some(thread)),
-            mode,
-            diverged: AtomicBool::new(false),
             _lock: lock,
         })))
     }
@@ -72,24 +66,16 @@ impl DiskLog {
         }
     }
 
-    /// Whether, since the last call, this log has stopped the consensus because the leader committed other entries.
-    pub(crate) fn take_diverged(&self) -> bool {
-        self.0.diverged.swap(false, Ordering::SeqCst)
-    }
-
-    fn send(&self, job: Job) -> Result<(), AnyError> {
+    fn send(&self, job: Job) -> io::Result<()> {
         let jobs = self.0.jobs.lock();
         let sent = jobs.as_ref().is_some_and(|jobs| jobs.send(job).is_ok());
-        if sent { Ok(()) } else { Err(AnyError::error(BackendError::WriterStopped)) }
+        if sent { Ok(()) } else { Err(io::Error::other(BackendError::WriterStopped)) }
     }
 
-    async fn write_durably(&self, job: impl FnOnce(Completion) -> Job) -> Result<(), AnyError> {
+    async fn write_durably(&self, job: impl FnOnce(Completion) -> Job) -> io::Result<()> {
         let (reply, done) = oneshot::channel();
         self.send(job(Completion::Reply(reply)))?;
-        match done.await {
-            Ok(result) => result.map_err(|e| AnyError::new(&e)),
-            Err(_) => Err(AnyError::error(BackendError::WriterStopped)),
-        }
+        done.await.map_err(|_| io::Error::other(BackendError::WriterStopped))?
     }
 
     fn slice<R: RangeBounds<u64>>(&self, range: &R) -> Vec<LogEntry> {
@@ -109,28 +95,19 @@ impl DiskLog {
     }
 }
 
-/// A leader that restarts must not continue to lead its term: the consensus library would let it serve reads before
-/// it knows which entries were committed. Therefore its saved vote no longer counts as won, but it stays valid.
-fn step_down(mut vote: Vote, me: u64) -> Vote {
-    if vote.leader_id.voted_for() == Some(me) {
-        vote.committed = false;
-    }
-    vote
-}
-
 impl RaftLogReader<TypeConfig> for DiskLog {
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: RB,
-    ) -> Result<Vec<LogEntry>, StorageError> {
+    ) -> io::Result<Vec<LogEntry>> {
         Ok(self.slice(&range))
     }
 
-    async fn limited_get_log_entries(
-        &mut self,
-        start: u64,
-        end: u64,
-    ) -> Result<Vec<LogEntry>, StorageError> {
+    async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
+        Ok(*self.0.vote.lock())
+    }
+
+    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<LogEntry>> {
         // Limits the entries of a call, so that a follower far behind can catch up within the time limit of each
         // call.
         Ok(self.slice(&(start..end.min(start.saturating_add(MAX_ENTRIES_PER_CALL)))))
@@ -140,7 +117,7 @@ impl RaftLogReader<TypeConfig> for DiskLog {
 impl RaftLogStorage<TypeConfig> for DiskLog {
     type LogReader = DiskLog;
 
-    async fn get_log_state(&mut self) -> Result<LogState<TypeConfig>, StorageError> {
+    async fn get_log_state(&mut self) -> io::Result<LogState<TypeConfig>> {
         let entries = self.0.entries.read();
         let last_log_id = entries.last().map(|entry| entry.log_id);
         Ok(LogState { last_purged_log_id: None, last_log_id })
@@ -150,79 +127,53 @@ impl RaftLogStorage<TypeConfig> for DiskLog {
         self.clone()
     }
 
-    async fn save_vote(&mut self, vote: &Vote) -> Result<(), StorageError> {
-        self.write_durably(|done| Job::Vote { vote: *vote, done })
-            .await
-            .map_err(|e| StorageError::from(StorageIOError::write_vote(e)))?;
+    async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
+        self.write_durably(|done| Job::Vote { vote: *vote, done }).await?;
         *self.0.vote.lock() = Some(*vote);
         Ok(())
     }
 
-    async fn read_vote(&mut self) -> Result<Option<Vote>, StorageError> {
-        Ok(*self.0.vote.lock())
-    }
-
-    /// Saves nothing. With the bug `lost-fsync`, a new leader may lack entries that this node has applied. The
-    /// consensus library would panic then, so it is stopped.
-    async fn save_committed(&mut self, last: Option<LogId>) -> Result<(), StorageError> {
-        let is_here = |id: LogId| self.slice(&(id.index..=id.index)).iter().any(|e| e.log_id == id);
-        if self.0.mode == SyncMode::Always || last.is_none_or(is_here) {
-            return Ok(());
-        }
-        self.0.diverged.store(true, Ordering::SeqCst);
-        Err(StorageIOError::write_logs(AnyError::error(BackendError::Diverged)).into())
-    }
-
-    async fn append<I>(
-        &mut self,
-        entries: I,
-        callback: LogFlushed<TypeConfig>,
-    ) -> Result<(), StorageError>
+    async fn append<I>(&mut self, entries: I, callback: IOFlushed<TypeConfig>) -> io::Result<()>
     where
-        I: IntoIterator<Item = <TypeConfig as RaftTypeConfig>::Entry> + OptionalSend,
+        I: IntoIterator<Item = LogEntry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        let failed = |e: AnyError| StorageError::from(StorageIOError::write_logs(e));
         let mut lines = vec![];
         let mut urgent = false;
         let mut added = vec![];
         for entry in entries {
             urgent |= matches!(entry.payload, EntryPayload::Membership(_));
             let record = Record::Entry(entry);
-            lines.extend(record.line().map_err(|e| failed(AnyError::new(&e)))?);
+            lines.extend(record.line()?);
             if let Record::Entry(entry) = record {
                 added.push(entry);
             }
         }
         self.0.entries.write().extend(added);
         self.send(Job::Append { lines, done: Completion::Flushed(callback), urgent })
-            .map_err(failed)
     }
 
-    async fn truncate(&mut self, log_id: LogId) -> Result<(), StorageError> {
-        let failed = |e: AnyError| StorageError::from(StorageIOError::write_logs(e));
-        let line = Record::Truncate(log_id.index).line();
-        let lines = line.map_err(|e| failed(AnyError::new(&e)))?;
-        let length = usize::try_from(log_id.index).unwrap_or(usize::MAX);
-        self.0.entries.write().truncate(length);
-        self.write_durably(|done| Job::Append { lines, done, urgent: false }).await.map_err(failed)
+    async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
+        let length = last.map_or(0, |id| id.index + 1);
+        let lines = Record::Truncate(length).line()?;
+        self.0.entries.write().truncate(usize::try_from(length).unwrap_or(usize::MAX));
+        self.write_durably(|done| Job::Append { lines, done, urgent: false }).await
     }
 
-    async fn purge(&mut self, log_id: LogId) -> Result<(), StorageError> {
-        let error = AnyError::error(BackendError::PurgeUnsupported(log_id));
-        Err(StorageIOError::write_logs(error).into())
+    async fn purge(&mut self, log_id: LogId) -> io::Result<()> {
+        Err(io::Error::other(BackendError::PurgeUnsupported(log_id.index)))
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use openraft::Membership;
     use openraft::storage::RaftLogStorageExt;
-    use openraft::{CommittedLeaderId, Membership};
 
     use super::*;
 
     fn id(index: u64) -> LogId {
-        LogId::new(CommittedLeaderId::new(1, 0), index)
+        openraft::testing::log_id::<TypeConfig>(1, 0, index)
     }
     fn blank(index: u64) -> LogEntry {
         LogEntry { log_id: id(index), payload: EntryPayload::Blank }
@@ -239,7 +190,7 @@ mod tests {
             [(SyncMode::Always, vec![blank(0), blank(1)]), (SyncMode::Deferred, vec![])]
         {
             let folder = tempfile::tempdir().unwrap();
-            let mut log = DiskLog::open(folder.path(), 0, mode).unwrap();
+            let mut log = DiskLog::open(folder.path(), mode).unwrap();
             log.blocking_append([blank(0), blank(1)]).await.unwrap();
             assert_eq!(entries_on_disk(folder.path()), expected, "{mode:?}");
             log.close();
@@ -254,8 +205,8 @@ mod tests {
     #[tokio::test]
     async fn membership_is_on_disk_even_with_lost_fsync() {
         let folder = tempfile::tempdir().unwrap();
-        let mut log = DiskLog::open(folder.path(), 0, SyncMode::Deferred).unwrap();
-        let membership = Membership::new(vec![[0].into()], None);
+        let mut log = DiskLog::open(folder.path(), SyncMode::Deferred).unwrap();
+        let membership = Membership::new_with_defaults(vec![[0].into()], []);
         let first = LogEntry { log_id: id(0), payload: EntryPayload::Membership(membership) };
         log.blocking_append([first.clone()]).await.unwrap();
         log.blocking_append([blank(1)]).await.unwrap();
@@ -265,38 +216,36 @@ mod tests {
     #[tokio::test]
     async fn truncation_survives_a_restart() {
         let folder = tempfile::tempdir().unwrap();
-        let mut log = DiskLog::open(folder.path(), 0, SyncMode::Always).unwrap();
+        let mut log = DiskLog::open(folder.path(), SyncMode::Always).unwrap();
         log.blocking_append([blank(0), blank(1), blank(2)]).await.unwrap();
-        log.truncate(id(1)).await.unwrap();
+        log.truncate_after(Some(id(0))).await.unwrap();
         log.blocking_append([blank(1)]).await.unwrap();
         log.close();
         drop(log);
-        let mut log = DiskLog::open(folder.path(), 0, SyncMode::Always).unwrap();
+        let mut log = DiskLog::open(folder.path(), SyncMode::Always).unwrap();
         assert_eq!(log.try_get_log_entries(..).await.unwrap(), [blank(0), blank(1)]);
         assert_eq!(log.get_log_state().await.unwrap().last_log_id, Some(id(1)));
         log.close();
     }
 
     #[tokio::test]
-    async fn restarted_leader_must_be_elected_again() {
-        for (voted_for, committed) in [(0, false), (1, true)] {
-            let folder = tempfile::tempdir().unwrap();
-            let mut log = DiskLog::open(folder.path(), 0, SyncMode::Always).unwrap();
-            log.save_vote(&Vote::new_committed(3, voted_for)).await.unwrap();
-            log.close();
-            drop(log);
-            let mut log = DiskLog::open(folder.path(), 0, SyncMode::Always).unwrap();
-            let vote = log.read_vote().await.unwrap().unwrap();
-            assert_eq!((vote.leader_id.term, vote.committed), (3, committed));
-            log.close();
-        }
+    async fn vote_survives_a_restart() {
+        let folder = tempfile::tempdir().unwrap();
+        let vote = Vote::new_committed(3, 1);
+        let mut log = DiskLog::open(folder.path(), SyncMode::Always).unwrap();
+        log.save_vote(&vote).await.unwrap();
+        log.close();
+        drop(log);
+        let mut log = DiskLog::open(folder.path(), SyncMode::Always).unwrap();
+        assert_eq!(log.read_vote().await.unwrap(), Some(vote));
+        log.close();
     }
 
     #[tokio::test]
     async fn unreadable_vote_is_an_error() {
         let folder = tempfile::tempdir().unwrap();
         std::fs::write(folder.path().join("vote"), "{").unwrap();
-        let error = DiskLog::open(folder.path(), 0, SyncMode::Always).err().unwrap().to_string();
+        let error = DiskLog::open(folder.path(), SyncMode::Always).err().unwrap().to_string();
         assert!(error.contains("vote: corrupt record at byte 0"), "{error}");
     }
 }

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-use openraft::storage::LogFlushed;
+use openraft::storage::IOFlushed;
 use tokio::sync::oneshot;
 
 use crate::raft::{TypeConfig, Vote};
@@ -26,14 +26,14 @@ pub(super) enum Job {
 
 /// The receiver of the result.
 pub(super) enum Completion {
-    Flushed(LogFlushed<TypeConfig>),
+    Flushed(IOFlushed<TypeConfig>),
     Reply(oneshot::Sender<std::io::Result<()>>),
 }
 
 impl Completion {
     fn complete(self, result: std::io::Result<()>) {
         match self {
-            Completion::Flushed(callback) => callback.log_io_completed(result),
+            Completion::Flushed(callback) => callback.io_completed(result),
             // The receiver may be gone if the node is shutting down.
             Completion::Reply(sender) => drop(sender.send(result)),
         }

@@ -9,13 +9,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::{SinkExt, StreamExt};
-use openraft::error::{InstallSnapshotError, PayloadTooLarge, RPCError, RaftError, Unreachable};
-use openraft::network::{Backoff, RPCOption, RaftNetwork, RaftNetworkFactory};
+use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
+use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, InstallSnapshotRequest, InstallSnapshotResponse,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, VoteRequest, VoteResponse,
 };
-use openraft::{AnyError, BasicNode};
+use openraft::type_config::alias::SnapshotOf;
+use openraft::{BasicNode, OptionalSend};
 use parking_lot::Mutex;
 use tokio::net::TcpStream;
 use tokio::time::Instant;
@@ -23,7 +23,7 @@ use tokio_util::bytes::Bytes;
 use tokio_util::codec::{Framed, LengthDelimitedCodec};
 
 use crate::error::BackendError;
-use crate::raft::TypeConfig;
+use crate::raft::{TypeConfig, Vote};
 
 use super::wire::{self, Answer, Poll, Request};
 
@@ -159,9 +159,9 @@ pub(crate) async fn poll(link: &Link, request: Poll, limit: Duration) -> Option<
     }
 }
 
-type CallError<E = openraft::error::Infallible> = RPCError<u64, BasicNode, RaftError<u64, E>>;
+type CallError = RPCError<TypeConfig>;
 
-fn unreachable<E: std::error::Error>(error: &Error) -> CallError<E> {
+fn unreachable(error: &Error) -> CallError {
     RPCError::Unreachable(Unreachable::new(error))
 }
 
@@ -178,35 +178,34 @@ impl RaftNetworkFactory<TypeConfig> for Links {
     }
 }
 
-impl RaftNetwork<TypeConfig> for Link {
+impl RaftNetworkV2<TypeConfig> for Link {
+    type SnapshotData = ();
+
     async fn append_entries(
         &mut self,
-        rpc: AppendEntriesRequest<TypeConfig>,
+        mut rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<u64>, CallError> {
-        if self.mute.load(Ordering::Relaxed) {
-            return Err(unreachable(&Error::other(BackendError::NoQuorum)));
-        }
-        let entries = rpc.entries.len() as u64;
-        // Time out before the library does, so that it receives the reason.
-        let limit = option.hard_ttl().saturating_sub(Duration::from_millis(10));
-        match self.call(&Request::Append(rpc), limit).await {
-            Ok(Answer::Append(Ok(response))) => Ok(response),
-            Ok(Answer::Append(Err(error))) => Err(unreachable(&Error::other(error))),
-            Ok(_) => Err(unreachable(&mismatched_response())),
-            // The link may be slow, and fewer entries may arrive in time.
-            Err(error) if error.kind() == ErrorKind::TimedOut && entries > 1 => {
-                Err(PayloadTooLarge::new_entries_hint((entries / 4).max(1)).into())
+    ) -> Result<AppendResult<TypeConfig>, CallError> {
+        while !self.mute.load(Ordering::Relaxed) {
+            match self.call(&Request::Append(rpc.clone()), option.hard_ttl()).await {
+                Ok(Answer::Append(Ok(response))) => return Ok(response.into()),
+                Ok(Answer::Append(Err(error))) => return Err(unreachable(&Error::other(error))),
+                Ok(_) => return Err(unreachable(&mismatched_response())),
+                // The link may be slow, and fewer entries may arrive in time. The library then sends the others again.
+                Err(error) if error.kind() == ErrorKind::TimedOut && rpc.entries.len() > 1 => {
+                    rpc.entries.truncate(rpc.entries.len().div_ceil(4));
+                }
+                Err(error) => return Err(unreachable(&error)),
             }
-            Err(error) => Err(unreachable(&error)),
         }
+        Err(unreachable(&Error::other(BackendError::NoQuorum)))
     }
 
     async fn vote(
         &mut self,
-        rpc: VoteRequest<u64>,
+        rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<VoteResponse<u64>, CallError> {
+    ) -> Result<VoteResponse<TypeConfig>, CallError> {
         match self.call(&Request::Vote(rpc), option.hard_ttl()).await {
             Ok(Answer::Vote(Ok(response))) => Ok(response),
             Ok(Answer::Vote(Err(error))) => Err(unreachable(&Error::other(error))),
@@ -215,16 +214,17 @@ impl RaftNetwork<TypeConfig> for Link {
         }
     }
 
-    async fn install_snapshot(
+    async fn full_snapshot(
         &mut self,
-        _rpc: InstallSnapshotRequest<TypeConfig>,
+        _vote: Vote,
+        _snapshot: SnapshotOf<TypeConfig, ()>,
+        _cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
-    ) -> Result<InstallSnapshotResponse<u64>, CallError<InstallSnapshotError>> {
-        let error = AnyError::error(BackendError::SnapshotsUnsupported);
-        Err(RPCError::Unreachable(Unreachable::new(&error)))
+    ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
+        Err(Unreachable::new(&BackendError::SnapshotsUnsupported).into())
     }
 
-    fn backoff(&self) -> Backoff {
-        Backoff::new(std::iter::repeat(BACKOFF))
+    fn backoff(&self) -> Option<Backoff> {
+        Some(Backoff::new(std::iter::repeat(BACKOFF)))
     }
 }
