@@ -19,9 +19,9 @@ use firedrill::condition::{
     Condition, Disk, Dns, Link, Links, NamePattern, Peer, Resolution, Resources,
 };
 use firedrill::inventory::NodeId;
-use firedrill::quantity::{Bandwidth, Bytes, Ratio, Span, Throughput};
 use firedrill::target::docker::{Docker, Options, Selector, Zones, nodes};
 use firedrill::target::{Target, TargetError};
+use firedrill_text::quantity::{Bandwidth, Bytes, Ratio, Span, Throughput};
 use futures::future::try_join_all;
 use serde_json::{Value, json};
 

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use firedrill::history::{NodeEventKind, Record, Time, file};
+use firedrill_record::history::{NodeEventKind, Record, Time, file};
 
 const DRILLS: usize = 3;
 /// The number of faults in a drill, and the time between their starts.

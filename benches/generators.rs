@@ -11,11 +11,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use firedrill::history::{Call, Outcome, Process, Reply};
 use firedrill::inventory::NodeId;
 use firedrill::workload::client::{Client, ClientError, Driver};
 use firedrill::workload::remote;
 use firedrill_core::wait::ReadyWait;
+use firedrill_record::history::{Call, Outcome, Process, Reply};
 use futures::future::BoxFuture;
 
 const SECONDS: u32 = 12;

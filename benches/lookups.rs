@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use axum::extract::{Path as Id, State};
 use axum::routing::{get, post};
-use firedrill::history::run::find_history;
-use firedrill::history::{Record, Stage};
+use firedrill_record::history::run::find_history;
+use firedrill_record::history::{Record, Stage};
 use parking_lot::Mutex;
 
 /// Three of four operations are writes.

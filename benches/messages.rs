@@ -11,8 +11,8 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use firedrill::history::deliveries::{Entry, SubscriberEvent, Writer};
-use firedrill::history::{Call, Message, Operation, Outcome, Record, Reply, Time, file};
+use firedrill_record::history::deliveries::{Entry, SubscriberEvent, Writer};
+use firedrill_record::history::{Call, Message, Operation, Outcome, Record, Reply, Time, file};
 use futures::{SinkExt, StreamExt};
 use serde_json::Value;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};

@@ -8,9 +8,9 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use firedrill::history::run::find_history;
-use firedrill::history::{Operation, Record, Stage, Time, file};
 use firedrill::inventory::{Inventory, Node};
+use firedrill_record::history::run::find_history;
+use firedrill_record::history::{Operation, Record, Stage, Time, file};
 
 const OPERATIONS: u64 = 1_000_000;
 const RUNS: u32 = 5_000;

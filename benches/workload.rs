@@ -7,14 +7,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use firedrill::history::file::{Invocation, Writer};
-use firedrill::history::{Call, Header, Outcome, Process, Reply, Stage, Time, WorkloadFacts};
 use firedrill::inventory::{Inventory, NodeId};
-use firedrill::quantity::{Rate, Span};
 use firedrill::workload::client::{Client, ClientError, Driver};
 use firedrill::workload::generate::Mix;
 use firedrill::workload::{Clock, Model, Sink, engine};
 use firedrill_core::wait::ReadyWait;
+use firedrill_record::history::file::{Invocation, Writer};
+use firedrill_record::history::{
+    Call, Header, Outcome, Process, Reply, Stage, Time, WorkloadFacts,
+};
+use firedrill_text::quantity::{Rate, Span};
 use futures::future::BoxFuture;
 
 const SECOND: Duration = Duration::from_secs(1);

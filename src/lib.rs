@@ -8,7 +8,7 @@
 pub mod cli;
 
 #[doc(inline)]
-pub use firedrill_check::{catalogue, check, history, inventory, parallel, quantity};
+pub use firedrill_check::{catalogue, check, history, inventory, quantity};
 
 /// The runner: commands in, events out.
 #[doc(hidden)]
@@ -54,7 +54,7 @@ pub use firedrill_core::image_reference as image;
 pub use firedrill_docker::{image, registry};
 #[doc(hidden)]
 pub use {
-    firedrill_agent::{self as agent, command},
+    firedrill_agent as agent,
     firedrill_core::{condition, secret},
     firedrill_probe as probe,
     firedrill_report::{self as report, notify},

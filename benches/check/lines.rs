@@ -4,7 +4,7 @@ use std::fmt::Write;
 use std::path::Path;
 use std::process::Command;
 
-use firedrill::history::{Call, Operation, Outcome, Reply};
+use firedrill_record::history::{Call, Operation, Outcome, Reply};
 
 /// One operation per line, in the format of `firedrill check --format jsonl`.
 pub fn to_json_lines(operations: &[Operation]) -> String {

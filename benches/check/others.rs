@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 
-use firedrill::history::{Call, Operation, Outcome, Reply, Time};
+use firedrill_record::history::{Call, Operation, Outcome, Reply, Time};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 

@@ -5,7 +5,7 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-use firedrill::history::{Call, Operation, Outcome, Process, Reply, Stage, Time};
+use firedrill_record::history::{Call, Operation, Outcome, Process, Reply, Stage, Time};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 

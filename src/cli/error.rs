@@ -7,9 +7,9 @@ use std::process::ExitStatus;
 
 use super::exit::Exit;
 use super::terminal::{self, OutputError};
-use firedrill_record::quantity::Bytes;
 use firedrill_runner::error::Cause;
 use firedrill_scenario::TargetKind;
+use firedrill_text::quantity::Bytes;
 
 /// Why a subcommand failed.
 #[derive(Debug, thiserror::Error)]

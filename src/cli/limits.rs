@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use std::{fmt, fs, panic};
 
 use firedrill_record::parallel;
-use firedrill_record::quantity::Bytes;
+use firedrill_text::quantity::Bytes;
 
 /// The limits.
 #[derive(Debug, Clone, Copy)]

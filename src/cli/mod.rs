@@ -32,7 +32,7 @@ use firedrill_scenario::TargetKind;
 
 /// Runs the program with the process's arguments. Invalid arguments end the process with exit code 2.
 pub fn main() -> ExitCode {
-    firedrill_agent::open_files::raise();
+    firedrill_host::open_files::raise();
     firedrill_core::secret::remember_environment();
     firedrill_runner::operator::set_commit(env!("FIREDRILL_COMMIT"));
     let command = args::help::with_groups(Cli::command());

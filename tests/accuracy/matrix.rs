@@ -1,13 +1,13 @@
 //! Drills Matrix Synapse with `scenarios/matrix`, and compares the report with the tables of both databases.
 
 mod long {
-    use firedrill::history::Record;
+    use firedrill_record::history::Record;
     use std::collections::BTreeSet;
     use std::path::PathBuf;
     use std::process::{Command, Stdio};
 
-    use firedrill::history::run::find_history;
-    use firedrill::history::{Call, Key, Operation, Outcome, Reply, Stage};
+    use firedrill_record::history::run::find_history;
+    use firedrill_record::history::{Call, Key, Operation, Outcome, Reply, Stage};
     use firedrill_testkit::{Home, RunOutput, eventually, ports, repository};
     use rustix::process::Signal;
     use serde_json::Value;

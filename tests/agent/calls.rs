@@ -6,7 +6,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 
 use firedrill::agent::calls::{Interceptor, Route, Rules};
-use firedrill::history::calls::{Acceptance, Answer, CallFact, DependencyCall, Protocol};
+use firedrill_record::history::calls::{Acceptance, Answer, CallFact, DependencyCall, Protocol};
 use firedrill_testkit::{Home, eventually, repository};
 use serde_json::{Value, json};
 use tokio::net::{TcpListener, TcpStream};

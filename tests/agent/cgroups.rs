@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 use firedrill::agent::node_process::Limits;
 use firedrill::agent::node_process::protocol::{Done, Measured, Order};
 use firedrill::condition::{Disk, Resources};
-use firedrill::quantity::Ratio;
+use firedrill_text::quantity::Ratio;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use firedrill::agent::network::protocol::{Direction, LinkFault, Order, Scope, Shaping};
 use firedrill::condition::{Gateway, Link};
-use firedrill::quantity::Ratio;
+use firedrill_text::quantity::Ratio;
 
 use crate::namespaces::*;
 

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use firedrill::agent::network::protocol::{Direction, Order, Shaping};
 use firedrill::condition::Link;
-use firedrill::quantity::{Bandwidth, Ratio, Span};
+use firedrill_text::quantity::{Bandwidth, Ratio, Span};
 use rustix::process::Signal;
 
 use crate::namespaces::*;

@@ -140,7 +140,7 @@ fn unsupported_fault_is_refused_and_changes_nothing() {
     let mut agent = lab.agent();
     let (near, far) = lab.udp_pair(0);
     agent.hold(&cut());
-    let late = Link { latency: firedrill::quantity::Span::millis(10), ..Link::default() };
+    let late = Link { latency: firedrill_text::quantity::Span::millis(10), ..Link::default() };
     let error = agent.order(Order::Hold(vec![link(&FAR, Direction::In, late)])).unwrap_err();
     assert!(error.contains("supports only a bandwidth limit"), "{error}");
     if !matches!(agent.hello.shaping, Shaping::Nothing(_)) {

@@ -7,7 +7,7 @@ use firedrill::agent::network::protocol::{
     Direction, Done, LinkFault, Order, Segment, Shaping, Transport, Watched,
 };
 use firedrill::condition::Link;
-use firedrill::quantity::Span;
+use firedrill_text::quantity::Span;
 
 use crate::namespaces::*;
 

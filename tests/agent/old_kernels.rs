@@ -63,7 +63,7 @@ fn missing_part_of_the_kernel_is_named() {
     let Some(lab) = Lab::new() else { return };
     let mut agent = lab.agent_with(&["--without-egress", "--without-rewriting"]);
     assert!(!agent.hello.features.rewriting && agent.hello.features.ingress);
-    let late = Link { latency: firedrill::quantity::Span::millis(10), ..Link::default() };
+    let late = Link { latency: firedrill_text::quantity::Span::millis(10), ..Link::default() };
     let error = agent.order(Order::Hold(shaped(late).to_vec())).unwrap_err();
     assert!(error.contains("not available") && error.contains("NFT_FWD_NETDEV"), "{error}");
 }

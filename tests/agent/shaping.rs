@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use firedrill::agent::network::protocol::{Direction, LinkFault, Shaping};
 use firedrill::condition::Link;
-use firedrill::quantity::{Bandwidth, Ratio, Span};
+use firedrill_text::quantity::{Bandwidth, Ratio, Span};
 
 use crate::namespaces::*;
 

@@ -7,7 +7,7 @@ use std::net::UdpSocket;
 use std::time::{Duration, Instant};
 
 use firedrill::condition::Link;
-use firedrill::quantity::{Bandwidth, Ratio, Span};
+use firedrill_text::quantity::{Bandwidth, Ratio, Span};
 
 use crate::namespaces::*;
 

@@ -402,9 +402,9 @@ mod long {
         home.assert_nothing_left();
         // The same check detects a value that no client wrote.
         let history = home.run_folder().join("history.jsonl.zst");
-        let record = firedrill::history::file::read(&history).unwrap();
+        let record = firedrill_record::history::file::read(&history).unwrap();
         let mut lines = vec![];
-        firedrill::history::file::write_lines(&record, &mut lines).unwrap();
+        firedrill_record::history::file::write_lines(&record, &mut lines).unwrap();
         let text = String::from_utf8(lines).unwrap();
         let at = text.rfind(r#"{"ok":{"value":"#).unwrap();
         let end = at + text[at..].find('}').unwrap();

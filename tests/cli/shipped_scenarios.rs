@@ -3,10 +3,10 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use firedrill::history::encoding;
 use firedrill::inventory::{Groups, Inventory, Node, NodeId};
 use firedrill::plan::Plan;
 use firedrill::scenario::{self, Scenario, Target};
+use firedrill_record::history::encoding;
 
 fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios")

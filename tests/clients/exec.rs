@@ -8,13 +8,14 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use firedrill::history::{Call, MemberStatus, Membership, Outcome, Reply};
-use firedrill::inventory::{AddressBook, Endpoints, Inventory, Node, NodeId};
+use firedrill::inventory::{Endpoints, Inventory, Node, NodeId};
 use firedrill::workload::Model;
 use firedrill::workload::client::exec::{Exec, Options};
 use firedrill::workload::client::{Client, Driver};
 use firedrill::workload::client::{Leadership, Replicas};
+use firedrill_core::address_book::AddressBook;
 use firedrill_core::wait::ReadyWait;
+use firedrill_record::history::{Call, MemberStatus, Membership, Outcome, Reply};
 use firedrill_testkit::ports;
 use serde_json::{Value, json};
 

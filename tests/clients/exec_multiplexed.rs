@@ -3,13 +3,14 @@
 use std::path::Path;
 use std::time::Duration;
 
-use firedrill::history::{Call, MemberStatus, Membership, Outcome, Reply};
-use firedrill::inventory::{AddressBook, Endpoints, NodeId};
+use firedrill::inventory::{Endpoints, NodeId};
 use firedrill::workload::Model;
 use firedrill::workload::client::Driver;
 use firedrill::workload::client::exec::{Exec, Options};
 use firedrill::workload::client::{Leadership, Replicas};
+use firedrill_core::address_book::AddressBook;
 use firedrill_core::wait::ReadyWait;
+use firedrill_record::history::{Call, MemberStatus, Membership, Outcome, Reply};
 use firedrill_testkit::{Home, WAIT_TIMEOUT, repository};
 use futures::future::join_all;
 use rustix::process::{Pid, Signal, kill_process};

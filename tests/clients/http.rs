@@ -7,12 +7,13 @@ use std::num::NonZeroU64;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use firedrill::history::{Call, Outcome, Reply};
-use firedrill::inventory::{AddressBook, Backend, Endpoints, Inventory, Node, NodeId};
+use firedrill::inventory::{Endpoints, Inventory, Node, NodeId};
 use firedrill::workload::client::RunState;
 use firedrill::workload::client::http::{Api, Http, Options, Request, Routing};
 use firedrill::workload::client::{Client, Driver};
+use firedrill_core::address_book::{AddressBook, Backend};
 use firedrill_core::wait::ReadyWait;
+use firedrill_record::history::{Call, Outcome, Reply};
 use firedrill_testkit::Home;
 use firedrill_testkit::mock::{MockServer, Response};
 use firedrill_testkit::ports;
@@ -136,7 +137,7 @@ async fn redirect_of_a_container_to_another_port_of_this_machine_needs_a_node_th
     let book: AddressBook = [("n1".into(), container.to_string())].into_iter().collect();
     let publish = |node: &str, address: SocketAddr| {
         let published = [(80, address.to_string())].into();
-        let location = firedrill::inventory::Location::new([].into(), [].into(), published);
+        let location = firedrill_core::address_book::Location::new([].into(), [].into(), published);
         book.write_location(&node.into(), location);
     };
     publish("n1", container);

@@ -4,13 +4,14 @@
 use std::time::Duration;
 
 use crate::postgres_servers::{Pair, SECOND};
-use firedrill::history::{Call, Outcome, Reply, Step};
-use firedrill::inventory::{AddressBook, NodeId};
+use firedrill::inventory::NodeId;
 use firedrill::workload::Model;
 use firedrill::workload::client::postgres::{Login, Postgres};
 use firedrill::workload::client::{Client, Driver};
 use firedrill::workload::client::{Leadership, Replicas};
+use firedrill_core::address_book::AddressBook;
 use firedrill_core::wait::ReadyWait;
+use firedrill_record::history::{Call, Outcome, Reply, Step};
 use firedrill_testkit::ports;
 use rustix::process::Signal;
 

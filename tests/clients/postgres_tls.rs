@@ -5,7 +5,6 @@
 use std::path::PathBuf;
 
 use crate::postgres_servers::{Pair, SECOND};
-use firedrill::history::{Call, Outcome};
 use firedrill::secret::Secret;
 use firedrill::workload::Model;
 use firedrill::workload::client::postgres::Login;
@@ -13,6 +12,7 @@ use firedrill::workload::client::ssl_mode::SslMode;
 use firedrill::workload::client::tls::Tls;
 use firedrill::workload::client::{Client, Driver};
 use firedrill_core::wait::ReadyWait;
+use firedrill_record::history::{Call, Outcome};
 use firedrill_testkit::certificates;
 use tempfile::TempDir;
 

@@ -7,12 +7,13 @@ use std::net::TcpListener;
 use std::time::Duration;
 
 use crate::redis_servers::{Group, SECOND, member_statuses, ok};
-use firedrill::history::{Call, Message, Outcome, Reply};
-use firedrill::inventory::{AddressBook, NodeId};
+use firedrill::inventory::NodeId;
 use firedrill::workload::client::Driver;
 use firedrill::workload::client::redis::{Options, Redis};
 use firedrill::workload::client::{Leadership, Replicas};
+use firedrill_core::address_book::AddressBook;
 use firedrill_core::wait::ReadyWait;
+use firedrill_record::history::{Call, Message, Outcome, Reply};
 use firedrill_testkit::ports;
 use rustix::process::Signal;
 

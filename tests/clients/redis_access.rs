@@ -5,13 +5,13 @@
 use std::path::PathBuf;
 
 use crate::redis_servers::{Extra, Group, SECOND, member_statuses, ok};
-use firedrill::history::{Call, Outcome};
 use firedrill::secret::Secret;
 use firedrill::workload::client::Driver;
 use firedrill::workload::client::Leadership;
 use firedrill::workload::client::redis::{Login, Options};
 use firedrill::workload::client::tls::Tls;
 use firedrill_core::wait::ReadyWait;
+use firedrill_record::history::{Call, Outcome};
 use firedrill_testkit::certificates;
 use tempfile::TempDir;
 

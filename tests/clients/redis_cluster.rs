@@ -4,12 +4,12 @@
 use std::process::Command;
 
 use crate::redis_servers::{Extra, Group, SECOND, member_statuses, ok};
-use firedrill::history::{Call, Outcome, Reply};
 use firedrill::inventory::Inventory;
 use firedrill::workload::client::Driver;
 use firedrill::workload::client::redis::{Options, Redis};
 use firedrill::workload::client::{Leadership, Replicas};
 use firedrill_core::wait::ReadyWait;
+use firedrill_record::history::{Call, Outcome, Reply};
 use firedrill_testkit::Home;
 use tempfile::TempDir;
 

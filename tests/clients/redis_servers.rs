@@ -6,11 +6,11 @@ use std::net::TcpStream;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use firedrill::history::{Call, Outcome, Reply};
 use firedrill::inventory::{Inventory, Node};
 use firedrill::workload::client::Client;
 use firedrill::workload::client::Replicas;
 use firedrill::workload::client::redis::{Options, Redis};
+use firedrill_record::history::{Call, Outcome, Reply};
 use firedrill_testkit::{ports, signals};
 use rustix::process::Signal;
 use tempfile::TempDir;

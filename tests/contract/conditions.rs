@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use firedrill::condition::{Condition, Dns, Life, Link, Links, NamePattern, Peer, Resolution};
 use firedrill::inventory::NodeId;
-use firedrill::quantity::Span;
 use firedrill::target::Proof;
+use firedrill_text::quantity::Span;
 use futures::future::{join_all, try_join_all};
 
 use crate::targets::TestTarget;

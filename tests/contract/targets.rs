@@ -5,7 +5,6 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
-use firedrill::agent::process;
 use firedrill::condition::{Condition, Life};
 use firedrill::inventory::NodeId;
 use firedrill::scenario::Template;
@@ -13,6 +12,7 @@ use firedrill::target::Target;
 use firedrill::target::docker::{self, Docker, Zones};
 use firedrill::target::kubernetes::{self, Commands, Kubernetes, PodSelection, PodSelector};
 use firedrill::target::local::{self, Local};
+use firedrill_host::process;
 
 use firedrill_testkit::containers::{Nodes, docker as ask_docker, engine, try_docker};
 use firedrill_testkit::lab::{Members, cluster, ensure, running_agents, text_at};

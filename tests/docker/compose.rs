@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use firedrill::history::file;
+use firedrill_record::history::file;
 use firedrill_testkit::Home;
 use firedrill_testkit::containers::{docker, engine, free_prefix, try_docker};
 
@@ -212,7 +212,7 @@ fn files_are_drilled_as_they_are() {
     let run = team.home.runs().pop().unwrap();
     let modified = |file| std::fs::metadata(run.join(file)).unwrap().modified().unwrap();
     let planned_at = jiff::Timestamp::try_from(modified("plan.json")).unwrap();
-    let record = firedrill::history::file::read(&run.join("history.jsonl.zst")).unwrap();
+    let record = firedrill_record::history::file::read(&run.join("history.jsonl.zst")).unwrap();
     let since: jiff::Timestamp = record.header.began.parse().unwrap();
     assert!(started_at < planned_at && planned_at < since, "{planned_at} {since}");
 }

@@ -127,9 +127,9 @@ fn nothing_remains_after_sigkill_during_a_rollout() {
 }
 
 mod long {
-    use firedrill::history::Record;
-    use firedrill::history::Time;
-    use firedrill::history::run::find_history;
+    use firedrill_record::history::Record;
+    use firedrill_record::history::Time;
+    use firedrill_record::history::run::find_history;
     use firedrill_testkit::witness::Witness;
 
     use super::*;

@@ -5,7 +5,7 @@ mod long {
     use std::collections::BTreeSet;
     use std::process::Command;
 
-    use firedrill::history::{Call, Record, file};
+    use firedrill_record::history::{Call, Record, file};
     use firedrill_testkit::containers::{docker, engine};
     use firedrill_testkit::{Home, repository};
     use serde_json::Value;

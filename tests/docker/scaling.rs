@@ -42,7 +42,8 @@ checks: [{{scaling: {{group: web, at_least: 2, within: 2m, back_within: 2m}}}}, 
     docker(&format!("rm --force {project}-web-1"));
     drill.end().expect(0, &["web had 2 ready nodes", "back at 1", "scaled down"]);
     let record =
-        firedrill::history::file::read(&nodes.home.run_folder().join("history.jsonl.zst")).unwrap();
+        firedrill_record::history::file::read(&nodes.home.run_folder().join("history.jsonl.zst"))
+            .unwrap();
     assert!(
         record.operations.last().unwrap().outcome.is_ok(),
         "only the added container was left to answer"

@@ -6,7 +6,7 @@ use std::net::TcpStream;
 use std::process::Command;
 use std::time::Duration;
 
-use firedrill::history::file;
+use firedrill_record::history::file;
 use firedrill_testkit::containers;
 use firedrill_testkit::containers::{docker, engine, try_docker};
 use firedrill_testkit::{Home, RunningProcess, eventually};

@@ -2,9 +2,9 @@
 
 use std::process::Command;
 
-use firedrill::history::Record;
-use firedrill::history::run::find_history;
-use firedrill::history::traffic::Party;
+use firedrill_record::history::Record;
+use firedrill_record::history::run::find_history;
+use firedrill_record::history::traffic::Party;
 use firedrill_testkit::Home;
 use firedrill_testkit::containers::{docker, engine};
 

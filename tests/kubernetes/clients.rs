@@ -33,7 +33,7 @@ fn port_forwarding_follows_replacement_pods() {
     members.assert_no_agents();
     members.home.assert_nothing_left();
     let history = members.home.run_folder().join("history.jsonl.zst");
-    let record = firedrill::history::file::read(&history).unwrap();
+    let record = firedrill_record::history::file::read(&history).unwrap();
     let healed = record.faults[0].healed.as_ref().unwrap().issued;
     let served = record.operations.iter().any(|operation| {
         let by_successor = operation.node.as_ref().is_some_and(|node| node.as_str() == "etcd-1");
@@ -78,7 +78,7 @@ fn drill_in_cluster_returns_record_and_exit_code() {
         "each to its stream"
     );
     let history = members.home.run_folder().join("history.jsonl.zst");
-    assert!(firedrill::history::file::read(&history).unwrap().operations.len() > 100);
+    assert!(firedrill_record::history::file::read(&history).unwrap().operations.len() > 100);
     assert!(members.home.read("junit.xml").contains("name=\"pods\""));
     let report: serde_json::Value =
         serde_json::from_str(&members.home.read("report.json")).unwrap();

@@ -1,6 +1,6 @@
 //! Drills of real pods in a real cluster: firedrill measures each fault, and reverts it however the drill ends.
 
-use firedrill::history::{NodeEvent, NodeEventKind, file};
+use firedrill_record::history::{NodeEvent, NodeEventKind, file};
 use firedrill_testkit::eventually;
 use firedrill_testkit::lab::{cluster, ensure, text_at};
 use rustix::process::Signal;

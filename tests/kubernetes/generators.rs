@@ -27,7 +27,7 @@ fn generators_are_spread_feel_faults_and_are_removed() {
         out.err
     );
     let record =
-        firedrill::history::file::read(&members.home.run_folder().join("history.jsonl.zst"))
+        firedrill_record::history::file::read(&members.home.run_folder().join("history.jsonl.zst"))
             .unwrap();
     let from = record.faults[0].injected.as_ref().unwrap().measured;
     let to = record.faults[0].healed.as_ref().unwrap().issued;

@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use std::path::Path;
 use std::{fs, thread};
 
-use firedrill::history::Record;
+use firedrill_record::history::Record;
 use firedrill_testkit::lab::{Cluster, Members, cluster, items, text_at};
 use serde_json::json;
 
@@ -49,7 +49,8 @@ fn uids(members: &Members, app: &str) -> Vec<String> {
 }
 
 fn record(members: &Members) -> Record {
-    firedrill::history::file::read(&members.home.run_folder().join("history.jsonl.zst")).unwrap()
+    firedrill_record::history::file::read(&members.home.run_folder().join("history.jsonl.zst"))
+        .unwrap()
 }
 
 /// Starts a server that answers with 200 only for this host. Returns its port.

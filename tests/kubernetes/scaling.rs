@@ -66,7 +66,7 @@ fn any_autoscaler_is_judged_and_scaling_down_is_no_death() {
 }
 
 mod long {
-    use firedrill::history::Record;
+    use firedrill_record::history::Record;
     use std::process::Command;
 
     use firedrill_testkit::lab::scripts;
@@ -107,7 +107,7 @@ mod long {
                 .map(|event| text_at(event, "/metadata/creationTimestamp"));
             times.max().unwrap().parse::<Timestamp>().unwrap().duration_since(began).as_secs_f64()
         };
-        let first = |count: fn(&firedrill::history::scaling::GroupSize) -> u32| {
+        let first = |count: fn(&firedrill_record::history::scaling::GroupSize) -> u32| {
             run.sizes.iter().find(|s| count(&s.size) >= 5).unwrap().at.as_secs_f64()
         };
         let decided = time_of(&|event| text_at(event, "/message").starts_with("New size: 5"));

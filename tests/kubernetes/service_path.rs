@@ -156,8 +156,8 @@ mod long {
         });
         drill.interrupt().expect(3, &[]);
         let history = members.home.run_folder().join("history.jsonl.zst");
-        let record = firedrill::history::file::read(&history).unwrap();
-        let delays = record.delays(firedrill::history::DelaySource::Client);
+        let record = firedrill_record::history::file::read(&history).unwrap();
+        let delays = record.delays(firedrill_record::history::DelaySource::Client);
         assert_eq!(delays.map(|delay| delay.length.as_secs()).max().min(Some(3)), Some(3));
         assert_no_relays(&members);
     }

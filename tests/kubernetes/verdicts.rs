@@ -165,7 +165,7 @@ fn got_sigterm(members: &Members, (pod, kube_node): &(String, String)) -> bool {
 /// The longest time between successful operations.
 fn outage(members: &Members) -> Duration {
     let history = members.home.run_folder().join("history.jsonl.zst");
-    let record = firedrill::history::file::read(&history).unwrap();
+    let record = firedrill_record::history::file::read(&history).unwrap();
     let answered = record.operations.iter().filter(|operation| operation.outcome.is_ok());
     let mut times: Vec<_> = answered.map(|operation| operation.invoked).collect();
     times.sort();

@@ -233,7 +233,7 @@ recover: 12s
         );
         // Not the recovery time, which has two parts if the new pod starts after the heal.
         let history = members.home.run_folder().join("history.jsonl.zst");
-        let record = firedrill::history::file::read(&history).unwrap();
+        let record = firedrill_record::history::file::read(&history).unwrap();
         let failed = record.operations.iter().filter(|operation| !operation.outcome.is_ok());
         let last = failed.map(|operation| operation.invoked).max().unwrap();
         let injected = record.faults[0].injected.as_ref().unwrap().effective;

@@ -70,12 +70,12 @@ fn same_version_is_a_rolling_replacement() {
 }
 
 mod long {
-    use firedrill::history::Record;
+    use firedrill_record::history::Record;
     use std::time::Duration;
 
-    use firedrill::history::Time;
-    use firedrill::history::deploys::DeployStep;
-    use firedrill::history::run::find_history;
+    use firedrill_record::history::Time;
+    use firedrill_record::history::deploys::DeployStep;
+    use firedrill_record::history::run::find_history;
     use firedrill_testkit::RunOutput;
     use firedrill_testkit::witness::{ObservedWrites, Witness};
 

@@ -72,7 +72,7 @@ fn run(scenario: &str, count: usize, code: i32, expected: &[&str]) -> Value {
     let report = std::fs::read(home.run_folder().join("report.json")).unwrap();
     let mut result = serde_json::from_slice::<Value>(&report).unwrap()["runs"][0].take();
     let history = home.run_folder().join("history.jsonl.zst");
-    let load = firedrill::history::file::read(&history).unwrap().load.unwrap();
+    let load = firedrill_record::history::file::read(&history).unwrap().load.unwrap();
     result["load_s"] = load.ended.unwrap().since(load.began).as_secs_f64().into();
     result
 }
@@ -148,7 +148,7 @@ mod long {
                 .and_then(|rest| rest.split(' ').next()?.parse::<f64>().ok());
             assert!(offset.is_some_and(|ms| (ms - 2e3).abs() < 50.0), "{report}");
             let history = home.run_folder().join("history.jsonl.zst");
-            let fault = firedrill::history::file::read(&history).unwrap().faults.remove(0);
+            let fault = firedrill_record::history::file::read(&history).unwrap().faults.remove(0);
             let report: Value = serde_json::from_str(&report).unwrap();
             let figure = |name: &str| {
                 report["runs"][0]["key_figures"]["values"]["recovery_ms"][name].as_f64().unwrap()

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use firedrill::history::Record;
-use firedrill::history::run::{Stage, find_history};
 use firedrill::report::Status;
 use firedrill::runner::consent::Programs;
 use firedrill::runner::record::Recorder;
 use firedrill::runner::{self, Event, EventKind, Overrides, RunOptions};
+use firedrill_record::history::Record;
+use firedrill_record::history::run::{Stage, find_history};
 use firedrill_testkit::{Home, SHORT, binary};
 
 #[test]

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::disks::mounts;
 use crate::plaintext::{Marks, Scan, leaves_folder};
-use crate::tree;
+use firedrill_host::tree;
 
 /// Fails if something else than a disk of firedrill is mounted at this path.
 pub fn refuse_mount(path: &Path) -> io::Result<()> {

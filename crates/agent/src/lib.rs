@@ -3,13 +3,8 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | [`process`] | starts, finds and signals the processes of local nodes |
 //! | [`proxy`] | injects faults into the links between local nodes, in user space |
 //! | [`calls`] | injects faults into the calls to dependencies, and records them |
-//! | [`command`] | runs the user's commands, and ends them with all their children |
-//! | [`mysql`] | ends port checks so that MySQL does not block their address |
-//! | [`open_files`] | raises the limit of open files, and keeps a reserve for heals |
-//! | [`tree`] | deletes trees of files, without following links or entering mounts |
 //! | [`disks`] | the agent that owns the nodes' data: power loss, stalled syncs, damaged files |
 //! | `copy` | copies the folders of the host for a drill's own Compose project |
 //! | `conversation` | the line protocol that all agents speak, with its lease |
@@ -25,7 +20,6 @@
 //! The crate has no `unsafe` code: rustix, nix and tappers make the system calls.
 
 pub mod calls;
-pub mod command;
 #[cfg(feature = "agents")]
 pub mod control;
 #[cfg(feature = "agents")]
@@ -35,21 +29,16 @@ pub mod copy;
 pub mod disks;
 mod error;
 pub mod folders;
-pub mod mysql;
 #[cfg(feature = "agents")]
 pub mod network;
 #[cfg(feature = "agents")]
 pub mod node_process;
-pub mod open_files;
 pub mod plaintext;
-pub mod process;
 pub mod proxy;
 #[cfg(feature = "agents")]
 pub mod relay;
-pub mod sockets;
-pub mod tree;
 
-pub use error::{AgentError, KernelOperation, LaunchError, StuckState};
+pub use error::{AgentError, KernelOperation};
 
 /// Label of everything that firedrill creates in a container engine or a cluster. The value is the run ID.
 pub const RUN_LABEL: &str = "firedrill.run";

@@ -47,7 +47,7 @@
 //!
 //! - [`check`]: the checks, with examples for sequential models of your own and for transactions.
 //! - [`history`]: the record, and readers for histories in other formats ([`history::foreign`]).
-//! - [`catalogue`], [`inventory`], [`parallel`], [`quantity`]: types that both modules use.
+//! - [`catalogue`], [`inventory`], [`quantity`]: types that both modules use.
 //!
 //! The `firedrill` package runs drills, and re-exports all of this under the same names.
 //!
@@ -62,6 +62,9 @@
 //! [`Spec`](check::Spec). Build such a struct with `..`, and match such an enum with `_`.
 
 pub mod check;
+pub mod history;
 
 #[doc(inline)]
-pub use firedrill_record::{catalogue, history, inventory, parallel, quantity};
+pub use firedrill_record::inventory;
+#[doc(inline)]
+pub use firedrill_text::{catalogue, quantity};

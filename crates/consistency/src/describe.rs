@@ -304,7 +304,7 @@ fn tail<T>(items: &[T], format_item: impl Fn(&T) -> String) -> String {
 }
 
 /// Follows a time within its limit, if service returned only after the heal of this fault.
-pub fn ended_by_heal(healed: &FaultSpan, within: firedrill_record::quantity::Span) -> String {
+pub fn ended_by_heal(healed: &FaultSpan, within: firedrill_text::quantity::Span) -> String {
     format!(
         "; but nothing shows service before firedrill healed fault {}, so the system may never \
          recover by itself: let that fault last longer than {within}, or use `from: heal`",

@@ -5,6 +5,7 @@
 //! - Counters, sets, queues and logs of a drill have two checks. [`counter`], [`set`], [`queue`] and [`log`] look for
 //!   lost, duplicated or reordered elements, and a system with lagging replicas can pass them. `linearizable` is
 //!   stricter. `bank`, [`convergence`] and [`lost_writes`] check data, too.
+//! - [`foreign`] reads the histories of other tools. `objects::read` and `messages::read` build on it.
 //! - A [`Finding`] is the result of any check. The sentences of each check are in its `text.rs`.
 
 mod backlog;
@@ -17,6 +18,7 @@ pub mod describe;
 pub mod explanation;
 mod fifo;
 mod finding;
+pub mod foreign;
 pub mod isolation;
 pub mod legend;
 mod linearizable;

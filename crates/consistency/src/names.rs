@@ -1,7 +1,7 @@
 //! The names of keys and values, which a record has as numbers. Findings are described with them.
 
+use crate::foreign::names::name_of;
 use firedrill_record::history::Record;
-use firedrill_record::history::foreign::names::name_of;
 
 /// The names of the keys and values of a history.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -1,12 +1,12 @@
 //! Snapshots of the findings about transactions and message logs.
 
+use crate::foreign::transactions::Outcome;
 use crate::isolation::tests::named::{Line, history, ok};
 use crate::isolation::{
     Anomalies, Anomaly, Assumptions, IsolationRequirement, Level, Model, Options, Workload, finding,
 };
 use crate::messages::{self, tests as logs};
 use crate::{Budget, Finding};
-use firedrill_record::history::transactions::Outcome;
 
 /// Lists findings as `code: summary`.
 fn summaries(findings: &[Finding]) -> String {

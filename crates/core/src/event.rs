@@ -33,7 +33,7 @@ use firedrill_record::history::{
     End, Fact, FaultSpan, Header, LoadSpan, NodeEvent, Outcome, Sample, SampleValue, Steady, Time,
 };
 use firedrill_record::inventory::{Inventory, NodeId};
-use firedrill_record::quantity::Ratio;
+use firedrill_text::quantity::Ratio;
 
 /// Something that happened during a drill.
 ///

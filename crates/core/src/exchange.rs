@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::secret::scrub;
 use crate::transcript::mask;
-use firedrill_record::shorten;
+use firedrill_text::shorten;
 
 /// How many bytes of a body are searched for secrets before its start is kept.
 const SEARCHED: usize = 2048;

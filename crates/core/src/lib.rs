@@ -3,6 +3,7 @@
 //! | module | content |
 //! |---|---|
 //! | [`condition`] | the faults that a node should have now, and how they combine |
+//! | [`address_book`] | the current addresses of the nodes, which a target updates and clients read |
 //! | [`event`] | the events that a drill emits |
 //! | [`exchange`] | what a client sent and received for one operation |
 //! | [`secret`] | references to secrets, and their redaction |
@@ -11,6 +12,7 @@
 //! | [`image_reference`] | parses the names of container images |
 //! | [`model`], [`notification`], [`ssl_mode`] | enums that scenarios share with clients and receivers |
 
+pub mod address_book;
 pub mod condition;
 mod error;
 pub mod event;

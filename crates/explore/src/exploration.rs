@@ -9,9 +9,9 @@ use sha2::{Digest, Sha256};
 use crate::error::MergeError;
 use crate::schedule::Matrix;
 use crate::{Doubt, Outcome, Shard, Space, Stage, Trial, Weakness, checks};
-use firedrill_record::quantity::Span;
 use firedrill_report::Status;
 use firedrill_scenario::Scenario;
+use firedrill_text::quantity::Span;
 
 const FORMAT: u32 = 1;
 

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::schedule::{Schedule, Step};
 use crate::{Proposal, Space, Stage};
-use firedrill_record::quantity::Span;
 use firedrill_scenario::fault::SeededRng;
+use firedrill_text::quantity::Span;
 
 /// How many pairs are tried for each single fault. All pairs would leave no time for mixes.
 const PAIRS_PER_FAULT: usize = 2;

@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 
 use crate::checks::{after_outage, limit};
 use crate::{Schedule, Space};
-use firedrill_record::quantity::Span;
 use firedrill_scenario::{Scenario, flow_yaml};
+use firedrill_text::quantity::Span;
 
 /// The time for the clients to start, before the window of the steady state.
 const WARM_UP: Duration = Duration::from_secs(1);

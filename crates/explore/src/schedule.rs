@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// The single faults of a search.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

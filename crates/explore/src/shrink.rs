@@ -5,7 +5,7 @@
 use crate::order::rounded;
 use crate::trial::Failure;
 use crate::{Doubt, Proposal, Schedule, Space, Stage, Trial};
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// The most runs of one schedule.
 const RUNS_MAX: usize = 10;

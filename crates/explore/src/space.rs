@@ -7,10 +7,10 @@ use crate::schedule::{Cell, Matrix, Schedule, Step};
 use crate::topology::{Role, Subject, Topology};
 use crate::{checks, kinds};
 use firedrill_record::inventory::Inventory;
-use firedrill_record::quantity::{Span, SpanRange};
 use firedrill_scenario::fault::{Place, Spec};
 use firedrill_scenario::plan::{self, Plan, UnsupportedReason};
 use firedrill_scenario::{Diagnostic, Scenario, Target};
+use firedrill_text::quantity::{Span, SpanRange};
 
 /// The default durations of a fault, in seconds.
 const LENGTHS: (u64, u64) = (1, 10);

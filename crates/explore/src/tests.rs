@@ -8,10 +8,10 @@ use crate::trial::Failure;
 use crate::*;
 use firedrill_judge::{CaseKind, Code};
 use firedrill_record::inventory::{Inventory, Node, NodeId};
-use firedrill_record::quantity::Span;
 use firedrill_report::{CaseReport, RunReport, Status};
 use firedrill_scenario::fault::SeededRng;
 use firedrill_scenario::{Scenario, Target};
+use firedrill_text::quantity::Span;
 
 const STORE: &str = "name: s
 target: {local: {zones: {dc1: 2, dc2: 2, dc3: 1}}}

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 pub use firedrill_consistency::queue::Delivery;
 use firedrill_consistency::sessions::Guarantee;
 use firedrill_record::history::SampleValue;
-use firedrill_record::quantity::{Level, Ratio, Span};
+use firedrill_text::quantity::{Level, Ratio, Span};
 
 /// Parameters of `queue`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

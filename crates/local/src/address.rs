@@ -121,8 +121,8 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use firedrill_agent::process::Roster;
     use firedrill_agent::proxy::Switchboard;
+    use firedrill_host::process::Roster;
 
     fn options() -> Options {
         Options {

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use firedrill_agent::AgentError;
-use firedrill_agent::process::ProcessExit;
+use firedrill_host::process::ProcessExit;
 use firedrill_platform::TargetError;
 use firedrill_record::inventory::NodeId;
 

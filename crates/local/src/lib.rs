@@ -3,7 +3,7 @@
 //!
 //! Invariant: no process of a run outlives its runner. The kernel kills a node's main process when the runner dies
 //! (parent death signal). Its descendants are killed by [`Target::stop`], by dropping the target, or by the watchdog
-//! with [`firedrill_agent::process::reap`].
+//! with [`firedrill_host::process::reap`].
 //!
 //! This module does not use network namespaces or containers, and does not schedule faults.
 
@@ -35,17 +35,18 @@ use tokio_util::sync::CancellationToken;
 
 use address::{Addresses, NODES_MAX, PORTS_MAX};
 use error::{Error, NodeError};
-use firedrill_agent::process::{self, Launch, Roster, Spawner};
 use firedrill_agent::proxy::{Fronts, Survey, Switchboard};
+use firedrill_core::address_book::AddressBook;
 use firedrill_core::condition::decryption::Decryption;
 use firedrill_core::condition::{Calls, Condition, Drive, Life, Links, Peer, Replaced};
 use firedrill_core::secret::files;
+use firedrill_host::process::{self, Launch, Roster, Spawner};
 use firedrill_platform::handle::Handle;
 use firedrill_platform::versions::RunningVersion;
 use firedrill_platform::{self as target, Notice, Proof, Target, TargetError};
 use firedrill_platform::{Network, Versions};
 use firedrill_record::history::traffic::Reading;
-use firedrill_record::inventory::{AddressBook, Inventory, Node, NodeId};
+use firedrill_record::inventory::{Inventory, Node, NodeId};
 use firedrill_scenario::Template;
 use node::LocalNode;
 use placeholders::Values;

@@ -17,12 +17,12 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::error::{IN_BACKGROUND, NodeError, NotReady};
-use firedrill_agent::AgentError;
-use firedrill_agent::process::{self, Launch, Member, Process, Roster, Spawner};
 use firedrill_agent::proxy::{Listeners, Meter, Phase};
 use firedrill_core::condition::{Life, Version};
 use firedrill_core::runtime;
 use firedrill_core::wait;
+use firedrill_host::ProcessError;
+use firedrill_host::process::{self, Launch, Member, Process, Roster, Spawner};
 use firedrill_platform::{Exit, Notice, TargetError};
 use firedrill_record::history::NodeEventKind;
 use firedrill_record::inventory::NodeId;
@@ -301,7 +301,7 @@ impl LocalNode {
         let _ = self.notices.send(Notice { at: Instant::now(), node, kind, exit: None });
     }
 
-    fn failed(&self, error: AgentError) -> TargetError {
+    fn failed(&self, error: ProcessError) -> TargetError {
         TargetError::of_node(&self.launch.node, error)
     }
 
@@ -343,7 +343,7 @@ async fn await_reaped(ended: &[Member]) {
 fn log_end(log: &Path, from: u64) -> String {
     const BYTES_MAX: u64 = 4096;
     let mut bytes = Vec::new();
-    if let Ok(mut file) = firedrill_agent::open_files::with_reserve(|| fs::File::open(log)) {
+    if let Ok(mut file) = firedrill_host::open_files::with_reserve(|| fs::File::open(log)) {
         let length = file.metadata().map_or(0, |m| m.len());
         let start = from.max(length.saturating_sub(BYTES_MAX));
         // A log that cannot be read is shown as empty.

@@ -11,7 +11,7 @@ use tokio::time::{Instant, timeout};
 use firedrill_agent::proxy::Fronts;
 use firedrill_core::condition::measurement::Measurement;
 use firedrill_core::condition::{Delivery, Link, Peer, Port};
-use firedrill_record::quantity::Bandwidth;
+use firedrill_text::quantity::Bandwidth;
 
 /// A link counts as cut if no data arrives within this time.
 const SILENCE: Duration = Duration::from_millis(60);

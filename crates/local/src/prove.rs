@@ -16,9 +16,9 @@ use tokio::time::timeout;
 use super::RunningTarget;
 use super::node::{LocalNode, State};
 use super::probe::{self, LinkRequest, ms};
-use firedrill_agent::process::{Member, stopped_threads};
 use firedrill_core::condition::measurement::{Measurement, confirmed, refuted};
 use firedrill_core::condition::{Life, Link, Links, Peer, Port, Replaced};
+use firedrill_host::process::{Member, stopped_threads};
 use firedrill_platform::{Proof, TargetError};
 use firedrill_record::inventory::NodeId;
 
@@ -222,7 +222,7 @@ mod tests {
     use super::*;
     use crate::{Local, Options};
     use firedrill_core::condition::Delivery;
-    use firedrill_record::quantity::{Bandwidth, Span};
+    use firedrill_text::quantity::{Bandwidth, Span};
 
     /// Proxies, links and probes of two nodes that are never started.
     fn target(folder: &std::path::Path) -> RunningTarget {

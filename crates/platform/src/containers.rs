@@ -10,9 +10,9 @@ use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc;
 
 use crate::TargetError;
-use firedrill_agent::command::{Output, OutputSink};
 use firedrill_agent::disks::protocol::TracedCalls;
 use firedrill_core::condition::Condition;
+use firedrill_host::command::{Output, OutputSink};
 use firedrill_record::history::scaling::GroupSize;
 use firedrill_record::history::spared::Spared;
 use firedrill_record::inventory::NodeId;

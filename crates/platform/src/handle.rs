@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 use super::{Notice, TargetError};
-use firedrill_record::inventory::AddressBook;
+use firedrill_core::address_book::AddressBook;
 
 /// `Up` is the state of the target while its nodes run.
 #[derive(Debug)]

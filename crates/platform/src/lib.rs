@@ -34,11 +34,12 @@ use futures::future::{BoxFuture, FutureExt};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
+use firedrill_core::address_book::AddressBook;
 use firedrill_core::condition::Condition;
 use firedrill_core::condition::measurement::Measurement;
 use firedrill_record::history::NodeEventKind;
 use firedrill_record::history::mildness::Mildness;
-use firedrill_record::inventory::{AddressBook, Inventory, NodeId};
+use firedrill_record::inventory::{Inventory, NodeId};
 
 pub use containers::{Containers, NodeCommand, ZoneLoss, feed_input};
 pub use error::{BlockOnError, ContextError, Refused, TargetError};

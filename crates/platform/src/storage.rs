@@ -3,9 +3,9 @@
 use futures::future::BoxFuture;
 
 use crate::{NodeCommand, TargetError};
-use firedrill_agent::command::Output;
 use firedrill_agent::folders::Examined;
 use firedrill_agent::plaintext::{Marks, Scan};
+use firedrill_host::command::Output;
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::Variable;
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 
 use super::{Error, Probe, Reading};
-use firedrill_agent::command::{self, CommandEnv, CommandError};
+use firedrill_host::command::{self, CommandEnv, CommandError};
 use firedrill_record::history::SampleValue;
 
 /// A program that prints a number, or whose exit code tells whether a condition holds.

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use firedrill_agent::command::CommandError;
+use firedrill_host::command::CommandError;
 
 /// Why a probe has no result.
 #[derive(Debug, thiserror::Error)]

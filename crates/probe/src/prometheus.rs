@@ -165,7 +165,7 @@ fn to_reading(query: &str, data: QueryResult) -> Result<Reading, Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use firedrill_record::quantity::Level;
+    use firedrill_text::quantity::Level;
 
     fn values_of(query: &str, kind: &str, result: &str) -> Result<Vec<SampleValue>, String> {
         let data = serde_json::from_str(&format!(r#"{{"resultType":"{kind}","result":{result}}}"#));

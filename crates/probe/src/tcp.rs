@@ -9,8 +9,8 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 
 use super::{Error, Probe, Reading};
-use firedrill_agent::mysql;
 use firedrill_core::runtime;
+use firedrill_host::mysql;
 use firedrill_record::history::SampleValue;
 
 /// A TCP port.

@@ -1,10 +1,9 @@
 //! The nodes of the system under test, their zones, and the addresses for clients.
 //!
-//! This module is pure, except for the [`AddressBook`], which a target updates while clients read it. A node keeps
-//! its name for the whole drill, even if its process, address or container changes.
+//! A node keeps its name for the whole drill, even if its process, address or container changes.
 
-mod address_book;
 mod region;
+
 use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -14,8 +13,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::abilities::{TargetKind, TargetLayout};
 
-pub use address_book::{AddressBook, Backend, Endpoints, Location, Snapshot};
 pub use region::{EntryPoint, Region};
+
+/// The addresses of a node, as `host:port` by the name of the port (`client`, ...).
+pub type Endpoints = BTreeMap<String, String>;
 
 /// The name of a node, as given by the user; stable across restarts. It is a single thin pointer, because every
 /// operation of a long history contains one.
@@ -89,7 +90,7 @@ pub struct Node {
     pub id: NodeId,
     /// The zone (datacenter) of the node.
     pub zone: String,
-    /// The addresses for clients at the start of the drill. Empty during planning. The [`AddressBook`] has later
+    /// The addresses for clients at the start of the drill. Empty during planning. The drill's address book has later
     /// changes.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub endpoints: Endpoints,

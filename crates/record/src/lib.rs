@@ -2,10 +2,6 @@
 
 pub mod abilities;
 pub mod backlog;
-pub mod catalogue;
 pub mod history;
 pub mod inventory;
 pub mod parallel;
-pub mod quantity;
-pub mod shell;
-pub mod shorten;

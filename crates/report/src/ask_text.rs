@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::layout::{plural, wrap};
 use super::plain::one_line;
-use firedrill_record::shorten;
+use firedrill_text::shorten;
 
 /// The effects of one scenario's runs.
 #[derive(Debug, Clone, PartialEq, Eq)]

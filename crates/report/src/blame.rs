@@ -12,7 +12,7 @@ use firedrill_judge::traffic::{KeptConnections, kept_connections};
 use firedrill_record::history::traffic::{Party, Route};
 use firedrill_record::history::{FaultSpan, LoadClock, NodeEventKind, Record, Stage, Time};
 use firedrill_record::inventory::NodeId;
-use firedrill_record::shorten;
+use firedrill_text::shorten;
 
 /// How many faults, steps, leaders or paths a line names.
 const NAMED_MAX: usize = 3;

@@ -9,7 +9,7 @@ use crate::plain::{one_line, plain};
 use crate::{CaseReport, RunReport, Status};
 use firedrill_judge::Code;
 use firedrill_judge::blame::is_loss;
-use firedrill_record::shorten;
+use firedrill_text::shorten;
 
 const INDENT: &str = "      ";
 /// The lines that a summary, a labelled text and a line of a log may have on a short screen.

@@ -6,7 +6,7 @@ use firedrill_core::condition::{Closed, Condition, Delivery, Life, Link, Links, 
 use firedrill_record::history::FaultSpan;
 use firedrill_record::history::run::{NodeChange, NodeState};
 use firedrill_record::inventory::NodeId;
-use firedrill_record::shorten;
+use firedrill_text::shorten;
 
 /// How many peers a description names.
 const PEERS_MAX: usize = 8;

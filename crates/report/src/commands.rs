@@ -3,7 +3,7 @@
 use super::plain::one_line;
 use super::run::RunReport;
 use firedrill_core::secret::{REDACTED, variable};
-use firedrill_record::shell::shell_quote;
+use firedrill_text::shell::shell_quote;
 
 /// Stands for the file of a scenario that firedrill made from its arguments.
 pub const COMMAND_LINE: &str = "(command line)";

@@ -10,7 +10,7 @@ use firedrill_judge::not_tested::was_felt;
 use firedrill_record::history::run::{GroupRecord, NodeState};
 use firedrill_record::history::{FaultKind, FaultMark, FaultSpan, Record};
 use firedrill_record::inventory::NodeId;
-use firedrill_record::shorten;
+use firedrill_text::shorten;
 
 /// The label with which scenarios name their system.
 pub const SYSTEM_LABEL: &str = "system";

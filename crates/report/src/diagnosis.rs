@@ -22,7 +22,7 @@ use firedrill_record::history::run::Stage as StepStage;
 use firedrill_record::history::{
     NodeEvent, NodeEventKind, Operation, Outcome, Record, Stage, Time,
 };
-use firedrill_record::shorten;
+use firedrill_text::shorten;
 
 /// How many operations of a failed check have a story.
 const STORIES_MAX: usize = 3;

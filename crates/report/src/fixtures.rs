@@ -9,7 +9,7 @@ use firedrill_record::history::{
     Outcome, Record, Reply, Stage, Time, WorkloadFacts,
 };
 use firedrill_record::inventory::{Inventory, Node};
-use firedrill_record::quantity::{Rate, Span};
+use firedrill_text::quantity::{Rate, Span};
 
 use super::run::{CaseReport, RunReport, Status};
 

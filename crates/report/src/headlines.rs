@@ -12,7 +12,7 @@ use firedrill_judge::spec::{self, Delivery, Since, When};
 use firedrill_judge::{Analysis, analyzed_recoveries, failed_share};
 use firedrill_judge::{Case, CaseKind, Code, Judgement, RunCheck, Spec, Verdict};
 use firedrill_record::history::{FaultKind, Record};
-use firedrill_record::quantity::{Ratio, Span};
+use firedrill_text::quantity::{Ratio, Span};
 
 /// What the outage is, unless its note says something else.
 pub(crate) const USUAL_OUTAGE: &str = "from the injection until the service was back";

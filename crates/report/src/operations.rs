@@ -3,7 +3,7 @@
 use super::layout::{COLUMNS, count, millis, number, wrap};
 use super::plain::one_line;
 use super::run::Operations;
-use firedrill_record::shorten;
+use firedrill_text::shorten;
 
 /// Renders at most one line for each error, so that long ones do not hide the others.
 pub(super) fn lines(operations: &Operations) -> Vec<String> {

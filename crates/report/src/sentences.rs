@@ -4,7 +4,7 @@ use super::layout::{self, plural};
 use super::plain::one_line;
 use super::run::{CaseReport, RunReport, Status, WorkloadReport};
 use firedrill_judge::{CaseKind, Code};
-use firedrill_record::shorten;
+use firedrill_text::shorten;
 
 /// How many cases of the programs' own reports a verdict names.
 const SUITE_NAMES_MAX: usize = 3;

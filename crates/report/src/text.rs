@@ -16,8 +16,8 @@ use super::sentences::{LOGS_HIDDEN, describe_verdict, describe_workload};
 use super::{explain, operations, suite, suite_names};
 use crate::regions::describe_sides;
 use firedrill_record::history::{FaultKind, LoadClock};
-use firedrill_record::shell::shell_quote;
-use firedrill_record::shorten;
+use firedrill_text::shell::shell_quote;
+use firedrill_text::shorten;
 
 pub use super::layout::Colour;
 

@@ -7,9 +7,9 @@ use crate::error::{BaselineError, InvalidScenario};
 use firedrill_judge::Spec;
 use firedrill_judge::regression::{Baseline, FORMAT, RegressionCheck};
 use firedrill_record::history::encoding;
-use firedrill_record::shell::quote_path;
 use firedrill_scenario::Scenario;
 use firedrill_scenario::fault::Place;
+use firedrill_text::shell::quote_path;
 
 /// The copies in a run's folder, by the paths in the scenario.
 pub(crate) const FILE: &str = "baselines.json";

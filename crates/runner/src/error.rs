@@ -4,8 +4,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use firedrill_agent::command::CommandError;
 use firedrill_core::wait;
+use firedrill_host::command::CommandError;
 use firedrill_platform::TargetError;
 use firedrill_record::history::MemberStatus;
 use firedrill_record::history::file::HistoryError;
@@ -429,7 +429,7 @@ pub(crate) enum RevertError {
     #[error("{0}")]
     Reported(String),
     #[error(transparent)]
-    Tree(#[from] firedrill_agent::tree::TreeError),
+    Tree(#[from] firedrill_host::tree::TreeError),
     #[error(transparent)]
     Target(#[from] TargetError),
 }

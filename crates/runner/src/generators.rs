@@ -5,7 +5,7 @@ use firedrill_core::model::Model;
 use firedrill_workload::remote::{self, GeneratorError};
 
 /// The environment variable with the token that admits a generator.
-pub const TOKEN_VARIABLE: &str = firedrill_agent::process::GENERATOR_TOKEN;
+pub const TOKEN_VARIABLE: &str = firedrill_host::process::GENERATOR_TOKEN;
 
 /// What a drill has that generators do not support.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

@@ -10,12 +10,13 @@ use crate::error::{Cause, CopyError};
 use crate::leftovers::{Job, LIMIT, Leftover, is_redacted};
 use crate::other_target::{self, OtherTarget};
 use crate::{Runner, assemble, folder, prepare, secrets};
-use firedrill_agent::command::{self, CommandEnv};
+use firedrill_core::address_book::AddressBook;
+use firedrill_host::command::{self, CommandEnv};
 use firedrill_platform::provider::{RunPaths, backups_in};
 use firedrill_record::history::protection::AccessCall;
 use firedrill_record::history::run::find_history;
 use firedrill_record::history::{Key, Outcome, Record};
-use firedrill_record::inventory::{AddressBook, Endpoints, NodeId};
+use firedrill_record::inventory::{Endpoints, NodeId};
 use firedrill_scenario::fault::Spec;
 use firedrill_scenario::{Scenario, replace_placeholders};
 
@@ -175,7 +176,7 @@ impl Runner {
         if let Some(target) = target {
             target.stop().await;
         }
-        let _ = firedrill_agent::tree::remove(&paths.folder);
+        let _ = firedrill_host::tree::remove(&paths.folder);
         removed
     }
 }

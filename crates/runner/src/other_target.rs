@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use crate::Runner;
 use crate::consent::Programs;
+use firedrill_core::address_book::AddressBook;
 use firedrill_platform::provider::{Inspection, Prepared, Request, RunPaths};
 use firedrill_platform::{Refused, Target, TargetError};
-use firedrill_record::inventory::AddressBook;
 use firedrill_scenario::fault::At;
 use firedrill_scenario::{self as scenario, Scenario, plan};
 

@@ -11,8 +11,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::machine_folder::machine_folder;
-use firedrill_agent::tree;
 use firedrill_core::secret::files;
+use firedrill_host::tree;
 
 /// The private folder of one run.
 #[derive(Debug, Clone, PartialEq, Eq)]

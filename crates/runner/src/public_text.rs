@@ -3,9 +3,9 @@
 //! This hides more than reports do: also the parts of URLs that look random. A wrong guess only costs a
 //! look into the scenario.
 
-use firedrill_agent::command;
 use firedrill_core::secret::url::{self, Tokens};
 use firedrill_core::secret::{REDACTED, scrub};
+use firedrill_host::command;
 
 /// Formats a command. Redacts known secrets first, because quotes can split them.
 pub(crate) fn command(argv: &[String]) -> String {

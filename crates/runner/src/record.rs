@@ -7,8 +7,8 @@ use firedrill_core::secret::{scrub, scrub_bytes};
 use firedrill_record::history::deliveries::{self, SubscriberEvent};
 use firedrill_record::history::file::{self, HistoryError};
 use firedrill_record::history::run::{self, Entry, HISTORY_FILE};
-use firedrill_record::quantity::Span;
 use firedrill_report::changes;
+use firedrill_text::quantity::Span;
 
 /// Writes the record of one drill, with secrets redacted.
 #[derive(Debug)]

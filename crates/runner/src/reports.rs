@@ -18,12 +18,12 @@ use firedrill_judge::{Code, Spec};
 use firedrill_platform::provider::display_path;
 use firedrill_record::history::Record;
 use firedrill_record::history::run::find_history;
-use firedrill_record::quantity::Level;
 use firedrill_report::coverage::Coverage;
 use firedrill_report::diagnosis::Diagnosis;
 use firedrill_report::html::{self, Page, Threshold};
 use firedrill_report::{CaseReport, RunReport, Status, changes, json};
 use firedrill_scenario::{Scenario, Target};
+use firedrill_text::quantity::Level;
 
 /// The page of the run.
 pub const HTML_FILE: &str = "report.html";

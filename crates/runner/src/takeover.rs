@@ -17,10 +17,10 @@ use crate::watchdog::{Runner, State};
 use crate::{Providers, journal, metrics, reports, runs};
 use firedrill_core::runtime::Runtime;
 use firedrill_record::history::runbook::is_only_unfinished;
-use firedrill_record::shell::quote_path;
 use firedrill_report::notify::{Fault, Kind, Notice, Publication};
 use firedrill_report::redaction::without_output;
 use firedrill_report::{RunReport, Status};
+use firedrill_text::shell::quote_path;
 
 /// How long to retry a cluster that is unavailable. After that, the user has to heal.
 const RETRY_LIMIT: Duration = Duration::from_secs(15 * 60);

@@ -7,9 +7,9 @@ use firedrill_consistency::describe::count;
 use firedrill_core::model::Model;
 use firedrill_platform::provider::Prepared;
 use firedrill_record::inventory::NodeId;
-use firedrill_record::quantity::Span;
 use firedrill_scenario::Workload;
 use firedrill_scenario::{ClientSpec, Connections, HttpClient, Target};
+use firedrill_text::quantity::Span;
 use firedrill_workload::generate::publishers;
 use firedrill_workload::messages::NEWCOMERS_PER_SERVER;
 

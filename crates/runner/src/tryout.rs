@@ -17,7 +17,7 @@ use crate::error::{Abort, Error};
 use crate::events::{Subscriber, subscribe};
 use crate::journal::log_redaction;
 use crate::{RunOptions, Runner, assemble, drill, folder};
-use firedrill_agent::tree;
+use firedrill_host::tree;
 use firedrill_judge::traffic::{reached_groups, unreached_warnings};
 use firedrill_platform::provider::{Prepared, RunPaths};
 use firedrill_record::history::Record;

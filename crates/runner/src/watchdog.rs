@@ -92,7 +92,7 @@ impl Watchdog {
         // The watchdog inherits the lock. On a file system without locks, `is_running` is always false.
         let _ = log.try_lock();
         let mut command = Command::new(binary);
-        firedrill_agent::open_files::pass_on(&mut command);
+        firedrill_host::open_files::pass_on(&mut command);
         command.arg("watchdog").arg(folder).arg("--lease-ms").arg(lease.as_millis().to_string());
         command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log).process_group(0);
         JOB_VARIABLES.iter().for_each(|name| _ = command.env_remove(name));

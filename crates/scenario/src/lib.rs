@@ -110,9 +110,9 @@ use firedrill_core::model::Model;
 use firedrill_core::secret;
 use firedrill_judge::not_tested::NotTestedCode;
 use firedrill_judge::{Scope, Spec};
-use firedrill_record::catalogue::{Entry, entries};
 use firedrill_record::inventory::Groups;
-use firedrill_record::quantity::Span;
+use firedrill_text::catalogue::{Entry, entries};
+use firedrill_text::quantity::Span;
 
 /// A failover drill: the system, the workload, the faults and the checks.
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]

@@ -7,7 +7,7 @@ use firedrill_record::history::{
     Reply, Stage, Steady, Time, WorkloadFacts,
 };
 use firedrill_record::inventory::{Inventory, Node, NodeId};
-use firedrill_record::quantity::{Rate, Ratio, Span};
+use firedrill_text::quantity::{Rate, Ratio, Span};
 
 /// Returns the record of a drill with three nodes, 100 operations per second and no operation yet.
 pub fn record(model: &str) -> Record {

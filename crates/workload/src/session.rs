@@ -20,7 +20,7 @@ use super::Share;
 use super::client::{Client, Driver};
 use firedrill_record::history::{Call, Outcome, Process};
 use firedrill_record::inventory::NodeId;
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// How much longer than its time-out a client may take before it counts as hung.
 pub(super) const HANG_GRACE: Duration = Duration::from_millis(250);

@@ -8,7 +8,7 @@ use clap::{Args, ValueEnum};
 use crate::cli::limits::{self, Bounds};
 use firedrill_judge::Budget;
 use firedrill_record::parallel;
-use firedrill_record::quantity::{Bytes, Span};
+use firedrill_text::quantity::{Bytes, Span};
 
 /// Arguments of `check`.
 #[derive(Debug, Clone, Args)]

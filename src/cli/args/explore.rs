@@ -7,7 +7,7 @@ use clap::Args;
 use super::Variation;
 use super::steering::PermitArgs;
 use firedrill_explore::Shard;
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// Arguments of `explore`.
 #[derive(Debug, Clone, Args)]

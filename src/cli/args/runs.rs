@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::{ArgGroup, Args};
 
 use firedrill_core::image_reference::Reference;
-use firedrill_record::quantity::parse_duration;
+use firedrill_text::quantity::parse_duration;
 
 /// The folder with the runs.
 #[derive(Debug, Clone, Args)]

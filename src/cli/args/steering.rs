@@ -12,7 +12,7 @@ use jiff::tz::TimeZone;
 use super::runs::duration;
 use crate::cli::cron::Cron;
 use firedrill_core::image_reference::Reference;
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// The default address of the live page: a free port.
 pub const LOOPBACK: &str = "127.0.0.1:0";

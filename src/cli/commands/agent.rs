@@ -16,7 +16,7 @@ use crate::cli::{CliError, UsageError, terminal};
 use firedrill_agent::conversation::{ExitReason, SessionOptions};
 use firedrill_agent::{self as agent, AgentError};
 use firedrill_core::runtime::Runtime;
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 pub fn run(command: OfAgent) -> Result<Exit, CliError> {
     match command {
@@ -33,9 +33,9 @@ pub fn run(command: OfAgent) -> Result<Exit, CliError> {
         OfAgent::AgentLimits(passed) => agent_limits(&passed.args),
         OfAgent::AgentData(passed) => agent_data(&passed.args),
         OfAgent::AgentCopy(passed) => agent_copy(&passed.args),
-        OfAgent::AgentEmpty { folder } => {
-            agent::tree::remove_contents(&folder).map(|()| Exit::Pass).map_err(CliError::failed)
-        }
+        OfAgent::AgentEmpty { folder } => firedrill_host::tree::remove_contents(&folder)
+            .map(|()| Exit::Pass)
+            .map_err(CliError::failed),
         OfAgent::AgentDisks(passed) => agent_disks(passed.args),
         OfAgent::AgentDisksCheck => agent_disks_check(),
         OfAgent::AgentDisksRelease(passed) => agent_disks_release(&passed.args),

@@ -3,9 +3,9 @@
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, UsageError, terminal};
 use firedrill_judge::Code;
-use firedrill_record::catalogue::Entry;
 use firedrill_report::{explain, wrap};
 use firedrill_scenario::{self as scenario, fault, nearest};
+use firedrill_text::catalogue::Entry;
 
 /// Prints the entry of a code, followed by the check or the fault of that name. Without a name, lists all codes.
 pub fn explain(name: Option<&str>) -> Result<Exit, CliError> {

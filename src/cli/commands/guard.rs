@@ -7,11 +7,11 @@ use crate::cli::exit::Exit;
 
 /// Replaces this process with the program. Returns only on failure.
 pub fn guard(args: Vec<OsString>) -> Result<Exit, CliError> {
-    Err(CliError::failed(firedrill_agent::process::guard(args)))
+    Err(CliError::failed(firedrill_host::process::guard(args)))
 }
 
 /// Kills the processes with this mark when the input ends.
 pub fn reaper(mark: &str) -> Exit {
-    firedrill_agent::process::reap_at_end_of_input(mark);
+    firedrill_host::process::reap_at_end_of_input(mark);
     Exit::Pass
 }

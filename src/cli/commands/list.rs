@@ -3,8 +3,8 @@
 use crate::cli::args::{Catalogue, ListArgs};
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, terminal};
-use firedrill_record::catalogue::{Entry, Parameter};
 use firedrill_scenario::{self as scenario, fault};
+use firedrill_text::catalogue::{Entry, Parameter};
 
 /// Prints each entry with its summary, followed by its parameters.
 pub fn list(args: ListArgs) -> Result<Exit, CliError> {

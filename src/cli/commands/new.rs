@@ -7,9 +7,9 @@ use std::path::Path;
 use crate::cli::args::{ClientKind, NewArgs, TargetKind};
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, UsageError, terminal};
-use firedrill_record::shell::quote_path;
 use firedrill_starter::draft::{CHECK, Draft, Product};
 use firedrill_starter::{ClientStarter, Language, starter};
+use firedrill_text::shell::quote_path;
 
 /// Whether the argument of `new` names a folder.
 pub fn is_folder(path: &Path) -> bool {

@@ -5,8 +5,8 @@ use crate::cli::args::NewArgs;
 use crate::cli::error::CliError;
 use crate::cli::exit::Exit;
 use crate::cli::terminal;
-use firedrill_record::shell::quote_path;
 use firedrill_starter::api::ApiWorkload;
+use firedrill_text::shell::quote_path;
 
 /// The workload for `--api`, if that is given.
 pub(super) fn workload(args: &NewArgs) -> Result<Option<ApiWorkload>, CliError> {

@@ -12,7 +12,7 @@ use crate::cli::args::runs::PruneArgs;
 use crate::cli::error::worst;
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, terminal};
-use firedrill_agent::tree;
+use firedrill_host::tree;
 use firedrill_report::json::Document;
 use firedrill_report::{plain, plural};
 use firedrill_runner::runs::{self, Protection, Retention};

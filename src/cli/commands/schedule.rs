@@ -15,9 +15,9 @@ use crate::cli::args::steering::{DueArgs, ScheduleArgs, Scheduler, Times};
 use crate::cli::display::output;
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, UsageError, current_binary, terminal};
-use firedrill_record::shell::shell_quote;
 use firedrill_runner::{check_unread_rules, read_scenario};
 use firedrill_scenario::{Scenario, Target};
+use firedrill_text::shell::shell_quote;
 
 /// The name and the text of a file.
 pub type File = (String, String);

@@ -13,8 +13,8 @@ use firedrill_record::history::test_programs::TestOutcome;
 use firedrill_record::history::{
     Change, FaultSpan, MemberStatus, NodeEvent, NodeEventKind, SampleValue,
 };
-use firedrill_record::quantity::Level;
 use firedrill_report::{plain, plural};
+use firedrill_text::quantity::Level;
 
 /// How important an event is to the user.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

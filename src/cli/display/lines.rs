@@ -103,7 +103,7 @@ mod tests {
     use super::super::state::tests::{LOAD, at, in_the_middle, injected, progress, started};
     use super::*;
     use firedrill_record::history::{SampleValue, Steady, Time};
-    use firedrill_record::quantity::Ratio;
+    use firedrill_text::quantity::Ratio;
 
     fn printed(events: &[Event]) -> String {
         let mut out = vec![];

@@ -294,7 +294,7 @@ pub(super) mod tests {
     use super::*;
     use firedrill_record::history::{Change, End, Header, LoadSpan, Record};
     use firedrill_record::inventory::{Inventory, Node as Member};
-    use firedrill_record::quantity::Ratio;
+    use firedrill_text::quantity::Ratio;
 
     pub fn at(ms: u64, kind: EventKind) -> Event {
         Event { at: Time(ms * 1_000_000), kind }

@@ -6,10 +6,10 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::session::Session;
-use firedrill_record::quantity::Span;
 use firedrill_scenario::fault::Spec;
 use firedrill_scenario::plan::{self, Unplanned};
 use firedrill_scenario::{FaultForm, FaultRequest, flow_yaml};
+use firedrill_text::quantity::Span;
 
 /// What a person has typed.
 #[derive(Debug, Default, Deserialize)]

@@ -10,11 +10,11 @@ use tokio::sync::{Mutex, watch};
 use super::state::{Fault, FaultState, State};
 use firedrill_core::runtime;
 use firedrill_record::history::action::ActionKind;
-use firedrill_record::quantity::Span;
 use firedrill_report::plain;
 use firedrill_runner::{Controller, Demand, EventKind, Prepared, Rejection, Subscriber, subscribe};
 use firedrill_scenario::fault::Spec;
 use firedrill_scenario::{FaultForm, FaultRequest, OnDemand, Scenario, plan};
+use firedrill_text::quantity::Span;
 
 const NAME_MAX: usize = 100;
 const NOTE_MAX: usize = 1_000;

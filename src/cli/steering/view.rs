@@ -15,9 +15,9 @@ use firedrill_core::status::OUTAGE_MIN;
 use firedrill_judge::Verdict;
 use firedrill_record::history::Time;
 use firedrill_record::history::run::Stage;
-use firedrill_record::quantity::Span;
 use firedrill_report::{ReportError, html};
 use firedrill_runner::live::{self, LiveCheck, Snapshot};
+use firedrill_text::quantity::Span;
 
 /// How many faults that are over, and how many that are still to come, the page lists.
 const LISTED: usize = 6;

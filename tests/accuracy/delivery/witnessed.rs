@@ -6,9 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::UNIX_EPOCH;
 
-use firedrill::history::deliveries::{Subscriber, SubscriberEvent};
-use firedrill::history::run::find_history;
-use firedrill::history::{Call, Key, Message, Record};
+use firedrill_record::history::deliveries::{Subscriber, SubscriberEvent};
+use firedrill_record::history::run::find_history;
+use firedrill_record::history::{Call, Key, Message, Record};
 use firedrill_testkit::witness::file;
 
 use super::{Drill, SHORT};

@@ -16,13 +16,13 @@ use firedrill::check::{self, Case, CaseKind, Spec, Verdict};
 use firedrill::condition::{Condition, Life};
 use firedrill::drill::{self, Safety, SteadyState};
 use firedrill::fault::Effect;
-use firedrill::history::{End, Header, Record, WorkloadFacts, file};
 use firedrill::inventory::NodeId;
 use firedrill::plan::{Binding, Plan, PlannedFault};
-use firedrill::quantity::{Rate, Ratio, Span};
 use firedrill::runner::{self, Controller};
 use firedrill::workload::generate::Mix;
 use firedrill::workload::{Model, engine};
+use firedrill_record::history::{End, Header, Record, WorkloadFacts, file};
+use firedrill_text::quantity::{Rate, Ratio, Span};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 

@@ -10,10 +10,10 @@ use firedrill::drill::guard::Guard;
 use firedrill::drill::observation::Awaited;
 use firedrill::drill::probe_guard::ProbeGuard;
 use firedrill::drill::probing::Probing;
-use firedrill::history::{End, Record, SampleValue, Timing};
 use firedrill::plan::PlannedFault;
 use firedrill::probe::{Probe, Reading};
-use firedrill::quantity::{Level, Ratio, Span};
+use firedrill_record::history::{End, Record, SampleValue, Timing};
+use firedrill_text::quantity::{Level, Ratio, Span};
 use futures::future::BoxFuture;
 use tokio::time::Instant;
 

@@ -1,8 +1,8 @@
 //! Figures under a rate that changes.
 
 use super::*;
-use firedrill::history::Time;
 use firedrill::workload::engine::Retries;
+use firedrill_record::history::Time;
 
 /// Drills an outage of this length at 3 s, with these rates by the second.
 fn with_rates(
@@ -112,7 +112,9 @@ fn each_retry_is_an_operation_with_a_value_of_its_own() {
         record
             .operations
             .iter()
-            .filter(|o| o.stage == firedrill::history::Stage::Load && o.outcome.is_ok() == is_ok)
+            .filter(|o| {
+                o.stage == firedrill_record::history::Stage::Load && o.outcome.is_ok() == is_ok
+            })
             .count()
     };
     assert_eq!(load(&retried, true), load(&plain, true) + load(&plain, false));

@@ -6,11 +6,11 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use firedrill::condition::{Condition, Life};
-use firedrill::history::{Call, Outcome, Process, Reply};
 use firedrill::inventory::{Inventory, Node, NodeId};
 use firedrill::target::{Notice, Proof, Target, TargetError};
 use firedrill::workload::client::{Client, ClientError, Driver};
 use firedrill_core::wait::ReadyWait;
+use firedrill_record::history::{Call, Outcome, Process, Reply};
 use firedrill_workload::client::{Leadership, Replicas};
 use futures::future::BoxFuture;
 use tokio::sync::mpsc;

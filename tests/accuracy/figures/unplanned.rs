@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use firedrill::check::{self, CaseKind, Verdict};
 use firedrill::drill::Options;
-use firedrill::history::Record;
 use firedrill::runner::consent::Programs;
 use firedrill::runner::{Command, Controller, Overrides, Rejection};
+use firedrill_record::history::Record;
 use tokio::time::sleep;
 
 use super::scripted::{FailureMode, Script, System};

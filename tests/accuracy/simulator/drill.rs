@@ -6,17 +6,17 @@ use std::sync::Arc;
 
 use firedrill::check::{self, Budget, Judgement, RunCheck};
 use firedrill::drill::{self, Safety};
-use firedrill::history::action::ActionKind;
 use firedrill::runner::consent::Programs;
 use firedrill::runner::{self, Controller, Overrides, Prepared, assemble};
 use firedrill::target::Target;
 use firedrill::target::provider::RunPaths;
 use firedrill::workload::client::Driver;
+use firedrill_record::history::action::ActionKind;
 use tokio::time::{Instant, advance, sleep, sleep_until};
 
 use super::dice::Dice;
 use super::{Millis, duration};
-use firedrill::history::Record;
+use firedrill_record::history::Record;
 
 /// Something that happens to the drill, and is not in its scenario.
 #[derive(Debug, Clone, Copy)]

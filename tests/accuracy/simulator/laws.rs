@@ -6,7 +6,7 @@ use firedrill_judge::key_figures::{recoveries, recovery_rule};
 use super::drill::{self, Drill};
 use super::truth::{Figure, Truth};
 use super::{Simulation, defects};
-use firedrill::history::Record;
+use firedrill_record::history::Record;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Law {

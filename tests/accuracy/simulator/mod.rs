@@ -17,7 +17,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use firedrill::check::RunCheck;
-use firedrill::history::{Record, Time};
+use firedrill_record::history::{Record, Time};
 
 use defects::Defect;
 use drill::Drill;

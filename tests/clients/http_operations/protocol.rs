@@ -5,8 +5,8 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 use std::sync::Mutex;
 
-use firedrill::history::run::find_history;
-use firedrill::history::{Call, Outcome, Stage, file};
+use firedrill_record::history::run::find_history;
+use firedrill_record::history::{Call, Outcome, Stage, file};
 use firedrill_testkit::Home;
 use firedrill_testkit::mock::{MockServer, Response};
 

@@ -3,13 +3,13 @@
 mod long;
 mod servers;
 
-use firedrill::history::{Call, Outcome, Reply, Step};
 use firedrill::secret::Secret;
 use firedrill::workload::Model;
 use firedrill::workload::client::mysql::{Login, Mysql};
 use firedrill::workload::client::{Client, Driver};
 use firedrill::workload::client::{Leadership, Replicas};
 use firedrill_core::wait::ReadyWait;
+use firedrill_record::history::{Call, Outcome, Reply, Step};
 use servers::{Product, SECOND, Servers};
 
 const READ: Call = Call::Read { key: 0 };

@@ -6,9 +6,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::Duration;
 
-use firedrill::inventory::{AddressBook, NodeId};
+use firedrill::inventory::NodeId;
 use firedrill::workload::Model;
 use firedrill::workload::client::mysql::{Login, Mysql};
+use firedrill_core::address_book::AddressBook;
 use firedrill_testkit::ports;
 use firedrill_testkit::wait_up_to;
 use tempfile::TempDir;

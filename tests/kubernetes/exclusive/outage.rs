@@ -2,7 +2,7 @@
 //! container. Traffic recovers within the lease, and no operation is lost. The runner continues, reports what it
 //! could not measure, and leaves no changes.
 
-use firedrill::history::file;
+use firedrill_record::history::file;
 use firedrill_testkit::lab;
 use firedrill_testkit::lab::{Cluster, Members, cluster, ensure, items, text_at};
 use firedrill_testkit::parallel::map_parallel;

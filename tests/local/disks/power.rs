@@ -1,6 +1,6 @@
 //! `power-loss`.
 
-use firedrill::history::{Call, Record};
+use firedrill_record::history::{Call, Record};
 
 use super::*;
 
@@ -8,8 +8,9 @@ const CUT: &str = "{at: 4s, for: 1s, inject: {power-loss: {nodes: all}}}";
 const DISKS: &str = "fault 1 power-loss: disks";
 
 fn record(home: &Home) -> Record {
-    let history = firedrill::history::run::find_history(&home.runs().pop().unwrap()).unwrap();
-    firedrill::history::file::read(&history).unwrap()
+    let history =
+        firedrill_record::history::run::find_history(&home.runs().pop().unwrap()).unwrap();
+    firedrill_record::history::file::read(&history).unwrap()
 }
 
 #[test]

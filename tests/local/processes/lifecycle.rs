@@ -3,11 +3,11 @@
 use std::process::Stdio;
 use std::time::Duration;
 
-use firedrill::agent::process::{marked, reap};
 use firedrill::condition::{Condition, Life, Link};
-use firedrill::history::NodeEventKind;
 use firedrill::scenario::Template;
 use firedrill::target::{Notice, Target};
+use firedrill_host::process::{marked, reap};
+use firedrill_record::history::NodeEventKind;
 
 use super::node_program::{Connection, SOON, eventually, links, up, up_with};
 

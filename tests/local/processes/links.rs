@@ -6,8 +6,8 @@ use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use firedrill::condition::{Delivery, Link};
-use firedrill::quantity::{Bandwidth, Ratio, Span};
 use firedrill::target::local;
+use firedrill_text::quantity::{Bandwidth, Ratio, Span};
 
 use super::node_program::{self, SOON, links, up};
 

@@ -179,7 +179,7 @@ pub async fn up_with(count: usize, change: impl FnOnce(&mut Options)) -> Run {
 
 /// The value of an environment variable of a node.
 fn environment(run: &str, name: &str) -> String {
-    let pid = firedrill::agent::process::marked(run)[0].as_raw_nonzero();
+    let pid = firedrill_host::process::marked(run)[0].as_raw_nonzero();
     let text = std::fs::read_to_string(format!("/proc/{pid}/environ")).unwrap();
     let found = text.split('\0').find_map(|v| v.strip_prefix(name)?.strip_prefix('='));
     found.unwrap().to_string()
@@ -221,7 +221,7 @@ impl Run {
         proof.measured
     }
     pub fn marked(&self) -> usize {
-        firedrill::agent::process::marked(&self.options.run).len()
+        firedrill_host::process::marked(&self.options.run).len()
     }
 }
 

@@ -3,10 +3,10 @@
 use std::net::TcpListener;
 use std::time::Duration;
 
-use firedrill::agent::process::marked;
 use firedrill::scenario::Template;
 use firedrill::target::Target;
 use firedrill::target::local::{Local, Options};
+use firedrill_host::process::marked;
 
 use super::node_program::{SOON, eventually, options, up};
 

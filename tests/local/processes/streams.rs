@@ -4,12 +4,12 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use firedrill::agent::process::Roster;
 use firedrill::agent::proxy::{Front, Fronts, Switchboard};
 use firedrill::condition::{Link, Links, Peer, Port};
 use firedrill::inventory::NodeId;
-use firedrill::quantity::{Bandwidth, Span};
+use firedrill_host::process::Roster;
 use firedrill_testkit::ports;
+use firedrill_text::quantity::{Bandwidth, Span};
 use proptest::prelude::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};

@@ -1,7 +1,7 @@
 //! An application over HTTP. One of its nodes is restored from an old backup.
 
-use firedrill::history::Stage;
-use firedrill::history::run::find_history;
+use firedrill_record::history::Stage;
+use firedrill_record::history::run::find_history;
 use firedrill_testkit::Home;
 
 use super::{assert_case, run};
@@ -25,7 +25,7 @@ fn drill(model: &str, operations: &str, checks: &str) -> Home {
 
 mod long {
     use super::*;
-    use firedrill::history::Record;
+    use firedrill_record::history::Record;
 
     #[test]
     fn each_node_is_asked_for_lost_and_erased_data() {

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use firedrill::history::run::find_history;
-use firedrill::history::{Call, Record};
+use firedrill_record::history::run::find_history;
+use firedrill_record::history::{Call, Record};
 use firedrill_testkit::with_faults;
 use rustix::process::Signal;
 

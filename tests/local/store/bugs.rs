@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use firedrill::history::{Call, Message, Outcome, Reply};
 use firedrill::store::protocol::Response;
+use firedrill_record::history::{Call, Message, Outcome, Reply};
 
 use super::cluster::{Cluster, persist, until};
 use super::durability::{NOTHING, insert, missing};

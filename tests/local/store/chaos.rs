@@ -5,9 +5,9 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use firedrill::history::{Call, Message, Outcome, Reply};
 use firedrill::store::Bug;
 use firedrill::workload::client::Client;
+use firedrill_record::history::{Call, Message, Outcome, Reply};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 

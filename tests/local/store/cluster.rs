@@ -6,11 +6,11 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-use firedrill::history::{Call, Outcome, Reply};
 use firedrill::inventory::NodeId;
 use firedrill::store::protocol::{Request, Response, Status};
 use firedrill::workload::client::store::StoreDriver;
 use firedrill::workload::client::{Client, Driver};
+use firedrill_record::history::{Call, Outcome, Reply};
 use firedrill_testkit::signals;
 use rustix::process::Signal;
 

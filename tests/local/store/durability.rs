@@ -4,8 +4,8 @@ use std::io::Write;
 use std::net::TcpStream;
 use std::time::Duration;
 
-use firedrill::history::{Call, Outcome, Reply};
 use firedrill::store::protocol::{Response, Status};
+use firedrill_record::history::{Call, Outcome, Reply};
 
 use super::cluster::{Cluster, until};
 

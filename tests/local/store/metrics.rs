@@ -4,7 +4,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::process::{Command, Stdio};
 
-use firedrill::history::Call;
+use firedrill_record::history::Call;
 
 use super::cluster::{Cluster, persist, until};
 

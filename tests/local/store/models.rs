@@ -1,9 +1,9 @@
 //! Tests every model through the client, and repeated requests.
 
-use firedrill::history::{Call, Message, Outcome, Reply, Step};
 use firedrill::inventory::NodeId;
 use firedrill::store::protocol::Response;
 use firedrill::workload::client::Driver;
+use firedrill_record::history::{Call, Message, Outcome, Reply, Step};
 
 use super::cluster::{Cluster, until};
 use firedrill::workload::client::{Leadership, Replicas};

@@ -8,16 +8,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use firedrill::history::file::Invocation;
-use firedrill::history::{Outcome, Time};
-use firedrill::inventory::{AddressBook, NodeId};
-use firedrill::quantity::{Rate, Ratio};
+use firedrill::inventory::NodeId;
 use firedrill::workload::client::Driver;
 use firedrill::workload::client::store::StoreDriver;
 use firedrill::workload::generate::Mix;
 use firedrill::workload::{Clock, Model, Sink, engine};
+use firedrill_core::address_book::AddressBook;
 use firedrill_core::wait::ReadyWait;
+use firedrill_record::history::file::Invocation;
+use firedrill_record::history::{Outcome, Time};
 use firedrill_testkit::ports;
+use firedrill_text::quantity::{Rate, Ratio};
 
 const NODES: usize = 3;
 /// About ten times the duration of an operation without the delay.

@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::process::{Command, Stdio};
 
-use firedrill::history::{Call, Outcome, Reply};
+use firedrill_record::history::{Call, Outcome, Reply};
 
 use super::cluster::Cluster;
 use super::durability::{NOTHING, insert, missing};

@@ -116,8 +116,8 @@ impl Interceptor {
 
     /// Records this error if it is a lack of files.
     pub fn note_if_exhausted(&self, error: &std::io::Error) {
-        if crate::open_files::is_exhausted(error) {
-            crate::open_files::note_shortage();
+        if firedrill_host::open_files::is_exhausted(error) {
+            firedrill_host::open_files::note_shortage();
             self.note_error(ProxyError::NoFiles);
         }
     }

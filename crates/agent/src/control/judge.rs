@@ -10,7 +10,7 @@ use crate::network::probe::Datagram;
 use crate::network::protocol::Connect;
 pub use firedrill_core::condition::measurement::{Measurement, confirmed, refuted};
 use firedrill_core::condition::{Delivery, Link};
-use firedrill_record::quantity::Bandwidth;
+use firedrill_text::quantity::Bandwidth;
 
 /// Number of datagrams to test whether a link passes traffic.
 const DATAGRAMS: u32 = 3;
@@ -237,7 +237,7 @@ pub fn ms(time: Duration) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use firedrill_record::quantity::{Ratio, Span};
+    use firedrill_text::quantity::{Ratio, Span};
 
     fn millis(ms: u64) -> Duration {
         Duration::from_millis(ms)

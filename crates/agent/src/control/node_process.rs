@@ -7,7 +7,7 @@ use super::judge::{Measurement, confirmed, refuted};
 use crate::error::ControlError;
 use crate::node_process::FIRST_PID;
 use crate::node_process::protocol::{Done, Hello, OomKill, Order};
-use firedrill_record::quantity::Bytes;
+use firedrill_text::quantity::Bytes;
 
 /// Timeout for a load to start: its memory must be allocated.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(70);

@@ -13,7 +13,7 @@ use crate::error::ControlError;
 use crate::node_process::protocol::{Clocks, Done, Measured, Order, Room};
 use crate::node_process::{Limits, files_of};
 use firedrill_core::condition::{ClockSkew, Condition, Disk, Replaced, Resources, Stall};
-use firedrill_record::quantity::Bytes;
+use firedrill_text::quantity::Bytes;
 
 /// Faults that an agent injects among a node's processes.
 #[derive(Debug, Default, Clone, PartialEq)]

@@ -88,7 +88,7 @@ pub(super) fn sent(links: &Links) -> BTreeMap<&Peer, Link> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use firedrill_record::quantity::{Bandwidth, Span};
+    use firedrill_text::quantity::{Bandwidth, Span};
 
     fn jitters(links: &[(&str, Peer, u64)]) -> Condition {
         let mut all = Links::default();
@@ -121,7 +121,7 @@ mod tests {
             random: false,
         };
         let reject = Link { delivery: firedrill_core::condition::Delivery::Reject, ..Link::CUT };
-        let loss = Link { loss: firedrill_record::quantity::Ratio::ALL, ..Link::default() };
+        let loss = Link { loss: firedrill_text::quantity::Ratio::ALL, ..Link::default() };
         for (link, option) in [(Link::CUT, None), (reject, Some("REJECT")), (loss, Some("NUMGEN"))]
         {
             let links = Links { to: [(Peer::Clients, link)].into(), ..Links::default() };

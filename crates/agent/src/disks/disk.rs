@@ -15,7 +15,7 @@ use super::mounts;
 use super::protocol::Folder;
 use super::syncs::{self, Gate};
 use crate::error::DriveError;
-use crate::tree;
+use firedrill_host::tree;
 
 /// A file that exists only while the node is stopped.
 const CANARY: &str = ".firedrill-canary";

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{Mode, OFlags, ResolveFlags, openat2};
 
-use crate::tree;
+use firedrill_host::tree;
 
 /// How many bytes are read at once.
 const CHUNK: u64 = 1 << 16;

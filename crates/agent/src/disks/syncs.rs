@@ -176,7 +176,7 @@ impl Session {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use firedrill_record::quantity::Span;
+    use firedrill_text::quantity::Span;
 
     #[test]
     fn gate_delays_fails_and_blocks_syncs() {

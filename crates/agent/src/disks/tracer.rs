@@ -30,7 +30,7 @@ use super::protocol::{Hold, Processes};
 use super::usage::{created_at, device_of, is_regular};
 use crate::error::DriveError;
 use crate::plaintext::log_files::flags_of;
-use crate::process::{Member, Roster, pids, stat, thread_states};
+use firedrill_host::process::{Member, Roster, pids, stat, thread_states};
 use firedrill_record::inventory::NodeId;
 
 /// How long to wait for threads that are in the kernel. They cannot return to their program.

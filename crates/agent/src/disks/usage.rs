@@ -15,7 +15,7 @@ use super::files::Root;
 use crate::error::DriveError;
 use crate::plaintext::log_files::{is_log, is_open_for_writing};
 use crate::plaintext::{Marks, Scan};
-use crate::process::Member;
+use firedrill_host::process::Member;
 use firedrill_record::history::disks::DiskFact;
 
 /// How many files a result lists.

@@ -5,7 +5,6 @@
 
 #[cfg(feature = "agents")]
 mod clock;
-mod command;
 #[cfg(feature = "agents")]
 mod control;
 #[cfg(feature = "agents")]
@@ -14,15 +13,10 @@ mod disks;
 mod network;
 #[cfg(feature = "agents")]
 mod node_process;
-mod tree;
 
 use std::io;
 use std::net::SocketAddr;
-use std::path::PathBuf;
-use std::time::Duration;
 
-pub use command::CommandError;
-pub use tree::TreeError;
 #[cfg(feature = "agents")]
 pub use {
     clock::{ClockError, VdsoError},
@@ -37,27 +31,9 @@ pub(crate) use {
     node_process::{DiskError, OrderError, ReadRateError, StressError, TraceError},
 };
 
-/// An operation on a node that failed.
+/// Why an agent or a proxy cannot start.
 #[derive(Debug, thiserror::Error)]
 pub enum AgentError {
-    /// A process could not be started.
-    #[error("cannot start `{command}`: {cause}")]
-    Launch {
-        /// The program, as in the scenario.
-        command: String,
-        /// Why it did not start.
-        cause: LaunchError,
-    },
-    /// Processes did not react to a signal.
-    #[error("{state} after {after:?}: processes {}", comma_separated(pids))]
-    Signal {
-        /// The state in which they remain.
-        state: StuckState,
-        /// Time waited.
-        after: Duration,
-        /// The process IDs.
-        pids: Vec<i32>,
-    },
     /// The proxy could not listen on an address.
     #[error("cannot listen on {address}: {cause}")]
     Listen {
@@ -74,24 +50,6 @@ pub enum AgentError {
         /// The error from the system.
         cause: io::Error,
     },
-}
-
-fn comma_separated(pids: &[i32]) -> String {
-    pids.iter().map(i32::to_string).collect::<Vec<_>>().join(", ")
-}
-
-/// The state of a process that did not react to a signal.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum StuckState {
-    /// It did not end.
-    #[error("still alive")]
-    Alive,
-    /// It did not stop.
-    #[error("not stopped")]
-    Running,
-    /// It did not resume.
-    #[error("still stopped")]
-    Stopped,
 }
 
 /// What an agent needs from the kernel when it starts.
@@ -145,54 +103,4 @@ pub(crate) enum RequestError {
     Invalid(serde_json::Error),
     #[error("the line is longer than {0} bytes")]
     TooLong(usize),
-}
-
-/// Why a node's process or a user's command did not start.
-#[derive(Debug, thiserror::Error)]
-pub enum LaunchError {
-    /// The argument list is empty.
-    #[error("the command is empty")]
-    EmptyCommand,
-    /// The program's name is empty.
-    #[error("the command is empty; name a program")]
-    EmptyProgram,
-    /// The program is a path, and no file is there.
-    #[error(
-        "the file does not exist; paths are relative to the folder in which firedrill was started"
-    )]
-    NoSuchFile,
-    /// The program is a name, and no folder of `PATH` has it.
-    #[error("the program is not in PATH; install it, or give its full path")]
-    NotInPath,
-    /// The log file could not be opened.
-    #[error("its log {}: {cause}", path.display())]
-    OpenLog {
-        /// The log file.
-        path: PathBuf,
-        /// The error from the system.
-        cause: io::Error,
-    },
-    /// The log's file descriptor could not be duplicated for standard error.
-    #[error("its log: {0}")]
-    DuplicateLog(io::Error),
-    /// The guard could not be started.
-    #[error("its guard {}: {cause}", path.display())]
-    Guard {
-        /// The guard's executable.
-        path: PathBuf,
-        /// The error from the system.
-        cause: io::Error,
-    },
-    /// The thread that reaps the process could not be started.
-    #[error("cannot start the thread that waits for it: {0}")]
-    WaitThread(io::Error),
-    /// The spawner's thread no longer runs.
-    #[error("the thread that starts processes has ended")]
-    SpawnerEnded,
-    /// The task that runs a command panicked or was cancelled.
-    #[error("{0}")]
-    Task(tokio::task::JoinError),
-    /// A system call failed.
-    #[error("{0}")]
-    System(io::Error),
 }

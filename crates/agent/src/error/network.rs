@@ -7,7 +7,7 @@ use std::sync::Arc;
 use domain::base::name::FromStrError;
 
 use super::AgentError;
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// Why an order to the network agent failed.
 #[derive(Debug, thiserror::Error)]

@@ -6,7 +6,7 @@ use std::process::ExitStatus;
 use std::time::Duration;
 
 use super::SkewError;
-use firedrill_record::quantity::{Bytes, Throughput};
+use firedrill_text::quantity::{Bytes, Throughput};
 
 /// Why an order failed.
 #[derive(Debug, thiserror::Error)]

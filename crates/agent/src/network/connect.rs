@@ -11,8 +11,8 @@ use tokio::time::{sleep, timeout};
 
 use super::netfilter::traffic::PROBE_MARK;
 use super::protocol::Connect;
-use crate::mysql;
 use firedrill_core::runtime;
+use firedrill_host::mysql;
 
 /// Delay before the next `accept` after an error.
 const ERROR_BACKOFF: Duration = Duration::from_millis(100);

@@ -8,7 +8,7 @@ use super::dns;
 use super::netfilter::Netfilter;
 use super::netfilter::traffic::{ACK, COUNTERS_MAX, Key, PSH, SYN};
 use super::protocol::{EPHEMERAL, NodeFlow, NodeTraffic, Transport};
-use crate::sockets;
+use firedrill_host::sockets;
 use firedrill_record::history::traffic::{Quiet, Volume};
 
 /// Limits the size of a reading. The users of a node that listens on a high port look like servers.

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use crate::error::CgroupError;
 use firedrill_core::condition::{Limit, Resources};
-use firedrill_record::quantity::{Bytes, Cpus, Throughput};
+use firedrill_text::quantity::{Bytes, Cpus, Throughput};
 
 /// Limits of a control group: file names and contents.
 pub type Limits = BTreeMap<String, String>;

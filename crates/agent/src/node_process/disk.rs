@@ -17,7 +17,7 @@ use rustix::io::Errno;
 use super::protocol::Room;
 use crate::error::{DiskError, OrderError};
 use firedrill_core::condition::Disk;
-use firedrill_record::quantity::Bytes;
+use firedrill_text::quantity::Bytes;
 
 /// Block size in bytes if the file system does not report one.
 const BLOCK: u64 = 4096;

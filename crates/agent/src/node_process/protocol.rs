@@ -11,7 +11,7 @@ use super::cgroup::Limits;
 use super::read_rate::Reads;
 pub use crate::disks::protocol::TracedCalls;
 use firedrill_core::condition::{ClockSkew, Disk, Resources, Stall};
-use firedrill_record::quantity::Bytes;
+use firedrill_text::quantity::Bytes;
 
 /// The agent's first line.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

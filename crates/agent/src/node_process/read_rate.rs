@@ -21,7 +21,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::cgroup::Cgroup;
 use crate::error::ReadRateError;
-use firedrill_record::quantity::{Bytes, Throughput};
+use firedrill_text::quantity::{Bytes, Throughput};
 
 /// Duration of the read at the exact limit.
 const SAMPLE: Duration = Duration::from_millis(500);

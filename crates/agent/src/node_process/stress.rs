@@ -15,7 +15,7 @@ use tokio::time::{sleep, timeout};
 use super::cgroup::Cgroup;
 use crate::error::StressError;
 use firedrill_core::condition::Resources;
-use firedrill_record::quantity::Ratio;
+use firedrill_text::quantity::Ratio;
 
 /// Timeout for the stress process to allocate its memory.
 const ALLOCATION_TIMEOUT: Duration = Duration::from_secs(60);

@@ -180,7 +180,7 @@ mod tests {
             std::thread::sleep(POLL_INTERVAL);
         }
         let process = rustix::process::Pid::from_raw(pid).unwrap();
-        assert_eq!(crate::process::thread_states(process).unwrap().len(), 1);
+        assert_eq!(firedrill_host::process::thread_states(process).unwrap().len(), 1);
         let stopped = StoppedProcesses::stop(move |process| process == pid).unwrap();
         assert_eq!(stopped.measure(), Standstill { threads: 1, stopped: 1 });
         drop(stopped);

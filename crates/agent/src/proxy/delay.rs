@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use firedrill_core::condition::{Delivery, Link};
-use firedrill_record::quantity::Bandwidth;
+use firedrill_text::quantity::Bandwidth;
 
 /// Maximum number of buffered bytes per direction.
 const BYTES_MAX: usize = 1 << 20;
@@ -195,7 +195,7 @@ impl Bucket {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use firedrill_record::quantity::Span;
+    use firedrill_text::quantity::Span;
 
     fn delayed(ms: u64) -> Link {
         Link { latency: Span::millis(ms), ..Link::default() }

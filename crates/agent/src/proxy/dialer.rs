@@ -11,9 +11,9 @@ use std::sync::Arc;
 use tokio::sync::Mutex;
 
 use super::socket::Lookup;
-use crate::process::{Member, Roster};
-use crate::sockets::held_by;
 use firedrill_core::condition::Peer;
+use firedrill_host::process::{Member, Roster};
+use firedrill_host::sockets::held_by;
 use firedrill_record::inventory::NodeId;
 
 /// Identifies the clients of connections, one at a time, so that one reading of a process serves a whole burst.

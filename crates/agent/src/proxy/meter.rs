@@ -11,7 +11,7 @@ use rustix::io::Errno;
 use rustix::net::{AddressFamily, SocketFlags, SocketType, connect, socket_with};
 use tokio::net::TcpStream;
 
-use crate::open_files::with_reserve;
+use firedrill_host::open_files::with_reserve;
 use firedrill_record::history::traffic::{Route, Volume};
 
 /// The traffic of a route since it was last taken.

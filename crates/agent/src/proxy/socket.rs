@@ -103,7 +103,7 @@ fn read_answer(answer: &[u8], local: SocketAddr, remote: SocketAddr) -> Option<u
 fn search_table(local: SocketAddr, remote: SocketAddr) -> Option<u64> {
     let (IpAddr::V4(from), IpAddr::V4(to)) = (local.ip(), remote.ip()) else { return None };
     ["/proc/self/net/tcp", "/proc/self/net/tcp6"].iter().find_map(|table| {
-        let text = crate::open_files::with_reserve(|| fs::read_to_string(table)).ok()?;
+        let text = firedrill_host::open_files::with_reserve(|| fs::read_to_string(table)).ok()?;
         let is_ipv6 = table.ends_with('6');
         find(
             &text,
@@ -163,7 +163,8 @@ mod tests {
             let remote = at(dial.port());
             let found = search_table(local, remote).unwrap();
             assert!(
-                crate::sockets::held_by(std::process::id().cast_signed()).any(|held| held == found),
+                firedrill_host::sockets::held_by(std::process::id().cast_signed())
+                    .any(|held| held == found),
                 "{bind}"
             );
             assert_eq!(Lookup::new().inode(local, remote), Some(found), "{bind}");

@@ -12,8 +12,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::meter::Meter;
-use crate::process::{Member, Roster};
-use crate::sockets::{self, Socket};
+use firedrill_host::process::{Member, Roster};
+use firedrill_host::sockets::{self, Socket};
 use firedrill_record::history::traffic::{Party, Quiet, Reading, Route, Volume};
 use firedrill_record::inventory::NodeId;
 

@@ -169,7 +169,7 @@ fn effective(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use firedrill_record::quantity::Span;
+    use firedrill_text::quantity::Span;
 
     fn node(name: &str) -> Peer {
         Peer::Node(name.into())

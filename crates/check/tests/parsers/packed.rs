@@ -40,6 +40,20 @@ fn read_bytes(reader: Reader, path: &Path, text: &[u8]) -> ReadResult {
 }
 
 #[test]
+fn format_is_detected_in_compressed_files() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("history");
+    let line = br#"{"c":4,"k":2,"f":"r","v":null,"t0":1,"t1":2,"s":"ok"}"#.to_vec();
+    let marked = [b"\xef\xbb\xbf", &line[..]].concat();
+    for text in [line, marked] {
+        for bytes in PACKERS.iter().map(|packer| packer(&text)).chain([text.clone()]) {
+            std::fs::write(&path, bytes).unwrap();
+            assert_eq!(foreign::read(&path, None).unwrap().operations.len(), 1);
+        }
+    }
+}
+
+#[test]
 fn truncated_compressed_history_is_rejected() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("history");

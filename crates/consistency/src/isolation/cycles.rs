@@ -16,7 +16,7 @@ use std::collections::{BinaryHeap, VecDeque};
 use super::anomaly::{Anomalies, Anomaly};
 use super::graph::{Arc, Graph, Label, Labels, NO_TXN};
 use crate::Budget;
-use firedrill_record::history::transactions::Transactions;
+use crate::foreign::transactions::Transactions;
 use simplify::simplify;
 
 /// One edge of a cycle, with the transaction where it starts.

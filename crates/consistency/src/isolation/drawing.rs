@@ -5,7 +5,7 @@ use super::proof::{Evidence, Proof, Step};
 use super::text;
 use crate::explanation::Explanation;
 use crate::explanation::cycle::{self, Edge};
-use firedrill_record::history::transactions::{Action, Transactions};
+use crate::foreign::transactions::{Action, Transactions};
 
 /// The maximum length of a cycle in a drawing.
 const CYCLE_LEN_MAX: usize = 24;

@@ -5,8 +5,8 @@ use super::long_fork;
 use super::numbers::number;
 use super::writes::Writes;
 use super::{IsolationRequirement, Options, Report, Verdict, VerdictReason, Workload, check, text};
+use crate::foreign::transactions::{Action, Outcome, Transactions};
 use crate::{Code, Finding};
-use firedrill_record::history::transactions::{Action, Outcome, Transactions};
 
 /// Checks a history against the requirement.
 pub fn finding(history: &Transactions, requirement: &IsolationRequirement) -> Finding {

@@ -9,7 +9,7 @@
 use super::graph::{Edges, Label};
 use super::proof::Dependency;
 use super::writes::{NONE, Writes};
-use firedrill_record::history::transactions::{Action, Outcome, Transaction, Transactions};
+use crate::foreign::transactions::{Action, Outcome, Transaction, Transactions};
 
 /// The known version orders of all lists.
 #[derive(Debug)]

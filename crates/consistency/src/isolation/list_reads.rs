@@ -8,7 +8,7 @@ use super::facts::Facts;
 use super::list_append::{Lists, committed};
 use super::proof::Fact;
 use super::writes::NONE;
-use firedrill_record::history::transactions::{Action, Outcome, Transaction, Transactions};
+use crate::foreign::transactions::{Action, Outcome, Transaction, Transactions};
 
 impl Lists<'_> {
     /// Adds the anomalies of single reads, and lost updates.

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 
 use super::numbers::{Reader, Readers, WrittenAgain, number};
 use super::text;
+use crate::foreign::transactions::{Action, Outcome, Transactions};
 use crate::{Code, Finding};
-use firedrill_record::history::transactions::{Action, Outcome, Transactions};
 
 /// Checks a history for long forks.
 pub fn finding(history: &Transactions) -> Finding {

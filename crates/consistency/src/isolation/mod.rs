@@ -66,8 +66,8 @@ use rw_register::Registers;
 use rw_register::Versions;
 use writes::Writes;
 
+use crate::foreign::transactions::{Action, Transactions};
 use crate::{Budget, Code};
-use firedrill_record::history::transactions::{Action, Transactions};
 
 /// The operations of the transactions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,6 +1,6 @@
 //! Transactions in findings: their numbers, and the readers that a long fork consists of.
 
-use firedrill_record::history::transactions::Transactions;
+use crate::foreign::transactions::Transactions;
 
 /// A transaction, and whether it saw each key of the group as written.
 pub type Reader = (u32, Vec<bool>);

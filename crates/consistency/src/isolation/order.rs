@@ -6,7 +6,7 @@
 
 use super::graph::{Edges, Label};
 use super::writes::NONE;
-use firedrill_record::history::transactions::{Outcome, Transactions};
+use crate::foreign::transactions::{Outcome, Transactions};
 
 /// Adds process order. A transaction of unknown outcome may take effect later, so none depends on it.
 pub fn processes(history: &Transactions, edges: &mut Edges) {

@@ -13,7 +13,7 @@ use super::facts::Facts;
 use super::graph::{Edges, Label};
 use super::proof::{Dependency, Fact, Version};
 use super::writes::{NONE, Writes};
-use firedrill_record::history::transactions::{Action, Outcome, Transactions};
+use crate::foreign::transactions::{Action, Outcome, Transactions};
 pub use versions::Assumptions;
 pub(super) use versions::Versions;
 

@@ -4,8 +4,8 @@ use super::numbers::{Reader, Readers, WrittenAgain};
 use super::proof::{Dependency, Evidence, Fact, Order, Proof, Step, VerdictReason, Version};
 use super::{Anomaly, IsolationRequirement, Level, Model, Models, Report, Verdict, Workload};
 use crate::describe;
+use crate::foreign::transactions::Transactions;
 use firedrill_record::history::Time;
-use firedrill_record::history::transactions::Transactions;
 
 /// The maximum number of anomalies described as evidence.
 pub const EXAMPLES_MAX: usize = 4;

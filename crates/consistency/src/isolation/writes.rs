@@ -1,7 +1,7 @@
 //! Finds the transaction that wrote a value. Uses a sorted list instead of a hash table, so that no history can cause
 //! hash collisions.
 
-use firedrill_record::history::transactions::{Action, Outcome, Transactions};
+use crate::foreign::transactions::{Action, Outcome, Transactions};
 
 /// Marks a missing index.
 pub const NONE: u32 = u32::MAX;

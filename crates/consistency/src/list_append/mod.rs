@@ -7,7 +7,7 @@ mod text;
 use super::isolation::{self, Evidence, Model, Options, Report, Workload};
 use super::operations::{client_operations, latest_effect, may_take_effect, reply};
 use super::{Budget, Check, Code, Finding, describe};
-use firedrill_record::history::transactions::{self, Action, Name, Transaction, Transactions};
+use crate::foreign::transactions::{self, Action, Name, Transaction, Transactions};
 use firedrill_record::history::{Call, Key, Operation, Record, Reply, Step};
 
 /// Checks the transactions of a drill.

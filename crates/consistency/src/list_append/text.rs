@@ -2,8 +2,8 @@
 
 use super::{DrillTransactions, Evidence, Report};
 use crate::describe;
+use crate::foreign::transactions::Transactions;
 use firedrill_record::history::FaultSpan;
-use firedrill_record::history::transactions::Transactions;
 
 pub const NO_TRANSACTION: &str = "there was no transaction";
 

@@ -2,7 +2,7 @@
 
 use thiserror::Error;
 
-use firedrill_record::history::foreign::LineError;
+use crate::foreign::LineError;
 
 /// Why a history of logs cannot be read.
 #[derive(Debug, Error)]

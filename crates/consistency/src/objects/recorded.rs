@@ -10,7 +10,7 @@ use super::models::*;
 use super::monitor::{log, store};
 use super::{Answer, Budget, Object, Op, proof, search};
 use crate::explanation::{self, Explanation, timeline};
-use firedrill_record::history::foreign::names::name_of;
+use crate::foreign::names::name_of;
 
 /// The operations on an object, by its kind.
 #[derive(Debug, Clone)]

@@ -7,7 +7,7 @@ use super::Op;
 use super::error::RegularError;
 use super::models::{CounterCall, SetCall};
 use super::recorded::{Failed, History, Recorded};
-use firedrill_record::history::foreign::Foreign;
+use crate::foreign::Foreign;
 use firedrill_record::history::{Call, Key, Operation, Outcome, Process, Reply, Time};
 
 /// The operations of all objects.

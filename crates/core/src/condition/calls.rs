@@ -9,7 +9,7 @@ use super::Port;
 use super::decryption::Decryption;
 use firedrill_record::history::calls::IdempotencyKey;
 use firedrill_record::inventory::NodeId;
-use firedrill_record::quantity::{Ratio, Span};
+use firedrill_text::quantity::{Ratio, Span};
 
 /// The rules for a node's calls. The default is none.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

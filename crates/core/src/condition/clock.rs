@@ -13,7 +13,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use firedrill_record::quantity::{ParseError, duration_pattern, parse_duration};
+use firedrill_text::quantity::{ParseError, duration_pattern, parse_duration};
 
 /// An offset that is added to the wall clock of processes, with nanosecond resolution. At most ten years (of 365
 /// days) in either direction. The default is zero. Monotonic clocks are not affected.

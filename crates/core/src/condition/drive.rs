@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::is_false;
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// Faults of a node's drive. The default is none.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]

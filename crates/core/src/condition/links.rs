@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize, Serializer};
 use super::gateway::Gateway;
 use super::resources::smaller;
 use firedrill_record::inventory::NodeId;
-use firedrill_record::quantity::{Bandwidth, Ratio, Span};
+use firedrill_text::quantity::{Bandwidth, Ratio, Span};
 
 /// The faults of a node's connections to each gateway: those of the packets to it, and those of the packets from it.
 pub type GatewayLinks = BTreeMap<Gateway, [Link; 2]>;

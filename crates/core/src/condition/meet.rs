@@ -121,7 +121,7 @@ fn toward<T: Meet>(links: &BTreeMap<Peer, T>, nodes: &[&NodeId], peer: &Peer) ->
 #[cfg(test)]
 mod tests {
     use super::*;
-    use firedrill_record::quantity::Span;
+    use firedrill_text::quantity::Span;
 
     fn links(toward: &[(&str, Link)]) -> Links {
         let mut links = Links::default();

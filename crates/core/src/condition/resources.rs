@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use firedrill_record::quantity::{Bytes, Cpus, Ratio, Throughput};
+use firedrill_text::quantity::{Bytes, Cpus, Ratio, Throughput};
 
 /// Load that competes with a node, and limits of the node. The default has neither load nor limits.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

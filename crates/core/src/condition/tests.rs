@@ -8,7 +8,7 @@ use proptest::test_runner::{Config, TestRunner};
 
 use super::*;
 use firedrill_record::inventory::NodeId;
-use firedrill_record::quantity::{Bandwidth, Bytes, Cpus, Ratio, Span, Throughput};
+use firedrill_text::quantity::{Bandwidth, Bytes, Cpus, Ratio, Span, Throughput};
 
 fn link() -> impl Strategy<Value = Link> {
     let delivery = prop_oneof![

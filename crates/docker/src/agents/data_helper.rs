@@ -13,7 +13,7 @@ use crate::api::engine::special_profile;
 use crate::error::Error;
 use firedrill_agent::folders::{Examined, refuse_mount};
 use firedrill_agent::plaintext::Marks;
-use firedrill_agent::tree;
+use firedrill_host::tree;
 use firedrill_platform::provider::{backups_in, copies_in};
 
 /// Searches or empties volumes and folders in a helper container. `mounts` are their names and sources.

@@ -16,8 +16,8 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
-use firedrill_agent::sockets;
 use firedrill_core::runtime;
+use firedrill_host::sockets;
 
 const BACKLOG: i32 = 4096;
 /// The program `ret #0` of socket(7).

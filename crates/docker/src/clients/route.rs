@@ -25,9 +25,9 @@ use crate::clients::ports::Ports;
 use crate::discovery::discover::ContainerState;
 use crate::error::{Error, NodeError};
 use firedrill_agent::control::Agent;
-use firedrill_agent::mysql;
 use firedrill_agent::network::connect::connect;
 use firedrill_agent::network::protocol::{Connect, Done, Order};
+use firedrill_host::mysql;
 
 /// Timeout of a connection to a container's own address.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);

@@ -31,7 +31,7 @@ use crate::compose::isolate::{Isolated, isolate};
 use crate::compose::output::as_text;
 use crate::compose::progress::Progress;
 use crate::error::{BoxError, Error, ProjectError};
-use firedrill_agent::process;
+use firedrill_host::process;
 
 /// A Compose project that the drill creates.
 #[derive(Debug, Clone)]

@@ -37,12 +37,13 @@ use crate::nodes::ready;
 use crate::nodes::running::RunningTarget;
 use crate::nodes::storage::Volumes;
 use crate::{Compose, Error, Options, Selector, revert};
-use firedrill_agent::command::Output;
 use firedrill_agent::control::{Agent, ProcessFaults, missing_feature, uses_netem};
 use firedrill_agent::disks::protocol::TracedCalls;
 use firedrill_agent::network::protocol::Shaping;
 use firedrill_agent::node_process::spares_buffered_writes;
+use firedrill_core::address_book::AddressBook;
 use firedrill_core::condition::{Condition, Life, Peer};
+use firedrill_host::command::Output;
 use firedrill_platform::ZoneLoss;
 use firedrill_platform::agents::Agents;
 use firedrill_platform::handle::Handle;
@@ -53,7 +54,7 @@ use firedrill_record::history::mildness::Mildness;
 use firedrill_record::history::scaling::GroupSize;
 use firedrill_record::history::spared::Spared;
 use firedrill_record::history::traffic::Reading;
-use firedrill_record::inventory::{AddressBook, Inventory, NodeId};
+use firedrill_record::inventory::{Inventory, NodeId};
 
 /// The Docker target.
 #[derive(Debug)]

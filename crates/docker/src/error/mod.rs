@@ -18,9 +18,9 @@ pub use image::{ImageError, LoaderError};
 pub(crate) use node::{ExternalChange, NodeError, NotReady};
 pub use registry::{CredentialsError, MissingCredentials, PushStep, RegistryError};
 
-use firedrill_agent::LaunchError;
 use firedrill_agent::control::ControlError;
 use firedrill_core::image_reference::ReferenceError;
+use firedrill_host::LaunchError;
 use firedrill_platform::{Refused, TargetError, api};
 
 /// An error of another crate, whose message is passed on.

@@ -15,7 +15,7 @@ use crate::nodes::member::{Context, Member, NodeState, POLL_INTERVAL};
 use firedrill_agent::control::judge::{Measurement, confirmed, refuted};
 use firedrill_agent::node_process::protocol::OomKill;
 use firedrill_platform::TargetError;
-use firedrill_record::quantity::Bytes;
+use firedrill_text::quantity::Bytes;
 
 /// How long the engine may take to report an OOM kill after the end of the container.
 const OOM_EVENT_TIMEOUT: Duration = Duration::from_secs(2);

@@ -9,7 +9,7 @@ use futures::{FutureExt, TryStreamExt};
 use tokio::time::{sleep, timeout};
 
 use crate::error::NodeError;
-use firedrill_agent::command::{Output, TAIL_BYTES, quote};
+use firedrill_host::command::{Output, TAIL_BYTES, quote};
 use firedrill_platform::{NodeCommand, feed_input};
 
 /// Fails unless the command exits with 0 in time. The engine cannot end it, so it may outlast its limit.

@@ -27,9 +27,10 @@ use crate::nodes::crash_loop;
 use crate::nodes::member::{Context, Member, NodeState};
 use firedrill_agent::control::Wiring;
 use firedrill_agent::network::protocol::{Done, Order};
+use firedrill_core::address_book::{AddressBook, Location};
 use firedrill_core::condition::{Condition, Life};
 use firedrill_platform::{self as target, TargetError};
-use firedrill_record::inventory::{AddressBook, Inventory, Location, Node, NodeId};
+use firedrill_record::inventory::{Inventory, Node, NodeId};
 
 /// Empty, because conditions contain port numbers here: a port name may mean a different number on each node.
 pub(crate) static PORT_NAMES: BTreeMap<String, u16> = BTreeMap::new();

@@ -14,11 +14,12 @@ use crate::discovery::discover::{self, ContainerState, DiscoveredNode, Zones};
 use crate::nodes::member::Member;
 use crate::nodes::ready::{PortState, accepted};
 use crate::nodes::running::RunningTarget;
-use firedrill_agent::mysql;
+use firedrill_core::address_book::Backend;
+use firedrill_host::mysql;
 use firedrill_platform::{Notice, TargetError};
 use firedrill_record::history::NodeEventKind;
 use firedrill_record::history::scaling::{ALL_NODES, GroupSize};
-use firedrill_record::inventory::{Backend, NodeId};
+use firedrill_record::inventory::NodeId;
 use firedrill_scenario::{ContainerGroup, Docker, Scenario};
 
 /// How often, and with which pause, a container that has ended is checked for its removal.

@@ -21,12 +21,12 @@ use crate::error::{Error, NodeError};
 use crate::nodes::member::{Context, Member};
 use crate::nodes::running::RunningTarget;
 use crate::{Options, Selector};
-use firedrill_agent::command::Output;
 use firedrill_agent::folders::Examined;
 use firedrill_agent::network::protocol::{Done, Order};
 use firedrill_agent::plaintext::{Marks, Scan};
-use firedrill_agent::tree;
 use firedrill_core::secret::files;
+use firedrill_host::command::Output;
+use firedrill_host::tree;
 use firedrill_platform::handle::Handle;
 use firedrill_platform::provider::backups_in;
 use firedrill_platform::{NodeCommand, Storage, TargetError};
@@ -214,7 +214,7 @@ impl Member {
         };
         let output = output[output.ceil_char_boundary(output.len().saturating_sub(2_000))..].into();
         Err(NodeError::CommandFailed {
-            command: firedrill_agent::command::quote(&command.argv),
+            command: firedrill_host::command::quote(&command.argv),
             code,
             output,
         })

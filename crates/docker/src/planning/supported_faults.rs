@@ -67,7 +67,7 @@ pub async fn shaping(engine: Option<&str>, binary: &Path) -> Result<Shaping, Err
 mod tests {
     use super::*;
     use firedrill_core::condition::Resources;
-    use firedrill_record::quantity::Bytes;
+    use firedrill_text::quantity::Bytes;
 
     #[test]
     fn held_memory_must_fit_the_memory_limit() {

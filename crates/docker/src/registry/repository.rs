@@ -17,7 +17,7 @@ use crate::image::{DOCKER_HUB, Reference};
 use firedrill_core::secret::Secret;
 use firedrill_http::client::{Access, body_up_to};
 use firedrill_http::proxy;
-use firedrill_record::shorten;
+use firedrill_text::shorten;
 
 /// Host of Docker Hub's API.
 const DOCKER_HUB_HOST: &str = "registry-1.docker.io";

@@ -6,8 +6,8 @@ use serde::Serialize;
 
 use crate::{Exploration, Outcome, Stage, Trial, Weakness};
 use firedrill_judge::key_figures::Metric;
-use firedrill_record::quantity::Span;
 use firedrill_report::{Status, plural};
+use firedrill_text::quantity::Span;
 
 /// How many inconclusive trials the summary names.
 const PROBLEMS_MAX: usize = 5;

@@ -2,8 +2,8 @@
 
 use super::sentences::{self, Entry};
 use crate::{Exploration, Outcome, Space, Trial};
-use firedrill_record::shell::shell_quote;
 use firedrill_report::{plain, plural, table, wrap};
+use firedrill_text::shell::shell_quote;
 
 /// What a search will try. `in_full`: with each single fault, and the reasons for leaving out others.
 pub fn preview(space: &Space, search: &Exploration, in_full: bool) -> String {

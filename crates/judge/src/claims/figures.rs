@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use firedrill_record::quantity::Ratio;
+use firedrill_text::quantity::Ratio;
 
 /// The condition that lists the kinds and lengths of a run's faults.
 pub(crate) const FAULTS: &str = "faults";

@@ -6,7 +6,7 @@ use crate::times::analysis::Analysis;
 use crate::times::intervals::Intervals;
 use crate::{Budget, Measurement};
 use firedrill_record::history::Record;
-use firedrill_record::quantity::Ratio;
+use firedrill_text::quantity::Ratio;
 
 /// What a check may look at.
 #[derive(Debug, Clone, Copy)]

@@ -56,7 +56,7 @@ use crate::{Code, MISSED_START, Measurement};
 use firedrill_record::history::deliveries::{Role, Subscriber, Subscriptions};
 use firedrill_record::history::deploys::DeployFact;
 use firedrill_record::history::{DelaySource, Record, Time};
-use firedrill_record::quantity::{Rate, Span};
+use firedrill_text::quantity::{Rate, Span};
 use publications::Publications;
 
 /// The name of the model that these checks judge.

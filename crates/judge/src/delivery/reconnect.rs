@@ -12,7 +12,7 @@ use crate::times::window::{Window, first_injection};
 use crate::{Code, Measurement, describe};
 use firedrill_record::history::Time;
 use firedrill_record::history::deliveries::{Role, SubscriberEvent};
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// Returns the highest number of attempts to connect within one second after `from`, and when that second began.
 fn peak(facts: &Facts, from: Time) -> (usize, Time) {

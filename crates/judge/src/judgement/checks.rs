@@ -17,7 +17,7 @@ use crate::regression::RegressionCheck;
 use crate::scope::Scope;
 use crate::spec::{self, When};
 use firedrill_record::history::WorkloadFacts;
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// A check of the recorded drill.
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]

@@ -7,8 +7,8 @@ use crate::{Budget, CaseKind, Code, Finding, Judgement, RunCheck, Spec, Verdict}
 use firedrill_record::history::{
     Call, DelaySource, NodeEvent, NodeEventKind, Outcome, Record, Time,
 };
-use firedrill_record::quantity::{Ratio, Span};
 use firedrill_testkit::records::{add, done, kill, ms, record, unknown, value, whole};
+use firedrill_text::quantity::{Ratio, Span};
 
 pub(crate) fn judge(record: &Record, checks: &[(Spec, Option<u32>)]) -> Judgement {
     let entry = |(spec, line): &(Spec, _)| RunCheck { line: *line, ..spec.clone().into() };
@@ -376,7 +376,7 @@ fn check_for_another_model_is_inconclusive() {
 
 #[test]
 fn empty_record_is_inconclusive_for_every_check() {
-    let all = firedrill_record::catalogue::entries::<Spec>();
+    let all = firedrill_text::catalogue::entries::<Spec>();
     // The later checks need more than a history, and have their own tests.
     for entry in all.into_iter().take_while(|entry| entry.name != "delivery") {
         let spec = match entry.name.as_str() {

@@ -16,7 +16,7 @@ use crate::times::outages::{Rule, gaps};
 use crate::{Analysis, Case, CaseKind, Code, RunCheck, Scope, Spec, Verdict, analyze};
 use firedrill_record::history::run::NodeChange;
 use firedrill_record::history::{FaultMark, Record, Time};
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// Latency counts from a scheduled start, and timers have a step of 1 ms.
 const LATENCY_RESOLUTION_MS: f64 = 0.5;

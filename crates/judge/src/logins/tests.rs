@@ -5,8 +5,8 @@ use crate::drill::doubts::decide;
 use crate::normal::BackToNormalCheck;
 use crate::{Analysis, Budget, Finding, RunCheck, Spec};
 use firedrill_record::history::Record;
-use firedrill_record::quantity::Span;
 use firedrill_testkit::records::{kill, ms, record, whole};
+use firedrill_text::quantity::Span;
 
 /// Each logout has its time, its age, and the longest life of any session, in seconds.
 fn run(logouts: &[[u32; 3]]) -> Record {

@@ -26,7 +26,7 @@ use firedrill_record::history::run::NodeState;
 use firedrill_record::history::runbook::Phase;
 use firedrill_record::history::{Change, FaultSpan, NodeEvent, NodeEventKind, Record, Time};
 use firedrill_record::inventory::NodeId;
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 pub(crate) use links::group_of_each_node;
 pub use links::{GroupLink, LinkState, NormalTraffic};

@@ -8,7 +8,7 @@ use crate::describe;
 use firedrill_record::history::FaultSpan;
 use firedrill_record::history::failing_node::FailingNode;
 use firedrill_record::inventory::NodeId;
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 pub const NO_HEAL: &str = "no fault was healed before the end of the load";
 

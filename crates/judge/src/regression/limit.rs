@@ -7,7 +7,7 @@ use super::statistics::median;
 use crate::Code;
 use crate::claims::claim::Claim;
 use crate::claims::figures::{Figure, Metric};
-use firedrill_record::quantity::Ratio;
+use firedrill_text::quantity::Ratio;
 
 /// Fewer runs show little of the noise.
 pub const ENOUGH_RUNS: usize = 5;

@@ -22,7 +22,7 @@ use crate::claims::claim::Evaluation;
 use crate::claims::figures::{Figure, KeyFigures, Metric};
 use crate::claims::requirement::Drill;
 use crate::{Code, Finding, Measurement};
-use firedrill_record::quantity::Ratio;
+use firedrill_text::quantity::Ratio;
 
 /// The version of the format of baselines.
 pub const FORMAT: u32 = 1;

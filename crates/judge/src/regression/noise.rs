@@ -3,7 +3,7 @@
 use super::limit::Limit;
 use super::{Baseline, DEFAULT_LATENCY, DEFAULT_RECOVERY};
 use crate::claims::figures::Metric;
-use firedrill_record::quantity::Ratio;
+use firedrill_text::quantity::Ratio;
 
 /// Later runs will vary more than the few of a baseline, so a fitting tolerance is this many times their spread.
 const HEADROOM: f64 = 1.5;

@@ -4,7 +4,7 @@ use super::{Comparison, ENOUGH_RUNS, Outcome};
 use crate::Code;
 use crate::claims::figures::KeyFigures;
 use crate::describe::count;
-use firedrill_record::shell::shell_quote;
+use firedrill_text::shell::shell_quote;
 
 pub(super) const NOT_COMPARABLE: &str =
     "the drill is inconclusive, so its figures are not compared";

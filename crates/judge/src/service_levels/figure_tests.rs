@@ -8,8 +8,8 @@ use rand_chacha::ChaCha8Rng;
 use crate::spec::{Availability, Recovery, Since, When};
 use crate::{Code, Finding, Spec, Verdict};
 use firedrill_record::history::{Call, Change, Outcome, Record, Stage, Time};
-use firedrill_record::quantity::{Rate, Ratio, Span};
 use firedrill_testkit::records::{cases, done, kill, ms, put, record, unknown, whole};
+use firedrill_text::quantity::{Rate, Ratio, Span};
 
 const INJECTED_AT: f64 = 4000.0;
 const OUTAGE: f64 = 1234.0;

@@ -3,8 +3,8 @@
 use crate::spec::Redundancy;
 use crate::{Code, Finding, Spec, Verdict};
 use firedrill_record::history::{MemberStatus, Membership, NodeEvent, NodeEventKind, Record};
-use firedrill_record::quantity::Span;
 use firedrill_testkit::records::{kill, ms, record, whole};
+use firedrill_text::quantity::Span;
 
 pub(crate) fn check(record: &Record) -> Finding {
     Spec::Redundancy(Redundancy { within: Span::secs(5), group: None }).check(record)

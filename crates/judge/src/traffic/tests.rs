@@ -8,8 +8,8 @@ use firedrill_record::history::run::{NodeChange, NodeState};
 use firedrill_record::history::traffic::TrafficObservation::{Background, Idle};
 use firedrill_record::history::traffic::{FaultedLink, Quiet, Reading, TrafficSample};
 use firedrill_record::history::{NodeEvent, NodeEventKind, Outcome, Record};
-use firedrill_record::quantity::{Ratio, Span};
 use firedrill_testkit::records::ms;
+use firedrill_text::quantity::{Ratio, Span};
 
 fn party(name: &str) -> Party {
     match name {

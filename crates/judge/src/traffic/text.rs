@@ -8,7 +8,7 @@ use crate::describe::{self, count};
 use firedrill_record::history::run::GroupRecord;
 use firedrill_record::history::traffic::{Party, Period, Route, Volume};
 use firedrill_record::history::{FaultSpan, Record};
-use firedrill_record::shorten;
+use firedrill_text::shorten;
 
 /// How many nodes or peers a sentence names.
 const NAMES_MAX: usize = 6;

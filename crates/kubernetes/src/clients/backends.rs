@@ -32,11 +32,10 @@ use crate::nodes::context::Context;
 use crate::nodes::member::Member;
 use crate::objects::namespace::NamespaceId;
 use crate::objects::pod::PodState;
+use firedrill_core::address_book::{AddressBook, Backend, Location};
 use firedrill_core::condition::Power;
 use firedrill_platform::{ClientNotice, TargetError};
-use firedrill_record::inventory::{
-    AddressBook, Backend, Endpoints, Inventory, Location, Node, NodeId,
-};
+use firedrill_record::inventory::{Endpoints, Inventory, Node, NodeId};
 
 /// Keeps the clients' address book up to date.
 #[derive(Debug)]

@@ -27,11 +27,11 @@ use tokio_util::sync::CancellationToken;
 use crate::nodes::context::Silence;
 use crate::objects::Pod;
 use crate::objects::pod::PodState;
-use firedrill_agent::mysql;
 use firedrill_agent::network::connect::connect;
 use firedrill_agent::network::protocol::Connect;
 use firedrill_agent::relay::wait_for_disconnect;
 use firedrill_core::runtime;
+use firedrill_host::mysql;
 use firedrill_record::inventory::Endpoints;
 
 /// How clients reach the nodes.

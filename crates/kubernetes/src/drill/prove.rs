@@ -23,7 +23,7 @@ use firedrill_agent::network::protocol::{Connect, Done as NetworkDone, Order as 
 use firedrill_agent::node_process::protocol::{Done, Order};
 use firedrill_core::condition::Life;
 use firedrill_platform::{Exit, Proof};
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// How long a running node may take to accept connections before its heal counts as unproven.
 const ACCEPT_TIMEOUT: Duration = Duration::from_secs(10);

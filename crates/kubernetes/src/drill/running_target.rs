@@ -22,11 +22,12 @@ use crate::nodes::context::Context;
 use crate::nodes::member::{Member, NodeState};
 use crate::nodes::pod_counts::PodCounts;
 use crate::relays::RelayKeeper;
+use firedrill_core::address_book::AddressBook;
 use firedrill_core::condition::{Condition, Life, Power};
 use firedrill_core::wait;
 use firedrill_platform::{ClientNotice, TargetError};
 use firedrill_record::history::cluster::ClusterFact;
-use firedrill_record::inventory::{AddressBook, NodeId};
+use firedrill_record::inventory::NodeId;
 
 /// The state of a target while its nodes are up.
 #[derive(Debug)]

@@ -33,11 +33,12 @@ use crate::objects::labels;
 use crate::{
     Options, closes_zone, needs_network_agent, needs_process_agent, prefers_agent, terminates_pod,
 };
-use firedrill_agent::command::Output;
 use firedrill_agent::control::{Agent, cannot_shape, missing_feature};
 use firedrill_agent::disks::protocol::TracedCalls;
+use firedrill_core::address_book::AddressBook;
 use firedrill_core::condition::{Condition, Life};
 use firedrill_core::event::Event;
+use firedrill_host::command::Output;
 use firedrill_platform::agents::Agents;
 use firedrill_platform::handle::Handle;
 use firedrill_platform::versions::{RolloutError, RunningVersion};
@@ -48,7 +49,7 @@ use firedrill_record::history::mildness::Mildness;
 use firedrill_record::history::scaling::GroupSize;
 use firedrill_record::history::spared::Spared;
 use firedrill_record::history::traffic::Reading;
-use firedrill_record::inventory::{AddressBook, Inventory, NodeId};
+use firedrill_record::inventory::{Inventory, NodeId};
 use firedrill_scenario::plan::neighbours::Placements;
 
 /// How long the cluster may take to report that agents have exited, in addition to the lease of an agent that the

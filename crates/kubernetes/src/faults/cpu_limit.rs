@@ -11,7 +11,7 @@ use crate::nodes::member::{CpuLimit, Member, NodeState, SETTLE_TIMEOUT};
 use crate::objects::pod::PodState;
 use firedrill_agent::control::judge::{Measurement, confirmed, refuted};
 use firedrill_core::condition::Condition;
-use firedrill_record::quantity::Cpus;
+use firedrill_text::quantity::Cpus;
 
 impl Member {
     /// Asks whether the cluster would allow this limit.

@@ -36,7 +36,7 @@ use firedrill_core::condition::{Condition, Life};
 use firedrill_platform::TargetError;
 use firedrill_record::history::NodeEventKind;
 use firedrill_record::history::cluster::{ClusterFact, LostPod};
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// How long the kubelet may take to start a container, before its back-off counts as the reason.
 const START_TIME: Duration = Duration::from_secs(3);

@@ -23,10 +23,10 @@ use crate::nodes::context::Context;
 use crate::nodes::member::{KillResult, Member, NodeState, SETTLE_TIMEOUT};
 use crate::objects::pod::PodState;
 use firedrill_agent::control::ProcessAgent;
-use firedrill_agent::mysql;
 use firedrill_agent::network::protocol as network;
 use firedrill_agent::node_process::protocol::Order;
 use firedrill_core::condition::Life;
+use firedrill_host::mysql;
 use firedrill_platform::TargetError;
 
 /// What happens to a process that no agent can kill.

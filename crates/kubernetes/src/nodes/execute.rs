@@ -9,7 +9,7 @@ use tokio::time::timeout;
 use crate::error::{ExecError, NodeError};
 use crate::objects::Pod;
 use crate::objects::pod::PodState;
-use firedrill_agent::command::{Output, OutputSink, TAIL_BYTES, quote};
+use firedrill_host::command::{Output, OutputSink, TAIL_BYTES, quote};
 use firedrill_platform::{NodeCommand, feed_input};
 
 /// Fails unless the command exits with 0 in time. The API cannot end it, so it may outlast its limit.

@@ -26,7 +26,7 @@ use firedrill_platform::TargetError;
 use firedrill_platform::agents::{NodeAgents, ProcessSlot};
 use firedrill_record::history::cluster::ClusterFact;
 use firedrill_record::inventory::NodeId;
-use firedrill_record::quantity::Cpus;
+use firedrill_text::quantity::Cpus;
 
 /// How long the cluster may take to complete an accepted request, in addition to the pod's grace period.
 pub(crate) const SETTLE_TIMEOUT: Duration = Duration::from_secs(10);

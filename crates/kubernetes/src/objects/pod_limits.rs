@@ -1,7 +1,7 @@
 //! The limits of a container's CPUs and memory. Pure.
 
 use crate::objects::Pod;
-use firedrill_record::quantity::Bytes;
+use firedrill_text::quantity::Bytes;
 
 /// The suffixes of quantities, with their factors.
 const SUFFIXES: [(&str, f64); 9] = [

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::objects::{Container, Pod, PodSpec, ProbeAction, Toleration, Volume};
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// The taint of a Kubernetes node whose heartbeats have ended.
 const UNREACHABLE_TAINT: &str = "node.kubernetes.io/unreachable";

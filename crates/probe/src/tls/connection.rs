@@ -18,8 +18,8 @@ use super::options::{Options, Protocol};
 use super::protocols::{self, Application};
 use super::{rsa, wire};
 use crate::error::TlsFlaw;
-use firedrill_agent::mysql;
 use firedrill_core::runtime;
+use firedrill_host::mysql;
 use firedrill_record::history::protection::TlsLimit;
 
 /// The maximum length of a greeting of NATS.

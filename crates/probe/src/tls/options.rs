@@ -6,8 +6,9 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use tokio_rustls::rustls::ClientConfig;
 
+use firedrill_core::address_book::AddressBook;
 use firedrill_core::ssl_mode::PlaintextAccess;
-use firedrill_record::inventory::{AddressBook, NodeId};
+use firedrill_record::inventory::NodeId;
 
 /// Does something at an address.
 pub type AtAddress<A, T> = Box<dyn Fn(A) -> BoxFuture<'static, T> + Send + Sync>;

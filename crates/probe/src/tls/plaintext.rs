@@ -15,8 +15,8 @@ use super::options::Rules;
 use super::protocols::{self, Application, PlainAnswer};
 use super::wire;
 use crate::error::TlsFlaw;
-use firedrill_agent::mysql;
 use firedrill_core::ssl_mode::PlaintextAccess;
+use firedrill_host::mysql;
 use firedrill_record::history::protection::TlsLimit;
 
 /// How long the rest of an answer may take after its first bytes.

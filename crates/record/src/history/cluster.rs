@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::inventory::NodeId;
-use crate::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// A fact about one node of a fault.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

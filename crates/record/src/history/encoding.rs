@@ -5,11 +5,11 @@ use std::path::Path;
 
 use encoding_rs_io::DecodeReaderBytesBuilder;
 
-use super::error::Malformed;
+use super::error::DecodeError;
 use super::message;
 
 /// Decompressed text in UTF-8.
-pub(super) type Text = Box<dyn BufRead + Send>;
+pub type Text = Box<dyn BufRead + Send>;
 
 /// The size of the buffer, from which parsers detect the format.
 const BUFFER: usize = 1 << 18;
@@ -36,7 +36,7 @@ pub fn read(path: &Path) -> io::Result<String> {
     match text.find(|c| c == '\0' || has_errors && c == char::REPLACEMENT_CHARACTER) {
         Some(at) => {
             let line = 1 + message::count_line_breaks(&text.as_bytes()[..at]);
-            Err(io::Error::other(Malformed::UnsupportedEncoding { line }))
+            Err(io::Error::other(DecodeError::UnsupportedEncoding { line }))
         }
         None => Ok(text.into()),
     }

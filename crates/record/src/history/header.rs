@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::abilities::TargetLayout;
 use crate::inventory::Inventory;
-use crate::quantity::{Rate, Span};
+use firedrill_text::quantity::{Rate, Span};
 
 /// The description of a drill.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]

@@ -4,7 +4,7 @@
 const MAX_LENGTH: usize = 300;
 
 /// Escapes control characters and truncates the message.
-pub(super) fn sanitize(message: &str) -> String {
+pub fn sanitize(message: &str) -> String {
     let mut sanitize = String::new();
     for c in message.chars() {
         if sanitize.len() >= MAX_LENGTH {
@@ -17,7 +17,7 @@ pub(super) fn sanitize(message: &str) -> String {
 }
 
 /// Counts the line breaks in a text.
-pub(super) fn count_line_breaks(text: &[u8]) -> usize {
+pub fn count_line_breaks(text: &[u8]) -> usize {
     memchr::memchr_iter(b'\n', text).count()
 }
 
@@ -29,7 +29,7 @@ const NUMBER_TYPES: [(&str, &str); 3] = [
 ];
 
 /// Formats a JSON error without its line number, which the caller adds.
-pub(super) fn from_json(e: &serde_json::Error) -> String {
+pub fn from_json(e: &serde_json::Error) -> String {
     let message = e.to_string();
     let column = e.column();
     let place = format!(" at line {} column {column}", e.line());

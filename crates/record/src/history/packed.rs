@@ -8,7 +8,7 @@ use std::io::{self, BufRead, BufReader, Read};
 use std::path::Path;
 
 use super::encoding::{Text, to_utf8};
-use super::error::Malformed;
+use super::error::DecodeError;
 
 /// The maximum compression ratio. Typical histories compress to a twentieth; with long lists as replies, to a few
 /// hundredths at the least.
@@ -21,7 +21,7 @@ const ALWAYS_ALLOWED_BYTES: u64 = 256 << 20;
 const MAX_BUFFER: usize = 1 << 18;
 
 /// Opens the text of a file.
-pub(super) fn open(path: &Path) -> io::Result<Text> {
+pub fn open(path: &Path) -> io::Result<Text> {
     let file = File::open(path)?;
     let length = file.metadata()?.len();
     let remaining = length.saturating_mul(MAX_RATIO).max(ALWAYS_ALLOWED_BYTES);
@@ -42,7 +42,7 @@ fn zstd(file: BufReader<File>) -> io::Result<impl Read + Send> {
 
 #[cfg(not(feature = "zstd"))]
 fn zstd(_: BufReader<File>) -> io::Result<io::Empty> {
-    Err(io::Error::other(Malformed::ZstdUnsupported))
+    Err(io::Error::other(DecodeError::ZstdUnsupported))
 }
 
 fn limited<R: Read + Send>(text: R, remaining: u64) -> BufReader<LimitedReader<R>> {
@@ -63,7 +63,7 @@ impl<R: Read> Read for LimitedReader<R> {
                 self.remaining = remaining;
                 Ok(read)
             }
-            None => Err(io::Error::other(Malformed::CompressionRatio { max: MAX_RATIO })),
+            None => Err(io::Error::other(DecodeError::CompressionRatio { max: MAX_RATIO })),
         }
     }
 }

@@ -31,7 +31,7 @@ use super::spared::Spared;
 use super::test_programs::TestProgram;
 use super::traffic::TrafficObservation;
 use super::{NodeEvent, Record, Time, entries, partial};
-use crate::quantity::Span;
+use firedrill_text::quantity::Span;
 
 pub use super::group::{GroupOperation, GroupRecord};
 pub use super::node_change::{NodeChange, NodeState};

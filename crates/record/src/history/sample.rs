@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Time;
-use crate::quantity::Level;
+use firedrill_text::quantity::Level;
 
 /// A sample of a probe.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{FaultKind, Time};
 use crate::inventory::NodeId;
-use crate::quantity::Ratio;
+use firedrill_text::quantity::Ratio;
 
 /// A fault of the plan, and how its injection and heal went.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

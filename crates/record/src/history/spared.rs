@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::shorten;
+use firedrill_text::shorten;
 
 /// How many things a sentence names.
 const LISTED_MAX: usize = 5;

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use serde::Serialize;
 
 use super::axis::round_up;
-use firedrill_record::quantity::Level;
+use firedrill_text::quantity::Level;
 
 /// The height of the drawing, in its own units. Its width is the number of intervals.
 const HEIGHT: f64 = 1_000.0;

@@ -11,7 +11,7 @@ use crate::logs::{Excerpt, NewPattern, Severity};
 use firedrill_consistency::describe;
 use firedrill_consistency::names::Names;
 use firedrill_record::history::{Operation, Record, Time};
-use firedrill_record::shorten;
+use firedrill_text::shorten;
 
 /// How many new patterns of a node are listed, and how many of all nodes are marked on the timeline.
 const PATTERNS_MAX: usize = 30;

@@ -11,7 +11,7 @@ use crate::from_record::generalize_reason;
 use crate::layout::{count, millis, number};
 use firedrill_record::history::deliveries::{SubscriberEvent, Subscriptions};
 use firedrill_record::history::{Outcome, RateCurve, Record, Stage, Time};
-use firedrill_record::quantity::Level;
+use firedrill_text::quantity::Level;
 
 /// The colours of the most frequent kinds of errors. The other kinds share one series.
 const ERROR_COLOURS: [&str; 4] = ["red", "orange", "purple", "teal"];

@@ -9,7 +9,7 @@ use super::chart::{Chart, Series, Style};
 use super::lane::{Bar, Lane};
 use super::row::Row;
 use firedrill_record::history::{DelaySource, Record, Sample, SampleValue, Time};
-use firedrill_record::quantity::Level;
+use firedrill_text::quantity::Level;
 
 /// The beginnings of the names of an alert's samples.
 const ALERTS: [&str; 3] = ["alert ", "alerts other than ", "notification of "];

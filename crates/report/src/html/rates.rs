@@ -4,8 +4,8 @@ use super::axis::Axis;
 use super::chart::{Chart, Series, Style};
 use crate::layout::count;
 use firedrill_record::history::{Record, Stage};
-use firedrill_record::quantity::Level;
-use firedrill_record::shorten;
+use firedrill_text::quantity::Level;
+use firedrill_text::shorten;
 
 /// How many characters of a name the legend shows.
 const NAME_MAX: usize = 90;

@@ -7,7 +7,7 @@ use super::chart::{Chart, Series, Style};
 use super::row::Row;
 use firedrill_record::history::Record;
 use firedrill_record::history::scaling::{ALL_NODES, GroupSize, SizeSample};
-use firedrill_record::quantity::Level;
+use firedrill_text::quantity::Level;
 
 pub(super) fn rows(axis: &Axis, record: &Record, limit: usize) -> Vec<Row> {
     let mut groups: BTreeMap<&str, Vec<&SizeSample>> = BTreeMap::new();

@@ -16,7 +16,7 @@ use firedrill_judge::{CaseKind, Code};
 use firedrill_record::history::runbook::is_only_unfinished;
 use firedrill_record::history::test_programs::CASE_SEPARATOR;
 use firedrill_record::history::{Record, Stage};
-use firedrill_record::shorten;
+use firedrill_text::shorten;
 
 /// How many drawings of a check a page has.
 const DRAWINGS_MAX: usize = 3;
@@ -213,6 +213,6 @@ pub(super) fn summary(page: Page, limit: usize) -> Value {
         "following": following.iter().map(|case| [&case.name, &case.summary]).collect::<Vec<_>>(),
         "not_tested": not_tested,
         "can_heal": !is_only_unfinished(&report.left_behind),
-        "heal": report.folder.as_deref().map(firedrill_record::shell::shell_quote),
+        "heal": report.folder.as_deref().map(firedrill_text::shell::shell_quote),
     })
 }

@@ -3,7 +3,7 @@
 use super::summary::own_faults;
 use crate::{CaseReport, Headline, Limit, RunReport, Status};
 use firedrill_judge::Code;
-use firedrill_record::shorten;
+use firedrill_text::shorten;
 
 /// The headlines, with the check that failed first. Empty if the load never began.
 pub(super) fn tiles(report: &RunReport) -> Vec<Headline> {

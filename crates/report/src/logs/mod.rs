@@ -23,7 +23,7 @@ use firedrill_core::transcript::mask;
 use firedrill_judge::crashes;
 use firedrill_record::history::run::Stage;
 use firedrill_record::history::{self, FaultSpan, Record, Time};
-use firedrill_record::shorten;
+use firedrill_text::shorten;
 use node_patterns::NodePatterns;
 pub(crate) use pattern::Severity;
 pub use wanted::Wanted;

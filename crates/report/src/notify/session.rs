@@ -18,7 +18,7 @@ use crate::Link;
 use crate::error::DeliveryError;
 use firedrill_core::secret::{Secret, scrub};
 use firedrill_http::client::{self, Access};
-use firedrill_record::shorten;
+use firedrill_text::shorten;
 
 /// How long a request may take.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(10);

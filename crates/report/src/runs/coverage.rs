@@ -169,7 +169,7 @@ fn yaml(fault: &str, part: &Part, target: &str) -> String {
 /// Renders a table for each kind of part, and the lines that would close the first gaps.
 pub fn text(runs: &[RunSummary], options: &Options) -> String {
     let render = |System { system, target, scenarios, tables }: System| {
-        let scenarios = firedrill_record::shorten::list(scenarios, 5);
+        let scenarios = firedrill_text::shorten::list(scenarios, 5);
         let mut out = one_line(&format!("{system} on {target}, by {scenarios}")) + "\n";
         let mut gaps = vec![];
         for Table { kind, parts } in &tables {

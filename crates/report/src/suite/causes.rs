@@ -6,7 +6,7 @@ use crate::causes::first_clause;
 use crate::outcome::Outcome;
 use crate::plain::one_line;
 use crate::{KnownFailureState, RunReport, Status};
-use firedrill_record::shorten;
+use firedrill_text::shorten;
 
 /// How many drills a line of text names.
 const NAMES_MAX: usize = 6;

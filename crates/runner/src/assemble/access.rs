@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use firedrill_core::secret::Secret;
 use firedrill_http::client as web;
-use firedrill_record::quantity::Span;
 use firedrill_scenario::fault::At;
 use firedrill_scenario::{Auth, TlsOptions};
+use firedrill_text::quantity::Span;
 
 /// The credentials for a client. `None`: the fields do not fit together, which planning refuses.
 fn credentials(auth: &Auth) -> Option<web::Auth> {

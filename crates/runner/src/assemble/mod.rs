@@ -26,13 +26,13 @@ use crate::drill::live_checker::LiveChecker;
 use crate::drill::{self, MakeDriver, SteadyState};
 use crate::error::Error;
 use firedrill_consistency::streaming::Streaming;
+use firedrill_core::address_book::AddressBook;
 use firedrill_http::tls::Tls;
 use firedrill_judge::{RunCheck, Scope, Spec, spec};
 use firedrill_platform::provider::Prepared;
 use firedrill_platform::provider::RunPaths;
 use firedrill_record::history::protection::Place;
 use firedrill_record::history::{Call, Header, Outcome, Process, Time, WorkloadFacts};
-use firedrill_record::inventory::AddressBook;
 use firedrill_scenario::{self as scenario, ClientSpec, Scenario};
 use firedrill_workload::client::access::WithAccess;
 #[cfg(feature = "etcd")]
@@ -460,7 +460,7 @@ fn mix(workload: &scenario::Workload) -> Mix {
         mix.application =
             Some(Application { takes_amount, takes_offset, reads_by_id: client.reads_by_id() });
         if !client.operations.contains_key("cas") {
-            mix.cas = firedrill_record::quantity::Ratio::new(0.0);
+            mix.cas = firedrill_text::quantity::Ratio::new(0.0);
         }
     }
     mix

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 
-use firedrill_record::inventory::AddressBook;
+use firedrill_core::address_book::AddressBook;
 use firedrill_scenario::MysqlClient;
 use firedrill_workload::Model;
 use firedrill_workload::client::ClientError;

@@ -12,8 +12,8 @@ use firedrill_http::{client as web, root_cause};
 use firedrill_judge::spec;
 use firedrill_platform::provider::Prepared;
 use firedrill_record::history::SampleValue;
-use firedrill_record::quantity::{Level, Span};
 use firedrill_scenario::{Preflight, PreflightWebhook};
+use firedrill_text::quantity::{Level, Span};
 
 const TIMEOUT: Span = Span::secs(10);
 /// How much of an answer a message quotes, in characters.

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::error::Cause;
+use firedrill_core::address_book::AddressBook;
 use firedrill_core::ssl_mode::PlaintextAccess;
 use firedrill_http::tls::{Tls, Trust};
 use firedrill_probe::Probe;
 use firedrill_probe::tls::{AtAddress, Encryption, Options, Protocol, Rules};
-use firedrill_record::inventory::AddressBook;
 use firedrill_scenario::fault::{Leaders, SeededRng, Selector};
 use firedrill_scenario::plan::Plan;
 use firedrill_scenario::{

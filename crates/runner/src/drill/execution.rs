@@ -7,8 +7,8 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use crate::error::GroupError;
-use firedrill_agent::command::{self, CommandEnv, CommandError, Output};
 use firedrill_core::wait;
+use firedrill_host::command::{self, CommandEnv, CommandError, Output};
 use firedrill_platform::{NodeCommand, Target, TargetError};
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::Scenario;

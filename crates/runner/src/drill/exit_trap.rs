@@ -11,11 +11,11 @@ use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::error::GroupError;
-use firedrill_agent::command::OutputSink;
 use firedrill_core::runtime;
+use firedrill_host::command::OutputSink;
 use firedrill_platform::{NodeCommand, Target};
 use firedrill_record::inventory::NodeId;
-use firedrill_record::shell::shell_quote;
+use firedrill_text::shell::shell_quote;
 
 /// How long the shell may take to start, and to end.
 const SHELL_LIMIT: Duration = Duration::from_secs(15);

@@ -18,6 +18,7 @@ use firedrill_agent::calls::Report;
 use firedrill_agent::disks::protocol::{Done, Order, Processes};
 use firedrill_agent::folders::Examined;
 use firedrill_agent::plaintext::{Marks, Scan};
+use firedrill_core::address_book::AddressBook;
 use firedrill_core::condition::{Condition, Life};
 use firedrill_core::event::{Event, EventKind};
 use firedrill_platform::disks::Disks;
@@ -26,7 +27,7 @@ use firedrill_platform::{
     ClientNotice, Network, Notice, Orchestrator, Proof, Storage, Target, TargetError, Versions,
 };
 use firedrill_record::history::traffic::Reading;
-use firedrill_record::inventory::{AddressBook, Inventory, Node, NodeId};
+use firedrill_record::inventory::{Inventory, Node, NodeId};
 use firedrill_scenario::Variable;
 use firedrill_scenario::fault::Effect;
 use firedrill_workload::client::none::NoClients;

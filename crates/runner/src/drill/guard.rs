@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::monitor::Monitor;
 use firedrill_record::history::Time;
-use firedrill_record::quantity::Ratio;
+use firedrill_text::quantity::Ratio;
 
 /// Aborts the drill if availability stays below a limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

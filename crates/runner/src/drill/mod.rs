@@ -92,13 +92,13 @@ use crate::exchanges::Exchanges;
 use crate::journal::Journal;
 use crate::providers::Providers;
 use crate::watchdog::Watchdog;
+use firedrill_core::address_book::AddressBook;
 use firedrill_platform::Target;
 use firedrill_platform::provider::Prepared;
 use firedrill_record::history::file::HistoryError;
 use firedrill_record::history::{End, Header};
-use firedrill_record::inventory::AddressBook;
-use firedrill_record::quantity::Ratio;
 use firedrill_scenario::plan::Plan;
+use firedrill_text::quantity::Ratio;
 use firedrill_workload::client::{ClientError, Driver};
 use stages::Drill;
 

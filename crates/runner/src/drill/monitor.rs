@@ -22,7 +22,7 @@ use firedrill_record::history::geography::GeographyFact;
 use firedrill_record::history::{Call, DelaySource, Outcome, Record, Reply, Stage, Steady, Time};
 use firedrill_record::history::{Fact, Process};
 use firedrill_record::inventory::{NodeId, Region};
-use firedrill_record::quantity::Ratio;
+use firedrill_text::quantity::Ratio;
 use firedrill_workload::final_reads::Acknowledged;
 use firedrill_workload::{Clock, Sink};
 

@@ -16,8 +16,8 @@ use firedrill_core::event::EventKind;
 use firedrill_judge::scaling::Demand;
 use firedrill_record::history::{Change, Evidence, Fact, RateCurve, Time};
 use firedrill_record::inventory::NodeId;
-use firedrill_record::quantity::Rate;
 use firedrill_scenario::plan::PlannedFault;
+use firedrill_text::quantity::Rate;
 use firedrill_workload::engine::{Pace, Retries};
 use firedrill_workload::remote::RemoteLoad;
 

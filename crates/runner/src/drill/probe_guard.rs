@@ -78,7 +78,7 @@ impl ProbeGuard {
 mod tests {
     use super::*;
     use firedrill_record::history::SampleValue;
-    use firedrill_record::quantity::Level;
+    use firedrill_text::quantity::Level;
 
     const NONE: f64 = f64::NAN;
 

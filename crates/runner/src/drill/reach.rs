@@ -6,7 +6,7 @@ use tokio::time::sleep;
 
 use super::traffic::{Options, Url};
 use crate::error::Abort;
-use firedrill_agent::sockets;
+use firedrill_host::sockets;
 use firedrill_platform::Network;
 use firedrill_record::history::traffic::Reading;
 use firedrill_record::history::{Outcome, Process, Reply};

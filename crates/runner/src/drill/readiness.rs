@@ -20,7 +20,7 @@ use firedrill_core::event::EventKind;
 use firedrill_core::status::{GuardStatus, OUTAGE_MIN};
 use firedrill_judge::spec;
 use firedrill_record::history::{Detail, FaultSpan, Steady, Time};
-use firedrill_record::quantity::Ratio;
+use firedrill_text::quantity::Ratio;
 
 /// How much longer than a guard's `for` a fault waits, so that the guard itself can end the drill.
 const MARGIN: Duration = Duration::from_secs(1);

@@ -9,7 +9,7 @@ use tokio::sync::Notify;
 
 use firedrill_judge::spec;
 use firedrill_record::history::{Sample, SampleValue, Time, Timing};
-use firedrill_record::quantity::Level;
+use firedrill_text::quantity::Level;
 
 /// A sample that takes longer than this suggests that the previous one is out of date.
 const SLOW: Duration = Duration::from_secs(1);

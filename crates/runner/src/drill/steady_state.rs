@@ -119,8 +119,8 @@ impl SteadyGate<'_> {
         {
             return Err(Abort::failed(unusable));
         }
-        if !load_held && all_alive && firedrill_agent::open_files::has_run_out() {
-            return Err(Abort::OutOfFiles { limit: firedrill_agent::open_files::maximum() });
+        if !load_held && all_alive && firedrill_host::open_files::has_run_out() {
+            return Err(Abort::OutOfFiles { limit: firedrill_host::open_files::maximum() });
         }
 
         if self.readiness.has_clients || !self.readiness.options.steady_probes.is_empty() {

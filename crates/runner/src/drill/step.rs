@@ -2,9 +2,9 @@
 
 use super::context::Context;
 use crate::journal::Undo;
-use firedrill_agent::command::{self, CommandEnv};
 use firedrill_core::event::EventKind;
 use firedrill_core::transcript::mask;
+use firedrill_host::command::{self, CommandEnv};
 use firedrill_record::history::run::{Stage, Step};
 
 /// A step that has begun.

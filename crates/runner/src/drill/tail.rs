@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use firedrill_record::history::{Call, LoadSpan, Operation, Outcome, Process, Record, Reply, Time};
-use firedrill_record::quantity::Rate;
+use firedrill_text::quantity::Rate;
 
 /// An operation that has waited for this long may be hanging.
 pub(super) const HANGING: Duration = Duration::from_millis(250);

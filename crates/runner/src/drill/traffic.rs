@@ -10,6 +10,7 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::context::Context;
+use firedrill_core::address_book::AddressBook;
 use firedrill_core::condition::{Condition, Links, Peer, Port};
 use firedrill_core::event::EventKind;
 use firedrill_judge::normal::BackToNormalCheck;
@@ -21,7 +22,7 @@ use firedrill_record::history::traffic::{
     TrafficSample,
 };
 use firedrill_record::history::{Call, FaultSpan, RateCurve, Record, Time};
-use firedrill_record::inventory::{AddressBook, NodeId};
+use firedrill_record::inventory::NodeId;
 
 /// The length of a sample.
 const PERIOD: Duration = Duration::from_secs(1);

@@ -18,10 +18,11 @@ use crate::control::{Commands, Stop};
 use crate::error::Abort;
 use crate::events::Subscriber;
 use crate::journal::Undo;
+use firedrill_core::address_book::AddressBook;
 use firedrill_platform::Target;
 use firedrill_record::history::End;
 use firedrill_record::history::file::HistoryError;
-use firedrill_record::inventory::{AddressBook, Inventory, NodeId};
+use firedrill_record::inventory::{Inventory, NodeId};
 
 /// The leader of a group, or with `None`, of the workload's system; or why it is unknown.
 pub type GroupLeader = (Option<String>, Result<NodeId, String>);

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use super::{FILE, JournalError, Line, PrivateChange, Undo, run_of_mark};
 use crate::journal::origin::{self, Origin};
 use crate::private_folder::PrivateFolder;
-use firedrill_agent::process;
 use firedrill_core::secret;
+use firedrill_host::process;
 
 /// The start time of a live process, in clock ticks since boot. Together with the PID, it identifies the process
 /// uniquely.

@@ -25,8 +25,8 @@ use serde::{Deserialize, Serialize};
 
 pub use crate::error::JournalError;
 use crate::private_folder::PrivateFolder;
-use firedrill_agent::command;
 use firedrill_core::secret::{self, files, scrub};
+use firedrill_host::command;
 use firedrill_platform::state_store::{Fenced, Scope};
 use firedrill_platform::{PlatformChange, Restore};
 use origin::Origin;

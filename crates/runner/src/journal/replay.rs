@@ -13,9 +13,9 @@ use super::{FILE, Journal, JournalError, Line, Runner, State, Undo};
 use crate::error::RevertError;
 use crate::private_folder::PrivateFolder;
 use crate::providers::Providers;
-use firedrill_agent::command::{self, CommandEnv, CommandError};
 use firedrill_agent::disks::mounts;
-use firedrill_agent::{process, tree};
+use firedrill_host::command::{self, CommandEnv, CommandError};
+use firedrill_host::{process, tree};
 
 /// Time limit for a replay. Changes that remain are reported.
 pub const REPLAY_LIMIT: Duration = Duration::from_secs(10);

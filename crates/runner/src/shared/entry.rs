@@ -13,13 +13,13 @@ use serde::{Deserialize, Serialize};
 use crate::journal::origin::Origin;
 use crate::journal::{self, Contents, Runner, Undo};
 use crate::{operator, public_text};
-use firedrill_agent::process;
 use firedrill_core::secret::scrub;
+use firedrill_host::process;
 use firedrill_platform::PlatformChange;
 use firedrill_platform::restore_docker::{self, What as OfEngine};
 use firedrill_platform::restore_kubernetes::{self, What as OfCluster};
 use firedrill_platform::state_store::Scope;
-use firedrill_record::shorten;
+use firedrill_text::shorten;
 
 /// How many characters describe a change. All entries of a namespace share 256 KiB.
 const DESCRIPTION_MAX: usize = 1_000;

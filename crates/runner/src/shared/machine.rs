@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use rustix::fs::{Mode, OFlags};
 
 use crate::machine_folder::{FOLDER_VARIABLE, machine_folder};
-use firedrill_agent::open_files::with_reserve;
+use firedrill_host::open_files::with_reserve;
 use firedrill_platform::state_store::{Scope, StateStore, StoreError, Stored};
 
 const HALT_FILE: &str = "halt.json";

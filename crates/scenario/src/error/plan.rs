@@ -6,7 +6,7 @@ use super::group::GroupError;
 use crate::error::place::Place;
 use crate::error::suggest::name_hint;
 use firedrill_record::inventory::NodeId;
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// A fault that cannot be applied to these nodes. `selection` describes the nodes as the scenario selects them.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -1,6 +1,6 @@
 //! Errors in a rate that changes.
 
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// A curve, a surge or a check of scaling that cannot be planned.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

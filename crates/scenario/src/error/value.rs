@@ -1,6 +1,6 @@
 //! Errors in a single value or mapping, which decoding finds.
 
-use firedrill_record::quantity::{Span, SpanRange};
+use firedrill_text::quantity::{Span, SpanRange};
 
 /// A value that is out of range, or fields of one mapping that do not fit together.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

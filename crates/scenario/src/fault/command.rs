@@ -15,7 +15,7 @@ use crate::values::argv::Argv;
 use crate::values::braces::replace_placeholders;
 use firedrill_core::condition::{Condition, UserCommand};
 use firedrill_core::secret::scrub;
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// Run your own commands as a fault. Each is a program with its arguments. It has the placeholders of a restore;
 /// those of a node, such as `{name}` and `{zone}`, need `nodes` or `in`.

@@ -12,7 +12,7 @@ use crate::values::bounds;
 use crate::values::braces::placeholders_in;
 use crate::values::placeholders::Variable;
 use firedrill_core::secret::{Secret, scrub};
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// The default time limit during the load.
 pub(crate) const LONG_TIMEOUT: Span = Span::secs(3_600);

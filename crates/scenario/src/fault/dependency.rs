@@ -10,7 +10,7 @@ use crate::Dependency;
 use crate::error::{DependencyError as Invalid, FaultError};
 use firedrill_core::condition::{self, CallAction, CallFault, Calls, Condition, Response, Server};
 use firedrill_record::inventory::NodeId;
-use firedrill_record::quantity::{Ratio, Span};
+use firedrill_text::quantity::{Ratio, Span};
 
 /// The names of gRPC's codes, from 1.
 const GRPC_CODES: &str = "CANCELLED UNKNOWN INVALID_ARGUMENT DEADLINE_EXCEEDED NOT_FOUND \

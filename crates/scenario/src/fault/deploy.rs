@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::{Argv, At, Effect, Nodes, Restore, RestorePhase, Selector, names};
 use crate::error::{DeployError, FaultError};
 use firedrill_core::condition::{Condition, Release, Version};
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// The `pause` of a deploy that has none.
 const PAUSE: Span = Span::secs(5);

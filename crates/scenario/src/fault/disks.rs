@@ -10,7 +10,7 @@ use crate::error::ValueError;
 use crate::values::bounds;
 use firedrill_core::condition::{Condition, Drive, Life, Stall};
 use firedrill_record::history::disks::DamageKind;
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// Cut the power of nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -13,7 +13,7 @@ use crate::error::{FaultError, ValueError};
 use crate::values::host::validate_host;
 use firedrill_core::condition::{Delivery, Link, Peer, Port};
 use firedrill_record::inventory::NodeId;
-use firedrill_record::quantity::{Bandwidth, Span};
+use firedrill_text::quantity::{Bandwidth, Span};
 
 /// Delay network traffic. Set either `nodes` (all their links, including those to clients) or `between` (the links
 /// between two sides).

@@ -73,9 +73,9 @@ pub use step_kind::StepKind;
 pub use surge::Surge;
 
 use firedrill_core::condition::{Condition, Delivery, Drive, Life, Port};
-use firedrill_record::catalogue::{Entry, entries};
 use firedrill_record::inventory::Groups;
 use firedrill_record::inventory::{Inventory, NodeId};
+use firedrill_text::catalogue::{Entry, entries};
 use link_faults::describe_ports;
 use machine::MachineAction;
 use resources::PerNodeFault;

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize, Serializer};
 
 use crate::error::place::{At, Place};
 use firedrill_record::inventory::{Groups, Inventory, NodeId};
-use firedrill_record::quantity::Ratio;
+use firedrill_text::quantity::Ratio;
 
 /// The nodes that a fault affects.
 #[derive(Debug, Clone, PartialEq, Eq)]

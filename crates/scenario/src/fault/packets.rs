@@ -14,7 +14,7 @@ use super::nodes::Nodes;
 use super::selection::Selector;
 use crate::error::{FaultError, ValueError};
 use firedrill_core::condition::{Link, Port};
-use firedrill_record::quantity::{Ratio, Span};
+use firedrill_text::quantity::{Ratio, Span};
 
 /// A fault that affects random packets on some links.
 #[derive(Debug, Clone, PartialEq, Eq)]

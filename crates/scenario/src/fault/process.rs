@@ -10,7 +10,7 @@ use super::{Effect, names};
 use crate::error::FaultError;
 use firedrill_core::condition::{Condition, Life};
 use firedrill_record::inventory::NodeId;
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// A fault that affects the processes of nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -14,7 +14,7 @@ use super::selection::Selector;
 use super::{Effect, names};
 use crate::error::{FaultError, ValueError};
 use firedrill_core::condition::{Condition, Disk, Life, Resources};
-use firedrill_record::quantity::{Bytes, Cpus, Ratio, Throughput};
+use firedrill_text::quantity::{Bytes, Cpus, Ratio, Throughput};
 
 /// Consume CPU time within a node's own limits.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

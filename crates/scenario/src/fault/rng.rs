@@ -7,7 +7,7 @@
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use firedrill_record::quantity::{Span, SpanRange};
+use firedrill_text::quantity::{Span, SpanRange};
 
 /// A stream of seeded random choices.
 pub struct SeededRng(ChaCha8Rng);

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::values::bounds;
 use firedrill_record::history::runbook::Phase;
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// The answer to one fault.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -9,7 +9,7 @@ use super::rng::SeededRng;
 use crate::error::FaultError;
 use crate::error::place::At;
 use firedrill_record::inventory::{Groups, Inventory, Node, NodeId};
-use firedrill_record::quantity::Ratio;
+use firedrill_text::quantity::Ratio;
 
 /// The error for a name of a node or zone (`kind`) that does not exist.
 pub(super) fn unknown_name(

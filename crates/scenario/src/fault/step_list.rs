@@ -10,7 +10,7 @@ use serde::{Deserialize, Deserializer};
 use super::{Argv, At, CommandStep, StepKind};
 use crate::error::place::AtSeed;
 use crate::error::{ProtectionError, ValueError};
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// The default time limit of the steps around the load.
 const SHORT_TIMEOUT: Span = Span::secs(60);

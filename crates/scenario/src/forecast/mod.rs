@@ -19,7 +19,7 @@ use firedrill_core::model::Model;
 use firedrill_judge::spec::{Latency, Recovery, Since};
 use firedrill_judge::{Spec, Timeouts};
 use firedrill_record::history::{FaultKind, RateCurve, Time};
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// With fewer planned operations, a fault may meet none.
 const OPERATIONS_MIN: f64 = 2.0;

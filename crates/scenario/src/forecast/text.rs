@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::plan::PlannedFault;
 use firedrill_judge::spec::Recovery;
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 pub const COUNTER_HIDES_LOSS: &str = "lost-writes cannot pass if an addition times out, because \
                                       that can make up for a lost one in the total; use the \

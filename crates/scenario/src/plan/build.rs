@@ -16,7 +16,7 @@ use crate::fault::{At, Effect, FaultError, Leaders, Place, Procedure, SeededRng,
 use crate::{Diagnostic, Scenario, Step, When};
 use firedrill_core::condition::Condition;
 use firedrill_record::inventory::{Inventory, Node, NodeId};
-use firedrill_record::quantity::{Span, SpanRange};
+use firedrill_text::quantity::{Span, SpanRange};
 
 /// Maximum number of planned injections, including those omitted because of the blast radius.
 pub const FAULTS_MAX: usize = 2_000;

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::After;
 use firedrill_judge::spec;
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// A fault's wait. It starts when the faults that were planned to end before it are healed.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

@@ -248,7 +248,7 @@ impl std::fmt::Display for Closed {
             Cause::Blackout { reason, until } => write!(f, "blackout until {until} ({reason})"),
             Cause::OutsideWindows => write!(f, "outside the windows for drills"),
             Cause::TooShort { needed, closes } => {
-                let needed = firedrill_record::quantity::Span::secs(needed.as_secs().max(1));
+                let needed = firedrill_text::quantity::Span::secs(needed.as_secs().max(1));
                 write!(f, "the plan needs {needed}, but the window closes {closes}")
             }
         }?;

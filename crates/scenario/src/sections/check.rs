@@ -4,7 +4,7 @@ use crate::Scenario;
 use crate::workload::SHORT_TIMEOUT;
 use firedrill_judge::Spec;
 use firedrill_judge::spec::Since;
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// A healthy entry may need this long for an answer.
 const WAIT_MIN: Span = Span::millis(300);

@@ -3,7 +3,7 @@
 use crate::Scenario;
 use crate::fault::{Argv, At, CommandStep, RunbookSteps, RunnableCommand, Spec, StepKind};
 use firedrill_core::secret::Secret;
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// A list of steps, to change them.
 pub(super) struct StepList<'a> {

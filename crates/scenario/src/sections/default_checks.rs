@@ -10,7 +10,7 @@ use crate::{ClientSpec, Scenario};
 use firedrill_core::model::Model;
 use firedrill_judge::{AlertUntil, Spec};
 use firedrill_record::history::runbook::Phase;
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// How long the system may need to be back. Libraries wait up to 30 s between two attempts to connect.
 const LIMIT: Duration = Duration::from_secs(60);

@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 use crate::fault::At;
-use firedrill_record::quantity::SpanRange;
+use firedrill_text::quantity::SpanRange;
 
 /// The faults that `firedrill explore` may choose.
 #[derive(Debug, Clone, Default, PartialEq, Deserialize, JsonSchema)]

@@ -6,7 +6,7 @@ use crate::source::diagnostic::Diagnostic;
 use crate::source::recover;
 use crate::yaml::tree::{Node, Value};
 use firedrill_judge::Spec;
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// What a drill needs to test an invariant.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -8,7 +8,7 @@ use serde::Deserialize;
 use crate::fault::At;
 use crate::sections::probes::SteadyProbe;
 use crate::values::bounds;
-use firedrill_record::quantity::{Level, Ratio, Span};
+use firedrill_text::quantity::{Level, Ratio, Span};
 
 /// A condition that aborts the drill.
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]

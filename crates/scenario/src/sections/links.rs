@@ -10,7 +10,7 @@ use crate::fault::At;
 use crate::values::bounds;
 use firedrill_core::condition::{Condition, Link, Peer};
 use firedrill_record::inventory::{Inventory, NodeId};
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// The distance between zones. It holds during the whole drill, and the delay of a fault adds to it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

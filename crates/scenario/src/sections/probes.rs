@@ -11,7 +11,7 @@ use crate::values::bounds;
 use crate::values::status::StatusCodes;
 use crate::values::tls::TlsOptions;
 use firedrill_core::secret::Secret;
-use firedrill_record::quantity::{Level, Span};
+use firedrill_text::quantity::{Level, Span};
 
 /// A figure or a condition of the system that the drill samples from the start of the load until its end. Needs one of
 /// `prometheus`, `http`, `command`, `tcp` and `tls`.

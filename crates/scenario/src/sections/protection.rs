@@ -12,7 +12,7 @@ use crate::{Scenario, Target};
 use firedrill_core::model::Model;
 use firedrill_judge::Spec as CheckSpec;
 use firedrill_record::history::protection::Place;
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// Your own command that makes a backup while the clients write.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]

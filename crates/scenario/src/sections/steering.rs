@@ -15,7 +15,7 @@ use crate::sections::probes::{Auth, SteadyProbe};
 use crate::values::bounds;
 use crate::values::tls::TlsOptions;
 use firedrill_core::secret::Secret;
-use firedrill_record::quantity::{Level, Span};
+use firedrill_text::quantity::{Level, Span};
 
 /// A fault that is injected only if a person or a program asks for it.
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]

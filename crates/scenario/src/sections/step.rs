@@ -6,7 +6,7 @@ use serde::Deserialize;
 use crate::error::ValueError;
 use crate::fault::{At, Runbook, RunbookSteps, Spec};
 use crate::sections::steering::{After, Repair};
-use firedrill_record::quantity::{Span, SpanRange};
+use firedrill_text::quantity::{Span, SpanRange};
 
 /// How long a step waits by default, in seconds: for a person, and for anything else.
 const CONFIRM_TIMEOUT: u64 = 30 * 60;

@@ -9,7 +9,7 @@ use crate::error::ProtectionError;
 use crate::fault::Nodes;
 use crate::values::bounds;
 use crate::{ClientSpec, Scenario, TlsOptions};
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// The encryption of nodes. The condition holds if each node meets all requirements.
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]

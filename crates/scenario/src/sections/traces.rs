@@ -5,7 +5,7 @@ use serde::Deserialize;
 use serde::de::{Deserializer, Error};
 
 use crate::error::ValueError;
-use firedrill_record::shorten;
+use firedrill_text::shorten;
 
 /// Send the header `traceparent` with each HTTP request, and link failed, slow and lost operations to their traces.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]

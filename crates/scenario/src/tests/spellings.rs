@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::*;
 use firedrill_core::condition::ClockSkew;
-use firedrill_record::quantity::{Bandwidth, Bytes, Cpus, Rate, Ratio, SpanRange, Throughput};
+use firedrill_text::quantity::{Bandwidth, Bytes, Cpus, Rate, Ratio, SpanRange, Throughput};
 
 /// Whether a scenario can contain this value where it expects a `T`.
 fn reads<T: DeserializeOwned>(yaml: &str) -> bool {

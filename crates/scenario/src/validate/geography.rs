@@ -8,7 +8,7 @@ use crate::fault::{At, Clients, Place, Spec};
 use crate::workload::ClientFamily;
 use crate::{ClientSpec, Target, Workload, split_url};
 use firedrill_core::model::Model;
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// Each region is judged on a copy of the record.
 const REGIONS_MAX: usize = 16;

@@ -6,8 +6,8 @@ use crate::error::place::At;
 use crate::error::{MessageError, ValueError};
 use firedrill_core::secret::{self, REDACTED, Secret};
 use firedrill_record::history::deliveries::MAX_SUBSCRIBERS;
-use firedrill_record::quantity::Span;
-use firedrill_record::shorten;
+use firedrill_text::quantity::Span;
+use firedrill_text::shorten;
 
 /// An integer from `LOW` to `HIGH`.
 pub fn integer<'de, D, const LOW: u32, const HIGH: u32>(d: D) -> Result<u32, D::Error>

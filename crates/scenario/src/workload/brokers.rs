@@ -9,7 +9,7 @@ use crate::error::place::At;
 use crate::values::bounds;
 use crate::values::tls::TlsOptions;
 use firedrill_core::secret::Secret;
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// MQTT brokers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

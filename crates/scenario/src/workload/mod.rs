@@ -23,7 +23,7 @@ use firedrill_core::model::Model;
 use firedrill_core::secret::Secret;
 use firedrill_core::ssl_mode::SslMode;
 use firedrill_record::inventory::EntryPoint;
-use firedrill_record::quantity::{Ratio, Span};
+use firedrill_text::quantity::{Ratio, Span};
 
 /// The operations that clients perform during the drill, as an open loop with a planned arrival rate.
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]

@@ -9,7 +9,7 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{Deserializer, Error, MapAccess, Unexpected, Visitor};
 
 use crate::values::bounds;
-use firedrill_record::quantity::{Ratio, Span};
+use firedrill_text::quantity::{Ratio, Span};
 
 /// Which further subscribers go offline before each fault.
 #[derive(Debug, Clone, Copy, PartialEq)]

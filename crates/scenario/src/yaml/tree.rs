@@ -15,7 +15,7 @@ use serde_yaml::granit_parser::{
 use crate::error::YamlError;
 use crate::error::place::Place;
 use crate::yaml::lines;
-use firedrill_record::shorten;
+use firedrill_text::shorten;
 
 /// Maximum size of a source text, in bytes.
 pub const SOURCE_BYTES_MAX: usize = 1 << 20;

@@ -10,12 +10,12 @@ use tokio::time::Instant;
 use super::site::RunningSite;
 use super::target::Sites;
 use firedrill_agent::calls::Report;
-use firedrill_agent::command::Output;
 use firedrill_agent::disks::protocol::TracedCalls;
 use firedrill_agent::folders::Examined;
 use firedrill_agent::plaintext::{Marks, Scan};
 use firedrill_core::event::{Event, EventKind};
 use firedrill_core::runtime;
+use firedrill_host::command::Output;
 use firedrill_platform::versions::{RolloutError, RunningVersion};
 use firedrill_platform::{
     ClientNotice, Containers, Network, NodeCommand, Orchestrator, Storage, Target, TargetError,

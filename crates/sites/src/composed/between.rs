@@ -19,12 +19,13 @@ use super::paths::{Paths, resolve};
 use super::site::RunningSite;
 use super::traffic::{self, Servers};
 use firedrill_agent::control::Agent;
+use firedrill_core::address_book::{AddressBook, Location};
 use firedrill_core::condition::measurement::{Measurement, confirmed, refuted};
 use firedrill_core::condition::{Condition, Delivery, Gateway, GatewayLinks, Link};
 use firedrill_core::runtime;
 use firedrill_platform::{Proof, SiteEvent, SiteObserver};
 use firedrill_record::history::traffic::{Reading, Volume};
-use firedrill_record::inventory::{AddressBook, Location, NodeId};
+use firedrill_record::inventory::NodeId;
 use firedrill_scenario::Host;
 
 /// How long to wait for a node that is being changed, outside of its own change.

@@ -172,7 +172,7 @@ pub(super) async fn resolve(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use firedrill_record::quantity::Span;
+    use firedrill_text::quantity::Span;
 
     #[test]
     fn connect_must_show_the_fault_of_both_directions() {

@@ -13,6 +13,7 @@ use tokio::time::{sleep, timeout};
 use super::between::Between;
 use super::layout::{Layout, Split, cuts_clients};
 use super::site::{self, RunningSite};
+use firedrill_core::address_book::AddressBook;
 use firedrill_core::condition::{Condition, Life};
 use firedrill_core::runtime;
 use firedrill_platform::provider::RunPaths;
@@ -21,7 +22,7 @@ use firedrill_platform::{
     Target, TargetError, Versions, node_log,
 };
 use firedrill_record::history::mildness::Mildness;
-use firedrill_record::inventory::{AddressBook, Inventory, Node, NodeId};
+use firedrill_record::inventory::{Inventory, Node, NodeId};
 
 /// How long a site that is back may take to report the events of its nodes.
 const LATE_NOTICES: Duration = Duration::from_secs(3);

@@ -4,8 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
+use firedrill_core::address_book::Location;
 use firedrill_record::history::traffic::{Party, Reading, Route, Volume};
-use firedrill_record::inventory::{Location, NodeId};
+use firedrill_record::inventory::NodeId;
 
 /// Adds the reading of a site to that of the whole target.
 pub(super) fn add(whole: &mut Reading, site: &str, own: Reading) {

@@ -29,7 +29,7 @@ use reqwest::Url;
 use super::quote;
 use builder::Creators;
 use endpoint::{Endpoints, shape};
-use firedrill_record::shorten;
+use firedrill_text::shorten;
 use harm::Harm;
 use login::Login;
 use ranking::{Mentions, is_content};

@@ -122,7 +122,7 @@ impl Sample {
 /// A text of the description, for a comment or the terminal.
 pub(super) fn comment(text: &str) -> String {
     let text = text.replace(|c: char| c.is_control() || c.is_whitespace() || c == '\u{feff}', " ");
-    firedrill_record::shorten::text(text.trim(), 160)
+    firedrill_text::shorten::text(text.trim(), 160)
 }
 
 /// The fields of a request, in their order.

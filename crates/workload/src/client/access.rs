@@ -18,10 +18,11 @@ use super::health::Health;
 use super::{Client, ClientError, Driver};
 use crate::client::{Leadership, Replicas};
 use crate::error::Error;
+use firedrill_core::address_book::AddressBook;
 use firedrill_core::wait::ReadyWait;
 use firedrill_record::history::protection::AccessCall;
 use firedrill_record::history::{Call, Key, MemberStatus, Members, Outcome, Process};
-use firedrill_record::inventory::{AddressBook, NodeId};
+use firedrill_record::inventory::NodeId;
 
 /// The number of the credential that is tried before the load.
 const TRIAL: Key = 999_999;

@@ -7,7 +7,8 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 
 use tokio::net::lookup_host;
 
-use firedrill_record::inventory::{AddressBook, NodeId};
+use firedrill_core::address_book::AddressBook;
+use firedrill_record::inventory::NodeId;
 
 /// The name of the port for clients.
 const CLIENT: &str = "client";
@@ -135,7 +136,7 @@ pub fn server_behind(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use firedrill_record::inventory::Location;
+    use firedrill_core::address_book::Location;
 
     /// `db` publishes its ports 6379 and 6380, `proxy` publishes 6379, and `worker` has no port.
     fn book() -> AddressBook {

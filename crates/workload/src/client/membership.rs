@@ -3,8 +3,9 @@
 //! Invariant: a node is an outsider only if all members that the system reports are accounted for. Otherwise, it may be
 //! a member that clients cannot reach, and checks must not pass without it.
 
+use firedrill_core::address_book::AddressBook;
 use firedrill_record::history::{Members, Membership};
-use firedrill_record::inventory::{AddressBook, NodeId};
+use firedrill_record::inventory::NodeId;
 
 /// What answered at a node's port for clients.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -76,13 +76,14 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 
 use crate::error::{Error, MessagingError};
+use firedrill_core::address_book::AddressBook;
 use firedrill_core::wait::ReadyWait;
 use firedrill_record::history::logins::Logins;
 use firedrill_record::history::protection::AccessCall;
 use firedrill_record::history::{
     Call, Key, MemberStatus, Members, Message, Outcome, Process, Time,
 };
-use firedrill_record::inventory::{AddressBook, NodeId};
+use firedrill_record::inventory::NodeId;
 use subscriber::{History, Server, Subscriber};
 
 /// The connection of one process to the system. It handles one call at a time.

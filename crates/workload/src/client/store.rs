@@ -20,9 +20,10 @@ use rand::RngExt;
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, timeout};
 
+use firedrill_core::address_book::AddressBook;
 use firedrill_core::wait;
 use firedrill_record::history::{Call, Key, MemberStatus, Members, Outcome, Process};
-use firedrill_record::inventory::{AddressBook, NodeId};
+use firedrill_record::inventory::NodeId;
 use firedrill_store::protocol::{Accounts, Redirect, Request, Response, Status, Subscription};
 
 use super::membership::{self, Identity};

@@ -51,7 +51,7 @@ use super::{Clock, Model, Share, Sink};
 use firedrill_core::exchange::{self, Exchange};
 use firedrill_record::history::file::Invocation;
 use firedrill_record::history::{Call, Outcome, Process, Stage, Time};
-use firedrill_record::quantity::Rate;
+use firedrill_text::quantity::Rate;
 use new_users::NewUsers;
 use schedule::{Claim, Schedule};
 

@@ -14,7 +14,7 @@ use std::time::Duration;
 use super::pace::Pace;
 use crate::Share;
 use firedrill_record::history::Time;
-use firedrill_record::quantity::Rate;
+use firedrill_text::quantity::Rate;
 
 /// How long a start waits for a worker if all are busy, before it is dropped. Latency is measured from the intended
 /// start, so it includes this wait.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::Error;
 use firedrill_record::history::Key;
 use firedrill_record::inventory::NodeId;
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// An error that only the `http` client has.
 #[derive(Debug, Clone, thiserror::Error)]

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::Error;
 use firedrill_record::history::Key;
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// An error of a client of the model `messages`.
 #[derive(Debug, Clone, thiserror::Error)]

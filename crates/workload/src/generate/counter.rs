@@ -2,7 +2,7 @@
 
 use super::{ModelGenerator, Random, for_each_key};
 use firedrill_record::history::{Call, Process};
-use firedrill_record::quantity::Ratio;
+use firedrill_text::quantity::Ratio;
 
 pub(super) struct Counters {
     pub(super) keys: u32,

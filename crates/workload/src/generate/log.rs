@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use super::{ModelGenerator, Random, for_each_key};
 use firedrill_record::history::{Call, Key, Message, Outcome, Process, Reply};
-use firedrill_record::quantity::Ratio;
+use firedrill_text::quantity::Ratio;
 
 /// The maximum distance that a read starts further back, in messages.
 pub(super) const MAX_REWIND: u32 = 256;

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 
 use super::{ModelGenerator, Random};
 use firedrill_record::history::{Call, Key, Message, Outcome, Process};
-use firedrill_record::quantity::Ratio;
+use firedrill_text::quantity::Ratio;
 
 /// The minimum numbers of publishers, so that each node has some.
 const PUBLISHERS_PER_CHANNEL: u32 = 3;

@@ -34,7 +34,7 @@ use serde::{Deserialize, Serialize};
 use super::{Model, Share};
 use application::{GrowingCounters, GrowingLists};
 use firedrill_record::history::{Call, Key, Outcome, Process};
-use firedrill_record::quantity::Ratio;
+use firedrill_text::quantity::Ratio;
 pub use messages::publishers;
 
 /// The share of each kind of call.

@@ -4,7 +4,7 @@
 
 use super::{ModelGenerator, Random, for_each_key};
 use firedrill_record::history::{Call, Key, Process};
-use firedrill_record::quantity::Ratio;
+use firedrill_text::quantity::Ratio;
 
 pub(super) struct Queues {
     keys: u32,

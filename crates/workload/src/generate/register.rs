@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 
 use super::{ModelGenerator, Random, for_each_key};
 use firedrill_record::history::{Call, Key, Outcome, Process, Reply};
-use firedrill_record::quantity::Ratio;
+use firedrill_text::quantity::Ratio;
 
 /// The number of recent values that are remembered for each register.
 const RECENT: usize = 3;

@@ -27,7 +27,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use firedrill_record::quantity::Ratio;
+use firedrill_text::quantity::Ratio;
 pub use newcomers::NEWCOMERS_PER_SERVER;
 pub use offline::{Faults, Offline};
 pub use remote::{Collector, RemoteSubscribers};

@@ -17,10 +17,10 @@ use crate::Share;
 use crate::client::Driver;
 use crate::engine::{self, Pace, Reserve, Retries, Summary, Workers};
 use crate::messages::SubscriberShare;
+use firedrill_core::address_book::AddressBook;
 use firedrill_core::runtime;
 use firedrill_core::secret::scrub;
 use firedrill_record::history::{RateCurve, Time};
-use firedrill_record::inventory::AddressBook;
 
 /// How long the runner may take to listen.
 const CONNECT_LIMIT: Duration = Duration::from_secs(120);

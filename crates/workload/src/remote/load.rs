@@ -18,9 +18,9 @@ use crate::client::Driver;
 use crate::engine::{self, Pace, Summary};
 use crate::messages::{self, Collector, RemoteSubscribers};
 use crate::{Clock, Share, Sink};
+use firedrill_core::address_book::{AddressBook, Snapshot};
 use firedrill_core::runtime;
 use firedrill_record::history::{RateCurve, Time};
-use firedrill_record::inventory::{AddressBook, Snapshot};
 
 /// The length of the intervals for which delays are recorded.
 const INTERVAL: Duration = Duration::from_millis(250);

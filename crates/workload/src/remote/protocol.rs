@@ -18,10 +18,11 @@ use zstd::bulk::{Compressor, Decompressor};
 use super::GeneratorError;
 use crate::engine::{self, Retries, Summary};
 use crate::{Share, messages};
+use firedrill_core::address_book::Snapshot;
 use firedrill_core::runtime;
 use firedrill_record::history::deliveries::Entry;
 use firedrill_record::history::{Call, Outcome, Process, Time};
-use firedrill_record::inventory::{NodeId, Snapshot};
+use firedrill_record::inventory::NodeId;
 
 /// After this time without a message, the other end counts as lost. Pings are much more frequent.
 pub(super) const SILENCE_LIMIT: Duration = Duration::from_secs(10);

@@ -12,9 +12,9 @@ use super::*;
 use crate::client::Driver;
 use crate::client::none::NoClients;
 use crate::{Clock, Sink};
+use firedrill_core::address_book::AddressBook;
 use firedrill_record::history::file::Invocation;
 use firedrill_record::history::{Call, Outcome, Reply, Time};
-use firedrill_record::inventory::AddressBook;
 
 fn factory(run: &str, _: &AddressBook) -> Result<Arc<dyn Driver>, String> {
     Err(format!("no driver for {run}"))

@@ -7,6 +7,8 @@ use super::hints;
 use super::requirements::from_args;
 use crate::cli::args::check::{CheckArgs, HistoryFormat, HistoryModel};
 use crate::cli::terminal;
+use firedrill_consistency::foreign::transactions;
+use firedrill_consistency::foreign::{Foreign, ForeignError, Format, Source, Unused};
 use firedrill_consistency::isolation::{self, IsolationRequirement};
 use firedrill_consistency::messages;
 use firedrill_consistency::objects::recorded::Recorded;
@@ -16,8 +18,7 @@ use firedrill_consistency::{
     Bank, Budget, Check, Code, Fifo, Finding, Linearizable, Names, Total, Verdict,
 };
 use firedrill_judge::Spec;
-use firedrill_record::history::foreign::{Foreign, ForeignError, Format, Source, Unused};
-use firedrill_record::history::{Call, Outcome, Record, Reply, file, transactions};
+use firedrill_record::history::{Call, Outcome, Record, Reply, file};
 use firedrill_record::parallel;
 use firedrill_report::RunReport;
 use firedrill_runner::InvalidScenario;

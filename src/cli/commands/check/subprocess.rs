@@ -9,7 +9,7 @@ use rustix::process::{Resource, getrlimit};
 
 use crate::cli::CliError;
 use crate::cli::exit::Exit;
-use firedrill_record::quantity::Bytes;
+use firedrill_text::quantity::Bytes;
 
 /// The environment variable that marks the child.
 const CHILD: &str = "FIREDRILL_LIMITED";

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use crate::cli::CliError;
 use firedrill_explore::{Exclusion, MergeError};
-use firedrill_record::quantity::Span;
-use firedrill_record::shell::quote_path;
+use firedrill_text::quantity::Span;
+use firedrill_text::shell::quote_path;
 
 /// An error in the user's input.
 #[derive(Debug, thiserror::Error)]

@@ -21,10 +21,10 @@ use firedrill_core::condition::Condition;
 use firedrill_core::runtime::Runtime;
 use firedrill_explore::{Exclusion, Exploration, Search, Space, Support, report};
 use firedrill_record::inventory::NodeId;
-use firedrill_record::quantity::Span;
 use firedrill_report::{RunReport, plain, wrap};
 use firedrill_runner::{InvalidScenario, Overrides, Prepared, missing_program, notify};
 use firedrill_scenario::plan::Plan;
+use firedrill_text::quantity::Span;
 
 /// Runs, resumes or merges a search. If it does not start, the report files say why.
 pub fn explore(args: &ExploreArgs, verbosity: Verbosity) -> Result<Exit, CliError> {

@@ -5,10 +5,10 @@ use std::path::Path;
 use firedrill_explore::{Space, Weakness, report};
 use firedrill_judge::Spec;
 use firedrill_platform::provider::display_path;
-use firedrill_record::quantity::Span;
 use firedrill_runner::Prepared;
 use firedrill_scenario::forecast::{self, Cause};
 use firedrill_scenario::{Lookup, Rewrite, flow_yaml};
+use firedrill_text::quantity::Span;
 
 /// The explored scenario with the faults and the seed of a finding, and without secrets. Its paths start in the current
 /// folder, so that the file works wherever it is stored.

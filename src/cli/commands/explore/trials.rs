@@ -19,11 +19,11 @@ use firedrill_explore::TRIALS;
 use firedrill_explore::{Doubt, Exploration, Proposal, Search, Space, Topology, Trial, report};
 use firedrill_record::history::Record;
 use firedrill_record::history::run::find_history;
-use firedrill_record::quantity::Span;
 use firedrill_report::plural;
 use firedrill_runner::consent::Programs;
 use firedrill_runner::{Controller, Prepared, read_scenario};
 use firedrill_suite::{Death, Ended, Outcome, Pool};
+use firedrill_text::quantity::Span;
 
 /// After this many trials without a fault, the scenario or the system must be repaired first.
 const FALSE_STARTS_MAX: usize = 3;

@@ -17,12 +17,12 @@ use firedrill_kubernetes::provider;
 use firedrill_platform::Refused;
 use firedrill_platform::restore_kubernetes::{RunningDrills, Which};
 use firedrill_platform::state_store::{Scope, StoreError};
-use firedrill_record::shell::shell_quote;
 use firedrill_runner::consent::Programs;
 use firedrill_runner::journal::{self, Runner};
 use firedrill_runner::read_for_cleanup;
 use firedrill_runner::shared::Store;
 use firedrill_scenario::Target;
+use firedrill_text::shell::shell_quote;
 
 /// The cluster and the namespaces of `--cluster-of`.
 pub struct Cluster {

@@ -22,11 +22,11 @@ use crate::cli::exit::Exit;
 use crate::cli::{CliError, UsageError, terminal};
 use firedrill_platform::provider::display_path;
 use firedrill_platform::state_store::{Scope, StoreError};
-use firedrill_record::shell::shell_quote;
 use firedrill_runner::journal::log_redaction::redact_remaining_logs;
 use firedrill_runner::journal::{self, Contents, REPLAY_LIMIT, Runner};
 use firedrill_runner::reports;
 use firedrill_runner::shared::RunEntries;
+use firedrill_text::shell::shell_quote;
 
 const DEFAULT_OUT: &str = "reports";
 

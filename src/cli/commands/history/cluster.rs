@@ -70,7 +70,7 @@ fn unpack(archive: &[u8], out: &Path, folder: &Path) -> std::io::Result<()> {
     let moved = (tar::Archive::new(archive).unpack(&partial))
         .and_then(|()| make_private(&temporary))
         .and_then(|()| fs::rename(&partial, folder));
-    moved.and(firedrill_agent::tree::remove(&temporary).map(drop).map_err(std::io::Error::other))
+    moved.and(firedrill_host::tree::remove(&temporary).map(drop).map_err(std::io::Error::other))
 }
 
 /// Starts a reader for each claim, and removes it after `visit`, also after an error or a signal.

@@ -24,7 +24,7 @@ pub fn command(
     out: &Path,
 ) -> tokio::process::Command {
     let mut command = tokio::process::Command::new(crate::cli::current_binary());
-    firedrill_agent::open_files::pass_on(command.as_std_mut());
+    firedrill_host::open_files::pass_on(command.as_std_mut());
     command.arg("child").arg(as_argument(file)).arg("--out").arg(as_argument(out));
     command.args(variation.arguments()).args(permit.arguments());
     command

@@ -6,7 +6,6 @@ use std::path::Path;
 use crate::cli::args::Verbosity;
 use crate::cli::args::steering::PermitArgs;
 use crate::cli::{CliError, UsageError, terminal};
-use firedrill_record::quantity::Span;
 use firedrill_report::RunReport;
 use firedrill_report::ask_text::{self, Impact};
 use firedrill_runner::consent::Programs;
@@ -14,6 +13,7 @@ use firedrill_runner::shared::HandoverRules;
 use firedrill_runner::{InvalidScenario, Overrides, Prepared, not_run};
 use firedrill_scenario::GuardSpec;
 use firedrill_scenario::plan::{self, PlannedFault};
+use firedrill_text::quantity::Span;
 
 const NO_TERMINAL: &str = "error: firedrill has not started this system, and has no terminal to \
                            ask on; nothing was changed. To confirm, add --yes";

@@ -12,7 +12,7 @@ use jiff::tz::TimeZone;
 
 use crate::cli::cron::is_repeated;
 use firedrill_kubernetes::{JOB_NAME, JOB_TIME_ZONE, START_DEADLINE};
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// The minutes from 2025 to 2160. Names with a counter, a date such as 20261231 or a time in seconds are outside.
 const MINUTES: Range<i64> = 29_000_000..100_000_000;

@@ -373,7 +373,7 @@ async fn fetch_records(job: &Job, args: &RunArgs, paths: &PathMap) -> Result<(),
         let report = args.metrics.as_ref().map(|_| fs::read(folder.join(name_of(JSON))));
         Ok((fs::read_to_string(folder.join(STDOUT))?, report.transpose()?))
     })();
-    let _ = firedrill_agent::tree::remove(&folder);
+    let _ = firedrill_host::tree::remove(&folder);
     let (stdout, report) = unpacked.map_err(failed)?;
     terminal::data(&paths.localize(&stdout))?;
     if let Some(report) = report {

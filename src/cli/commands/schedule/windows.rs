@@ -5,8 +5,8 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use crate::cli::args::steering::{ScheduleArgs, Scheduler};
-use firedrill_record::quantity::Span;
 use firedrill_scenario::{Scenario, When};
+use firedrill_text::quantity::Span;
 
 /// A warning for each scenario that would not run within a year.
 pub fn warnings(args: &ScheduleArgs, scenarios: &[Scenario], now: Timestamp) -> Vec<String> {

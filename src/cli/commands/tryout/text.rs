@@ -5,10 +5,10 @@ use crate::cli::display::event_text::describe;
 use crate::cli::terminal;
 use firedrill_record::history::run::Stage;
 use firedrill_record::history::{NodeEvent, NodeEventKind};
-use firedrill_record::shell::shell_quote;
 use firedrill_report::plain;
 use firedrill_runner::tryout::Findings;
 use firedrill_runner::{Event, EventKind, Subscriber};
+use firedrill_text::shell::shell_quote;
 
 /// Prints the events that show the start, the waits and the cleanup.
 pub fn progress(verbosity: Verbosity) -> Subscriber {

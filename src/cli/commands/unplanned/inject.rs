@@ -14,9 +14,9 @@ use crate::cli::steering::Session;
 use crate::cli::terminal::Show;
 use crate::cli::{CliError, UsageError, terminal};
 use firedrill_record::history::action::ActionKind;
-use firedrill_record::quantity::Span;
 use firedrill_runner::{Event, EventKind, operator};
 use firedrill_scenario::{Diagnostic, FaultRequest};
+use firedrill_text::quantity::Span;
 
 /// The longest duration of a fault without `--for`.
 const LENGTH_MAX: Duration = Duration::from_secs(24 * 3600);

@@ -15,7 +15,7 @@ use crate::cli::exit::Exit;
 use crate::cli::steering::{Server, Session};
 use crate::cli::terminal::Show;
 use crate::cli::{CliError, UsageError, terminal};
-use firedrill_agent::process::{Reaper, Roster};
+use firedrill_host::process::{Reaper, Roster};
 use firedrill_record::history::action::ActionKind;
 use firedrill_record::inventory::NodeId;
 
@@ -69,7 +69,7 @@ async fn run_command(
         |source| UsageError::CannotRun { program: program.to_string_lossy().into(), source };
     let binary = crate::cli::current_binary();
     let name = program.to_string_lossy();
-    let guarded = firedrill_agent::process::guarded_in_terminal(&binary, &name);
+    let guarded = firedrill_host::process::guarded_in_terminal(&binary, &name);
     let mut command =
         Command::from(guarded.map_err(|e| cannot(std::io::Error::other(e.to_string())))?);
     // It kills the command's processes when it is dropped, or when firedrill dies.
@@ -78,7 +78,7 @@ async fn run_command(
     command
         .args(arguments)
         .envs(session.addresses())
-        .env(firedrill_agent::process::RUN, &mark)
+        .env(firedrill_host::process::RUN, &mark)
         .env("FIREDRILL_URL", server.url())
         .env("FIREDRILL_TOKEN", server.control_token());
     let mut child = command.kill_on_drop(true).spawn().map_err(cannot)?;

@@ -18,10 +18,10 @@ use firedrill_record::history::Record;
 use firedrill_record::history::action::ActionKind;
 use firedrill_record::history::run::find_history;
 use firedrill_record::inventory::NodeId;
-use firedrill_record::quantity::Span;
 use firedrill_report::{plain, traffic};
 use firedrill_runner::Prepared;
 use firedrill_scenario::Target;
+use firedrill_text::quantity::Span;
 
 /// The overrides that remove all that uses or judges the system.
 const OVERRIDES: &str = "workload=null groups={} probes=[] checks=[] guards=[] fail_fast=null \

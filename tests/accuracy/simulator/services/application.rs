@@ -7,9 +7,9 @@ use std::sync::{Arc, Mutex};
 
 use firedrill::condition::{Condition, Life};
 use firedrill::drill::Options;
-use firedrill::history::traffic::{Party, Reading, Route, Volume};
 use firedrill::inventory::NodeId;
 use firedrill_judge::not_tested;
+use firedrill_record::history::traffic::{Party, Reading, Route, Volume};
 
 use super::platform::{Behavior, Platform};
 use super::{stricter, truth_of_time};
@@ -17,7 +17,7 @@ use crate::simulator::dice::Dice;
 use crate::simulator::drill::{self, Drill};
 use crate::simulator::truth::Reality;
 use crate::simulator::{self, Millis, NEVER, Simulation, store};
-use firedrill::history::Record;
+use firedrill_record::history::Record;
 
 const FAULT_AT: Millis = 4_000.0;
 

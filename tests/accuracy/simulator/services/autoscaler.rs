@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use firedrill::check::{RunCheck, Spec};
 use firedrill::drill::Options;
-use firedrill::history::scaling::{ALL_NODES, GroupSize};
 use firedrill_judge::scaling::ScalingCheck;
+use firedrill_record::history::scaling::{ALL_NODES, GroupSize};
 use serde_json::json;
 
 use super::platform::{Behavior, Platform};
@@ -14,7 +14,7 @@ use crate::simulator::dice::Dice;
 use crate::simulator::drill::{self, Drill};
 use crate::simulator::truth::Reality;
 use crate::simulator::{self, Millis, NEVER, Simulation};
-use firedrill::history::Record;
+use firedrill_record::history::Record;
 
 /// The interval at which firedrill counts the nodes.
 const COUNT_INTERVAL: Millis = 500.0;

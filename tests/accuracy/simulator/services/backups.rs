@@ -6,9 +6,9 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, OnceLock};
 
 use firedrill::drill::Options;
-use firedrill::history::protection::AccessCall;
-use firedrill::history::{Call, Key, Outcome, Record, Reply, Stage};
 use firedrill::target::provider::backups_in;
+use firedrill_record::history::protection::AccessCall;
+use firedrill_record::history::{Call, Key, Outcome, Record, Reply, Stage};
 
 use super::platform::{Behavior, MARK, Platform};
 use super::stricter;

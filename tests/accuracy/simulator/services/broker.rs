@@ -7,11 +7,11 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
-use firedrill::history::deliveries::{Listing, Stored};
-use firedrill::history::{Call, Key, Message, Record, Reply};
 use firedrill::inventory::NodeId;
 use firedrill::workload::Error;
 use firedrill::workload::client::subscriber::{History, Inbox, Subscriber};
+use firedrill_record::history::deliveries::{Listing, Stored};
+use firedrill_record::history::{Call, Key, Message, Record, Reply};
 use futures::future::BoxFuture;
 
 use super::platform::{Behavior, Platform};

@@ -6,9 +6,11 @@ use std::sync::{Arc, Mutex};
 
 use firedrill::condition::{CallAction, CallFault, Condition};
 use firedrill::drill::Options;
-use firedrill::history::calls::{Acceptance, Answer, CallFact, DependencyCall, Value, value_of};
-use firedrill::history::{Call, Record, Reply, Time};
 use firedrill::inventory::NodeId;
+use firedrill_record::history::calls::{
+    Acceptance, Answer, CallFact, DependencyCall, Value, value_of,
+};
+use firedrill_record::history::{Call, Record, Reply, Time};
 
 use super::platform::{Behavior, Platform};
 use crate::simulator::dice::Dice;

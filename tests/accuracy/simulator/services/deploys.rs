@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use firedrill::condition::Condition;
-use firedrill::history::traffic::{Party, Reading, Route, Volume};
-use firedrill::history::{Outcome, Record};
 use firedrill::inventory::NodeId;
 use firedrill::target::versions::RunningVersion;
+use firedrill_record::history::traffic::{Party, Reading, Route, Volume};
+use firedrill_record::history::{Outcome, Record};
 
 use super::platform::{Behavior, Platform};
 use crate::simulator::dice::Dice;

@@ -4,9 +4,9 @@ use std::collections::HashMap;
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
 
-use firedrill::history::{Call, Key, Message, Record, Reply};
 use firedrill::workload::Error;
 use firedrill::workload::client::subscriber::{Inbox, Subscriber};
+use firedrill_record::history::{Call, Key, Message, Record, Reply};
 use futures::future::BoxFuture;
 
 use super::platform::{Behavior, Platform};

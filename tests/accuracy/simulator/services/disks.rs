@@ -4,9 +4,9 @@ use std::sync::{Arc, Mutex};
 
 use firedrill::agent::disks::protocol::{Done, Hold, Order};
 use firedrill::condition::{Condition, Life};
-use firedrill::history::disks::DiskFact;
-use firedrill::history::{Call, Key, Outcome, Record, Reply, Stage};
 use firedrill::inventory::NodeId;
+use firedrill_record::history::disks::DiskFact;
+use firedrill_record::history::{Call, Key, Outcome, Record, Reply, Stage};
 
 use super::platform::{Behavior, Platform};
 use crate::simulator::dice::Dice;

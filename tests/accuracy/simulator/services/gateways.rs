@@ -7,11 +7,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use firedrill::condition::Condition;
-use firedrill::history::{Call, Key, Message, Record, Reply};
 use firedrill::inventory::NodeId;
 use firedrill::target::versions::RunningVersion;
 use firedrill::workload::Error;
 use firedrill::workload::client::subscriber::{Inbox, Subscriber};
+use firedrill_record::history::{Call, Key, Message, Record, Reply};
 use futures::future::BoxFuture;
 
 use super::platform::{Behavior, Platform};

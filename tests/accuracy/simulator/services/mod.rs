@@ -26,7 +26,7 @@ use super::dice::Dice;
 use super::drill::Interference;
 use super::truth::{Reality, Truth};
 use super::{Millis, NEVER};
-use firedrill::history::Record;
+use firedrill_record::history::Record;
 use std::sync::Arc;
 
 /// The time from an order until the runner has confirmed it, and the rounding of timers.

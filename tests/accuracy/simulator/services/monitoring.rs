@@ -5,8 +5,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use firedrill::drill::Options;
-use firedrill::history::{Record, SampleValue};
 use firedrill::probe::{self, Probe, Reading};
+use firedrill_record::history::{Record, SampleValue};
 use futures::future::BoxFuture;
 
 use super::platform::{Behavior, Platform};

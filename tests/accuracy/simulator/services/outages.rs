@@ -3,8 +3,8 @@
 use std::sync::{Arc, Mutex};
 
 use firedrill::condition::{Condition, Life};
-use firedrill::history::{Call, Outcome, Record, Reply};
 use firedrill::inventory::NodeId;
+use firedrill_record::history::{Call, Outcome, Record, Reply};
 
 use super::platform::{Behavior, Platform};
 use super::{stricter, truth_of_time};

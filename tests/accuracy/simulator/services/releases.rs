@@ -17,7 +17,7 @@ use crate::simulator::dice::Dice;
 use crate::simulator::drill::{self, Drill, Interference};
 use crate::simulator::truth::{Reality, Truth};
 use crate::simulator::{self, Millis, NEVER, Simulation, duration};
-use firedrill::history::Record;
+use firedrill_record::history::Record;
 
 /// By which factor the latency of a release varies.
 const NOISE: f64 = 1.04;

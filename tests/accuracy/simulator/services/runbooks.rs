@@ -4,8 +4,8 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex};
 
 use firedrill::condition::{Condition, Life};
-use firedrill::history::{Call, Key, Outcome, Record, Reply};
 use firedrill::inventory::NodeId;
+use firedrill_record::history::{Call, Key, Outcome, Record, Reply};
 
 use super::platform::{Behavior, Platform};
 use super::{stricter, truth_of_time};

@@ -5,9 +5,9 @@ use std::sync::{Arc, Mutex};
 
 use firedrill::condition::{Condition, Life};
 use firedrill::drill::Options;
-use firedrill::history::logins::{Logins, Logout};
-use firedrill::history::{Record, Time};
 use firedrill::inventory::NodeId;
+use firedrill_record::history::logins::{Logins, Logout};
+use firedrill_record::history::{Record, Time};
 
 use super::platform::{Behavior, Platform};
 use crate::simulator::dice::Dice;

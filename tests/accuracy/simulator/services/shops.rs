@@ -11,8 +11,8 @@ use crate::simulator::drill::{self, Drill};
 use crate::simulator::truth::{Reality, Truth};
 use crate::simulator::{self, Millis, NEVER, Simulation};
 use firedrill::condition::{Condition, Life};
-use firedrill::history::{Call, Key, Outcome, Record, Reply, Stage};
 use firedrill::inventory::NodeId;
+use firedrill_record::history::{Call, Key, Outcome, Record, Reply, Stage};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Defect {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::platform::{Behavior, Platform};
 use crate::simulator::{Millis, drill};
 use firedrill::check::Code;
-use firedrill::history::{FaultSpan, Record};
+use firedrill_record::history::{FaultSpan, Record};
 
 const ENDLESS: &str = "faults: [{every: 5s..20s, for: 2s..5s, inject: {kill: {nodes: db}}}]";
 const ONCE: &str = "faults: [{at: 10s, for: 5s, inject: {kill: {nodes: db}}}]";

@@ -7,9 +7,9 @@ use std::sync::{Arc, Mutex};
 use firedrill::check::Code;
 use firedrill::condition::{Condition, Life};
 use firedrill::drill::Options;
-use firedrill::history::traffic::{Party, Reading, Route, Volume};
-use firedrill::history::{NodeEventKind, Record};
 use firedrill::inventory::NodeId;
+use firedrill_record::history::traffic::{Party, Reading, Route, Volume};
+use firedrill_record::history::{NodeEventKind, Record};
 
 use super::platform::{Behavior, Platform};
 use super::{stricter, truth_of_time};

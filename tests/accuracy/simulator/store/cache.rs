@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use firedrill::history::{Call, Key};
+use firedrill_record::history::{Call, Key};
 
 use super::{Millis, NEVER};
 

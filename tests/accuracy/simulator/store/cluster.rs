@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-use firedrill::history::{Call, Outcome};
+use firedrill_record::history::{Call, Outcome};
 
 use super::cache::Cache;
 use super::data::{Access, Data};

@@ -4,7 +4,9 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use firedrill::history::{Call, Key, Message, OPENING_BALANCE, Outcome, Process, Reply, Step};
+use firedrill_record::history::{
+    Call, Key, Message, OPENING_BALANCE, Outcome, Process, Reply, Step,
+};
 
 use super::scenario::Model;
 use super::{Millis, NEVER};

@@ -10,7 +10,7 @@ mod scenario;
 mod system;
 mod truth;
 
-use firedrill::history::{Outcome, Record, Stage};
+use firedrill_record::history::{Outcome, Record, Stage};
 
 use super::drill::{self, Drill};
 use super::truth::Reality;

@@ -4,10 +4,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
 use firedrill::condition::{Condition, Life, Peer};
-use firedrill::history::{Call, MemberStatus, NodeEventKind, Outcome, Process};
 use firedrill::inventory::{Inventory, NodeId};
 use firedrill::target::{Notice, Proof, Target, TargetError};
 use firedrill::workload::client::{Client, ClientError, Driver};
+use firedrill_record::history::{Call, MemberStatus, NodeEventKind, Outcome, Process};
 use futures::future::BoxFuture;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep, timeout};

@@ -1,6 +1,6 @@
 //! The properties of a simulated system: gateways in front of a replicated store with one leader.
 
-use firedrill::history::Call;
+use firedrill_record::history::Call;
 
 use super::Millis;
 use super::cache::CachePolicy;

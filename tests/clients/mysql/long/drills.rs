@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::*;
-use firedrill::history::{file, run};
+use firedrill_record::history::{file, run};
 use firedrill_testkit::{Home, repository};
 
 #[test]

@@ -1,9 +1,9 @@
 //! Tests a primary with replicas. The client logs in as `root`, which `read_only` does not bind.
 
 use super::*;
-use firedrill::history::Membership;
 use firedrill::workload::client::{Leadership, Replicas};
 use firedrill_core::wait::ReadyWait;
+use firedrill_record::history::Membership;
 use firedrill_testkit::eventually;
 use firedrill_testkit::ports;
 

@@ -89,7 +89,7 @@ fn without_delivery(link: Link) -> Link {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use firedrill_record::quantity::Span;
+    use firedrill_text::quantity::Span;
 
     #[test]
     fn delay_of_all_links_spares_the_kubelet_and_applies_once() {

@@ -28,7 +28,7 @@ use crate::network::protocol::KubeletProbes;
 use crate::network::protocol::LinkFault;
 use dns::DnsState;
 use firedrill_core::condition::{Calls, Condition, Dns, Links, Replaced, Revision};
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 use partial_cuts::Host;
 
 /// Network location of a node.

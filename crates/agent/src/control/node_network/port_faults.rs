@@ -145,7 +145,7 @@ fn check_answer(label: &str, link: Link, how: Connect, took: Duration) -> Measur
 #[cfg(test)]
 mod tests {
     use super::*;
-    use firedrill_record::quantity::Span;
+    use firedrill_text::quantity::Span;
 
     #[test]
     fn early_answer_disproves_a_delay_and_acceptance_a_refusal() {

@@ -436,7 +436,7 @@ fn check_client_connect(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use firedrill_record::quantity::Span;
+    use firedrill_text::quantity::Span;
 
     #[test]
     fn client_results_are_compared_with_the_request() {

@@ -392,7 +392,7 @@ pub(super) fn numbers(ports: &BTreeSet<Port>, names: &BTreeMap<String, u16>) -> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use firedrill_record::quantity::Span;
+    use firedrill_text::quantity::Span;
 
     const DELAYED: Link = Link { delivery: Delivery::Pass, latency: Span::millis(5), ..Link::CUT };
 

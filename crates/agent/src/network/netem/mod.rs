@@ -30,7 +30,7 @@ use super::protocol::{Direction, LinkFault};
 use super::shaper::{Jitter, TestTap};
 use crate::error::NetemError;
 use firedrill_core::condition::Link;
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// Maximum time to wait for the frames in an unused lane.
 const DRAIN: Duration = Duration::from_secs(3);

@@ -6,7 +6,7 @@
 //! These averages cluster around the middle, so a threshold equal to the share would give a different share. The
 //! threshold is therefore the quantile of the averages at that share.
 
-use firedrill_record::quantity::Ratio;
+use firedrill_text::quantity::Ratio;
 
 /// The highest correlation passed to netem: at 1, the first packet would decide for all others.
 const CORRELATION_MAX: f64 = 0.95;

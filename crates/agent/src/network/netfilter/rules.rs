@@ -13,7 +13,7 @@ use firedrill_core::condition::{Delivery, Link};
 /// Returns true if the packet filter must apply the loss before netem. If netem draws both a loss and a duplicate for
 /// a frame, they cancel out and one copy passes.
 pub(in crate::network) fn filter_applies_loss(link: &Link) -> bool {
-    let certain = link.loss == firedrill_record::quantity::Ratio::ALL;
+    let certain = link.loss == firedrill_text::quantity::Ratio::ALL;
     let is_independent = link.correlation.fraction() == 0.0 || certain;
     link.loss.fraction() > 0.0 && link.duplicate.fraction() > 0.0 && is_independent
 }

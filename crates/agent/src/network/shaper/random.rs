@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use rand::{Rng, RngExt};
 
 use firedrill_core::condition::Link;
-use firedrill_record::quantity::{Ratio, Span};
+use firedrill_text::quantity::{Ratio, Span};
 
 /// What happens to a packet.
 #[derive(Debug, Clone, Copy, PartialEq)]

@@ -19,7 +19,7 @@ use super::call::{self, Call, IS_SUPPORTED};
 use crate::error::TraceError;
 use crate::node_process::protocol::OomKill;
 use crate::node_process::threads;
-use firedrill_record::quantity::Bytes;
+use firedrill_text::quantity::Bytes;
 
 /// How much it allocates beyond the limit, so that a container without any other memory exceeds that, too.
 const EXCESS: u64 = 16 << 20;

@@ -23,7 +23,7 @@ use super::rw_register::Registers;
 use super::writes::{NONE, Writes};
 use super::{Report, Verdict, Workload};
 use crate::Budget;
-use firedrill_record::history::transactions::{Action, Outcome, Transactions};
+use crate::foreign::transactions::{Action, Outcome, Transactions};
 
 /// An isolation level, weakest first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -19,7 +19,7 @@ use super::super::graph::{Edges, Label, NO_TXN};
 use super::super::proof::Fact;
 use super::super::writes::NONE;
 use super::{Registers, Touch};
-use firedrill_record::history::transactions::Outcome;
+use crate::foreign::transactions::Outcome;
 
 /// The rules from which the version order is derived.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

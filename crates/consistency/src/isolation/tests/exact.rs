@@ -8,10 +8,10 @@ use proptest::prelude::*;
 use super::levels::{Facts, INIT, facts};
 use super::oracle::{Plan, Step, Txn, history, plan, run};
 use crate::Budget;
+use crate::foreign::transactions::{Action, Name, Outcome, Transaction, Transactions};
 use crate::isolation::levels::{Level, check};
 use crate::isolation::proof::{Dependency, Proof};
 use crate::isolation::{Anomaly, Report, Verdict, VerdictReason, Workload};
-use firedrill_record::history::transactions::{Action, Name, Outcome, Transaction, Transactions};
 use firedrill_testkit::records::cases;
 
 const LEVELS: [Level; 2] = [Level::SnapshotIsolation, Level::Serializable];

@@ -6,9 +6,9 @@ use proptest::prelude::*;
 
 use super::oracle::{Step, Txn, history, plan, run};
 use crate::Budget;
+use crate::foreign::transactions::Outcome;
 use crate::isolation::levels::{Level, check};
 use crate::isolation::{Verdict, Workload};
-use firedrill_record::history::transactions::Outcome;
 use firedrill_testkit::records::cases;
 
 /// Stands for the writer of the initial versions.

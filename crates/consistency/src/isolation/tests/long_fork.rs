@@ -1,9 +1,9 @@
 //! Long forks in short histories.
 
 use super::named::{Line, history, ok};
+use crate::foreign::transactions::Outcome;
 use crate::isolation::{IsolationRequirement, Workload, finding};
 use crate::{Code, Finding, Verdict};
-use firedrill_record::history::transactions::Outcome;
 
 fn check_history(lines: &[Line<'_>]) -> Finding {
     finding(&history(lines, Workload::RwRegister), &IsolationRequirement::NoLongFork)

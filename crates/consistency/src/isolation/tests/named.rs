@@ -2,8 +2,8 @@
 //! reads nothing.
 
 use super::super::*;
-use firedrill_record::history::transactions::Outcome;
-use firedrill_record::history::transactions::{Name, Transaction};
+use crate::foreign::transactions::Outcome;
+use crate::foreign::transactions::{Name, Transaction};
 
 /// The process, outcome and operations of a transaction. Each transaction ends before the next starts.
 pub(crate) type Line<'a> = (u32, Outcome, &'a str);

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 
+use crate::foreign::transactions::{Action, Name, Outcome, Transaction, Transactions};
 use crate::isolation::Workload;
-use firedrill_record::history::transactions::{Action, Name, Outcome, Transaction, Transactions};
 
 /// The plan of a transaction, and how the results of its reads are altered.
 #[derive(Debug, Clone)]

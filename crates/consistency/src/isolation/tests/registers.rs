@@ -1,8 +1,8 @@
 //! Covers each rule that derives the version order. Without the rule, the history passes.
 
 use super::super::*;
-use firedrill_record::history::transactions::Outcome;
-use firedrill_record::history::transactions::{Name, Transaction};
+use crate::foreign::transactions::Outcome;
+use crate::foreign::transactions::{Name, Transaction};
 
 /// The process, start, end and operations (`wx1`, `rx1`).
 type Line<'a> = (u32, u64, u64, &'a str);

@@ -5,8 +5,8 @@ use proptest::prelude::*;
 use super::oracle::{
     Constraint, Corruption, Step, Txn, explained, history, plan, run, with_final_reads,
 };
+use crate::foreign::transactions::Outcome;
 use crate::isolation::{Model, Options, Verdict, Workload, check};
-use firedrill_record::history::transactions::Outcome;
 use firedrill_testkit::records::cases;
 
 const LEVELS: [(Model, Constraint); 3] = [

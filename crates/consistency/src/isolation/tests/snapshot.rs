@@ -9,8 +9,8 @@ use super::oracle::{
     Constraint, Corruption, Step, Txn, history, plan, run, runs, with_final_reads,
 };
 use crate::Budget;
+use crate::foreign::transactions::Outcome;
 use crate::isolation::{Model, Options, Verdict, Workload, check, levels};
-use firedrill_record::history::transactions::Outcome;
 use firedrill_testkit::records::cases;
 
 const LEVEL: levels::Level = levels::Level::SnapshotIsolation;
@@ -155,7 +155,7 @@ fn skew(txns: &mut [Txn]) {
 
 #[test]
 fn snapshot_isolation_allows_write_skew() {
-    use firedrill_record::history::transactions::Transaction;
+    use crate::foreign::transactions::Transaction;
     let head = |process| Transaction::new(process, 0, Some(10), Outcome::Ok);
     let txn = |process, read, write, value| Txn {
         head: head(process),

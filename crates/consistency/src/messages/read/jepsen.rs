@@ -16,8 +16,8 @@ use super::super::error::ReadError;
 use super::super::history::{
     Act, ActKind, Messages, Name, Operation, OperationKind, Outcome, Turn,
 };
-use firedrill_record::history::foreign::LineError;
-use firedrill_record::history::foreign::edn::{Edn, Reader};
+use crate::foreign::LineError;
+use crate::foreign::edn::{Edn, Reader};
 
 /// An operation that has not ended.
 struct Open<'a> {

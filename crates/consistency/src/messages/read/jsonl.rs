@@ -7,7 +7,7 @@ use serde_json::Map;
 
 use super::super::error::ReadError;
 use super::super::history::{Act, ActKind, Messages, Name, Operation, OperationKind, Outcome};
-use firedrill_record::history::foreign::{LineError, Unused};
+use crate::foreign::{LineError, Unused};
 
 /// The names of the fields.
 const FIELDS: [&str; 15] = [

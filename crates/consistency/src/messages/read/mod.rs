@@ -7,7 +7,7 @@ use std::io::BufRead;
 
 use super::error::ReadError;
 use super::history::Messages;
-use firedrill_record::history::foreign::{LineError, is_event};
+use crate::foreign::{LineError, is_event};
 
 /// The format of a history of logs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

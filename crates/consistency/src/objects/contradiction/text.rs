@@ -1,6 +1,6 @@
 //! The sentences about operations that contradict each other.
 
-use firedrill_record::shorten;
+use firedrill_text::shorten;
 
 use super::{Cause, Contradiction, LogViolation, OutOfBounds, SetViolation};
 

@@ -9,11 +9,11 @@ use std::sync::Arc;
 
 use super::pairs::{self, End, Pair};
 use super::{Found, History, Kind, LineError, Names, ReadError, Recorded, at_line, calls};
+use crate::foreign::edn::Edn;
 use crate::objects::Op;
 use crate::objects::failed::Values;
 use crate::objects::models::{Access, ContainerCall, CounterCall, MutexCall, SetCall};
 use crate::objects::recorded::{Failed, Source};
-use firedrill_record::history::foreign::edn::Edn;
 
 /// Reads a history in this format.
 pub(super) fn read(text: &str, kind: Option<Kind>) -> Result<Vec<Recorded>, LineError> {

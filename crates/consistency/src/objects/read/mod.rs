@@ -14,11 +14,11 @@ mod store;
 use std::fmt::Display;
 use std::io::{BufRead, Read};
 
+use crate::foreign::names::Names;
+use crate::foreign::{self, LineError};
 use crate::objects::error::ReadError;
 use crate::objects::models::{Found, Priority};
 use crate::objects::recorded::{History, Kind, Recorded};
-use firedrill_record::history::foreign::names::Names;
-use firedrill_record::history::foreign::{self, LineError};
 
 /// Maximum length of a line in bytes.
 const LINE_MAX: u64 = 1 << 20;

@@ -4,10 +4,10 @@
 use std::collections::HashMap;
 
 use super::{LineError, ReadError, at_line};
-use firedrill_record::history::foreign::check_times;
-use firedrill_record::history::foreign::clients::Clients;
-use firedrill_record::history::foreign::edn::{Edn, Reader};
-use firedrill_record::history::foreign::order::Order;
+use crate::foreign::check_times;
+use crate::foreign::clients::Clients;
+use crate::foreign::edn::{Edn, Reader};
+use crate::foreign::order::Order;
 
 /// How an operation ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

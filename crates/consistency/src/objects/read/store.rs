@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use super::pairs::{self, End};
 use super::{History, LineError, ReadError, Recorded, at_line};
+use crate::foreign::edn::Edn;
 use crate::objects::Op;
 use crate::objects::models::TextCall;
 use crate::objects::recorded::Source;
-use firedrill_record::history::foreign::edn::Edn;
 
 /// The operations on a text, and the source of each.
 type TextOps = (Vec<Op<TextCall>>, Vec<Source>);

@@ -23,8 +23,8 @@ use firedrill_agent::network::protocol::{Mac, Transport};
 pub(crate) use firedrill_platform::restore_docker::PROJECT;
 use firedrill_platform::versions::without_secrets;
 use firedrill_record::inventory::NodeId;
-use firedrill_record::quantity::Bytes;
-use firedrill_record::shorten;
+use firedrill_text::quantity::Bytes;
+use firedrill_text::shorten;
 pub(crate) use resources::{names, resources};
 
 /// Labels that Compose sets on its containers.

@@ -18,7 +18,7 @@ use serde::Deserialize;
 
 use crate::{Check, Code, Finding, Verdict, spec};
 use firedrill_record::history::{Record, file};
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// Runs the configured program on the history.
 #[derive(Debug)]

@@ -9,7 +9,7 @@ use crate::claims::claim::Claim;
 use crate::claims::requirement::Drill;
 use crate::{Code, Measurement};
 use firedrill_record::history::invariant::InvariantOutcome;
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// The parameters of `invariant`.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]

@@ -15,7 +15,7 @@ use crate::claims::claim::Claim;
 use crate::{Code, Measurement, Verdict};
 use firedrill_record::history::protection::Observation;
 use firedrill_record::history::{Key, Outcome, Record, Stage, Time};
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// Without a loss, a restore counts only if clients wrote within this time before it, or within the limit. After a
 /// longer pause, even an old backup has all writes.

@@ -9,7 +9,7 @@ use crate::operations::reply;
 use crate::{Code, Measurement};
 use firedrill_record::history::protection::{Observation, Source};
 use firedrill_record::history::{Call, Key, Outcome, Record, Reply, Time};
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// A read of a set.
 struct Read<'a> {

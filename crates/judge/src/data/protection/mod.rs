@@ -28,7 +28,7 @@ use serde::Deserialize;
 use crate::Measurement;
 use firedrill_record::history::protection::Place;
 use firedrill_record::history::{FaultKind, FaultSpan, Record, Time};
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// The parameters of `data-loss`.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]

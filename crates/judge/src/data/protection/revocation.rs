@@ -10,7 +10,7 @@ use crate::{Code, Measurement};
 use firedrill_record::history::protection::AccessCall;
 use firedrill_record::history::{Key, Record, Stage, Time};
 use firedrill_record::inventory::NodeId;
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// The grants, the revocations and the uses of the credentials of a run.
 struct Access<'a> {

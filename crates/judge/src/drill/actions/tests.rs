@@ -6,8 +6,8 @@ use crate::{Budget, Finding, RunCheck, Spec, spec};
 use firedrill_record::history::{
     Call, Change, Evidence, LoadSpan, Operation, Outcome, Record, Reply, Sample, SampleValue, Stage,
 };
-use firedrill_record::quantity::{Ratio, Span};
 use firedrill_testkit::records;
+use firedrill_text::quantity::{Ratio, Span};
 
 fn second(at: u64) -> Time {
     Time(at * 1_000_000_000)

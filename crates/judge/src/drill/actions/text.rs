@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use firedrill_record::history::FaultSpan;
 use firedrill_record::history::action::Action;
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 pub(crate) const NO_FAULT: &str = "the drill was finished before any fault was injected";
 

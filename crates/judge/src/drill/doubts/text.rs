@@ -8,7 +8,7 @@ use crate::times::saturation::late_heal;
 use firedrill_record::history::calls::ProxyError;
 use firedrill_record::history::{Record, Time};
 use firedrill_record::inventory::NodeId;
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 const REPEAT: &str = "stop other programs on its machine, and repeat the drill";
 

@@ -111,7 +111,7 @@ pub(super) fn without_fault(programs: &[&TestProgram]) -> String {
 }
 
 fn case_names(cases: &[&SuiteCase]) -> String {
-    firedrill_record::shorten::list(cases.iter().map(|case| &case.name), 3)
+    firedrill_text::shorten::list(cases.iter().map(|case| &case.name), 3)
 }
 
 pub(super) fn spared_cases(cases: &[&SuiteCase]) -> String {

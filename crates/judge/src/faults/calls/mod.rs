@@ -34,7 +34,7 @@ pub(crate) use faults::cases;
 use firedrill_record::history::calls::{DependencyCall, IdempotencyKey, Protocol};
 use firedrill_record::history::run::NodeState;
 use firedrill_record::history::{Record, Time};
-use firedrill_record::quantity::{Rate, Span};
+use firedrill_text::quantity::{Rate, Span};
 
 /// The longest pause before a repetition that a drill waits for, unless `within` is longer. Many libraries cap their
 /// backoff there.

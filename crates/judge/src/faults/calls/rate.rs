@@ -6,7 +6,7 @@ use super::{Facts, text};
 use crate::claims::claim::Claim;
 use crate::times::window::Window;
 use crate::{Code, Measurement};
-use firedrill_record::quantity::Rate;
+use firedrill_text::quantity::Rate;
 
 /// A pool opens all its connections at once, which is not a storm. A caller without a backoff goes on for longer.
 const WINDOW: Duration = Duration::from_secs(5);

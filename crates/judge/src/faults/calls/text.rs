@@ -10,7 +10,7 @@ use crate::describe::{self, count, millis};
 use firedrill_record::history::calls::{Acceptance, Calls, DependencyCall, Protocol, value_of};
 use firedrill_record::history::{FaultSpan, Record, Time};
 use firedrill_record::inventory::NodeId;
-use firedrill_record::quantity::{Rate, Span};
+use firedrill_text::quantity::{Rate, Span};
 
 /// How many writes the evidence shows.
 pub const EXAMPLES_MAX: usize = 10;

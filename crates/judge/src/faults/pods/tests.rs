@@ -4,14 +4,14 @@ use super::*;
 use crate::{Budget, RunCheck, Spec, spec};
 use firedrill_record::history::cluster::ClusterObservation;
 use firedrill_record::history::{Call, Fact, FaultMark, NodeEvent, Outcome, Record};
-use firedrill_record::quantity::Span;
 use firedrill_testkit::records::{add, done, kill, ms, record, whole};
+use firedrill_text::quantity::Span;
 
 /// A run of 60 s on Kubernetes that kills n1 from 5 s to 45 s. Each third operation fails from then until this second.
 fn run(errors_until: u32, facts: &[ClusterFact]) -> Record {
     let mut record = record("set");
     record.header.target = "kubernetes".into();
-    record.header.workload.rate = firedrill_record::quantity::Rate::per_second_of(10.0).unwrap();
+    record.header.workload.rate = firedrill_text::quantity::Rate::per_second_of(10.0).unwrap();
     for tick in 0..600 {
         let is_error = (50..10 * errors_until).contains(&tick) && tick % 3 == 0;
         let outcome = if is_error { Outcome::Fail("time-out".into()) } else { done() };

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use firedrill_record::history::cluster::LostPod;
 use firedrill_record::inventory::NodeId;
-use firedrill_record::quantity::Span;
-use firedrill_record::shorten;
+use firedrill_text::quantity::Span;
+use firedrill_text::shorten;
 
 /// How many pods a sentence names.
 const LISTED_MAX: usize = 5;

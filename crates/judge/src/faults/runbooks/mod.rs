@@ -12,7 +12,7 @@ use crate::claims::requirement::Drill;
 use crate::{Case, CaseKind, Code, Finding, Measurement};
 use firedrill_record::history::Record;
 use firedrill_record::history::runbook::{Phase, Primaries, StepRecord, StepState};
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 pub use text::{describe_primaries, describe_state, describe_step};
 
 /// The parameters of `one-primary`.

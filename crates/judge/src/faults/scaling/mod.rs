@@ -21,7 +21,7 @@ use crate::claims::return_time::{Period, Seen};
 use crate::{Code, Measurement};
 use firedrill_record::history::scaling::{ALL_NODES, GroupSize, Obstacle, SizeSample};
 use firedrill_record::history::{FaultKind, RateCurve, Record, Time};
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 pub use demand::Demand;
 

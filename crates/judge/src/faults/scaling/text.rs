@@ -7,7 +7,7 @@ use crate::Code;
 use crate::describe::{self, count};
 use firedrill_record::history::Time;
 use firedrill_record::history::scaling::{ALL_NODES, Obstacle};
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 pub const NO_DEMAND: &str = "the rate did not rise, and no fault was injected";
 pub const SCALED_BY_FAULT: &str = "; but the fault `scale` also changed the number of nodes";

@@ -13,7 +13,7 @@ use crate::times::window::Window;
 use crate::{Analysis, Case, CaseKind, Code, Finding, Verdict};
 use firedrill_record::history::{Change, Operation, Record, Stage};
 use firedrill_record::inventory::Region;
-use firedrill_record::quantity::Rate;
+use firedrill_text::quantity::Rate;
 
 /// The figures that tell which of several passes was the closest, each with the sign that makes larger worse.
 const SEVERITY: [(&str, f64); 3] =

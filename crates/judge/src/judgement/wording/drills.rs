@@ -12,8 +12,8 @@ use crate::{Finding, RunCheck, Spec};
 use firedrill_record::history::{
     MemberStatus, NodeEvent, NodeEventKind, Outcome, Record, Sample, SampleValue, Time,
 };
-use firedrill_record::quantity::{Level, Ratio, Span};
 use firedrill_testkit::records::{kill, ms, unknown};
+use firedrill_text::quantity::{Level, Ratio, Span};
 
 /// Returns a good drill after a change.
 fn changed(change: impl FnOnce(&mut Record)) -> Record {

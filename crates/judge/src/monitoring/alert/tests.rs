@@ -2,8 +2,8 @@
 
 use super::*;
 use firedrill_record::history::{Call, Detail, LoadSpan, NodeEvent, NodeEventKind};
-use firedrill_record::quantity::Span;
 use firedrill_testkit::records::{add, done, kill, ms, record, unknown, whole};
+use firedrill_text::quantity::Span;
 
 /// The alert fires from `from` to `to`, in ms.
 fn drill(from: u64, to: u64) -> Record {

@@ -5,7 +5,7 @@ use super::step::{EarlyEnd, Outcome, Step};
 use crate::spec::Alert;
 use crate::{Code, describe};
 use firedrill_record::history::{Record, Sample, SampleValue, Time};
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 pub const NO_FAULT: &str = "no fault in the plan: no alert is expected";
 

@@ -12,7 +12,7 @@ use crate::spec::{self, Since};
 use crate::times::window::first_injection;
 use crate::{Code, Measurement};
 use firedrill_record::history::{FaultSpan, Record, SampleValue, Time, Timing};
-use firedrill_record::quantity::Level;
+use firedrill_text::quantity::Level;
 
 /// The part of its rise that an average may still have when it counts as back at its usual level. An exponential
 /// average never gets there entirely.

@@ -6,8 +6,8 @@ use super::*;
 use crate::Code;
 use crate::spec::{Since, When};
 use firedrill_record::history::{Detail, Sample, SampleValue, Time, Timing};
-use firedrill_record::quantity::{Level, Ratio, Span};
 use firedrill_testkit::records::{kill, ms, record};
+use firedrill_text::quantity::{Level, Ratio, Span};
 
 /// A drill in which the probe `p` has these values, by the time in ms.
 fn drill(value: impl Fn(u64) -> SampleValue) -> Record {

@@ -9,7 +9,7 @@ use crate::service_levels::phases;
 use crate::spec::{Probe, Since};
 use crate::{Code, Measurement, describe};
 use firedrill_record::history::{Record, SampleValue};
-use firedrill_record::quantity::{Level, Ratio};
+use firedrill_text::quantity::{Level, Ratio};
 
 /// The maximum number of samples in the evidence.
 const EVIDENCE: usize = 5;

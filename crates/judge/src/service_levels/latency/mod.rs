@@ -22,7 +22,7 @@ use crate::times::stalls::Saturation;
 use crate::times::timeline::Timeline;
 use crate::{Code, Measurement};
 use firedrill_record::history::Time;
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// Compares latency percentiles with their limits.
 #[derive(Debug)]

@@ -4,7 +4,7 @@ use super::{Latencies, Percentile};
 use crate::describe::{count, millis};
 use crate::service_levels::phases;
 use crate::spec::When;
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 pub const NO_OPERATION: &str = "the clients invoked no operation";
 

@@ -10,8 +10,8 @@ use firedrill_record::history::FaultSpan;
 use firedrill_record::history::run::{NodeChange, NodeState};
 use firedrill_record::history::traffic::{FaultScope, FaultedLink, Party};
 use firedrill_record::history::{Call, NodeEvent, NodeEventKind, Outcome, Record};
-use firedrill_record::quantity::{Rate, Span};
 use firedrill_testkit::records::{add, done, kill, ms, record, whole};
+use firedrill_text::quantity::{Rate, Span};
 
 /// Returns a load of 30 s at 200/s, with a fault from 6 s to 16 s. One operation in `every` is `rare`. Those fail
 /// during `down`, in ms.

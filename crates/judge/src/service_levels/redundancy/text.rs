@@ -7,7 +7,7 @@ use crate::times::member_status::MemberStatuses;
 use crate::{Code, describe};
 use firedrill_record::history::{MemberStatus, Membership, NodeEventKind, Record};
 use firedrill_record::inventory::NodeId;
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 pub const NO_FAULT: &str = "no fault in the plan: no redundancy to restore";
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::spec;
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// Users do not notice a shorter delay, and a busy machine causes such delays by itself.
 pub const NOTICEABLE: Duration = Duration::from_millis(250);

@@ -147,8 +147,8 @@ pub fn ongoing_outage(tail: &Record, check: &spec::Recovery, steady: f64) -> Opt
 mod tests {
     use super::*;
     use firedrill_record::history::Call;
-    use firedrill_record::quantity::Span;
     use firedrill_testkit::records::{add, done, kill, ms, record, unknown, whole};
+    use firedrill_text::quantity::Span;
 
     /// A server hangs from 5 s to 20 s, and then answers the operations that have not timed out, the oldest first.
     fn ongoing_at(now: f64) -> Option<Time> {

@@ -21,8 +21,8 @@ use crate::changes::setting::{Lapses, Setting};
 use crate::changes::shared_change::{SharedChange, Turn};
 use crate::error::{ApiError, ChangeError, Subject};
 use crate::objects::Node;
-use firedrill_agent::command::{self, CommandEnv};
 use firedrill_core::condition::{self, Closed, Power, Taint, TaintEffect};
+use firedrill_host::command::{self, CommandEnv};
 use firedrill_record::inventory::NodeId;
 
 /// How long a command for a Kubernetes node may take.

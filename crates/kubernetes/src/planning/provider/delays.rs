@@ -7,11 +7,11 @@ use crate::{Ports, Survey};
 use firedrill_core::condition::{Condition, Power};
 use firedrill_platform::Refused;
 use firedrill_record::inventory::NodeId;
-use firedrill_record::quantity::Span;
 use firedrill_scenario::Scenario;
 use firedrill_scenario::fault::Effect;
 use firedrill_scenario::forecast::recovery_limits;
 use firedrill_scenario::plan::{Plan, PlannedFault};
+use firedrill_text::quantity::Span;
 
 /// One warning for each check that a lost machine fails, whatever the system does. `has_commands`: Kubernetes nodes can
 /// be switched off.

@@ -6,9 +6,9 @@ use crate::Survey;
 use crate::changes::machines::lost_zone_taint;
 use firedrill_core::condition::{Closed, Machine, Power, TaintEffect};
 use firedrill_record::inventory::Inventory;
-use firedrill_record::shorten;
 use firedrill_scenario::Scenario;
 use firedrill_scenario::plan::{self, Plan};
+use firedrill_text::shorten;
 
 /// How many zones or Kubernetes nodes a note names.
 const LISTED_MAX: usize = 5;

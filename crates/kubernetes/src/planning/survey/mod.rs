@@ -37,9 +37,9 @@ use firedrill_core::condition::{Condition, Peer, Power, Release, Version};
 use firedrill_platform::{Refused, TargetError, ZoneLoss, managed};
 use firedrill_record::history::spared::Spared;
 use firedrill_record::inventory::{Groups, Inventory, NodeId};
-use firedrill_record::quantity::Span;
-use firedrill_record::shorten;
 use firedrill_scenario::plan::neighbours::Placements;
+use firedrill_text::quantity::Span;
+use firedrill_text::shorten;
 
 /// The maximum number of concurrent requests.
 const MAX_CONCURRENT_REQUESTS: usize = 16;

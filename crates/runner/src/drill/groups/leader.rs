@@ -14,12 +14,13 @@ use super::Group;
 use super::placeholders::Placeholders;
 use crate::drill::context::Context;
 use crate::error::GroupError;
-use firedrill_agent::command::{self, CommandEnv};
+use firedrill_core::address_book::AddressBook;
+use firedrill_host::command::{self, CommandEnv};
 use firedrill_http::tls::Tls;
 use firedrill_http::{DirectClient, root_cause};
 use firedrill_platform::{Orchestrator, Target};
-use firedrill_record::inventory::{AddressBook, NodeId};
-use firedrill_record::shorten;
+use firedrill_record::inventory::NodeId;
+use firedrill_text::shorten;
 use firedrill_workload::client::answer_times::{ANSWER_LIMIT, AnswerTimes};
 
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);

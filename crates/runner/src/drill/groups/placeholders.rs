@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use super::Group;
 use crate::error::GroupError;
+use firedrill_core::address_book::AddressBook;
 use firedrill_platform::Target;
-use firedrill_record::inventory::{AddressBook, Inventory, NodeId};
+use firedrill_record::inventory::{Inventory, NodeId};
 use firedrill_scenario::fault::Leaders;
 use firedrill_scenario::{NodeReference, Part, ReferencedNode, replace_placeholders};
 

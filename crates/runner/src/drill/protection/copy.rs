@@ -27,6 +27,7 @@ use crate::journal::Undo;
 use crate::leftovers::{self, Leftover};
 use crate::other_target::{self, OtherTarget};
 use crate::providers::Providers;
+use firedrill_core::address_book::AddressBook;
 use firedrill_core::event::EventKind;
 use firedrill_core::secret::files;
 use firedrill_judge::spec;
@@ -35,10 +36,10 @@ use firedrill_platform::provider::{RunPaths, backups_in};
 use firedrill_record::history::protection::{Observation, Source};
 use firedrill_record::history::run::Stage;
 use firedrill_record::history::{Call, Reply};
-use firedrill_record::inventory::{AddressBook, NodeId};
-use firedrill_record::quantity::Span;
+use firedrill_record::inventory::NodeId;
 use firedrill_scenario::fault::{CopyTarget, RestoreCopy, RestorePhase, RunnableCommand, Spec};
 use firedrill_scenario::replace_placeholders;
+use firedrill_text::quantity::Span;
 use firedrill_workload::ledger::Reader;
 
 /// How long the source may take to acknowledge a write.

@@ -11,8 +11,8 @@ use crate::drill::execution::{Execution, Location, exit_of};
 use crate::drill::exit_trap::ExitTrap;
 use crate::error::{ApplyError, Cause, GroupError, JournalError};
 use crate::journal::Undo;
-use firedrill_agent::command::{self, CommandEnv, CommandError};
 use firedrill_core::condition::{Condition, UserCommand};
+use firedrill_host::command::{self, CommandEnv, CommandError};
 use firedrill_record::inventory::NodeId;
 
 /// The default time limit of `inject` and `heal`.

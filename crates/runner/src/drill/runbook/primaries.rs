@@ -17,7 +17,7 @@ use firedrill_judge::runbooks::describe_primaries;
 use firedrill_record::abilities::TargetKind;
 use firedrill_record::history::runbook::{Primaries, RunbookFact};
 use firedrill_record::inventory::NodeId;
-use firedrill_record::shorten;
+use firedrill_text::shorten;
 
 const PAUSE: Duration = Duration::from_millis(500);
 /// How often to ask a member that does not answer, before its role counts as unknown.

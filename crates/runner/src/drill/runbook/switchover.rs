@@ -7,15 +7,15 @@ use tokio::time::{Instant, sleep};
 use super::{Failure, Runbooks};
 use crate::drill::groups::System;
 use crate::error::Abort;
-use firedrill_agent::command::quote;
+use firedrill_host::command::quote;
 use firedrill_record::history::run::Stage;
 use firedrill_record::history::runbook::{Phase, StepRecord};
 use firedrill_record::history::{Change, Evidence};
 use firedrill_record::inventory::NodeId;
-use firedrill_record::quantity::Span;
-use firedrill_record::shorten;
 use firedrill_scenario::fault::{RunnableCommand, Switchover};
 use firedrill_scenario::plan::PlannedFault;
+use firedrill_text::quantity::Span;
+use firedrill_text::shorten;
 
 /// How long an `until` may take before the first step.
 const FIRST_TRY_LIMIT: Span = Span(Duration::from_secs(10));

@@ -9,12 +9,13 @@ use tokio_util::task::AbortOnDropHandle;
 use super::forward::Upstream;
 use crate::drill::groups::Systems;
 use crate::drill::nodes::NodeStates;
+use firedrill_core::address_book::AddressBook;
 use firedrill_core::condition::Condition;
 use firedrill_platform::provider::Prepared;
-use firedrill_record::inventory::{AddressBook, Endpoints, NodeId};
-use firedrill_record::shorten;
+use firedrill_record::inventory::{Endpoints, NodeId};
 use firedrill_scenario::fault::Leaders;
 use firedrill_scenario::{NodeReference, Part, ReferencedNode};
+use firedrill_text::shorten;
 
 /// The nodes that may get another address while a program on this machine runs: all pods, and the containers that may
 /// start again. `is_served`: the program is that of `serve`, which may inject any fault.

@@ -12,8 +12,9 @@ use tokio::time::{interval, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::drill::nodes::NodeStates;
+use firedrill_core::address_book::AddressBook;
 use firedrill_core::runtime;
-use firedrill_record::inventory::{AddressBook, NodeId};
+use firedrill_record::inventory::NodeId;
 
 /// How often it looks whether the node has ended, or is back.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);

@@ -22,8 +22,8 @@ use firedrill_core::secret::scrub;
 use firedrill_core::transcript::mask;
 use firedrill_record::history::Time;
 use firedrill_record::history::test_programs::{CASE_SEPARATOR, SuiteCase, SuiteResult};
-use firedrill_record::shorten;
 use firedrill_report::plain;
+use firedrill_text::shorten;
 
 /// The largest file that is read.
 const FILE_MAX: u64 = 200_000_000;

@@ -10,15 +10,15 @@ use parking_lot::Mutex;
 
 use crate::drill::context::Context;
 use crate::events::Bus;
-use firedrill_agent::command::OutputSink;
 use firedrill_core::event::EventKind;
 use firedrill_core::secret::{files, scrub};
 use firedrill_core::transcript::mask;
+use firedrill_host::command::OutputSink;
 use firedrill_platform::node_log::NodeLog;
 use firedrill_record::history::Time;
 use firedrill_record::history::test_programs::{LOG_FOLDER, TestProgram};
-use firedrill_record::shorten;
 use firedrill_report::plain;
+use firedrill_text::shorten;
 
 /// How many bytes of its end the file keeps. It grows to twice that size before it is shortened.
 const FILE_MAX: u64 = 10_000_000;

@@ -13,7 +13,7 @@ use crate::error::place::{At, Place};
 use crate::values::placeholders::{Part, Template, Variable};
 use firedrill_core::store_bug::Bug;
 use firedrill_record::inventory::Groups;
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 /// The zone of local nodes whose group names none.
 const DEFAULT_ZONE: &str = "dc1";

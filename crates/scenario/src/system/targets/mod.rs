@@ -21,7 +21,7 @@ use firedrill_core::store_bug::Bug;
 use firedrill_record::abilities::Abilities;
 pub use firedrill_record::abilities::TargetKind;
 use firedrill_record::inventory::{Inventory, Node, NodeId};
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 pub use groups::{ContainerGroup, LabelSelector, LocalGroup};
 pub use pod_groups::{PodGroup, PodSet};
 pub use sites::{External, Site};

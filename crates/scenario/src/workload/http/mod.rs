@@ -18,7 +18,7 @@ use crate::values::json::Json;
 use crate::values::status::StatusCodes;
 use crate::values::tls::TlsOptions;
 use firedrill_core::secret::Secret;
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 
 pub use for_each::ForEach;
 pub use login::Login;

@@ -12,7 +12,7 @@ use super::table::{self, Cell, Columns, Table};
 use super::times::{self, DateOrder, Flaw, TimeUnit, Written};
 use crate::error::RateError;
 use crate::error::place::At;
-use firedrill_record::quantity::{Rate, Span};
+use firedrill_text::quantity::{Rate, Span};
 
 /// A load needs some operations at all times, to show whether the system works.
 pub(super) const RATE_MIN: f64 = 0.1;

@@ -19,7 +19,7 @@ use serde::de::{Deserializer, Error, MapAccess, SeqAccess, Visitor};
 
 use crate::error::RateError;
 use crate::values::bounds;
-use firedrill_record::quantity::{Rate, Span};
+use firedrill_text::quantity::{Rate, Span};
 
 pub use file::RateFile;
 

@@ -12,7 +12,8 @@ use super::exchange::{RequestError, send};
 use super::login::Login;
 use crate::client::root_cause;
 use crate::error::{Error, EtcdError};
-use firedrill_record::inventory::{AddressBook, NodeId};
+use firedrill_core::address_book::AddressBook;
+use firedrill_record::inventory::NodeId;
 
 /// etcd's refusals of a token: it has expired, the member was restarted, or users or roles have changed since the
 /// login. The request had no effect. etcd's own client sends it again after a new login

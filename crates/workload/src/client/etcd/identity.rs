@@ -14,8 +14,9 @@ use super::members::{STATUS_TIMEOUT, Status};
 use crate::Error;
 use crate::client::addresses::node_at;
 use crate::client::membership::{Identity, members};
+use firedrill_core::address_book::AddressBook;
 use firedrill_record::history::Members;
-use firedrill_record::inventory::{AddressBook, NodeId};
+use firedrill_record::inventory::NodeId;
 
 /// The nodes of the listed members, by ID. `None`: no node has the member's name or address.
 pub(super) type Owners = Arc<Mutex<BTreeMap<String, Option<NodeId>>>>;

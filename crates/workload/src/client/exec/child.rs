@@ -21,10 +21,10 @@ use tokio_util::codec::{FramedRead, LinesCodec};
 
 use super::protocol::{Request, Response};
 use crate::error::ExecError;
+use firedrill_core::address_book::AddressBook;
 use firedrill_core::secret::Secret;
 use firedrill_core::{runtime, transcript};
-use firedrill_record::inventory::AddressBook;
-use firedrill_record::shorten;
+use firedrill_text::shorten;
 
 /// The maximum length of an answer, in bytes.
 const MAX_LINE_LENGTH: usize = 64 << 20;

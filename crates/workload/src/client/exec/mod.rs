@@ -30,13 +30,14 @@ use crate::Model;
 use crate::client::{Leadership, Replicas, RunState, Subscriptions, Users};
 use crate::error::{Error, ExecError, Unready};
 use child::{AddressUpdates, Child, NoResponse};
+use firedrill_core::address_book::AddressBook;
 use firedrill_core::secret::Secret;
 use firedrill_core::wait::ReadyWait;
 use firedrill_record::history::protection::AccessCall;
 use firedrill_record::history::{
     Call, Key, MemberStatus, Members, Membership, Outcome, Process, Reply,
 };
-use firedrill_record::inventory::{AddressBook, NodeId};
+use firedrill_record::inventory::NodeId;
 use multiplexer::Multiplexer;
 use protocol::{Hello, MULTIPLEXED, Prepared, Request, Response, SEQUENTIAL};
 

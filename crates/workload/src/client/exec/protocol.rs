@@ -13,7 +13,7 @@ use firedrill_core::transcript;
 use firedrill_record::history::{Call, Key, MemberStatus, Outcome, Process, Reply, Step};
 use firedrill_record::inventory::{Endpoints, NodeId};
 use firedrill_record::inventory::{EntryPoint, Region};
-use firedrill_record::shorten;
+use firedrill_text::shorten;
 
 /// The version of the protocol with one child for each worker. Each driver starts with it.
 pub(super) const SEQUENTIAL: u32 = 1;

@@ -22,7 +22,7 @@ use super::{paths, root_cause};
 use crate::error::{AnswerError, Error, HttpError};
 use firedrill_core::secret::{REDACTED, is_secret};
 use firedrill_core::transcript;
-use firedrill_record::shorten;
+use firedrill_text::shorten;
 
 /// The maximum size of a body, before and after decompression.
 pub(super) const BODY_LIMIT: usize = 64 << 20;

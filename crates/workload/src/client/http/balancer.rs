@@ -19,7 +19,8 @@ use super::connection::Connection;
 use super::entries::Entries;
 use super::session::Session;
 use crate::client::health::Health;
-use firedrill_record::inventory::{Backend, NodeId};
+use firedrill_core::address_book::Backend;
+use firedrill_record::inventory::NodeId;
 
 /// The receiver of a request. The default stands for the service's common URL.
 #[derive(Debug, Default)]

@@ -23,7 +23,7 @@ use crate::Model;
 use crate::error::{AnswerError, Error, HttpError, MappingError};
 use firedrill_core::exchange::note_value;
 use firedrill_record::history::{Call, Key, Outcome, Reply};
-use firedrill_record::shorten;
+use firedrill_text::shorten;
 
 /// How much longer than `visible_within` a trial value may take. The checks judge whether reads are stale.
 pub(super) const GRACE: Duration = Duration::from_secs(2);

@@ -14,7 +14,7 @@ use super::next_page::Page;
 use super::request::{Group, Request, Route};
 use super::template::Placeholders;
 use crate::client::health::{Health, Response};
-use firedrill_record::inventory::AddressBook;
+use firedrill_core::address_book::AddressBook;
 
 impl Group {
     fn address(&self, book: &AddressBook, index: usize) -> Option<String> {

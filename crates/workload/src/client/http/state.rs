@@ -15,8 +15,8 @@ use crate::client::ClientError;
 use crate::client::Driver;
 use crate::client::subscriber::Texts;
 use crate::error::MappingError;
+use firedrill_core::address_book::AddressBook;
 use firedrill_record::history::{Key, Message};
-use firedrill_record::inventory::AddressBook;
 use firedrill_record::inventory::NodeId;
 
 #[derive(Serialize, Deserialize)]

@@ -28,10 +28,10 @@ use super::wire::{self, Wire};
 use super::{Client, ClientError, Driver};
 use crate::client::{RunState, Subscriptions};
 use crate::error::{Error, MessagingError, Unready};
+use firedrill_core::address_book::AddressBook;
 use firedrill_core::secret::Secret;
 use firedrill_core::wait::ReadyWait;
 use firedrill_record::history::{Key, Message, Outcome, Process, Reply};
-use firedrill_record::inventory::AddressBook;
 use packets::{Incoming, Outgoing};
 use transport::Transport;
 

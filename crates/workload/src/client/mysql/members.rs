@@ -10,8 +10,9 @@ use super::status::{Fields, Status};
 use crate::client::addresses::{node_at, server_behind};
 use crate::client::membership::{Identity, members};
 use crate::error::{Error, MysqlError};
+use firedrill_core::address_book::AddressBook;
 use firedrill_record::history::{MemberStatus, Members};
-use firedrill_record::inventory::{AddressBook, NodeId};
+use firedrill_record::inventory::NodeId;
 
 /// What answered at a node's port `client`.
 #[derive(Debug)]

@@ -7,7 +7,7 @@ use super::position::Position;
 use super::protocol::{Packets, Session};
 use super::status::{Fields, Role};
 use super::*;
-use firedrill_record::inventory::Location;
+use firedrill_core::address_book::Location;
 
 /// A writable MariaDB server with this `server_id`, and further variables.
 fn server(id: &str, more: &[(&str, &str)]) -> Status {

@@ -28,9 +28,10 @@ use crate::client::{Leadership, RunState, Subscriptions};
 use crate::error::{Error, MessagingError, Unready};
 pub use connection::Login;
 use connection::{Connection, Incoming, new_inbox};
+use firedrill_core::address_book::AddressBook;
 use firedrill_core::wait::ReadyWait;
 use firedrill_record::history::{Key, Message, Outcome, Process, Reply};
-use firedrill_record::inventory::{AddressBook, NodeId};
+use firedrill_record::inventory::NodeId;
 use subscriber::Subscription;
 
 /// How long the cluster may take to start, and a server to answer outside the load.

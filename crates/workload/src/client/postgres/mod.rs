@@ -30,10 +30,11 @@ use crate::client::answer_times::ANSWER_LIMIT;
 use crate::client::{Leadership, Replicas};
 use crate::error::{Error, Unready};
 use encryption::Access;
+use firedrill_core::address_book::AddressBook;
 use firedrill_core::secret::Secret;
 use firedrill_core::wait::ReadyWait;
 use firedrill_record::history::{Call, MemberStatus, Members, Outcome, Process};
-use firedrill_record::inventory::{AddressBook, NodeId};
+use firedrill_record::inventory::NodeId;
 use objects::Objects;
 pub use rules::read_rules;
 

@@ -17,7 +17,8 @@ use crate::client::hedging::{collect_responses, first_success};
 use crate::client::tls;
 use crate::client::tls_stream::{self, Encryption};
 use crate::error::{Error, RedisClientError};
-use firedrill_record::inventory::{AddressBook, NodeId};
+use firedrill_core::address_book::AddressBook;
+use firedrill_record::inventory::NodeId;
 
 /// The name of a server's endpoint.
 pub(super) const SERVER: &str = "client";

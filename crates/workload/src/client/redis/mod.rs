@@ -39,10 +39,11 @@ use crate::error::{Error, RedisClientError, Unready};
 use cluster::Links;
 use connect::{Link, SERVER_LOGIN};
 use directory::{Directory, SENTINEL, SERVER};
+use firedrill_core::address_book::AddressBook;
 use firedrill_core::secret::Secret;
 use firedrill_core::wait::ReadyWait;
 use firedrill_record::history::{Call, MemberStatus, Members, Outcome, Process};
-use firedrill_record::inventory::{AddressBook, NodeId};
+use firedrill_record::inventory::NodeId;
 use objects::Objects;
 use slots::{Cluster, slot};
 

@@ -24,9 +24,10 @@ use super::ssl_mode::SslMode;
 use super::tls::{Tls, Trust};
 use crate::client::answer_times::{ANSWER_LIMIT, AnswerTimes};
 use crate::error::{Error, SqlError};
+use firedrill_core::address_book::AddressBook;
 use firedrill_core::runtime;
 use firedrill_record::history::{Outcome, Process};
-use firedrill_record::inventory::{AddressBook, NodeId};
+use firedrill_record::inventory::NodeId;
 use logins::{Login, Logins};
 
 /// How long `prepare` waits for a server that accepts writes.

@@ -16,7 +16,7 @@ use crate::{Clock, Error};
 use firedrill_core::transcript;
 use firedrill_record::history::deliveries::{Cursor, DAMAGED, Row, SubscriberEvent};
 use firedrill_record::history::{Key, Message, Time};
-use firedrill_record::shorten;
+use firedrill_text::shorten;
 
 /// The number of characters that an error shows of a text without a message.
 const EXCERPT_LENGTH: usize = 200;

@@ -8,7 +8,8 @@ use rand_chacha::ChaCha8Rng;
 
 use super::Inbox;
 use crate::Error;
-use firedrill_record::inventory::{AddressBook, Endpoints, NodeId};
+use firedrill_core::address_book::AddressBook;
+use firedrill_record::inventory::{Endpoints, NodeId};
 use firedrill_record::inventory::{EntryPoint, Region};
 
 /// A server that clients can connect to.

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use firedrill::history::Call;
+use firedrill_record::history::Call;
 
 use super::super::data::{Change, IncompleteRead};
 use super::super::defects::Defect;

@@ -8,7 +8,7 @@ mod requests;
 
 use std::ops::Range;
 
-use firedrill::history::Record;
+use firedrill_record::history::Record;
 
 use super::cluster::{Cluster, Outage};
 use super::draw::Setup;

@@ -12,7 +12,7 @@ use crate::describe::{self, count};
 use crate::names::Names;
 use firedrill_record::history::protection::Source;
 use firedrill_record::history::{FaultSpan, Key, Outcome, Record, Time};
-use firedrill_record::quantity::Span;
+use firedrill_text::quantity::Span;
 pub(super) use searches::*;
 
 pub(super) const REMOVAL: &str = "removal";
