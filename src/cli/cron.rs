@@ -1,4 +1,7 @@
 //! Cron expressions with five fields. Pure.
+//!
+//! Rejected: the crate croner. Its errors do not name the field, it accepts `L`, `#` and `+`, which the schedulers do
+//! not, and it would replace only the parser, not the conversions.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;

@@ -58,7 +58,7 @@ mod long {
             "--timezone=Europe/Berlin",
             "--as=kubernetes",
         ];
-        let printed = as_admin(&members, &schedule).expect(0, &["timeZone: \"Europe/Berlin\""]).out;
+        let printed = as_admin(&members, &schedule).expect(0, &["timeZone: Europe/Berlin"]).out;
         let apply = |text: &str, option: &str| {
             members.kubectl(&format!(
                 "apply {option} -f {}",

@@ -1,5 +1,7 @@
 //! Chooses the proxy for an API server, a registry, a probe or a receiver, as kubectl does: the cluster's `proxy-url`,
 //! or else the environment.
+//!
+//! Rejected: hyper-util's `Matcher`. It knows no ports in `NO_PROXY`, and sends requests for this machine to the proxy.
 
 use std::net::IpAddr;
 
@@ -104,8 +106,8 @@ fn excludes(list: &str, server: &Uri) -> bool {
         if entry == "*" {
             return true;
         }
-        if let (Some((network, bits)), Some(address)) = (entry.split_once('/'), address) {
-            return network.parse().is_ok_and(|network| contains(network, bits, address));
+        if let (Ok(network), Some(address)) = (entry.parse::<ipnet::IpNet>(), address) {
+            return network.contains(&address);
         }
         let (entry, entry_port) = match entry.rsplit_once(':') {
             Some((host, port)) if !host.contains(':') || host.ends_with(']') => (host, Some(port)),
@@ -124,18 +126,6 @@ fn excludes(list: &str, server: &Uri) -> bool {
         };
         host_matches && entry_port.is_none_or(|entry_port| entry_port == port)
     })
-}
-
-/// Whether a network contains an address.
-fn contains(network: IpAddr, bits: &str, address: IpAddr) -> bool {
-    let Ok(bits) = bits.parse::<u32>() else { return false };
-    let (network, address, length) = match (network, address) {
-        (IpAddr::V4(a), IpAddr::V4(b)) => (a.to_bits().into(), b.to_bits().into(), 32),
-        (IpAddr::V6(a), IpAddr::V6(b)) => (a.to_bits(), b.to_bits(), 128),
-        _ => return false,
-    };
-    let differing: u128 = network ^ address;
-    bits <= length && differing.checked_shr(length - bits).unwrap_or(0) == 0
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use crate::foreign::error::Malformed;
 use firedrill_record::history::message;
 
 /// The maximum nesting depth, to prevent a stack overflow. No history needs more.
-const MAX_DEPTH: usize = 64;
+pub const MAX_DEPTH: usize = 64;
 
 /// An atom, or the start or end of a collection.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -67,12 +67,16 @@ impl<'a> Cursor<'a> {
             return Ok(None);
         }
         *self = ahead;
-        let opened = self.at.checked_sub(1).and_then(|at| self.text.get(at));
-        Ok(opened.map(|byte| match byte {
-            b'[' => b']',
-            b'(' => b')',
+        Ok(Some(self.closing_bracket()))
+    }
+
+    /// Returns the bracket that closes the sequence whose [`Token::Open`] was the last token.
+    pub fn closing_bracket(&self) -> u8 {
+        match self.text[..self.at].last() {
+            Some(b'[') => b']',
+            Some(b'(') => b')',
             _ => b'}',
-        }))
+        }
     }
 
     /// Checks that `found` closes the sequence that was entered, and that nothing follows.

@@ -1,16 +1,11 @@
-//! Parses EDN, the format of Jepsen's histories (specification: edn-format), and JSON, which is almost a subset.
-//! Values borrow from the text.
+//! Builds values from the tokens of EDN, the format of Jepsen's histories, or of JSON. Values borrow from the text.
 //!
-//! Limits: nesting up to [`MAX_DEPTH`]; memory is a small multiple of the text. Never panics.
+//! Limits: nesting up to `MAX_DEPTH`; memory is a small multiple of the text. Never panics.
 
 use std::fmt;
 
-use crate::foreign::error::LineError;
-use crate::foreign::error::Malformed;
-use firedrill_record::history::message;
-
-/// The maximum nesting depth, to prevent a stack overflow. No history needs more.
-const MAX_DEPTH: usize = 64;
+use super::cursor::{Cursor, MAX_DEPTH, Token};
+use super::error::{LineError, Malformed};
 
 /// An EDN value.
 #[derive(Debug, Clone, PartialEq)]
@@ -97,206 +92,79 @@ impl fmt::Display for Edn<'_> {
 /// Reads values one after another.
 #[derive(Debug)]
 pub struct Reader<'a> {
-    text: &'a str,
-    at: usize,
-    /// A position and its line number. Later line numbers are counted from there.
-    line_anchor: (usize, usize),
+    cursor: Cursor<'a>,
     /// The closing bracket of the sequence that was entered.
     entered: Option<u8>,
 }
 
 impl<'a> Reader<'a> {
-    /// Starts at the beginning of a text.
-    pub fn new(text: &'a str) -> Reader<'a> {
-        Reader { text, at: 0, line_anchor: (0, 1), entered: None }
-    }
-
-    /// Returns the current line number, from 1.
-    fn current_line(&self) -> usize {
-        let (place, line) = self.line_anchor;
-        line + message::count_line_breaks(
-            self.text.as_bytes().get(place..self.at).unwrap_or_default(),
-        )
+    /// Starts at the beginning of a text. If that is a sequence, its values are read one by one.
+    pub fn new(text: &'a str) -> Result<Reader<'a>, LineError> {
+        let mut cursor = Cursor::new(text.as_bytes());
+        let entered = cursor.enter()?;
+        Ok(Reader { cursor, entered })
     }
 
     /// Returns the line number of the next value, from 1.
     pub fn line(&mut self) -> usize {
-        self.skip();
-        self.line_anchor = (self.at, self.current_line());
-        self.line_anchor.1
+        self.cursor.skip();
+        self.cursor.line()
     }
 
-    /// Enters the next sequence, if there is one. Its values are then read one by one.
-    pub fn enter(&mut self) {
-        self.skip();
-        self.entered = match self.peek() {
-            Some(b'[') => Some(b']'),
-            Some(b'(') => Some(b')'),
-            _ => None,
-        };
-        self.at += usize::from(self.entered.is_some());
-    }
-
-    /// Checks that nothing follows the last value, except the end of the sequence that was entered.
-    pub fn end(&mut self) -> Result<(), LineError> {
-        self.skip();
-        if let Some(end) = self.entered.take() {
-            self.close(end)?;
-            self.skip();
-        }
-        match self.peek() {
-            None => Ok(()),
-            Some(b']' | b')' | b'}') => self.error(Malformed::UnopenedBracket),
-            Some(_) => self.error(Malformed::TrailingText),
-        }
-    }
-
-    /// Reads the next value. Returns `None` at the end of the text or of the sequence that was entered.
+    /// Reads the next value. Returns `None` at the end of the text. Nothing may follow a sequence that was entered.
     pub fn value(&mut self) -> Result<Option<Edn<'a>>, LineError> {
-        self.read(0)
+        match (self.cursor.token()?, self.entered) {
+            (Token::End, None) => Ok(None),
+            (Token::End, Some(end)) => self.cursor.error(Malformed::MissingBracket(end)),
+            (Token::Close(_), None) => self.cursor.error(Malformed::UnopenedBracket),
+            (Token::Close(found), Some(end)) => self.cursor.expect_end(found, end).map(|()| None),
+            (token, _) => read(&mut self.cursor, token, 0).map(Some),
+        }
     }
+}
 
-    fn error<T>(&self, problem: Malformed) -> Result<T, LineError> {
-        Err(problem.at(self.current_line()))
+/// Reads the rest of the value that starts with this token.
+fn read<'a>(cursor: &mut Cursor<'a>, token: Token<'a>, depth: usize) -> Result<Edn<'a>, LineError> {
+    if depth > MAX_DEPTH {
+        return cursor.error(Malformed::TooDeep { max: MAX_DEPTH });
     }
-
-    fn peek(&self) -> Option<u8> {
-        self.text.as_bytes().get(self.at).copied()
-    }
-
-    /// Skips whitespace, commas and comments.
-    fn skip(&mut self) {
-        while let Some(byte) = self.peek() {
-            match byte {
-                b' ' | b'\t' | b'\r' | b'\n' | b',' => self.at += 1,
-                b';' => {
-                    let rest = self.text.as_bytes().get(self.at..).unwrap_or_default();
-                    let end = rest.iter().position(|byte| matches!(byte, b'\n' | b'\r'));
-                    self.at += end.unwrap_or(rest.len());
+    Ok(match token {
+        Token::Nil => Edn::Nil,
+        Token::Int(number) => Edn::Int(number),
+        Token::Keyword(name) => Edn::Keyword(name),
+        Token::Text(text) => Edn::Text(text),
+        Token::Other(word) => word.parse().map_or(Edn::Other(word), Edn::Bool),
+        Token::Open => {
+            let end = cursor.closing_bracket();
+            let mut all = vec![];
+            while let Some(token) = token_before(cursor, end)? {
+                all.push(read(cursor, token, depth + 1)?);
+            }
+            Edn::Seq(all)
+        }
+        Token::Map => {
+            let mut all = vec![];
+            while let Some(token) = token_before(cursor, b'}')? {
+                let key = read(cursor, token, depth + 1)?;
+                if matches!(key, Edn::Text(_)) {
+                    cursor.colon();
                 }
-                _ => break,
+                let token = cursor.token()?;
+                all.push((key, read(cursor, token, depth + 1)?));
             }
+            Edn::Map(all)
         }
-    }
+        Token::Close(_) | Token::End => return cursor.error(Malformed::KeyWithoutValue),
+    })
+}
 
-    /// Reads a value. Returns `None` if there is none before the next closing bracket or the end.
-    fn read(&mut self, depth: usize) -> Result<Option<Edn<'a>>, LineError> {
-        if depth > MAX_DEPTH {
-            return self.error(Malformed::TooDeep { max: MAX_DEPTH });
-        }
-        self.skip();
-        let Some(byte) = self.peek() else { return Ok(None) };
-        match byte {
-            b']' | b')' | b'}' => Ok(None),
-            b'[' => self.seq(b']', depth),
-            b'(' => self.seq(b')', depth),
-            b'{' => self.map(depth),
-            b'"' => self.quoted().map(Some),
-            b'#' => self.tagged(depth),
-            _ => self.atom().map(Some),
-        }
-    }
-
-    fn seq(&mut self, end: u8, depth: usize) -> Result<Option<Edn<'a>>, LineError> {
-        self.at += 1;
-        let mut all = vec![];
-        while let Some(value) = self.read(depth + 1)? {
-            all.push(value);
-        }
-        self.close(end)?;
-        Ok(Some(Edn::Seq(all)))
-    }
-
-    fn map(&mut self, depth: usize) -> Result<Option<Edn<'a>>, LineError> {
-        self.at += 1;
-        let mut all = vec![];
-        while let Some(key) = self.read(depth + 1)? {
-            if matches!(key, Edn::Text(_)) {
-                self.skip();
-                self.at += usize::from(self.peek() == Some(b':')); // JSON syntax
-            }
-            match self.read(depth + 1)? {
-                Some(value) => all.push((key, value)),
-                None => return self.error(Malformed::KeyWithoutValue),
-            }
-        }
-        self.close(b'}')?;
-        Ok(Some(Edn::Map(all)))
-    }
-
-    fn close(&mut self, end: u8) -> Result<(), LineError> {
-        match self.peek() {
-            Some(byte) if byte == end => {
-                self.at += 1;
-                Ok(())
-            }
-            Some(other) => self.error(Malformed::MismatchedBracket { expected: end, found: other }),
-            None => self.error(Malformed::MissingBracket(end)),
-        }
-    }
-
-    /// Reads a set, a discarded value, or a tagged value. The tag is ignored.
-    fn tagged(&mut self, depth: usize) -> Result<Option<Edn<'a>>, LineError> {
-        self.at += 1;
-        match self.peek() {
-            Some(b'{') => self.seq(b'}', depth),
-            Some(b'_') => {
-                self.at += 1;
-                self.read(depth + 1)?;
-                self.read(depth + 1)
-            }
-            _ => {
-                self.until_delimiter();
-                self.read(depth + 1)
-            }
-        }
-    }
-
-    fn quoted(&mut self) -> Result<Edn<'a>, LineError> {
-        let from = self.at + 1;
-        let mut at = from;
-        loop {
-            match self.text.as_bytes().get(at) {
-                Some(b'\\') => at += 2,
-                Some(b'"') => break,
-                Some(_) => at += 1,
-                None => return self.error(Malformed::UnterminatedString),
-            }
-        }
-        self.at = at + 1;
-        Ok(Edn::Text(self.text.get(from..at).unwrap_or_default()))
-    }
-
-    /// Reads up to the next delimiter.
-    fn until_delimiter(&mut self) -> &'a str {
-        let rest = self.text.get(self.at..).unwrap_or_default();
-        let ends = |byte: &u8| {
-            byte.is_ascii_whitespace()
-                || matches!(byte, b',' | b';' | b'"' | b'[' | b']' | b'(' | b')' | b'{' | b'}')
-        };
-        let end = rest.as_bytes().iter().position(ends).unwrap_or(rest.len());
-        self.at += end;
-        rest.get(..end).unwrap_or_default()
-    }
-
-    fn atom(&mut self) -> Result<Edn<'a>, LineError> {
-        let word = self.until_delimiter();
-        if word.is_empty() {
-            self.at += 1;
-            return self.error(Malformed::UnexpectedCharacter);
-        }
-        if let Some(name) = word.strip_prefix(':') {
-            return Ok(Edn::Keyword(name));
-        }
-        Ok(match word {
-            "nil" | "null" => Edn::Nil,
-            "true" => Edn::Bool(true),
-            "false" => Edn::Bool(false),
-            _ => match word.trim_end_matches('N').parse() {
-                Ok(n) => Edn::Int(n),
-                Err(_) => Edn::Other(word),
-            },
-        })
+/// Reads the next token of a collection. Returns `None` for its closing bracket, `end`.
+fn token_before<'a>(cursor: &mut Cursor<'a>, end: u8) -> Result<Option<Token<'a>>, LineError> {
+    match cursor.token()? {
+        Token::Close(found) if found == end => Ok(None),
+        Token::Close(found) => cursor.error(Malformed::MismatchedBracket { expected: end, found }),
+        Token::End => cursor.error(Malformed::MissingBracket(end)),
+        token => Ok(Some(token)),
     }
 }
 
@@ -309,9 +177,9 @@ pub fn is_event(text: &[u8]) -> bool {
     let start = text.get(..DETECTION_BYTES).unwrap_or(text);
     // The last character may be incomplete.
     let text = start.utf8_chunks().next().map_or("", |chunk| chunk.valid());
-    let mut reader = Reader::new(text);
-    reader.enter();
-    let Ok(Some(event)) = reader.value() else { return false };
+    let Ok(Some(event)) = Reader::new(text).and_then(|mut reader| reader.value()) else {
+        return false;
+    };
     // A line of another format may also have a `type`, but it has a start time of its own.
     event.get("type").is_some() && event.get("t0").is_none()
 }
@@ -321,7 +189,8 @@ mod tests {
     use super::*;
 
     fn read(text: &str) -> Result<Option<Edn<'_>>, String> {
-        Reader::new(text).value().map_err(|error| error.to_string())
+        let mut reader = Reader { cursor: Cursor::new(text.as_bytes()), entered: None };
+        reader.value().map_err(|error| error.to_string())
     }
 
     #[test]
@@ -362,7 +231,7 @@ mod tests {
                 state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
                 text += pieces[(state >> 33) as usize % pieces.len()];
             }
-            let mut reader = Reader::new(&text);
+            let Ok(mut reader) = Reader::new(&text) else { continue };
             for _ in 0..20 {
                 if !matches!(reader.value(), Ok(Some(_))) {
                     break;

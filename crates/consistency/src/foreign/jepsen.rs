@@ -125,8 +125,7 @@ fn events(text: &str) -> Result<(Vec<Event<'_>>, Option<Unused>), LineError> {
     let mut all = vec![];
     let mut clients = Clients::default();
     let mut unused = None;
-    let mut reader = Reader::new(text);
-    reader.enter();
+    let mut reader = Reader::new(text)?;
     loop {
         let line = reader.line();
         let Some(value) = reader.value()? else { break };
@@ -136,7 +135,6 @@ fn events(text: &str) -> Result<(Vec<Event<'_>>, Option<Unused>), LineError> {
             all.push(event);
         }
     }
-    reader.end()?;
     Ok((all, unused))
 }
 

@@ -1,6 +1,8 @@
 //! Reads the credentials for a registry as Docker does: from the credential helper that `config.json` names for it, or
 //! else from that file, where `docker login` writes them. The file is in the folder given by `DOCKER_CONFIG` or else in
 //! `~/.docker`.
+//!
+//! Rejected: the crate docker_credential. Unlike Docker, it prefers an outdated password in the file to `credsStore`.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};

@@ -4,6 +4,9 @@
 //! Not supported: pulling, and proxies other than HTTP proxies. Plain HTTP is allowed only to this machine, because
 //! clusters run the pushed image.
 //!
+//! Rejected: the crate oci-client. It adds 20 packages to the build, and sends the password to any token server that
+//! the registry names, also without TLS.
+//!
 //! May use `error` and `image`.
 
 mod challenge;

@@ -3,8 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use crate::permissions::quoted;
-
 /// What a drill's pod gets: at least for the load of a usual drill, at most for the checks of a long one.
 const REQUESTS: [(&str, &str); 2] = [("cpu", "250m"), ("memory", "128Mi")];
 const LIMITS: [(&str, &str); 2] = [("cpu", "2"), ("memory", "1Gi")];
@@ -42,18 +40,7 @@ impl PodResources {
         all
     }
 
-    /// The container's field `resources`, in YAML and JSON.
-    pub(crate) fn yaml(&self) -> String {
-        let all = |quantities: &BTreeMap<String, String>| {
-            let entries = quantities
-                .iter()
-                .map(|(name, amount)| format!("{}: {}", quoted(name), quoted(amount)));
-            entries.collect::<Vec<_>>().join(", ")
-        };
-        format!("{{requests: {{{}}}, limits: {{{}}}}}", all(&self.requests), all(&self.limits))
-    }
-
-    /// The same as a JSON value.
+    /// The container's field `resources`.
     pub(crate) fn json(&self) -> serde_json::Value {
         serde_json::json!({"requests": self.requests, "limits": self.limits})
     }
@@ -74,8 +61,6 @@ mod tests {
             serde_json::json!({"cpu": "100m", "memory": "1Gi", "ephemeral-storage": "1Gi"});
         let requests = serde_json::json!({"memory": "1Gi"});
         assert_eq!(drill.json(), serde_json::json!({"requests": requests, "limits": limits}));
-        let parsed: serde_json::Value = serde_yaml::from_str(&drill.yaml()).unwrap();
-        assert_eq!(parsed, drill.json());
         assert_eq!(drill.small().json()["limits"]["ephemeral-storage"], "1Gi");
         assert_eq!(drill.small().json()["limits"]["cpu"], "500m");
     }

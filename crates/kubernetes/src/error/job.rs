@@ -63,7 +63,7 @@ pub enum ExecError {
 #[derive(Debug, thiserror::Error)]
 pub enum JobStartError {
     #[error("no manifest of it: {0}")]
-    Manifest(ManifestError),
+    Manifest(serde_json::Error),
     #[error("{0}")]
     Secret(serde_json::Error),
     #[error("{kind} {name}: {cause}")]
@@ -88,20 +88,6 @@ pub enum JobStartError {
 fn resources_hint(event: &str) -> &'static str {
     let is_of_resources = ["quota", " usage per "].iter().any(|text| event.contains(text));
     if is_of_resources { "; `--requests` and `--limits` set the resources of its pod" } else { "" }
-}
-
-/// The template of `manifests cronjob` does not result in a Job.
-#[derive(Debug, thiserror::Error)]
-pub enum ManifestError {
-    /// Has the parser's message.
-    #[error("{0}")]
-    Yaml(String),
-    #[error("not two objects")]
-    ObjectCount,
-    #[error("no environment")]
-    NoEnvironment,
-    #[error("{0}")]
-    Json(serde_json::Error),
 }
 
 /// The test of traffic shaping has no result.

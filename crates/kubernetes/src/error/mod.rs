@@ -24,7 +24,7 @@ use firedrill_platform::api;
 pub use change::RestoreError;
 pub(crate) use change::{ChangeError, MarkError, Subject};
 pub use job::JobError;
-pub(crate) use job::{ExecError, JobStartError, ManifestError, ShapingError};
+pub(crate) use job::{ExecError, JobStartError, ShapingError};
 pub(crate) use node::{AgentError, NodeError, RolloutBlocker};
 pub(crate) use relay::RelayError;
 pub(crate) use scenario::{UnresolvedHost, UnsupportedFault};

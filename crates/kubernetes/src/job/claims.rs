@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use super::{Job, not_created};
 use crate::agents::pod_resources::PodResources;
 use crate::api::cluster::{self, Cluster, Which};
-use crate::error::{ApiError, JobError, JobStartError, ManifestError};
+use crate::error::{ApiError, JobError, JobStartError};
 use firedrill_agent::control::RUN_LABEL;
 use firedrill_platform::Refused;
 
@@ -65,7 +65,7 @@ impl ClaimReader {
         let cluster: Cluster = cluster::connect(which).await?;
         let name = format!("firedrill-reader-{:08x}", rand::random::<u32>());
         let job = serde_json::from_value(manifest(&name, claim));
-        let job = job.map_err(|e| JobStartError::Manifest(ManifestError::Json(e)))?;
+        let job = job.map_err(JobStartError::Manifest)?;
         let created = cluster.jobs().create(&PostParams::default(), &job).await;
         let created = created.map_err(|e| not_created("job", &name, e))?;
         let deadline = Instant::now() + super::POD_START_TIMEOUT;

@@ -6,7 +6,7 @@ use kube::api::PostParams;
 use serde_json::{Value, json};
 
 use super::{Job, not_created};
-use crate::error::{JobStartError, ManifestError};
+use crate::error::JobStartError;
 use crate::objects::pod::{JOB_LABEL, read_state};
 use firedrill_agent::control::RUN_LABEL;
 use firedrill_platform::Refused;
@@ -37,8 +37,7 @@ impl Job {
             let job = json!({
                 "apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": spec,
             });
-            let job = serde_json::from_value(job)
-                .map_err(|e| JobStartError::Manifest(ManifestError::Json(e)))?;
+            let job = serde_json::from_value(job).map_err(JobStartError::Manifest)?;
             let created = self.cluster.jobs().create(&PostParams::default(), &job).await;
             created.map_err(|e| not_created("job", &name, e))?;
             for pod in self.wait_for_pods(&name, pods.count as usize).await? {

@@ -7,9 +7,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use serde_json::{Value, json};
+
 use crate::agents::pod_resources::PodResources;
 use crate::objects::pod::JOB_LABEL;
-use crate::permissions::{Permission, cluster_role, namespace_roles, quoted, roles, scalar};
+use crate::permissions::{Permission, cluster_role, namespace_roles, roles, scalar};
 use firedrill_agent::control::RUN_LABEL;
 use firedrill_core::condition::{Taint, TaintEffect};
 use firedrill_core::secret::Secret;
@@ -24,10 +26,6 @@ pub const JOB_NAME: &str = "FIREDRILL_JOB_NAME";
 pub const JOB_TIME_ZONE: &str = "FIREDRILL_JOB_TIMEZONE";
 /// How late the drill of a CronJob may start.
 pub const START_DEADLINE: Duration = Duration::from_secs(300);
-
-/// The security context of a drill's containers, without any privileges.
-const RESTRICTED: &str = "{allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, \
-    capabilities: {drop: [ALL]}}";
 
 /// A drill that runs in the cluster on a schedule.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -107,101 +105,108 @@ pub fn rbac(permissions: &[Permission], name: &str, namespace: &str) -> String {
     text
 }
 
-/// The scenario, and a CronJob that runs it. Drills never overlap, a failed drill is not retried, and a missed one
-/// is not made up.
-///
-/// Kubernetes starts the cleanup sidecar before the drill, and stops it afterwards.
+/// The scenario, and a CronJob that runs it. Drills never overlap, and a missed one is not made up.
 pub fn cron_job(drill: &DrillManifest) -> String {
-    let DrillManifest { name, namespace, schedule, image, pull_policy, scenario, .. } = drill;
-    let work = match &drill.claim {
-        Some(claim) => format!("persistentVolumeClaim: {{claimName: {}}}", quoted(claim)),
-        None => "emptyDir: {}".into(),
-    };
-    let config = match &drill.config {
-        Some(text) => format!("  firedrill.yaml: {}\n", yaml_block(text)),
-        None => String::new(),
-    };
-    let files: String =
-        drill.files.iter().map(|(name, text)| format!("  {name}: {}\n", quoted(text))).collect();
-    let time_zone = match &drill.time_zone {
-        Some(zone) => format!("  timeZone: {}\n", quoted(zone)),
-        None => String::new(),
-    };
-    format!(
-        r#"{secret_comment}apiVersion: v1
-kind: ConfigMap
-metadata: {{name: {name}, namespace: {namespace}}}
-data:
-  scenario.yaml: {scenario}
-{config}{files}---
-apiVersion: batch/v1
-kind: CronJob
-metadata: {{name: {name}, namespace: {namespace}}}
-spec:
-  schedule: {schedule}
-{time_zone}  concurrencyPolicy: Forbid
-  startingDeadlineSeconds: {deadline}
-  jobTemplate:
-    spec:
-      backoffLimit: 0
-      template:
-        metadata:
-          labels: {{{RUN_LABEL}: {name}}}
-          annotations: # a sidecar of another kind would keep the Job running
-            sidecar.istio.io/nativeSidecar: 'true'
-            config.alpha.linkerd.io/proxy-enable-native-sidecar: 'true'
-        spec:
-          serviceAccountName: {name}
-          restartPolicy: Never
-          terminationGracePeriodSeconds: 60
-          tolerations: [{tolerations}]
-          securityContext:
-            runAsNonRoot: true
-            runAsUser: 65532
-            runAsGroup: 65532
-            fsGroup: 65532
-            seccompProfile: {{type: RuntimeDefault}}
-          initContainers:
-          - name: cleanup
-            image: {image}
-            imagePullPolicy: {pull_policy}
-            restartPolicy: Always
-            command: [/firedrill, in-pod-cleanup]
-            securityContext: {RESTRICTED}
-            resources: {small}
-            volumeMounts:
-            - {{name: work, mountPath: /record}}
-          containers:
-          - name: firedrill
-            image: {image}
-            imagePullPolicy: {pull_policy}
-            command: [{command}]
-            env: [{env}]
-            securityContext: {RESTRICTED}
-            resources: {resources}
-            volumeMounts:
-            - {{name: scenario, mountPath: /scenario}}
-            - {{name: work, mountPath: /record}}
-          volumes:
-          - {{name: scenario, configMap: {{name: {name}}}}}
-          - {{name: work, {work}}}
-"#,
-        namespace = scalar(namespace),
-        scenario = yaml_block(scenario),
-        schedule = quoted(schedule),
-        deadline = START_DEADLINE.as_secs(),
-        image = quoted(image),
-        command = command(drill).join(", "),
-        env = environment(drill).join(", "),
-        tolerations = tolerations(drill).join(", "),
-        secret_comment = secret_comment(drill),
-        small = drill.resources.small().yaml(),
-        resources = drill.resources.yaml(),
-    )
+    let mut spec = json!({
+        "schedule": drill.schedule,
+        "concurrencyPolicy": "Forbid",
+        "startingDeadlineSeconds": START_DEADLINE.as_secs(),
+        "jobTemplate": {"spec": job_spec(drill, &drill.name, vec![])},
+    });
+    if let Some(zone) = &drill.time_zone {
+        spec["timeZone"] = json!(zone);
+    }
+    let cron_job = json!({
+        "apiVersion": "batch/v1", "kind": "CronJob", "metadata": metadata(drill), "spec": spec,
+    });
+    let [files, cron_job] = [config_map(drill), cron_job].map(|object| yaml(&object));
+    format!("{}{files}---\n{cron_job}", secret_comment(drill))
 }
 
-/// The program and the arguments of the drill's container, each quoted for YAML.
-fn command(drill: &DrillManifest) -> Vec<String> {
+fn yaml(object: &Value) -> String {
+    // JSON is YAML, too.
+    serde_yaml::to_string(object).unwrap_or_else(|_| format!("{object}\n"))
+}
+
+/// The name and the namespace of each of the drill's objects.
+pub(super) fn metadata(drill: &DrillManifest) -> Value {
+    json!({"name": drill.name, "namespace": drill.namespace})
+}
+
+/// The ConfigMap with the scenario and its files.
+pub(super) fn config_map(drill: &DrillManifest) -> Value {
+    let mut data = json!({"scenario.yaml": drill.scenario});
+    if let Some(text) = &drill.config {
+        data["firedrill.yaml"] = json!(text);
+    }
+    for (name, text) in &drill.files {
+        data[name] = json!(text);
+    }
+    json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata(drill), "data": data})
+}
+
+/// The `spec` of a Job that runs the drill once, with this service account and further environment variables.
+///
+/// Kubernetes starts the cleanup sidecar before the drill, and stops it afterwards.
+pub(super) fn job_spec(drill: &DrillManifest, account: &str, variables: Vec<Value>) -> Value {
+    let restricted = json!({
+        "allowPrivilegeEscalation": false,
+        "readOnlyRootFilesystem": true,
+        "capabilities": {"drop": ["ALL"]},
+    });
+    let record = json!({"name": "work", "mountPath": "/record"});
+    let cleanup = json!({
+        "name": "cleanup",
+        "image": drill.image,
+        "imagePullPolicy": drill.pull_policy,
+        "restartPolicy": "Always",
+        "command": ["/firedrill", "in-pod-cleanup"],
+        "securityContext": restricted,
+        "resources": drill.resources.small().json(),
+        "volumeMounts": [record],
+    });
+    let env = [environment(drill), variables].concat();
+    let container = json!({
+        "name": "firedrill",
+        "image": drill.image,
+        "imagePullPolicy": drill.pull_policy,
+        "command": command(drill),
+        "env": env,
+        "securityContext": restricted,
+        "resources": drill.resources.json(),
+        "volumeMounts": [{"name": "scenario", "mountPath": "/scenario"}, record],
+    });
+    let work = match &drill.claim {
+        Some(claim) => json!({"name": "work", "persistentVolumeClaim": {"claimName": claim}}),
+        None => json!({"name": "work", "emptyDir": {}}),
+    };
+    let pod = json!({
+        "serviceAccountName": account,
+        "restartPolicy": "Never",
+        "terminationGracePeriodSeconds": 60,
+        "tolerations": tolerations(drill),
+        "securityContext": {
+            "runAsNonRoot": true,
+            "runAsUser": 65532,
+            "runAsGroup": 65532,
+            "fsGroup": 65532,
+            "seccompProfile": {"type": "RuntimeDefault"},
+        },
+        "initContainers": [cleanup],
+        "containers": [container],
+        "volumes": [{"name": "scenario", "configMap": {"name": drill.name}}, work],
+    });
+    // A sidecar of another kind would keep the Job running.
+    let annotations = json!({
+        "sidecar.istio.io/nativeSidecar": "true",
+        "config.alpha.linkerd.io/proxy-enable-native-sidecar": "true",
+    });
+    let metadata = json!({"labels": {RUN_LABEL: drill.name}, "annotations": annotations});
+    json!({"backoffLimit": 0, "template": {"metadata": metadata, "spec": pod}})
+}
+
+/// The program and the arguments of the drill's container.
+fn command(drill: &DrillManifest) -> Vec<&str> {
     let mut command = vec!["/firedrill"];
     command.extend(drill.monitor_arguments.iter().map(String::as_str));
     command.extend(["run", SCENARIO_PATH, "--yes", "--out", "/record"]);
@@ -209,38 +214,35 @@ fn command(drill: &DrillManifest) -> Vec<String> {
         command.extend(["--config", CONFIG_PATH]);
     }
     command.extend(drill.arguments.iter().map(String::as_str));
-    command.into_iter().map(quoted).collect()
+    command
 }
 
-/// The environment variables of the drill's container, each as a YAML mapping.
-fn environment(drill: &DrillManifest) -> Vec<String> {
+/// The environment variables of the drill's container.
+fn environment(drill: &DrillManifest) -> Vec<Value> {
     let DrillManifest { name, schedule, .. } = drill;
-    let mut env = vec!["{name: TMPDIR, value: /record}".to_string()];
+    let mut env = vec![json!({"name": "TMPDIR", "value": "/record"})];
     for secret in &drill.secrets {
-        let key = quoted(&secret.name);
-        let source = format!("{{secretKeyRef: {{name: {name}, key: {key}}}}}");
-        env.push(format!("{{name: {key}, valueFrom: {source}}}"));
+        let source = json!({"secretKeyRef": {"name": name, "key": secret.name}});
+        env.push(json!({"name": secret.name, "valueFrom": source}));
     }
     if !schedule.is_empty() {
-        let field = quoted(&format!("metadata.labels['{JOB_LABEL}']"));
-        env.push(format!("{{name: {JOB_NAME}, valueFrom: {{fieldRef: {{fieldPath: {field}}}}}}}"));
+        let field = format!("metadata.labels['{JOB_LABEL}']");
+        env.push(json!({"name": JOB_NAME, "valueFrom": {"fieldRef": {"fieldPath": field}}}));
         let is_hourly = schedule == "@hourly" || schedule.split_whitespace().nth(1) == Some("*");
-        if !is_hourly && let Some(zone) = drill.time_zone.as_deref() {
-            env.push(format!("{{name: {JOB_TIME_ZONE}, value: {}}}", quoted(zone)));
+        if !is_hourly && let Some(zone) = &drill.time_zone {
+            env.push(json!({"name": JOB_TIME_ZONE, "value": zone}));
         }
     }
     env
 }
 
-/// The tolerations that keep the drill's own taints from evicting its pod, each as a YAML mapping.
-fn tolerations(drill: &DrillManifest) -> Vec<String> {
+/// The tolerations that keep the drill's own taints from evicting its pod.
+fn tolerations(drill: &DrillManifest) -> Vec<Value> {
     drill
         .taints
         .iter()
         .filter(|taint| taint.effect == TaintEffect::NoExecute)
-        .map(|Taint { key, value, .. }| {
-            format!("{{key: {}, value: {}, effect: NoExecute}}", quoted(key), quoted(value))
-        })
+        .map(|taint| json!({"key": taint.key, "value": taint.value, "effect": "NoExecute"}))
         .collect()
 }
 
@@ -267,19 +269,6 @@ fn secret_comment(drill: &DrillManifest) -> String {
          #   kubectl --namespace {namespace} create secret generic {name} {option}\n",
         keys.collect::<String>()
     )
-}
-
-/// A readable YAML block for a multi-line string, or a quoted string if a block would not preserve the text.
-fn yaml_block(text: &str) -> String {
-    let plain = |c: char| c == '\n' || !c.is_control() && c != '\u{feff}' && c != '\u{2028}';
-    let has_one_final_newline = text.ends_with('\n') && !text.ends_with("\n\n") && text != "\n";
-    if !has_one_final_newline || !text.chars().all(|c| plain(c) && c != '\u{2029}' && c != '\u{85}')
-    {
-        return quoted(text);
-    }
-    let indent = |line: &str| if line.is_empty() { String::new() } else { format!("    {line}") };
-    let lines: Vec<String> = text.lines().map(indent).collect();
-    format!("|2\n{}", lines.join("\n"))
 }
 
 #[cfg(test)]
@@ -327,6 +316,17 @@ mod tests {
         ] {
             let objects = objects(&cron_job(&drill(scenario)));
             assert_eq!(objects[0]["data"]["scenario.yaml"], scenario, "{scenario:?}");
+        }
+    }
+
+    #[test]
+    fn texts_that_kubectl_would_read_as_other_types_are_quoted() {
+        for word in
+            ["1", "010", "0x1f", "1e3", "1_000", "yes", "No", "on", "y", "true", "null", "~"]
+        {
+            let arguments = vec![word.into()];
+            let text = cron_job(&DrillManifest { arguments, ..drill("name: x\n") });
+            assert!(text.contains(&format!("- \"{word}\"\n")), "{word}: {text}");
         }
     }
 

@@ -26,10 +26,10 @@ use tokio::io::AsyncReadExt;
 use tokio::time::{Instant, sleep, timeout};
 
 use self::heartbeat::MONITOR_LEASE;
-use self::manifest::{DrillManifest, SecretKey, cron_job};
+use self::manifest::{DrillManifest, SecretKey};
 use crate::api::access_review::missing_permissions;
 use crate::api::cluster::{self, Cluster, Which, is_missing, is_missing_or_conflict};
-use crate::error::{ApiError, ExecError, JobError, JobStartError, ManifestError, SetupError};
+use crate::error::{ApiError, ExecError, JobError, JobStartError, SetupError};
 use crate::objects::pod::{IMAGE_PULL_FAILURES, JOB_LABEL};
 use crate::objects::{ContainerState, Pod};
 use crate::permissions::{Permission, roles};
@@ -456,32 +456,22 @@ fn secret(name: &str, keys: &[SecretKey]) -> Result<DynamicObject, serde_json::E
     }))
 }
 
-/// The Job and its scenario, from the template that `manifests cronjob` prints.
+/// The Job and its scenario.
 fn objects(
     drill: &DrillManifest,
     name: &str,
     account: &str,
     limit: Duration,
     lease: Duration,
-) -> Result<(DynamicObject, DynamicObject), ManifestError> {
+) -> Result<(DynamicObject, DynamicObject), serde_json::Error> {
     let named = DrillManifest { name: name.to_string(), ..drill.clone() };
-    let text = cron_job(&named);
-    let documents: Vec<Value> =
-        serde_yaml::from_multiple(&text).map_err(|e| ManifestError::Yaml(e.to_string()))?;
-    let [scenario, cron] = &documents[..] else { return Err(ManifestError::ObjectCount) };
-    let mut spec = cron["spec"]["jobTemplate"]["spec"].clone();
+    let lease = json!({"name": MONITOR_LEASE, "value": lease.as_secs().to_string()});
+    let mut spec = manifest::job_spec(&named, account, vec![lease]);
     spec["ttlSecondsAfterFinished"] = json!(JOB_RETENTION.as_secs());
     spec["activeDeadlineSeconds"] = json!(limit.as_secs());
-    spec["template"]["spec"]["serviceAccountName"] = json!(account);
-    let env = spec["template"]["spec"]["containers"][0]["env"].as_array_mut();
-    let lease = json!({"name": MONITOR_LEASE, "value": lease.as_secs().to_string()});
-    env.ok_or(ManifestError::NoEnvironment)?.push(lease);
-    let job = json!({
-        "apiVersion": "batch/v1", "kind": "Job", "metadata": cron["metadata"], "spec": spec,
-    });
-    let job = serde_json::from_value(job).map_err(ManifestError::Json)?;
-    let scenario = serde_json::from_value(scenario.clone()).map_err(ManifestError::Json)?;
-    Ok((job, scenario))
+    let metadata = manifest::metadata(&named);
+    let job = json!({"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": spec});
+    Ok((serde_json::from_value(job)?, serde_json::from_value(manifest::config_map(&named))?))
 }
 
 fn not_created(kind: &'static str, name: &str, e: kube::Error) -> JobStartError {

@@ -171,9 +171,5 @@ fn read_path<'a>(http: &'a HttpClient, base: &str) -> &'a str {
 /// A path without its query, and with `0` for each placeholder.
 fn sample_path(template: &str) -> String {
     let path = template.split_once('?').map_or(template, |(path, _)| path);
-    // Every second part is between braces.
-    path.split(['{', '}'])
-        .enumerate()
-        .map(|(index, part)| if index % 2 == 1 { "0" } else { part })
-        .collect()
+    firedrill_text::braces::replace(path, |_, _| Some("0"))
 }

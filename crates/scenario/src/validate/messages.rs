@@ -167,7 +167,7 @@ impl Rules<'_> {
         keys: u32,
     ) {
         self.name(field, pattern, forbidden);
-        let mut names = pattern.split('{').skip(1).filter_map(|rest| Some(rest.split_once('}')?.0));
+        let mut names = firedrill_text::braces::names(pattern);
         if let Some(name) = names.find(|name| !["key", "run"].contains(name)) {
             let name = name.into();
             let known = vec!["key".into(), "run".into()];

@@ -5,20 +5,19 @@
 //! [`Template`](crate::Template).
 
 use crate::values::placeholders::Variable;
+use firedrill_text::braces;
 
-/// The texts between braces, each with the position of its opening brace.
-fn candidates(text: &str) -> impl Iterator<Item = (usize, &str)> {
-    text.match_indices('{').filter_map(|(start, _)| {
-        let rest = &text[start + 1..];
-        let end = rest.find(['{', '}'])?;
-        let is_candidate = rest[end..].starts_with('}') && !text[..start].ends_with('$');
-        is_candidate.then(|| (start, &rest[..end]))
-    })
+/// Whether the brace at this position is that of a shell's variable.
+fn is_of_shell(text: &str, position: usize) -> bool {
+    text[..position].ends_with('$')
 }
 
 /// The names in braces that may be placeholders.
 pub(crate) fn names_in(texts: &[String]) -> impl Iterator<Item = &str> {
-    texts.iter().flat_map(|text| candidates(text)).map(|(_, name)| name)
+    texts.iter().flat_map(|text| {
+        let found = braces::find(text).filter(|(range, _)| !is_of_shell(text, range.start));
+        found.map(|(_, name)| name)
+    })
 }
 
 /// Replaces the placeholders that have a value. Braces in a value stay text.
@@ -27,16 +26,10 @@ pub fn replace_placeholders(
     values: &[(impl AsRef<str>, impl AsRef<str>)],
 ) -> Vec<String> {
     let replace = |text: &String| {
-        let mut replaced = String::new();
-        let mut done = 0;
-        for (start, name) in candidates(text) {
-            if let Some((_, value)) = values.iter().find(|(known, _)| known.as_ref() == name) {
-                replaced += &text[done..start];
-                replaced += value.as_ref();
-                done = start + name.len() + 2;
-            }
-        }
-        replaced + &text[done..]
+        braces::replace(text, |range, name| {
+            let (_, value) = values.iter().find(|(known, _)| known.as_ref() == name)?;
+            (!is_of_shell(text, range.start)).then_some(value.as_ref())
+        })
     };
     texts.iter().map(replace).collect()
 }

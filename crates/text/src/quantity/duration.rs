@@ -1,4 +1,7 @@
 //! Durations: `500ms`, `1.5h`, `1m 30s`, and ranges of them: `5s..15s`.
+//!
+//! humantime only formats them. Its parser reads `1 5s` as 15 s, and refuses `.5s`, `2H` and `10 Seconds`, which
+//! scenarios may have.
 
 use std::borrow::Cow;
 use std::fmt;

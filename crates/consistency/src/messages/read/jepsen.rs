@@ -28,8 +28,7 @@ struct Open<'a> {
 
 /// Reads a history. Skips processes that are not clients (`:nemesis`).
 pub fn read(text: &str) -> Result<Messages, LineError> {
-    let mut reader = Reader::new(text);
-    reader.enter();
+    let mut reader = Reader::new(text)?;
     let mut history = Messages::default();
     let mut open: HashMap<u32, Open, RandomState> = HashMap::default();
     for at in 0.. {
@@ -39,7 +38,6 @@ pub fn read(text: &str) -> Result<Messages, LineError> {
         self::event(&mut history, &mut open, event, (line, at))
             .map_err(|error| error.at_line(line))?;
     }
-    reader.end()?;
     for (process, invocation) in open {
         let end = operation(process, invocation.line, &invocation, None, Outcome::Info);
         add(&mut history, &invocation.event, None, end)

@@ -38,8 +38,7 @@ pub(super) struct Pair<'a> {
 
 /// Reads all operations, in order of their calls. Skips processes that are not clients (`:nemesis`).
 pub(super) fn read(text: &str) -> Result<Vec<Pair<'_>>, LineError> {
-    let mut reader = Reader::new(text);
-    reader.enter();
+    let mut reader = Reader::new(text)?;
     let (mut pairs, mut open): (Vec<Pair>, HashMap<u64, usize>) = Default::default();
     let mut now = 0;
     let mut order = Order::default();
@@ -101,6 +100,5 @@ pub(super) fn read(text: &str) -> Result<Vec<Pair<'_>>, LineError> {
         }
         pair.done = Some(value);
     }
-    reader.end()?;
     Ok(pairs)
 }

@@ -124,8 +124,7 @@ fn validate_role(request: &At<HttpRequest>, purpose: &str, role: &Role, errors: 
 
 /// The names in braces in a text. `{cursor+1}` counts as `cursor`, and `{base64(...)}` as the names inside it.
 fn names_in_braces(text: &str) -> impl Iterator<Item = &str> {
-    let parts = text.split('{').skip(1).filter(|rest| !rest.starts_with("base64("));
-    let names = parts.filter_map(|rest| Some(rest.split_once('}')?.0));
+    let names = firedrill_text::braces::names(text).filter(|name| !name.starts_with("base64("));
     names.map(|name| if name == "cursor+1" { "cursor" } else { name })
 }
 

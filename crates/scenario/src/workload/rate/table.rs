@@ -1,4 +1,6 @@
 //! Finds the headings, the times and the rates among the cells of a CSV file.
+//!
+//! Rejected: the crate csv-nose for the dialect. It splits the rows `1,5;2` and `2,5;3` at their decimal commas.
 
 use std::io::{self, Read};
 

@@ -1,6 +1,9 @@
 //! Reads the times of a CSV file: numbers, times of day, and dates in the usual notations.
 //!
 //! Invariant: times with two readings get the one that the rest of the file shows, or none.
+//!
+//! Rejected: the crate dateparser. It reads each cell alone, so `03/04/2026` is always in March, and it refuses
+//! `03.04.2026`.
 
 use std::sync::LazyLock;
 

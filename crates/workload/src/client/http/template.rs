@@ -147,23 +147,17 @@ impl Template {
     /// Parses a text. `variables` are the names of further placeholders; other names in braces are text. The first
     /// function encodes the parts between the placeholders, and the second one the values of variables.
     pub fn parse(text: &str, variables: &[&str], [literal, value]: [Encode; 2]) -> Template {
+        if let Some((before, rest)) = text.split_once(BASE64)
+            && let Some((inner, after)) = rest.split_once(")}")
+        {
+            let encoded = Template::parse(inner, variables, [str::to_string; 2]);
+            return Template::parse(before, variables, [literal, value])
+                .then(Template(vec![Part::Base64(encoded, value)]))
+                .then(Template::parse(after, variables, [literal, value]));
+        }
         let mut parts = vec![];
         let mut done = 0;
-        for (start, _) in text.match_indices('{') {
-            if start < done {
-                continue;
-            }
-            let inner = text[start..].strip_prefix(BASE64).and_then(|rest| rest.split_once(")}"));
-            if let Some((inner, _)) = inner {
-                let encoded = Template::parse(inner, variables, [str::to_string; 2]);
-                parts.extend([
-                    Part::Text(literal(&text[done..start])),
-                    Part::Base64(encoded, value),
-                ]);
-                done = start + BASE64.len() + inner.len() + 2;
-                continue;
-            }
-            let Some((name, _)) = text[start + 1..].split_once('}') else { break };
+        for (range, name) in firedrill_text::braces::find(text) {
             let part = match name {
                 "id" => Part::Id,
                 "key" => Part::Key,
@@ -172,8 +166,8 @@ impl Template {
                 "uuid" => Part::Uuid,
                 _ => continue,
             };
-            parts.extend([Part::Text(literal(&text[done..start])), part]);
-            done = start + name.len() + 2;
+            parts.extend([Part::Text(literal(&text[done..range.start])), part]);
+            done = range.end;
         }
         parts.push(Part::Text(literal(&text[done..])));
         Template(parts)
