@@ -152,7 +152,7 @@ impl<B: Backend> Screen<B> {
                 match events.try_recv() {
                     Ok(event) => {
                         state.update(&event);
-                        let trace = describe(&event.kind, state.real_traffic());
+                        let trace = describe(&event.kind, !state.has_clients());
                         traces.extend(trace.map(|(w, text)| (w, stamps.line(&event, &text))));
                     }
                     Err(TryRecvError::Empty) => break true,

@@ -5,5 +5,5 @@ mod lines;
 pub mod live;
 pub mod logs;
 pub mod output;
-mod state;
+pub mod state;
 mod view;

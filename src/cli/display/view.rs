@@ -1,13 +1,15 @@
 //! Renders the live view: the state of a drill as a few lines of a given width. Pure functions.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use ratatui::style::{Color, Style};
 use ratatui::text::{Line, Span};
 
-use super::event_text::{clock, millis};
-use super::state::{Fault, FaultState, State};
+use super::event_text::{clock, millis, one_line, samples};
+use super::state::{Fault, FaultState, Process, State};
+use firedrill_record::history::Time;
+use firedrill_record::history::run::NodeState;
+use firedrill_record::inventory::NodeId;
 
 /// Height of the view, in lines.
 pub(super) const HEIGHT: u16 = 8;
@@ -27,10 +29,10 @@ pub(super) fn lines(state: &State, width: usize, colour: bool) -> Vec<Line<'stat
         Line::styled(text, paint(Style::new().fg(if alarm { Color::Red } else { Color::Yellow })))
     }));
     lines.push(Line::from(fit(&figures(state), width)));
-    lines.push(if state.real_traffic() {
-        Line::default()
-    } else {
+    lines.push(if state.has_clients() {
         Line::from(fit(&format!("{}  ops/s", sparkline(state, width)), width))
+    } else {
+        Line::default()
     });
     lines.push(nodes(state, width, colour));
     lines.truncate(usize::from(HEIGHT));
@@ -38,13 +40,20 @@ pub(super) fn lines(state: &State, width: usize, colour: bool) -> Vec<Line<'stat
 }
 
 fn head(state: &State, width: usize) -> String {
-    let left = format!("{}  {}  seed {}", state.scenario, state.target, state.seed);
+    let left = state.start.as_ref().map_or_else(String::new, |start| {
+        let header = &start.header;
+        format!(
+            "{}  {}  seed {}",
+            one_line(&header.scenario),
+            one_line(&header.target),
+            header.seed
+        )
+    });
     let time = match state.load_start {
         Some(_) => format!("{} / {}", clock(state.elapsed()), clock(state.length())),
         None => clock(state.now.since(Default::default())),
     };
-    let is_held = state.status.as_ref().is_some_and(|status| status.is_held);
-    let right = format!("{}  {time}", if is_held { "HELD" } else { state.phase });
+    let right = format!("{}  {time}", if state.status.is_held { "HELD" } else { state.phase });
     let room = width.saturating_sub(right.chars().count() + 2);
     let left = fit(&left, room);
     fit(&format!("{left:<room$}  {right}"), width)
@@ -60,14 +69,14 @@ fn bar(state: &State, width: usize, colour: bool) -> Line<'static> {
     let now = state.elapsed().as_secs_f64();
     let spans = (0..width).map(|i| {
         let (from, to) = (i as f64 * cell, (i + 1) as f64 * cell);
-        let fault = state.faults.iter().find(|f| {
+        let fault = state.faults.values().filter(|f| f.state != FaultState::Skipped).find(|f| {
             let (begins, ends) = extent(state, f);
             begins < to && ends > from
         });
         let done = to <= now;
         let (text, style) = match (fault, state.load_start.is_some() && from <= now && now < to) {
             (_, true) => ("┃", Style::new().bold()),
-            (Some(f), _) if f.unproven => ("▓", Style::new().fg(Color::Red)),
+            (Some(f), _) if f.is_unproven() => ("▓", Style::new().fg(Color::Red)),
             (Some(f), _) if done && f.state != FaultState::Planned => {
                 ("█", Style::new().fg(Color::Yellow))
             }
@@ -83,17 +92,16 @@ fn bar(state: &State, width: usize, colour: bool) -> Line<'static> {
 /// Start and end of a fault in seconds since the load began, measured or planned.
 fn extent(state: &State, fault: &Fault) -> (f64, f64) {
     let started = state.load_start.unwrap_or_default();
-    let length = fault.planned.planned_for;
-    let (from, to) = match fault.state {
-        FaultState::Planned | FaultState::Injecting => {
-            let from = fault.planned.planned_at + state.delay;
+    let length = fault.span.planned_for;
+    let since_start = |time: Option<Time>| time.map(|time| time.since(started));
+    let (from, to) = match (since_start(fault.injected_at), since_start(fault.healed_at)) {
+        (from, Some(to)) => (from.unwrap_or(to), to),
+        (Some(from), None) if fault.is_over() => (from, from),
+        (Some(from), None) => (from, (from + length).max(state.elapsed())),
+        (None, None) => {
+            let from = fault.span.planned_at + state.delay;
             (from, from + length)
         }
-        FaultState::Active(at) => {
-            let from = at.since(started);
-            (from, (from + length).max(state.elapsed()))
-        }
-        FaultState::Healed(from, to) => (from.since(started), to.since(started)),
     };
     (from.as_secs_f64(), to.as_secs_f64())
 }
@@ -101,7 +109,7 @@ fn extent(state: &State, fault: &Fault) -> (f64, f64) {
 /// One line for each active fault, up to [`ACTIVE`], then the next planned fault if there is room.
 fn active(state: &State, width: usize) -> Vec<(bool, String)> {
     let mut all: Vec<(bool, String)> =
-        state.active().map(|f| (f.unproven, active_words(state, f))).collect();
+        state.active().map(|f| (f.is_unproven(), active_words(state, f))).collect();
     let hidden = all.len().saturating_sub(ACTIVE);
     if hidden > 0 {
         all.truncate(ACTIVE);
@@ -110,43 +118,36 @@ fn active(state: &State, width: usize) -> Vec<(bool, String)> {
             *last = fit(last, width.saturating_sub(more.len())) + &more;
         }
     }
-    let next = state
-        .faults
-        .iter()
-        .filter(|f| f.state == FaultState::Planned)
-        .min_by_key(|f| f.planned.planned_at);
     if all.len() < ACTIVE
-        && let Some(next) = next
+        && let Some(next) = state.first_planned()
     {
-        let left = (next.planned.planned_at + state.delay).saturating_sub(state.elapsed());
-        let status = state.status.as_ref().and_then(|status| status.next.as_ref());
+        let left = (next.planned_at + state.delay).saturating_sub(state.elapsed());
+        let status = state.status.next.as_ref();
         let when = match status.map(|next| (&next.waits, next.due_in)) {
             Some((Some(why), _)) => format!("waits ({why})"),
             status => format!("in {}", clock(status.map_or(left, |(_, due_in)| due_in))),
         };
-        all.push((false, format!("  next {when}: {}", next.what)));
+        all.push((false, format!("  next {when}: {}", one_line(&next.what))));
     }
     all.resize(ACTIVE, (false, String::new()));
     all.into_iter().map(|(alarm, text)| (alarm, fit(&text, width))).collect()
 }
 
 fn active_words(state: &State, fault: &Fault) -> String {
-    let what = &fault.what;
-    let proven = if fault.unproven { ", NOT PROVEN" } else { "" };
-    match fault.state {
-        FaultState::Active(at) => {
-            let since: Duration = state.now.since(at);
-            let since = since.as_secs_f64();
-            let of = fault.planned.planned_for.as_secs_f64();
-            format!("▶ {what}: {since:.1} s of {of:.1} s{proven}")
-        }
-        _ => format!("▷ {what}: injecting"),
-    }
+    let what = one_line(&fault.span.what);
+    let Some(at) = fault.injected_at else { return format!("▷ {what}: injecting") };
+    let proven = if fault.is_unproven() { ", NOT PROVEN" } else { "" };
+    let since = state.now.since(at).as_secs_f64();
+    let of = fault.span.planned_for.as_secs_f64();
+    format!("▶ {what}: {since:.1} s of {of:.1} s{proven}")
 }
 
 fn figures(state: &State) -> String {
-    if let Some(observed) = &state.observed {
-        return observed.clone();
+    if let Some(probes) = &state.probes {
+        return probes.clone();
+    }
+    if !state.has_clients() {
+        return if state.has_tests { "the tests are the load".into() } else { samples(&[]) };
     }
     let Some(p) = &state.progress else { return "no operations yet".into() };
     if !p.regions.is_empty() {
@@ -184,11 +185,22 @@ fn sparkline(state: &State, width: usize) -> String {
 /// Nodes grouped by zone, the leader with a star: `dc1: n1* n2 down | dc2: n3`.
 fn nodes(state: &State, width: usize, colour: bool) -> Line<'static> {
     let mut zones: BTreeMap<&str, Vec<(String, &'static str)>> = BTreeMap::new();
-    for (id, node) in &state.nodes {
-        let leads = if node.leads { "*" } else { "" };
-        let word = state.describe_node(id, node);
+    let mut zone_of: BTreeMap<&NodeId, &str> = state.processes.keys().map(|id| (id, "")).collect();
+    zone_of.extend(state.inventory.nodes().iter().map(|node| (&node.id, node.zone.as_str())));
+    let node_states = state.node_states();
+    for (id, zone) in zone_of {
+        let leads = if state.leaders.contains(id) { "*" } else { "" };
+        let word = match (state.processes.get(id), node_states.get(id)) {
+            (Some(Process::Starting), _) => "starting",
+            (Some(Process::Died), _) => "died",
+            (_, Some(NodeState::Down)) => "down",
+            (_, Some(NodeState::Paused)) => "paused",
+            (_, Some(NodeState::CutOff)) => "cut off",
+            (_, Some(_)) => "impaired",
+            (_, None) => "",
+        };
         let text = format!("{id}{leads} {word}").trim_end().into();
-        zones.entry(&node.zone).or_default().push((text, word));
+        zones.entry(zone).or_default().push((text, word));
     }
     let mut spans: Vec<Span> = vec![];
     let mut room = width;
@@ -234,6 +246,8 @@ pub(super) fn wrap(text: &str, width: usize) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::super::state::tests::{LOAD, at, in_the_middle, injected, progress, started};
     use super::*;
     use firedrill_core::event::EventKind;

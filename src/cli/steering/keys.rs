@@ -11,8 +11,8 @@ use rustix::termios::{self, LocalModes, OptionalActions, SpecialCodeIndex, Termi
 use tokio::runtime::Handle;
 
 use super::session::{RequestError, Session};
-use super::state::{Fault, FaultState, State};
 use crate::cli::display::live::Keyboard;
+use crate::cli::display::state::{Fault, FaultState, State};
 use crate::cli::terminal;
 use firedrill_record::history::action::ActionKind;
 use firedrill_runner::live::heal_warnings;

@@ -2,9 +2,8 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | `state` | the nodes and faults, from the drill's events |
 //! | `session` | the actions, which the page, the API and the keys share |
-//! | `server`, `access`, `view` | the HTTP API, who may use it, and the page |
+//! | `server`, `access`, `nodes`, `view` | the HTTP API, who may use it, its nodes, and the page |
 //! | `improvisation` | the form for a fault that people make up |
 //! | `keys` | the keys of the terminal view |
 //!
@@ -16,9 +15,9 @@
 mod access;
 mod improvisation;
 pub mod keys;
+mod nodes;
 mod server;
 mod session;
-mod state;
 mod view;
 
 pub use server::Server;

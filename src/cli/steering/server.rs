@@ -236,8 +236,11 @@ async fn form_preview(State(shared): App, body: String) -> Response {
 
 /// Waits until the nodes have started, because only then their ports are known.
 async fn nodes(State(shared): App, Extension(role): Extension<Role>) -> Response {
-    shared.session.wait_for(|state| state.has_load_started).await;
-    answer(StatusCode::OK, shared.session.state.borrow().nodes(shared.is_blind(role)).into())
+    shared.session.wait_for(|state| state.load_start.is_some()).await;
+    answer(
+        StatusCode::OK,
+        super::nodes::describe(&shared.session.state.borrow(), shared.is_blind(role)).into(),
+    )
 }
 
 async fn faults(State(shared): App, Extension(role): Extension<Role>) -> Response {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde_json::Value;
 use tokio::sync::{Mutex, watch};
 
-use super::state::{Fault, FaultState, State};
+use crate::cli::display::state::{Fault, FaultState, State};
 use firedrill_core::runtime;
 use firedrill_record::history::action::ActionKind;
 use firedrill_report::plain;
@@ -79,7 +79,7 @@ impl Session {
             watch::channel(State::new(plan.inventory.clone(), scenario.members.clone()));
         runtime::spawn(async move {
             while let Some(event) = events.recv().await {
-                sender.send_modify(|state| state.update(event));
+                sender.send_modify(|state| state.update(&event));
             }
             sender.send_modify(|state| state.is_over = true);
         });

@@ -7,8 +7,8 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use super::session::Session;
-use super::state::{Fault, FaultState, State};
 use crate::cli::display::event_text::{clock, millis};
+use crate::cli::display::state::{Fault, FaultState, State};
 use firedrill_core::event::Progress;
 use firedrill_core::runtime;
 use firedrill_core::status::OUTAGE_MIN;
@@ -82,7 +82,7 @@ pub(super) fn render(
         "controls": controls,
         "is_blind": is_blind,
         "cards": service_cards(&state, snapshot),
-        "nodes": state.nodes(is_blind),
+        "nodes": super::nodes::describe(&state, is_blind),
         "guards": state.status.guards,
         "log": log,
     });
@@ -127,7 +127,7 @@ fn phase(state: &State) -> &'static str {
     match state.stage {
         _ if state.is_over => "judging",
         Some(Stage::Load) => "running",
-        _ if state.has_load_started => "ending",
+        _ if state.load_start.is_some() => "ending",
         _ => "starting",
     }
 }

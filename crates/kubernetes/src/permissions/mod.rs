@@ -541,10 +541,5 @@ fn rule(permissions: &[&Permission]) -> String {
     )
 }
 
-/// Quotes any string for YAML. JSON strings are valid YAML.
-pub(super) fn quoted(text: &str) -> String {
-    serde_json::Value::from(text).to_string()
-}
-
 #[cfg(test)]
 mod tests;

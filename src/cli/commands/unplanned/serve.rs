@@ -41,7 +41,7 @@ pub fn serve(args: ServeArgs, verbosity: Verbosity, logs: &Logs) -> Result<Exit,
     };
     let companion = async |session: &Session, server: Option<&Server>| {
         let ((program, arguments), server) = args.command.split_first().zip(server)?;
-        session.wait_for(|state| state.has_load_started).await.then_some(())?;
+        session.wait_for(|state| state.load_start.is_some()).await.then_some(())?;
         let code = run_command(program, arguments, session, server).await;
         session.record_expired_faults().await;
         let _ = session.act(ActionKind::Finish, "firedrill").await;

@@ -65,7 +65,7 @@ pub fn measure(
         logs,
     };
     let companion = async |session: &Session, _: Option<&_>| {
-        session.wait_for(|state| state.has_load_started).await.then_some(())?;
+        session.wait_for(|state| state.load_start.is_some()).await.then_some(())?;
         if !verbosity.quiet {
             terminal::say(&format!("measuring for {}; Ctrl-C ends earlier", Span(length)));
         }
