@@ -7,7 +7,7 @@
 pub use firedrill_consistency::foreign::{self, transactions};
 #[doc(inline)]
 pub use firedrill_record::history::{
-    Call, Change, End, Evidence, FaultSpan, Header, Key, LoadSpan, Message, NodeEvent,
+    Call, Change, End, Evidence, FaultSpan, Header, Key, LoadClock, LoadSpan, Message, NodeEvent,
     NodeEventKind, Operation, Outcome, Process, Record, Reply, Sample, SampleValue, Stage, Steady,
     Step, Time, WorkloadFacts, file,
 };

@@ -5,9 +5,8 @@ use std::time::Duration;
 use super::explanation::{self, Explanation, timeline};
 use super::names::{NamedRecord, Names};
 use super::objects::Object;
-use firedrill_record::history::LoadClock;
 use firedrill_record::history::{
-    Call, FaultSpan, Operation, Outcome, Record, Reply, Stage, Step, Time,
+    Call, FaultSpan, LoadClock, Operation, Outcome, Record, Reply, Stage, Step, Time,
 };
 
 /// The maximum number of operations listed. The others are only counted.
@@ -34,7 +33,7 @@ fn sorted_lines(
     for o in all.iter().take(MAX_LISTED) {
         let fault = during(record, o);
         let is_fault_known = fault.is_some() && fault.map(|f| f.id) == last_fault;
-        lines.push(line(o, fault, is_fault_known, use_fine_unit, names));
+        lines.push(line(record.clock(), o, fault, is_fault_known, use_fine_unit, names));
         last_fault = fault.map(|f| f.id).or(last_fault);
     }
     if hidden > 0 {
@@ -46,7 +45,7 @@ fn sorted_lines(
 /// Describes one operation: `12.345 s .. 12.350 s  process 3 via n2  write k5 = 42: ok  (during fault 1: kill n1)`.
 pub fn operation<'a>(record: impl Into<NamedRecord<'a>>, o: &Operation) -> String {
     let NamedRecord { record, names } = record.into();
-    line(o, during(record, o), false, is_within_millisecond(&[o]), names)
+    line(record.clock(), o, during(record, o), false, is_within_millisecond(&[o]), names)
 }
 
 /// Whether all times lie within a millisecond, as for in-memory systems or logical timestamps. They then need a finer
@@ -58,6 +57,7 @@ fn is_within_millisecond(operations: &[&Operation]) -> bool {
 }
 
 fn line(
+    clock: LoadClock,
     o: &Operation,
     fault: Option<&FaultSpan>,
     is_fault_known: bool,
@@ -65,7 +65,7 @@ fn line(
     names: &Names,
 ) -> String {
     let at =
-        |time: Time| if use_fine_unit { explanation::instant(time.0) } else { format!("{time:#}") };
+        |time: Time| if use_fine_unit { explanation::instant(time.0) } else { clock.exactly(time) };
     let returned = o.returned.map_or("never".into(), at);
     let mut text = format!("{} .. {returned}  process {}", at(o.invoked), o.process);
     match (o.stage, &o.node) {
@@ -178,8 +178,7 @@ fn label(o: &Operation, names: &Names) -> String {
 pub fn millis(ms: f64) -> String {
     match ms {
         ms if ms > 0.0 && ms < 0.1 => explanation::span((ms * 1e6).round() as u64),
-        ms if ms >= 1000.0 && LoadClock::origin().is_some() => format!("{:.2} s", ms / 1e3),
-        ms if ms >= 1000.0 => format!("{:.3} s", ms / 1e3),
+        ms if ms >= 1000.0 => format!("{:.2} s", ms / 1e3),
         ms if ms >= 10.0 => format!("{ms:.0} ms"),
         ms => format!("{ms:.1} ms"),
     }

@@ -42,7 +42,8 @@ impl BlameReport {
         let nodes =
             groups.flat_map(|group| &group.nodes).chain(victims.iter().copied()).chain(callers);
         let cause = hanging_callers(record, blame).or_else(|| calls(&paths));
-        let lines = [written(blame), arisen(record, blame), cause].into_iter().flatten();
+        let lines =
+            [written(record.clock(), blame), arisen(record, blame), cause].into_iter().flatten();
         BlameReport {
             faults: named.iter().map(|fault| fault.id + 1).collect(),
             times_s: blame.periods.iter().map(|period| period.map(Time::as_secs_f64)).collect(),
@@ -60,8 +61,8 @@ impl BlameReport {
 type Line = Option<(&'static str, String)>;
 
 /// `from 5.0 s to 8.9 s` with these two words, or `at 5.0 s`.
-fn span(period: Period, [first, second]: [&str; 2]) -> String {
-    match period.map(|time| LoadClock::text(time.as_secs_f64(), 1)) {
+fn span(clock: LoadClock, period: Period, [first, second]: [&str; 2]) -> String {
+    match period.map(|time| clock.text(time.as_secs_f64(), 1)) {
         [from, to] if from == to => format!("at {from}"),
         [from, to] => format!("{first} {from} {second} {to}"),
     }
@@ -73,15 +74,16 @@ fn fault(fault: &FaultSpan) -> String {
     shorten::text(&describe::fault(fault), 90) + &line.unwrap_or_default()
 }
 
-fn written(blame: &Blame) -> Line {
+fn written(clock: LoadClock, blame: &Blame) -> Line {
     let during = blame.written_during.iter().map(|one| format!(", during {}", fault(one)));
     Some((
         "written",
-        span(blame.written?, ["from", "to"]) + &during.take(NAMED_MAX).collect::<String>(),
+        span(clock, blame.written?, ["from", "to"]) + &during.take(NAMED_MAX).collect::<String>(),
     ))
 }
 
 fn arisen(record: &Record, blame: &Blame) -> Line {
+    let clock = record.clock();
     let (Some([from, _]), Some([_, to])) = (blame.periods.first(), blame.periods.last()) else {
         let all: Vec<_> = blame.faults.iter().map(|(one, _)| fault(one)).collect();
         let doubt = if all.len() > 1 { "not known; any of " } else { "" };
@@ -116,8 +118,8 @@ fn arisen(record: &Record, blame: &Blame) -> Line {
     let then = if is_lasting { "meanwhile" } else { "in that time" };
     parts.extend(events.first().map(|_| format!("{then} {}", events.join(", "))));
     let times = match blame.periods.len() {
-        1 => span([*from, *to], words),
-        count => format!("{count} times {}", span([*from, *to], ["between", "and"])),
+        1 => span(clock, [*from, *to], words),
+        count => format!("{count} times {}", span(clock, [*from, *to], ["between", "and"])),
     };
     Some((label, if parts.is_empty() { times } else { format!("{times}, {}", parts.join("; ")) }))
 }

@@ -17,7 +17,6 @@ use firedrill_consistency::names::Names;
 use firedrill_core::exchange::Exchange;
 use firedrill_judge::Code;
 use firedrill_judge::blame::is_loss;
-use firedrill_record::history::LoadClock;
 use firedrill_record::history::run::Stage as StepStage;
 use firedrill_record::history::{
     NodeEvent, NodeEventKind, Operation, Outcome, Record, Stage, Time,
@@ -151,7 +150,7 @@ pub(crate) fn time_of_day(record: &Record, at: Time) -> Option<String> {
 /// A time of the drill, also in UTC.
 pub(crate) fn instant(record: &Record, at: Time) -> String {
     let utc = time_of_day(record, at).map(|time| format!(" ({time} UTC)"));
-    format!("{at:#}{}", utc.unwrap_or_default())
+    format!("{at}{}", utc.unwrap_or_default(), at = record.clock().exactly(at))
 }
 
 /// The faults that were active during an operation, or else the nearest change of one.
@@ -348,7 +347,7 @@ impl Diagnosis {
                 String::new()
             };
             let (at, title) = pattern.shown();
-            let at = LoadClock::text(at.as_secs_f64(), 1);
+            let at = record.clock().text(at.as_secs_f64(), 1);
             lines.push(format!("{}, {at}{times}: {title}", shorten::list(nodes, 3)));
         }
         lines.truncate(LOG_LINES_MAX);
@@ -379,7 +378,6 @@ impl Diagnosis {
 impl RunReport {
     /// Adds the facts of the failed cases, and with `shows_logs` the most telling log lines.
     pub fn add_diagnosis(&mut self, record: &Record, diagnosis: &Diagnosis, shows_logs: bool) {
-        let _clock = self.clock();
         for case in &mut self.cases {
             case.facts = diagnosis.facts(case, record);
             case.example = diagnosis.example(case, record);

@@ -19,7 +19,6 @@ use crate::{BlameReport, Status};
 use firedrill_judge::blame::Blame;
 use firedrill_judge::not_tested::{self, NotTestedCode};
 use firedrill_judge::{Code, RunCheck};
-use firedrill_record::history::LoadClock;
 
 impl RunReport {
     /// The report of a recorded and checked run. `folder` contains the record.
@@ -66,7 +65,7 @@ impl RunReport {
             notes: vec![],
             operations: workload.and(load_start).map(|load_start| operations(record, load_start)),
             load_began_s: load_start.map(Time::as_secs_f64),
-            has_load_clock: LoadClock::origin().is_some(),
+            has_load_clock: record.load.is_some(),
             faults: record
                 .faults
                 .iter()
@@ -123,7 +122,6 @@ impl RunReport {
         folder: Option<String>,
         judge: impl FnOnce(&Analysis) -> Judgement,
     ) -> RunReport {
-        let _clock = LoadClock::set(record.load.map(|load| load.began));
         analyze(record, |analysis| {
             RunReport::of_judgement(record, analysis, checks, accepted, folder, &judge(analysis))
         })

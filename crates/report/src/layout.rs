@@ -2,6 +2,8 @@
 
 use anstyle::{AnsiColor, Style};
 
+use firedrill_record::history::LoadClock;
+
 /// Line width. It is fixed, so that a report in a file or log does not depend on the current window.
 pub(super) const COLUMNS: usize = 80;
 
@@ -106,8 +108,8 @@ pub(crate) fn length(seconds: f64) -> String {
 }
 
 /// A time of the record in the same way, on the clock of texts.
-pub(crate) fn instant(seconds: f64) -> String {
-    length(firedrill_record::history::LoadClock::seconds(seconds))
+pub(crate) fn instant(clock: LoadClock, seconds: f64) -> String {
+    length(clock.seconds(seconds))
 }
 
 /// Aligns rows in columns, without trailing spaces.

@@ -140,12 +140,12 @@ mod tests {
         <details><summary>Timeline</summary>
 
         ```text
-           2.000 s  load begins
-          10.012 s  fault 1: kill n1, n2 (dc1): injected (took 12 ms)
+             0.0 s  load begins
+             8.0 s  fault 1: kill n1, n2 (dc1): injected (took 12 ms)
                       n1: connect refused after 0.2 ms
                       n2: connect refused after 0.2 ms
-          10.900 s  n3 leads
-          25.012 s  fault 1: kill n1, n2 (dc1): healed (took 12 ms)
+             8.9 s  n3 leads
+            23.0 s  fault 1: kill n1, n2 (dc1): healed (took 12 ms)
                       n1: answers after 310 ms
                       n2: answers after 310 ms
         ```

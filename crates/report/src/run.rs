@@ -556,10 +556,10 @@ impl RunReport {
         }
     }
 
-    /// Lets the texts of this thread have the same clock as its sentences.
+    /// The clock of its sentences.
     pub fn clock(&self) -> LoadClock {
         let began = if self.has_load_clock { self.load_began_s } else { None };
-        LoadClock::set(began.map(|seconds| Time((seconds * 1e9).round() as u64)))
+        LoadClock { origin: began.map(|seconds| Time((seconds * 1e9).round() as u64)) }
     }
 
     /// Sets the seed of the run's plan, even if planning failed.

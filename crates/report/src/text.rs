@@ -15,7 +15,7 @@ use super::run::{CaseReport, FaultReport, RunReport, Status};
 use super::sentences::{LOGS_HIDDEN, describe_verdict, describe_workload};
 use super::{explain, operations, suite, suite_names};
 use crate::regions::describe_sides;
-use firedrill_record::history::{FaultKind, LoadClock};
+use firedrill_record::history::FaultKind;
 use firedrill_text::shell::shell_quote;
 use firedrill_text::shorten;
 
@@ -197,7 +197,6 @@ pub fn timeline(run: &RunReport) -> String {
 
 fn timeline_with(run: &RunReport, detail: Detail) -> String {
     let all_proofs = detail == Detail::Figures;
-    let _clock = run.clock();
     let mut rows: Vec<(f64, String, Vec<String>)> = vec![];
     let begins = if run.workload.is_some() { "load begins" } else { "observation begins" };
     rows.extend(run.load_began_s.map(|at| (at, begins.into(), vec![])));
@@ -218,7 +217,7 @@ fn timeline_with(run: &RunReport, detail: Detail) -> String {
     rows.sort_by(|a, b| a.0.total_cmp(&b.0));
     let mut out = String::new();
     for (at, what, details) in rows {
-        let at = if run.has_load_clock { LoadClock::text(at, 1) } else { seconds(at) };
+        let at = if run.has_load_clock { run.clock().text(at, 1) } else { seconds(at) };
         let first = format!("{at:>10}  ");
         let indent = " ".repeat(first.len() + 2);
         let lines = wrap(&first, &what).into_iter();
@@ -354,12 +353,12 @@ mod tests {
         client store, model register: 500 operations/s by 10 workers on 50 keys,
         time-out 1 s
 
-           2.000 s  load begins
-          10.012 s  fault 1: kill n1, n2 (dc1): injected (took 12 ms)
+             0.0 s  load begins
+             8.0 s  fault 1: kill n1, n2 (dc1): injected (took 12 ms)
                       n1: connect refused after 0.2 ms
                       n2: connect refused after 0.2 ms
-          10.900 s  n3 leads
-          25.012 s  fault 1: kill n1, n2 (dc1): healed (took 12 ms)
+             8.9 s  n3 leads
+            23.0 s  fault 1: kill n1, n2 (dc1): healed (took 12 ms)
                       n1: answers after 310 ms
                       n2: answers after 310 ms
 
@@ -402,10 +401,10 @@ mod tests {
         client store, model register: 500 operations/s by 10 workers on 50 keys,
         time-out 1 s
 
-           2.000 s  load begins
-          10.012 s  fault 1: kill n1, n2 (dc1): injected (took 12 ms)
-          10.900 s  n3 leads
-          25.012 s  fault 1: kill n1, n2 (dc1): healed (took 12 ms)
+             0.0 s  load begins
+             8.0 s  fault 1: kill n1, n2 (dc1): injected (took 12 ms)
+             8.9 s  n3 leads
+            23.0 s  fault 1: kill n1, n2 (dc1): healed (took 12 ms)
 
         operations  4 due, 2 ok, 1 failed, 0 unknown, 1 dropped; 50% successful
         latency     p50 4 ms, p99 5 ms, max 5 ms (successful operations)

@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 
 use firedrill_judge::{Budget, Judgement, RunCheck, Verdict, analyze, judge_analyzed};
 use firedrill_record::history::file::{Beginning, HistoryError};
-use firedrill_record::history::{End, LoadClock, Record};
+use firedrill_record::history::{End, Record};
 
 /// The judgement of a run after its last operation, if one was needed. Clones share it.
 #[derive(Debug, Clone, Default)]
@@ -35,7 +35,6 @@ impl EarlyJudgement {
         let (mut run, bytes) = Record::read_rest(history, Beginning::default())?;
         let was_aborted = end.aborted.is_some();
         run.end = Some(end);
-        let _clock = LoadClock::set(run.load.map(|load| load.began));
         let judgement =
             analyze(&run, |analysis| judge_analyzed(analysis, checks, Budget::default(), &[]));
         run.end = None;

@@ -82,7 +82,6 @@ fn warnings(record: &Record, checks: &[RunCheck], now: Time) -> BTreeMap<u32, St
 pub fn snapshot(folder: &Path, scenario: &Scenario, now: Time) -> Option<Snapshot> {
     let mut run = read(folder, now)?;
     let all = RunCheck::written(&assemble::checks(scenario)).to_vec();
-    let _clock = firedrill_record::history::LoadClock::set(run.load.map(|load| load.began));
     let heal_warnings = warnings(&run, &all, now);
     let quick: Vec<RunCheck> = all.iter().filter(|check| is_quick(check)).cloned().collect();
     let (judgement, report) = check::analyze(&run, |analysis| {

@@ -39,5 +39,8 @@ pub fn summary(
     let place = place.map_or(String::new(), |place| format!(", {place}"));
     let [invalid, all] = counts;
     let all = describe::count(all, "reading");
-    format!("{what}, read at {}{place} ({invalid} of {all} wrong)", reading.invoked)
+    format!(
+        "{what}, read at {}{place} ({invalid} of {all} wrong)",
+        record.clock().at(reading.invoked)
+    )
 }

@@ -117,7 +117,7 @@ pub fn transaction(history: &Transactions, txn: u32) -> String {
         0 => format!(
             "T{txn} (process {} at {})",
             transaction_data.process,
-            Time(transaction_data.invoked)
+            history.clock.at(Time(transaction_data.invoked))
         ),
         line => format!("T{txn} (process {}, line {line})", transaction_data.process),
     }

@@ -40,15 +40,18 @@ pub fn finding(
     };
     let fault = describe::during(record, blamed);
     let failed = failed_write(record, key, blamed);
-    Finding::new(reason.code(), text::broken(key, blamed, &reason, fault, names))
-        .about(format!("k{key}"))
-        .during(fault)
-        .with_evidence([text::unexplained(subset.operations.len(), result.operations)])
-        .with_operations(named, subset.operations.iter().copied())
-        .with_evidence(failed.map(|o| describe::failed_write(named, o)))
-        .with_evidence(assumed_swap(&subset).map(|o| text::assumed_swap(o, names)))
-        .with_evidence(refutation.map(String::from))
-        .with_explanations(budget.draws().then(|| explanation(named, &subset)).flatten())
+    Finding::new(
+        reason.code(),
+        text::broken(named.record.clock(), key, blamed, &reason, fault, names),
+    )
+    .about(format!("k{key}"))
+    .during(fault)
+    .with_evidence([text::unexplained(subset.operations.len(), result.operations)])
+    .with_operations(named, subset.operations.iter().copied())
+    .with_evidence(failed.map(|o| describe::failed_write(named, o)))
+    .with_evidence(assumed_swap(&subset).map(|o| text::assumed_swap(o, names)))
+    .with_evidence(refutation.map(String::from))
+    .with_explanations(budget.draws().then(|| explanation(named, &subset)).flatten())
 }
 
 /// Returns a compare-and-set whose effect the proof assumes, because the operations before it were left out.

@@ -3,10 +3,10 @@
 use super::reason::{ExcessSwaps, Reason, Stale, found_value};
 use crate::budget::Limit;
 use crate::{Names, describe};
-use firedrill_record::history::{FaultSpan, Key, Operation};
+use firedrill_record::history::{FaultSpan, Key, LoadClock, Operation};
 
 impl Reason<'_> {
-    fn describe(&self, o: &Operation, names: &Names) -> String {
+    fn describe(&self, clock: LoadClock, o: &Operation, names: &Names) -> String {
         let read = format!("process {} found {}", o.process, found(o, names));
         match self {
             Reason::Early => format!("{read}, before it was written"),
@@ -16,7 +16,7 @@ impl Reason<'_> {
                 format!("{read}, {why}")
             }
             Reason::Stale(stale) => format!("stale: {read}, {}", stale.describe(names)),
-            Reason::ExcessSwaps(all) => all.describe(names),
+            Reason::ExcessSwaps(all) => all.describe(clock, names),
             Reason::Unexplained => "no order of its operations explains their results".into(),
         }
     }
@@ -43,7 +43,7 @@ impl Stale<'_> {
 }
 
 impl ExcessSwaps {
-    fn describe(&self, names: &Names) -> String {
+    fn describe(&self, clock: LoadClock, names: &Names) -> String {
         let ExcessSwaps { from, to, value, found, set } = self;
         let set = match set {
             0 => "no operation".to_string(),
@@ -57,7 +57,11 @@ impl ExcessSwaps {
                 (format!("compare-and-sets found {value}"), format!("set {value}"))
             }
         };
-        format!("from {from} to {to}, {found} {replaced}, and {set} {restored}")
+        format!(
+            "from {from} to {to}, {found} {replaced}, and {set} {restored}",
+            from = clock.at(*from),
+            to = clock.at(*to)
+        )
     }
 }
 
@@ -73,6 +77,7 @@ fn found(o: &Operation, names: &Names) -> String {
 
 /// Describes the violation that operation `o` shows.
 pub fn broken(
+    clock: LoadClock,
     key: Key,
     o: &Operation,
     reason: &Reason,
@@ -81,7 +86,7 @@ pub fn broken(
 ) -> String {
     let during = fault.map(|fault| format!(", during {}", describe::fault(fault)));
     let name = names.register();
-    let why = reason.describe(o, names);
+    let why = reason.describe(clock, o, names);
     format!("{name} k{key}: {why}{}", during.unwrap_or_default())
 }
 

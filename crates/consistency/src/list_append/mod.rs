@@ -70,7 +70,8 @@ struct DrillTransactions<'a> {
 
 impl<'a> DrillTransactions<'a> {
     fn from_record(record: &'a Record) -> DrillTransactions<'a> {
-        let history = Transactions::new(true);
+        let mut history = Transactions::new(true);
+        history.clock = record.clock();
         let mut txns =
             DrillTransactions { history, operations: vec![], possible_count: 0, reads: false };
         for o in client_operations(record) {

@@ -40,7 +40,7 @@ pub fn finding(record: &Record, budget: Budget) -> Finding {
             if let Some(o) = operation(one, at)
                 && let Some(returned) = o.returned
             {
-                Place::Return(o.process, returned)
+                Place::Return(o.process, record.clock().at(returned))
             } else {
                 Place::Last
             }

@@ -7,7 +7,7 @@ use super::turns::in_turns;
 use super::{Answer, EVIDENCE_STEPS, STEPS};
 use crate::linearized::Linearized;
 use crate::{Budget, Code, Finding};
-use firedrill_record::history::{Process, Time};
+use firedrill_record::history::Process;
 use firedrill_record::parallel;
 
 /// The operations that prove a violation: the index of each, and its line of text.
@@ -20,8 +20,8 @@ const EXAMPLES_MAX: usize = 8;
 pub enum Place {
     /// It ends in this line of a file.
     Line(usize),
-    /// This process returned from it at this time.
-    Return(Process, Time),
+    /// This process returned from it at this time, as the record's clock shows it.
+    Return(Process, String),
     /// It has the last return.
     Last,
 }

@@ -33,7 +33,7 @@ impl Check for Sessions {
         let mut undecided: Vec<(Guarantee, String)> = vec![];
         for guarantee in &self.0 {
             let outcome = check(&operations, *guarantee);
-            let reasons = outcome.describe(names);
+            let reasons = outcome.describe(record.clock(), names);
             let needs_own_writes = matches!(
                 guarantee,
                 Guarantee::ReadYourWrites | Guarantee::Pram | Guarantee::Causal

@@ -3,7 +3,7 @@
 use super::reason::{Access, Reason, Undecided, Version, Visibility};
 use super::{Guarantee, Outcome};
 use crate::{Names, describe};
-use firedrill_record::history::FaultSpan;
+use firedrill_record::history::{FaultSpan, LoadClock};
 
 pub const NO_OPERATION: &str = "no register was read or written";
 
@@ -45,13 +45,13 @@ fn names(guarantees: &[Guarantee]) -> String {
 
 impl Outcome {
     /// Describes the reasons for a violation, or why there is no verdict. Empty if the guarantee holds.
-    pub fn describe(&self, names: &Names) -> String {
+    pub fn describe(&self, clock: LoadClock, names: &Names) -> String {
         match self {
             Outcome::Holds => String::new(),
             Outcome::Violated { reasons, .. } => {
                 reasons.iter().map(|item| reason(item, names)).collect::<Vec<_>>().join("; ")
             }
-            Outcome::Undecided(why) => undecided(why, names),
+            Outcome::Undecided(why) => undecided(clock, why, names),
         }
     }
 }
@@ -118,12 +118,13 @@ fn known(known: &Visibility, names: &Names) -> String {
     }
 }
 
-fn undecided(why: &Undecided, names: &Names) -> String {
+fn undecided(clock: LoadClock, why: &Undecided, names: &Names) -> String {
     match why {
         Undecided::TooLong(operations) => format!("{operations} operations are too many"),
         Undecided::Overlap(process, at) => {
             format!(
-                "process {process} invoked an operation at {at}, before the previous one returned"
+                "process {process} invoked an operation at {at}, before the previous one returned",
+                at = clock.at(*at)
             )
         }
         Undecided::WrittenTwice(key, value) => {

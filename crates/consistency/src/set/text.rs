@@ -57,7 +57,8 @@ pub fn summary(NamedRecord { record, names }: NamedRecord, violations: &[Violati
     };
     format!(
         "{parts}; the first: element {element} of k{}, {verb} at {}{place}",
-        first.key, o.invoked
+        first.key,
+        record.clock().at(o.invoked)
     )
 }
 

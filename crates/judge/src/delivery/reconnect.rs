@@ -100,7 +100,7 @@ pub fn judge(facts: &Facts, spec: &ReconnectCheck) -> Measurement {
         .with_evidence(recoveries.iter().filter_map(|recovery| text::recovery(facts, recovery)))
         .with_evidence(text::unpublished(facts, longest));
     if attempts > 0 {
-        measured = measured.with_evidence([text::peak(attempts, peak_at)]);
+        measured = measured.with_evidence([text::peak(facts.record.clock(), attempts, peak_at)]);
     }
     with_figures(measured, longest, attempts)
 }

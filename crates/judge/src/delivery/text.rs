@@ -13,7 +13,7 @@ use crate::describe::{self, count};
 use crate::service_levels::phases::phase_name;
 use crate::spec::{Since, When};
 use firedrill_record::history::deliveries::{DAMAGED, Listing, Role, Stored};
-use firedrill_record::history::{FaultSpan, Key, Message, Outcome, Record, Time};
+use firedrill_record::history::{FaultSpan, Key, LoadClock, Message, Outcome, Record, Time};
 
 pub const NO_SUBSCRIBERS: &str = "the record has no subscribers";
 pub const NOT_DRAINED: &str = "the drill ended before the subscribers were drained";
@@ -122,6 +122,7 @@ fn relative_to(fault: Option<&FaultSpan>, at: Time) -> String {
 
 /// Describes a subscriber at a time: `subscriber 3 (connected to n1)`.
 fn subscriber(facts: &Facts, number: usize, at: Time) -> String {
+    let clock = facts.record.clock();
     let name = name(facts, number);
     let connections = Connections::of(facts.subscriber(number));
     let Some(connection) = connections.latest(at) else { return name };
@@ -131,12 +132,13 @@ fn subscriber(facts: &Facts, number: usize, at: Time) -> String {
         None if connection.node.is_none() => name,
         None => format!("{name} (connected{})", node("to", connection.node)),
         Some((end, _)) => {
-            let back = next.map(|next| format!(", back{} at {}", node("on", next.node), next.from));
+            let back = next
+                .map(|next| format!(", back{} at {}", node("on", next.node), clock.at(next.from)));
             let lost = node("from", connection.node);
             let back = back.unwrap_or_default();
             let verb =
                 if connections.departures.contains(&end) { "went away" } else { "disconnected" };
-            format!("{name} ({verb}{lost} at {end}{back})")
+            format!("{name} ({verb}{lost} at {end}{back})", end = clock.at(end))
         }
     }
 }
@@ -148,10 +150,12 @@ fn history(facts: &Facts, listing: &Listing) -> String {
 
 /// Describes a problem with its message, its subscriber and its fault.
 pub fn problem(facts: &Facts, spec: &DeliveryCheck, problem: &Problem) -> String {
-    let Problem { kind, at, .. } = *problem;
+    let kind = problem.kind;
+    let clock = facts.record.clock();
+    let at = clock.at(problem.at);
     let receiver = facts.subscriber(problem.subscriber);
     let connections = Connections::of(receiver);
-    let subscriber = subscriber(facts, problem.subscriber, at);
+    let subscriber = subscriber(facts, problem.subscriber, problem.at);
     let last_error =
         connections.last_error.map(|e| format!("; last error: {e}")).unwrap_or_default();
     let own = channel(facts, receiver.key);
@@ -172,7 +176,7 @@ pub fn problem(facts: &Facts, spec: &DeliveryCheck, problem: &Problem) -> String
         Kind::Duplicate if listing.is_some() => format!("has {name} twice"),
         Kind::OutOfOrder if listing.is_some() => format!("has {name} after the later {other}"),
         Kind::NeverReceived => {
-            let before = if at > Time::ZERO { " before the first fault" } else { "" };
+            let before = if problem.at > Time::ZERO { " before the first fault" } else { "" };
             let of = if is_direct { String::new() } else { format!(" of {own}") };
             return format!("{subscriber}{of} received nothing{before}{last_error}");
         }
@@ -205,7 +209,8 @@ pub fn problem(facts: &Facts, spec: &DeliveryCheck, problem: &Problem) -> String
         }
         Kind::Partial => format!("never received {name}, which others did"),
         Kind::CursorReused => {
-            let mut cursors = facts.subscriptions.cursors.iter().filter(|cursor| cursor.at == at);
+            let mut cursors =
+                facts.subscriptions.cursors.iter().filter(|cursor| cursor.at == problem.at);
             let cursor =
                 cursors.find(|cursor| Some(cursor.message) == problem.message.map(|m| m.1));
             let text =
@@ -228,14 +233,14 @@ pub fn problem(facts: &Facts, spec: &DeliveryCheck, problem: &Problem) -> String
         let via = operation.node.as_ref().map(|node| format!(" via {node}")).unwrap_or_default();
         let outcome = match (&operation.outcome, publication.acknowledged) {
             (Outcome::Fail(reason), _) => format!("refused: {reason}"),
-            (_, Some(at)) => format!("acknowledged at {at}"),
+            (_, Some(at)) => format!("acknowledged at {at}", at = clock.at(at)),
             _ => "outcome unknown".into(),
         };
         let publisher = publication.message.sender;
         let sent = publication.sent;
-        format!("; publisher {publisher} sent it{via} at {sent}, {outcome}")
+        format!("; publisher {publisher} sent it{via} at {sent}, {outcome}", sent = clock.at(sent))
     });
-    let when = publication.map_or(at, |publication| publication.sent);
+    let when = publication.map_or(problem.at, |publication| publication.sent);
     let fault = relative_to(fault_of(facts, problem), when);
     let subject = listing.map_or(subscriber, |listing| history(facts, listing));
     format!("{subject} {what}{} ({fault})", origin.unwrap_or_default())
@@ -354,6 +359,7 @@ pub fn summary(facts: &Facts, spec: &DeliveryCheck, totals: &Totals) -> String {
 
 /// Examples of each violation, and of the announced gaps.
 pub fn evidence(facts: &Facts, spec: &DeliveryCheck, totals: &Totals) -> Vec<String> {
+    let clock = facts.record.clock();
     let kinds = totals.problems.iter().filter(|(kind, _)| kind.violates(spec));
     let examples = kinds.flat_map(|(_, tally)| &tally.examples);
     let mut lines: Vec<_> = examples.map(|example| problem(facts, spec, example)).collect();
@@ -372,11 +378,16 @@ pub fn evidence(facts: &Facts, spec: &DeliveryCheck, totals: &Totals) -> Vec<Str
     lines.extend(totals.gaps.iter().take(EXAMPLES).map(|(number, at, signal)| {
         let subscriber = subscriber(facts, *number, *at);
         let fault = relative_to(latest_fault(facts.record, *at), *at);
-        format!("{subscriber} was notified of a gap at {at}: {signal} ({fault})")
+        format!(
+            "{subscriber} was notified of a gap at {at}: {signal} ({fault})",
+            at = clock.at(*at)
+        )
     }));
     let failure =
         facts.subscribers().find_map(|(_, subscriber)| Connections::of(subscriber).local_failure);
-    lines.extend(failure.map(|(at, reason)| format!("the client itself failed at {at}: {reason}")));
+    lines.extend(failure.map(|(at, reason)| {
+        format!("the client itself failed at {at}: {reason}", at = clock.at(at))
+    }));
     lines
 }
 
@@ -438,7 +449,9 @@ pub fn reconnection(
     attempts: usize,
 ) -> String {
     let origin = match spec.from {
-        _ if recovery.origin < longest.from => format!("an interruption at {}", longest.from),
+        _ if recovery.origin < longest.from => {
+            format!("an interruption at {}", facts.record.clock().at(longest.from))
+        }
         Since::Injection => format!("fault {}", recovery.fault.number()),
         Since::Heal => format!("the heal of fault {}", recovery.fault.number()),
     };
@@ -493,7 +506,11 @@ pub fn unpublished(facts: &Facts, silence: &Interruption) -> Option<String> {
     let later = facts.publications.since(key, silence.from);
     (silence.to.is_none() && later.iter().all(|publication| publication.acknowledged.is_none()))
         .then(|| {
-            format!("no message to {} was acknowledged after {}", channel(facts, key), silence.from)
+            format!(
+                "no message to {} was acknowledged after {}",
+                channel(facts, key),
+                facts.record.clock().at(silence.from)
+            )
         })
 }
 
@@ -526,11 +543,14 @@ pub fn recovery(facts: &Facts, recovery: &Recovery) -> Option<String> {
     Some(format!("{fault}: {disconnected} disconnected; {slowest} {result}"))
 }
 
-pub fn peak(attempts: usize, at: Time) -> String {
-    format!("{} to connect in the second after {at}", count(attempts, "attempt"))
+pub fn peak(clock: LoadClock, attempts: usize, at: Time) -> String {
+    format!("{} to connect in the second after {at}", count(attempts, "attempt"), at = clock.at(at))
 }
 
 /// A direct message has reached a sender other than its own.
-pub fn leak(user: u32, recipient: Key, sent: Time) -> String {
-    format!("user {user} received a message that another user sent to user {recipient} at {sent}")
+pub fn leak(clock: LoadClock, user: u32, recipient: Key, sent: Time) -> String {
+    format!(
+        "user {user} received a message that another user sent to user {recipient} at {sent}",
+        sent = clock.at(sent)
+    )
 }

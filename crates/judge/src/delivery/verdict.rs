@@ -41,7 +41,7 @@ fn violations<'a>(
 fn find_leak(facts: &Facts) -> Option<Measurement> {
     for &(user, key, message) in &facts.subscriptions.leaks {
         let Some(publication) = facts.publications.get(key, message) else { continue };
-        let summary = text::leak(user, key, publication.sent);
+        let summary = text::leak(facts.record.clock(), user, key, publication.sent);
         let mut measured =
             Measurement::new(Code::WrongChannel, summary).about(text::channel(facts, key));
         measured.operations.push(publication.operation.id);

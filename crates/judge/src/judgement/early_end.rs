@@ -18,13 +18,14 @@ pub(crate) fn ended_early(
     fault: &FaultSpan,
     checks: &[RunCheck],
 ) -> Option<Doubt> {
+    let clock = record.clock();
     if let Some(action) = find(record, ActionKind::Expired { fault: fault.id }) {
-        return Some((Code::FaultExpired, text::expired(fault, action)));
+        return Some((Code::FaultExpired, text::expired(clock, fault, action)));
     }
     let action = find(record, ActionKind::Heal { fault: fault.id })?;
     let length = cut_short(fault, action.at)?;
     let loss = loss_by_heal(record, fault, checks, action.at)?;
-    Some((Code::FaultCutShort, text::cut_short(fault, action, length, &loss)))
+    Some((Code::FaultCutShort, text::cut_short(clock, fault, action, length, &loss)))
 }
 
 /// Says which verdict a drill loses if a person heals a fault at this time. `None`: the drill loses no verdict.

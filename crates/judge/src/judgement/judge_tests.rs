@@ -326,7 +326,7 @@ fn unexpected_node_death_is_reported_with_time_cause_and_fault() {
     let judgement = judge(&record, &checks());
     assert_eq!(verdict_of(&judgement, "nodes"), Verdict::Inconclusive);
     let summary = &judgement.cases[2].finding.summary;
-    assert_eq!(summary, "node n2 died (signal 6) at 4.000 s, during fault 1: kill n1");
+    assert_eq!(summary, "node n2 died (signal 6) at 4.00 s, during fault 1: kill n1");
     let allowed = (Spec::NodeDeaths(spec::NodeDeaths { max: 1 }), None);
     assert_eq!(judge(&record, &[allowed]).verdict, Verdict::Pass);
 }

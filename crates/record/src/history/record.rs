@@ -137,6 +137,11 @@ pub struct Record {
 }
 
 impl Record {
+    /// The clock for the texts about this record.
+    pub fn clock(&self) -> super::LoadClock {
+        super::LoadClock { origin: self.load.map(|load| load.began) }
+    }
+
     /// Creates a record from operations on objects of this model (`register`, `queue`, ...), without a drill. Numbers
     /// them in order of invocation.
     pub fn of_operations(model: &str, mut operations: Vec<Operation>) -> Record {

@@ -1,7 +1,5 @@
 //! The clock of a record: nanoseconds since the start of the drill.
 
-use std::cell::Cell;
-use std::fmt;
 use std::ops::{Add, Sub};
 use std::time::Duration;
 
@@ -45,54 +43,37 @@ impl Sub<Duration> for Time {
     }
 }
 
-thread_local! {
-    static ORIGIN: Cell<Option<Time>> = const { Cell::new(None) };
+/// How texts show times: since the start of the load, as a scenario counts. Numbers in files and reports always count
+/// from the start of the drill.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct LoadClock {
+    /// The start of the load. `None`: there is none, and texts have the times of the record.
+    pub origin: Option<Time>,
 }
 
-/// While it exists, the texts of its thread count times from the start of the load, as a scenario does, and round them.
-///
-/// Rejected: a parameter for each of the hundreds of sentences that have a time, some of them in released functions.
-#[doc(hidden)]
-#[derive(Debug)]
-#[must_use]
-pub struct LoadClock(Option<Time>, std::marker::PhantomData<*const ()>);
-
 impl LoadClock {
-    /// `began`: the start of the load. `None`: texts have the times of the record.
-    pub fn set(began: Option<Time>) -> LoadClock {
-        LoadClock(ORIGIN.replace(began), std::marker::PhantomData)
+    /// Formats a time for a sentence: `12.35 s`. Without a load, it has its milliseconds.
+    pub fn at(self, time: Time) -> String {
+        if self.origin.is_some() { self.text(time.as_secs_f64(), 2) } else { self.exactly(time) }
     }
 
-    /// The start of the load, if texts count from it.
-    pub fn origin() -> Option<Time> {
-        ORIGIN.get()
+    /// Formats a time with its milliseconds: `12.345 s`.
+    pub fn exactly(self, time: Time) -> String {
+        if self.origin.is_some() {
+            return self.text(time.as_secs_f64(), 3);
+        }
+        format!("{}.{:03} s", time.0 / 1_000_000_000, time.0 / 1_000_000 % 1_000)
     }
 
     /// Converts the seconds of a record into those of texts.
-    pub fn seconds(of_record: f64) -> f64 {
-        of_record - ORIGIN.get().unwrap_or_default().as_secs_f64()
+    pub fn seconds(self, of_record: f64) -> f64 {
+        of_record - self.origin.unwrap_or_default().as_secs_f64()
     }
 
     /// Formats the seconds of a record with this many decimals: `5.0 s`.
-    pub fn text(of_record: f64, decimals: usize) -> String {
+    pub fn text(self, of_record: f64, decimals: usize) -> String {
         let factor = 10_f64.powi(decimals as i32);
         // The addition removes the sign of a negative zero.
-        format!("{:.decimals$} s", (LoadClock::seconds(of_record) * factor).round() / factor + 0.0)
-    }
-}
-
-impl Drop for LoadClock {
-    fn drop(&mut self) {
-        ORIGIN.set(self.0);
-    }
-}
-
-impl fmt::Display for Time {
-    /// Formats seconds with milliseconds: `12.345 s`.
-    fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
-        if LoadClock::origin().is_some() {
-            return f.pad(&LoadClock::text(self.as_secs_f64(), if f.alternate() { 3 } else { 2 }));
-        }
-        f.pad(&format!("{}.{:03} s", self.0 / 1_000_000_000, self.0 / 1_000_000 % 1_000))
+        format!("{:.decimals$} s", (self.seconds(of_record) * factor).round() / factor + 0.0)
     }
 }

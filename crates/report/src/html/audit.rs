@@ -10,19 +10,20 @@ use firedrill_record::history::FaultKind;
 
 /// `limit`: the maximum length of lists.
 pub(super) fn audit(page: Page, limit: usize) -> Value {
+    let clock = page.report.clock();
     let report = page.report;
     let steps = page.run.iter().flat_map(|run| &run.steps).map(|step| {
         let ended = if step.ended_at.is_some() { "succeeded" } else { "did not end" };
         let result = page.quoting(step.error.as_deref().unwrap_or(ended));
-        json!([instant(step.started_at.as_secs_f64()), step.stage, step.command, result])
+        json!([instant(clock, step.started_at.as_secs_f64()), step.stage, step.command, result])
     });
     let printed = page.run.iter().flat_map(|run| &run.steps);
     let printed = printed.filter(|step| !step.output.is_empty() && page.diagnosis.is_some());
     let outputs = printed.map(|step| {
-        let at = instant(step.started_at.as_secs_f64());
+        let at = instant(clock, step.started_at.as_secs_f64());
         [format!("Output at {at} of {}", step.command), step.output.clone()]
     });
-    let events = report.events.iter().map(|event| [instant(event.at_s), event.what.clone()]);
+    let events = report.events.iter().map(|event| [instant(clock, event.at_s), event.what.clone()]);
     json!({
         "facts": facts(report),
         "repeat": commands::repeat(report),
@@ -74,11 +75,17 @@ fn facts(report: &RunReport) -> Vec<(&'static str, String)> {
 fn fault(page: Page, fault: &FaultReport) -> Value {
     let applied = |change: &Applied| {
         let took = millis(change.seconds() * 1e3);
-        let at = instant(change.effective_s);
+        let at = instant(page.report.clock(), change.effective_s);
         json!({"at": at, "took": took, "proof": change.proof, "unproven": change.unproven})
     };
     let changes = page.run.iter().flat_map(|run| &run.changes).filter(|c| c.fault == fault.id);
-    let planned = if page.report.load_began_s.is_some() { instant } else { length };
+    let planned = |seconds| {
+        if page.report.load_began_s.is_some() {
+            instant(page.report.clock(), seconds)
+        } else {
+            length(seconds)
+        }
+    };
     let at = planned(fault.planned_at_s);
     let length = length(fault.planned_for_s);
     json!({

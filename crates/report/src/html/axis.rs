@@ -3,8 +3,7 @@
 use serde::Serialize;
 
 use crate::layout::number;
-use firedrill_record::history::LoadClock;
-use firedrill_record::history::Time;
+use firedrill_record::history::{LoadClock, Time};
 
 /// The maximum number of intervals. It bounds the size of a chart.
 const INTERVALS_MAX: f64 = 1_500.0;
@@ -23,17 +22,19 @@ pub(super) struct Axis {
     /// The length of the last interval, between a half and one and a half steps.
     #[serde(skip)]
     last_step: f64,
+    #[serde(skip)]
+    pub clock: LoadClock,
 }
 
 impl Axis {
     /// An axis that covers these times, with intervals of at least `step`.
-    pub fn new(from: f64, to: f64, step: f64) -> Axis {
+    pub fn new(clock: LoadClock, from: f64, to: f64, step: f64) -> Axis {
         let step =
             round_up(step.min((to - from) / 20.0).max((to - from) / INTERVALS_MAX).max(STEP_MIN));
         let from = (from / step).floor() * step;
         let intervals = ((to - from) / step).round().max(1.0);
         let last_step = (to - from - (intervals - 1.0) * step).max(step / 2.0);
-        Axis { from, step, intervals: intervals as usize, last_step }
+        Axis { from, step, intervals: intervals as usize, last_step, clock }
     }
 
     /// The time that an interval covers.
@@ -59,7 +60,7 @@ impl Axis {
     /// The position and the text of each label.
     pub fn ticks(&self) -> Vec<(f64, String)> {
         let step = round_up((self.end() - self.from) / TICKS_MAX);
-        let from = LoadClock::seconds(self.from);
+        let from = self.clock.seconds(self.from);
         let times = (0..).map(|n| ((from / step).ceil() + f64::from(n)) * step + 0.0);
         let ticks =
             times.map(|at| (self.position(at - from + self.from), format!("{} s", number(at))));

@@ -15,7 +15,10 @@ pub(super) fn deploys(record: &Record) -> Vec<Value> {
             json!([phase.name, length, phase.operations, phase.errors, p50, p99])
         });
         let steps = deploy.steps.iter().filter_map(|step| {
-            Some([crate::layout::instant(step.from.as_secs_f64()), describe_step(step)?.0])
+            Some([
+                crate::layout::instant(record.clock(), step.from.as_secs_f64()),
+                describe_step(step)?.0,
+            ])
         });
         let rows: Vec<_> = rows.into_iter().collect();
         let steps: Vec<_> = steps.into_iter().collect();

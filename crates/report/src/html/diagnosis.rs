@@ -18,9 +18,10 @@ const PATTERNS_MAX: usize = 30;
 const MARKS_MAX: usize = 100;
 
 fn time(record: &Record, at: Time) -> Value {
-    let seconds =
-        (firedrill_record::history::LoadClock::seconds(at.as_secs_f64()) * 1e3).round() / 1e3;
-    json!({"seconds": seconds, "text": instant(at.as_secs_f64()), "utc": time_of_day(record, at)})
+    let clock = record.clock();
+    let seconds = (clock.seconds(at.as_secs_f64()) * 1e3).round() / 1e3;
+    let text = instant(clock, at.as_secs_f64());
+    json!({"seconds": seconds, "text": text, "utc": time_of_day(record, at)})
 }
 
 fn entry(record: &Record, Excerpt { at, node, text, severity }: &Excerpt) -> Value {

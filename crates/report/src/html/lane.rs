@@ -45,9 +45,13 @@ impl Bar {
         let to = to.min(axis.end());
         let width = ((axis.position(to) - left).max(0.0) * 1e4).round() / 1e4;
         let title = if to > from {
-            format!("{text}: {} to {}", instant(from.max(axis.from)), instant(to))
+            format!(
+                "{text}: {} to {}",
+                instant(axis.clock, from.max(axis.from)),
+                instant(axis.clock, to)
+            )
         } else {
-            format!("{text}: at {}", instant(from))
+            format!("{text}: at {}", instant(axis.clock, from))
         };
         Bar { left, width, kind, text: text.into(), title, caption: None }
     }

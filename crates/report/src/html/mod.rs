@@ -110,7 +110,6 @@ impl Page<'_> {
 
 /// Renders the page of a run.
 pub fn page(page: Page) -> Result<String, ReportError> {
-    let _clock = page.report.clock();
     let mut text = String::new();
     let diagnosed = page.run.zip(page.diagnosis);
     for limit in LIST_LIMITS {
@@ -157,7 +156,6 @@ pub fn live_state(context: &serde_json::Value) -> Result<String, ReportError> {
 
 /// Renders only the timeline of a page, and the map of the latest fault. Empty, if nothing was observed.
 pub fn live_timeline(page: Page) -> Result<String, ReportError> {
-    let _clock = page.report.clock();
     let map = page.run.and_then(|run| map::map(run, LIST_LIMITS[2], true));
     let timeline = page.run.and_then(|run| timeline::timeline(page, run, LIST_LIMITS[2], true));
     let map = map.map(|map| render("map.html", &json!({"map": map})));

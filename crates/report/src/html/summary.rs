@@ -128,7 +128,7 @@ fn last_invocation(case: &CaseReport, record: &Record) -> Option<f64> {
 /// The labelled lines about the time and the faults of a problem.
 fn when(case: &CaseReport, page: Page) -> Vec<(String, String)> {
     let plain = || {
-        let at = instant(time_of(case, page.report, page.run?)?.0);
+        let at = instant(page.report.clock(), time_of(case, page.report, page.run?)?.0);
         let fault = page.report.faults.iter().find(|fault| Some(fault.id + 1) == case.fault);
         let fault = fault.map(|fault| format!(", with fault {}: {}", fault.id + 1, fault.what));
         Some(("when".into(), format!("at {at}{}", fault.unwrap_or_default())))

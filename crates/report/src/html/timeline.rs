@@ -11,10 +11,10 @@ use crate::causes::first_clause;
 use firedrill_judge::key_figures::{self, Metric, RecoveryTime};
 use firedrill_judge::spec::Since;
 use firedrill_judge::test_programs;
+use firedrill_record::history::Record;
 use firedrill_record::history::Time;
 use firedrill_record::history::test_programs::{SuiteResult, TestOutcome, TestProgram};
 use firedrill_record::history::{FaultSpan, Stage};
-use firedrill_record::history::{LoadClock, Record};
 
 /// An interval has about this many operations, so that the charts show more than chance.
 const OPERATIONS_PER_INTERVAL: f64 = 20.0;
@@ -42,6 +42,7 @@ pub(super) fn timeline(
     limit: usize,
     is_live: bool,
 ) -> Option<Timeline> {
+    let clock = record.clock();
     let axis = axis(record)?;
     let faults = record.faults.iter().filter_map(|fault| fault_bar(&axis, fault));
     let faults: Vec<Bar> = faults.collect();
@@ -67,8 +68,8 @@ pub(super) fn timeline(
     rows.extend(super::sizes::rows(&axis, record, limit));
     rows.extend(probes::rows(&axis, page, record, limit));
     rows.extend(nodes::rows(&axis, record, limit));
-    let from = LoadClock::seconds(axis.from);
-    let origin = LoadClock::origin().map_or("drill", |_| "load");
+    let from = clock.seconds(axis.from);
+    let origin = clock.origin.map_or("drill", |_| "load");
     Some(Timeline { axis, from, origin, ticks: axis.ticks(), bands, outages, rows })
 }
 
@@ -90,7 +91,7 @@ fn axis(record: &Record) -> Option<Axis> {
     let workload = &record.header.workload;
     let step = OPERATIONS_PER_INTERVAL / workload.rate.per_second();
     let step = if workload.has_clients() { step } else { 0.0 };
-    Some(Axis::new(from.as_secs_f64(), to.as_secs_f64(), step))
+    Some(Axis::new(record.clock(), from.as_secs_f64(), to.as_secs_f64(), step))
 }
 
 fn fault_bar(axis: &Axis, fault: &FaultSpan) -> Option<Bar> {

@@ -12,7 +12,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio_util::sync::CancellationToken;
 
 use firedrill_core::runtime;
-use firedrill_record::history::{Call, Outcome, Process, Time};
+use firedrill_record::history::{Call, LoadClock, Outcome, Process, Time};
 use firedrill_workload::Clock;
 
 /// Checks operations during the drill.
@@ -101,6 +101,7 @@ async fn check_in_order(
                 OperationEvent::Returned(outcome) => live_checker.returned(id, at, &outcome),
             };
             if let Some(violation) = found {
+                let at = LoadClock::default().at(at);
                 let _ = alarm.violation.set(format!("fail fast, at {at}: {violation}"));
                 alarm.raised.cancel();
                 return;

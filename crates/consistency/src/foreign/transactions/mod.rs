@@ -21,6 +21,7 @@ use super::edn::is_event;
 use super::error::Malformed;
 use super::error::unknown_format;
 pub use super::error::{LineError, Unused};
+use firedrill_record::history::LoadClock;
 
 /// The outcome of a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -126,6 +127,8 @@ pub struct Transactions {
     values: Vec<Box<str>>,
     value_numbers: HashMap<Box<str>, i64>,
     timed: bool,
+    /// Shows the times of transactions that have no line.
+    pub clock: LoadClock,
     /// The first field that was ignored.
     pub unused: Option<Unused>,
 }

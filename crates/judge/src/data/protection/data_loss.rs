@@ -30,7 +30,8 @@ pub(super) fn check(record: &Record, spec: &DataLoss) -> Measurement {
     let faults = injected(record);
     let of_system = writes::follow(record, &faults, None);
     if let Some(Missing { write, .. }) = of_system.missing.iter().find(|m| m.faults.is_none()) {
-        let measured = Measurement::new(Code::LostWrite, text::lost_without_fault(write));
+        let measured =
+            Measurement::new(Code::LostWrite, text::lost_without_fault(record.clock(), write));
         return measured.with_operations(record, [write.operation]);
     }
 
@@ -74,7 +75,7 @@ fn judge_with_failback(
     let measured = judge(record, writes, fault, spec);
     let lost = failback::lost_writes(record, faults, writes, fault);
     let Some(first) = lost.first() else { return measured };
-    let summary = text::lost_in_failback(fault, lost.len(), first);
+    let summary = text::lost_in_failback(record.clock(), fault, lost.len(), first);
     let mut failed = Measurement::new(Code::LostInFailback, summary);
     failed.figures = measured.figures;
     failed.during(Some(fault.span)).with_operations(record, [first.operation])

@@ -76,17 +76,20 @@ fn removals(record: &Record) -> Removals<'_> {
 }
 
 pub(super) fn check(record: &Record, within: Span) -> Measurement {
+    let clock = record.clock();
     let faults = injected(record);
     let reads = reads(record);
     let removals = removals(record);
     let erased_count = removals.erased.len();
     let sightings = sightings(&faults, &reads, &removals, within);
     let measured = if let Some(first) = sightings.first() {
-        let summary = text::erased_found(first, sightings.len(), erased_count, within);
+        let summary = text::erased_found(clock, first, sightings.len(), erased_count, within);
         Measurement::new(Code::ErasedDataFound, summary)
             .about(format!("k{}", first.key))
             .during(first.fault.map(|fault| fault.span))
-            .with_evidence(sightings.iter().skip(1).take(10).map(text::sighting))
+            .with_evidence(
+                sightings.iter().skip(1).take(10).map(|seen| text::sighting(clock, seen)),
+            )
     } else if let Some(doubt) = find_doubt(record, &faults, &reads, &removals, within) {
         doubt
     } else {

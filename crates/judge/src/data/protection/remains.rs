@@ -65,8 +65,9 @@ fn judge(
         for (key, element, file) in removed {
             if let Some(at) = erased.get(&(*key, *element)).filter(|at| is_due(at)) {
                 found.insert((*key, *element));
-                first
-                    .get_or_insert_with(|| text::remain(place, (*key, *element), file, *at, *from));
+                first.get_or_insert_with(|| {
+                    text::remain(record.clock(), place, (*key, *element), file, *at, *from)
+                });
             }
         }
         let expected =

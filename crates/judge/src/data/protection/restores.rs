@@ -52,7 +52,10 @@ pub(crate) fn cases(record: &Record) -> Vec<Case> {
     let backups = match (failed, backups(record).count()) {
         (Some((from, to, error)), _) => {
             let fault = describe::overlapping(record, from, to);
-            let finding = Finding::new(Code::BackupFailed, text::backup_failed(from, fault, error));
+            let finding = Finding::new(
+                Code::BackupFailed,
+                text::backup_failed(record.clock(), from, fault, error),
+            );
             Some(finding.during(fault).with_output(error.lines().skip(1)))
         }
         (None, 0) => None,

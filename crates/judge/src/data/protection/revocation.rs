@@ -8,7 +8,7 @@ use crate::claims::claim::Claim;
 use crate::operations::{latest_effect, may_take_effect};
 use crate::{Code, Measurement};
 use firedrill_record::history::protection::AccessCall;
-use firedrill_record::history::{Key, Record, Stage, Time};
+use firedrill_record::history::{Key, LoadClock, Record, Stage, Time};
 use firedrill_record::inventory::NodeId;
 use firedrill_text::quantity::Span;
 
@@ -153,7 +153,8 @@ pub(super) fn check(record: &Record, within: Span) -> Measurement {
     let lost_count = refusals.lost_count();
     let after_backup_count = count_credentials(refusals.after_backup.iter().copied());
 
-    let mut violations = violations(&faults, &access, &refusals, within).into_iter();
+    let mut violations =
+        violations(record.clock(), &faults, &access, &refusals, within).into_iter();
     let measured = if let Some(first) = violations.next() {
         first.with_evidence(violations.map(|other| other.summary))
     } else if let Some(doubt) = find_doubt(record, &faults, &access, &refusals) {
@@ -180,6 +181,7 @@ pub(super) fn check(record: &Record, within: Span) -> Measurement {
 
 /// The first violation of each kind, the worst kind first.
 fn violations(
+    clock: LoadClock,
     faults: &[Injected],
     access: &Access,
     refusals: &Refusals,
@@ -188,12 +190,23 @@ fn violations(
     let mut all = vec![];
     if let Some(used) = access.anonymous_uses.iter().find(|used| used.is_accepted) {
         let cause = last_before(faults, used.operation.invoked);
-        all.push(violation(Code::AnonymousAccess, text::anonymous(used, cause), used, cause));
+        all.push(violation(
+            Code::AnonymousAccess,
+            text::anonymous(clock, used, cause),
+            used,
+            cause,
+        ));
     }
     if let Some((used, revoked_at)) = access.accepted_late_uses().next() {
         let cause = last_before(faults, used.operation.invoked);
-        let summary =
-            text::revoked_accepted(used, *revoked_at, cause, access.accepted_count(), within);
+        let summary = text::revoked_accepted(
+            clock,
+            used,
+            *revoked_at,
+            cause,
+            access.accepted_count(),
+            within,
+        );
         all.push(violation(Code::RevokedAccess, summary, used, cause));
     }
     if let Some(used) = refusals.lost.first() {

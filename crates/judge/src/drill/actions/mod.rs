@@ -81,7 +81,8 @@ pub(crate) fn hypothesis_cases(record: &Record) -> Vec<Case> {
         let (action, confirmed) = hypothesis_mark(record, *id)?;
         let code = if confirmed { Code::Ok } else { Code::HypothesisRefuted };
         let finding =
-            Finding::new(code, text::hypothesis(expected, action, confirmed)).during(Some(fault));
+            Finding::new(code, text::hypothesis(record.clock(), expected, action, confirmed))
+                .during(Some(fault));
         let name = format!("hypothesis of fault {}", fault.number());
         let line = fault.planned_line();
         Some(Case { name, kind: CaseKind::Check, line, finding, seconds: 0.0 })
@@ -101,7 +102,7 @@ pub(crate) fn finished_without_fault(record: &Record) -> Option<Doubt> {
 /// Says that a person skipped a fault.
 pub(crate) fn skipped(record: &Record, fault: &FaultSpan) -> Option<Doubt> {
     let action = find(record, ActionKind::Skip { fault: fault.id })?;
-    Some((Code::FaultSkipped, text::skipped(fault, action)))
+    Some((Code::FaultSkipped, text::skipped(record.clock(), fault, action)))
 }
 
 /// Says that a fault did not overlap another one as planned.
@@ -109,5 +110,5 @@ pub(crate) fn separated(record: &Record, fault: &FaultSpan) -> Option<Doubt> {
     let action = find(record, ActionKind::InjectNow { fault: fault.id })
         .or(find(record, ActionKind::HoldExpired { fault: fault.id }))?;
     let other = record.faults.iter().find(|other| overlap::is_lost(fault, other))?;
-    Some((Code::FaultCutShort, text::separated(fault, other, action)))
+    Some((Code::FaultCutShort, text::separated(record.clock(), fault, other, action)))
 }

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use firedrill_record::history::FaultSpan;
 use firedrill_record::history::action::Action;
+use firedrill_record::history::{FaultSpan, LoadClock};
 use firedrill_text::quantity::Span;
 
 pub(crate) const NO_FAULT: &str = "the drill was finished before any fault was injected";
@@ -18,19 +18,29 @@ pub(crate) fn need_whole_fault(checks: &[String]) -> String {
     }
 }
 
-fn by(action: &Action) -> String {
-    format!("by {} at {}", action.by.as_deref().unwrap_or("firedrill"), action.at)
+fn by(clock: LoadClock, action: &Action) -> String {
+    format!("by {} at {}", action.by.as_deref().unwrap_or("firedrill"), clock.at(action.at))
 }
 
-pub(crate) fn hypothesis(expected: &str, action: &Action, confirmed: bool) -> String {
-    format!("\"{expected}\": {} {}", if confirmed { "confirmed" } else { "refuted" }, by(action))
+pub(crate) fn hypothesis(
+    clock: LoadClock,
+    expected: &str,
+    action: &Action,
+    confirmed: bool,
+) -> String {
+    format!(
+        "\"{expected}\": {} {}",
+        if confirmed { "confirmed" } else { "refuted" },
+        by(clock, action)
+    )
 }
 
-pub(crate) fn skipped(fault: &FaultSpan, action: &Action) -> String {
-    format!("{}: skipped {}, so it was not tested", fault.what, by(action))
+pub(crate) fn skipped(clock: LoadClock, fault: &FaultSpan, action: &Action) -> String {
+    format!("{}: skipped {}, so it was not tested", fault.what, by(clock, action))
 }
 
 pub(crate) fn cut_short(
+    clock: LoadClock,
     fault: &FaultSpan,
     action: &Action,
     length: Duration,
@@ -41,17 +51,18 @@ pub(crate) fn cut_short(
     format!(
         "{}: healed {}, after {length:.1} s of the planned {planned}; {loss}",
         fault.what,
-        by(action)
+        by(clock, action)
     )
 }
 
-pub(crate) fn expired(fault: &FaultSpan, action: &Action) -> String {
+pub(crate) fn expired(clock: LoadClock, fault: &FaultSpan, action: &Action) -> String {
     let what = &fault.what;
     let limit = Span(fault.planned_for);
     let at = action.at;
     format!(
         "{what}: ended at its limit of {limit}, but the tests relied on it until {at}; raise `for` \
-         or `max_hold`"
+         or `max_hold`",
+        at = clock.at(at)
     )
 }
 
@@ -59,11 +70,16 @@ pub(crate) fn held(fault: &FaultSpan, time: Duration) -> String {
     format!("a hold lengthened fault {} by {:.1} s", fault.number(), time.as_secs_f64())
 }
 
-pub(crate) fn separated(fault: &FaultSpan, other: &FaultSpan, action: &Action) -> String {
+pub(crate) fn separated(
+    clock: LoadClock,
+    fault: &FaultSpan,
+    other: &FaultSpan,
+    action: &Action,
+) -> String {
     let what = &fault.what;
     let other = other.number();
     let verb = if action.by.is_some() { "started" } else { "healed" };
-    format!("{what}: {verb} {}, so it did not overlap fault {other} as planned", by(action))
+    format!("{what}: {verb} {}, so it did not overlap fault {other} as planned", by(clock, action))
 }
 
 pub(crate) fn joined((fault, other, _): (&FaultSpan, &FaultSpan, Duration)) -> String {

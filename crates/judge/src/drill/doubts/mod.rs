@@ -58,7 +58,7 @@ pub fn decide(check: &dyn Requirement, drill: Drill) -> Finding {
     } else if measured.evaluation.is_met() {
         measured.summary += &match doubts.hiding_stall() {
             Some(length) => text::tolerated(length),
-            None => text::stalls(&doubts.stalls),
+            None => text::stalls(drill.run.clock(), &doubts.stalls),
         };
     }
     measured.into_finding()
@@ -213,7 +213,7 @@ impl Doubts<'_> {
         let reason = if is_explained_by(&|record| saturation::without_stalls(record, &stalls)) {
             text::changed_drill(record, &stalls)
         } else if is_explained_by(&|record| proxy_errors::best_case(&errors, record)) {
-            text::proxy_failed(&errors)
+            text::proxy_failed(self.drill.run.clock(), &errors)
         } else if is_explained_by(&|record| saturation::best_case(&Load::from_record(record)?)) {
             text::SATURATED.into()
         } else if is_explained_by(&|record| clients.best_case(record)) {

@@ -6,7 +6,7 @@ use crate::times::early_detection::EarlyDetection;
 use crate::times::intervals::Intervals;
 use crate::times::saturation::late_heal;
 use firedrill_record::history::calls::ProxyError;
-use firedrill_record::history::{Record, Time};
+use firedrill_record::history::{LoadClock, Record, Time};
 use firedrill_record::inventory::NodeId;
 use firedrill_text::quantity::Span;
 
@@ -73,16 +73,23 @@ pub fn tolerated(length: Duration) -> String {
 }
 
 /// Names the stalls that a pass has survived.
-pub fn stalls(all: &Intervals) -> String {
-    if all.is_empty() { String::new() } else { format!("; firedrill stood still {}", times(all)) }
+pub fn stalls(clock: LoadClock, all: &Intervals) -> String {
+    if all.is_empty() {
+        String::new()
+    } else {
+        format!("; firedrill stood still {}", times(clock, all))
+    }
 }
 
-fn times(all: &Intervals) -> String {
+fn times(clock: LoadClock, all: &Intervals) -> String {
     let seconds = all.total().as_secs_f64();
     let first = all.iter().next().unwrap_or_default().start;
     match all.iter().count() {
-        1 => format!("for {seconds:.1} s at {first}"),
-        count => format!("{count} times since {first}, for {seconds:.1} s in all"),
+        1 => format!("for {seconds:.1} s at {first}", first = clock.at(first)),
+        count => format!(
+            "{count} times since {first}, for {seconds:.1} s in all",
+            first = clock.at(first)
+        ),
     }
 }
 
@@ -92,10 +99,13 @@ pub fn changed_drill(record: &Record, stalls: &Intervals) -> String {
     } else {
         "and then sent the overdue operations at once"
     };
-    format!("; but firedrill or a generator stood still {}, {effect}: {REPEAT}", times(stalls))
+    format!(
+        "; but firedrill or a generator stood still {}, {effect}: {REPEAT}",
+        times(record.clock(), stalls)
+    )
 }
 
-pub fn proxy_failed(errors: &[(Time, ProxyError)]) -> String {
+pub fn proxy_failed(clock: LoadClock, errors: &[(Time, ProxyError)]) -> String {
     let worst = errors.iter().min_by_key(|(_, error)| *error == ProxyError::LateRefusal);
     let Some((at, error)) = worst else { return String::new() };
     let cause = match error {
@@ -113,5 +123,5 @@ pub fn proxy_failed(errors: &[(Time, ProxyError)]) -> String {
              dependency"
         }
     };
-    format!("; but at {at}, firedrill's proxy {cause}")
+    format!("; but at {at}, firedrill's proxy {cause}", at = clock.at(*at))
 }

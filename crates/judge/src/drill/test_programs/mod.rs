@@ -184,7 +184,7 @@ pub(crate) fn missing_fault(record: &Record) -> Option<Finding> {
     } else if record.tests.iter().all(|one| one.fault_requests == Some(0)) {
         text::NO_REQUEST.into()
     } else {
-        text::no_fault(last_end)
+        text::no_fault(record.clock(), last_end)
     };
     Some(Finding::new(Code::NoFaultDuringTests, summary))
 }
@@ -269,7 +269,7 @@ pub(crate) mod tests {
             (Code::TestFailed, "before any fault; `firedrill try` runs it without faults"),
             (Code::TestNotStarted, "it did not start: no such program"),
             (Code::TestNotFinished, "the record does not have its end"),
-            (Code::TestsOverlap, "`-p 1` for Go; exit code 1 after 2.000 s"),
+            (Code::TestsOverlap, "`-p 1` for Go; exit code 1 after 2.00 s"),
         ];
         for (finding, (code, text)) in all().iter().zip(expected) {
             assert!(finding.code == code && finding.summary.ends_with(text), "{finding:?}");

@@ -3,7 +3,7 @@
 use crate::describe::{self, count, millis};
 use crate::times::window::Window;
 use firedrill_record::history::test_programs::{SuiteCase, SuiteResult, TestOutcome, TestProgram};
-use firedrill_record::history::{FaultSpan, Record, Time};
+use firedrill_record::history::{FaultSpan, LoadClock, Record, Time};
 
 pub(super) const NO_USE: &str = "the nodes got no traffic from the tests during any fault; check \
                                  the address that they use, and give the fault `every`";
@@ -55,8 +55,11 @@ pub(super) fn ended_by(program: &TestProgram, fault: &FaultSpan) -> String {
     format!("its own node was hit by {} ({})", describe::fault(fault), describe(program))
 }
 
-pub(super) fn no_fault(last_end: Time) -> String {
-    format!("the tests had ended at {last_end:#}, before any fault was in effect")
+pub(super) fn no_fault(clock: LoadClock, last_end: Time) -> String {
+    format!(
+        "the tests had ended at {last_end}, before any fault was in effect",
+        last_end = clock.exactly(last_end)
+    )
 }
 
 /// What a program's JUnit files say, as further clauses. `tested`: the number of its cases that have met a fault.

@@ -24,6 +24,7 @@ const PEAK_SHARE: f64 = 0.9;
 
 /// Whether the steady state held before the first fault.
 pub fn steady(record: &Record) -> Finding {
+    let clock = record.clock();
     let has_clients = record.header.workload.has_clients();
     let Some(steady) = &record.steady else {
         // The steady state is measured when the first fault is due.
@@ -38,9 +39,9 @@ pub fn steady(record: &Record) -> Finding {
     };
     let code = if steady.held { Code::Ok } else { Code::SteadyStateNotHeld };
     if !has_clients {
-        return Finding::new(code, text::steady_probes(steady));
+        return Finding::new(code, text::steady_probes(clock, steady));
     }
-    Finding::new(code, text::steady(steady))
+    Finding::new(code, text::steady(clock, steady))
         .with_figure("steady_success_percent", steady.success.fraction() * 100.0)
         .with_figure("steady_rate_per_s", steady.rate)
 }
@@ -55,7 +56,7 @@ pub fn completion(record: &Record) -> Finding {
         None if end.left_behind.is_empty() => Code::Ok,
         None => Code::NotRestored,
     };
-    Finding::new(code, text::end(end)).with_evidence(text::left_behind(end))
+    Finding::new(code, text::end(record.clock(), end)).with_evidence(text::left_behind(end))
 }
 
 /// Whether a node died that firedrill did not kill. `allowed`: a check of the scenario judges these deaths.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{LATE_START, Overload, Phase, PhaseCounts};
 use crate::describe;
-use firedrill_record::history::{End, NodeEvent, Record, Steady};
+use firedrill_record::history::{End, LoadClock, NodeEvent, Record, Steady};
 use firedrill_record::inventory::NodeId;
 
 pub const NOT_MEASURED_WITHOUT_FAULT: &str = "not measured, since the plan has no fault";
@@ -23,28 +23,28 @@ pub const NO_OPERATION: &str = "the clients invoked no operation";
 pub const NO_CONDITION: &str = "not required: `steady_state` lists no `probes`";
 
 /// Describes the steady state.
-pub fn steady(steady: &Steady) -> String {
+pub fn steady(clock: LoadClock, steady: &Steady) -> String {
     let success = steady.success.rounded();
     let rate = steady.rate;
     let prefix = if steady.held { "" } else { "the steady state did not hold: " };
-    let time = format!("from {} to {}", steady.from, steady.to);
+    let time = format!("from {} to {}", clock.at(steady.from), clock.at(steady.to));
     format!("{prefix}{success} of the operations succeeded, {rate:.1} returned a second, {time}")
 }
 
 /// Describes the steady state of a drill without clients.
-pub fn steady_probes(steady: &Steady) -> String {
+pub fn steady_probes(clock: LoadClock, steady: &Steady) -> String {
     if steady.held {
-        format!("the probes of `steady_state` met their limits at {}", steady.to)
+        format!("the probes of `steady_state` met their limits at {}", clock.at(steady.to))
     } else {
-        format!("a probe of `steady_state` was beyond its limits at {}", steady.to)
+        format!("a probe of `steady_state` was beyond its limits at {}", clock.at(steady.to))
     }
 }
 
 /// Describes the end of the drill.
-pub fn end(end: &End) -> String {
+pub fn end(clock: LoadClock, end: &End) -> String {
     match &end.aborted {
-        Some(reason) => format!("aborted at {}: {reason}", end.at),
-        None if end.left_behind.is_empty() => format!("ended at {}", end.at),
+        Some(reason) => format!("aborted at {}: {reason}", clock.at(end.at)),
+        None if end.left_behind.is_empty() => format!("ended at {}", clock.at(end.at)),
         None => {
             format!("{} could not be restored", describe::count(end.left_behind.len(), "change"))
         }
@@ -59,7 +59,7 @@ pub fn left_behind(end: &End) -> impl Iterator<Item = String> {
 /// Describes a node death: node, time, cause and fault.
 pub fn death(record: &Record, event: &NodeEvent, cause: &str) -> String {
     let place = describe::place(record, event.at);
-    format!("node {} died ({cause}) at {}, {place}", event.node, event.at)
+    format!("node {} died ({cause}) at {}, {place}", event.node, record.clock().at(event.at))
 }
 
 /// Describes a crash loop that has lasted for this time after the last heal.

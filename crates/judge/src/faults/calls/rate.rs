@@ -23,7 +23,7 @@ pub(super) fn judge(facts: &Facts, limit: Rate) -> Measurement {
     let evaluation = claim.judge(Code::TooManyCalls);
     let summary = match reason {
         Some(reason) if Some(evaluation.code()) == doubt => reason,
-        _ => text::rate(facts.unit, count, from, WINDOW, limit),
+        _ => text::rate(facts.run.clock(), facts.unit, count, from, WINDOW, limit),
     };
     let earlier = Window::all(facts.load.record).filter(|one| one.injected.issued < from + WINDOW);
     let fault = earlier.last().map(|window| window.fault);

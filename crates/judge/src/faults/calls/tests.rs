@@ -111,7 +111,7 @@ fn each_caller_has_its_verdict() {
     ok: each of 100 acknowledged writes had one accepted call within 10s
     calls-unreadable: a call had the value of a write more often than any call before the faults; check whether the caller adds a write to a batch twice
     ok: 10 calls had to wait, and 10 came again, all after the wait
-    retried-too-early: 10 of 10 calls that had to wait came again too early: the first at 5.950 s, after 950 ms in place of 1.000 s
+    retried-too-early: 10 of 10 calls that had to wait came again too early: the first at 5.95 s, after 950 ms in place of 1.00 s
     too-uncertain: no call could be recognized as the repetition of another, so an early one would not show; set `path`, or `idempotency_key` to a header or field that a retry keeps
     ok: 10 calls had to wait, and none was repeated during its wait
     no-calls: no answer of push told a caller to wait; give a fault `status: 429` and `headers: {Retry-After: 2}`

@@ -8,7 +8,7 @@ use crate::Code;
 use crate::delivery::DeliveryGuarantee;
 use crate::describe::{self, count, millis};
 use firedrill_record::history::calls::{Acceptance, Calls, DependencyCall, Protocol, value_of};
-use firedrill_record::history::{FaultSpan, Record, Time};
+use firedrill_record::history::{FaultSpan, LoadClock, Record, Time};
 use firedrill_record::inventory::NodeId;
 use firedrill_text::quantity::{Rate, Span};
 
@@ -53,13 +53,24 @@ pub fn invalid_limit(written: &str) -> String {
     )
 }
 
-pub fn rate(unit: &str, calls: usize, from: Time, window: Duration, limit: Rate) -> String {
+pub fn rate(
+    clock: LoadClock,
+    unit: &str,
+    calls: usize,
+    from: Time,
+    window: Duration,
+    limit: Rate,
+) -> String {
     if calls == 0 {
         return format!("no new {unit} during the load, limit {limit}");
     }
     let rate = calls as f64 / window.as_secs_f64();
     let calls = count(calls, unit);
-    format!("{rate:.1}/s: {calls} in the {} from {from}, limit {limit}", Span(window))
+    format!(
+        "{rate:.1}/s: {calls} in the {} from {from}, limit {limit}",
+        Span(window),
+        from = clock.at(from)
+    )
 }
 
 pub fn not_recorded(to: &str) -> String {
@@ -169,13 +180,13 @@ fn wait(call: &DependencyCall) -> String {
     millis(call.retry_after.unwrap_or_default().as_secs_f64() * 1e3)
 }
 
-pub fn too_early(early: usize, all: usize, (told, next): &Retry) -> String {
+pub fn too_early(clock: LoadClock, early: usize, all: usize, (told, next): &Retry) -> String {
     let waited = millis(next.at.since(told.ended).as_secs_f64() * 1e3);
     format!(
         "{early} of {} that had to wait came again too early: the first at {}, after \
          {waited} in place of {}",
         count(all, "call"),
-        next.at,
+        clock.at(next.at),
         wait(told)
     )
 }
@@ -284,7 +295,7 @@ fn lost_calls(facts: &Facts, lost: &[&Write]) -> String {
 
 pub fn example(record: &Record, write: &Write) -> String {
     let times: Vec<_> =
-        write.accepted().take(EXAMPLES_MAX).map(|call| call.at.to_string()).collect();
+        write.accepted().take(EXAMPLES_MAX).map(|call| record.clock().at(call.at)).collect();
     let calls = if times.is_empty() {
         "no call accepted".into()
     } else {

@@ -74,7 +74,7 @@ pub(super) fn judge(facts: &Facts) -> Measurement {
     if let Some(&retry) = early.first() {
         let (call, _) = retry;
         let fault = describe::overlapping(facts.load.record, call.at, call.ended);
-        let summary = text::too_early(early.len(), deferred.len(), retry);
+        let summary = text::too_early(facts.run.clock(), early.len(), deferred.len(), retry);
         return Measurement::new(Code::RetriedTooEarly, summary)
             .during(fault)
             .with_figure("early_retries", early.len() as f64);

@@ -100,7 +100,7 @@ pub(crate) fn all() -> Vec<Finding> {
 fn each_outcome_has_its_verdict() {
     let lines = all().into_iter().map(|finding| format!("{}: {}", finding.code, finding.summary));
     insta::assert_snapshot!(lines.into_iter().collect::<Vec<_>>().join("\n"), @r"
-    ok: replaced 2 nodes in 2.100 s, rolled back in 100 ms; errors: 1 in phase mixed
+    ok: replaced 2 nodes in 2.10 s, rolled back in 100 ms; errors: 1 in phase mixed
     version-unused: the new version got no traffic while both ran; look for errors or a failing health check, raise `pause` if the callers need more time, or set it to 0s if only one node is ever active
     version-unused: the new version got no traffic; look for errors or a failing health check, or raise `for` if the callers need more time
     version-unused: the nodes got no traffic after their rollback; look for errors or a failing health check, or raise `recover` if the callers need more time
@@ -108,7 +108,7 @@ fn each_outcome_has_its_verdict() {
     version-unused: n1 had traffic before the deploy, and none at the end of its rollback; look for errors or a failing health check, or raise `recover` if the callers need more time
     deploy-failed: the new version does not start on n1: it ended (exit code 1)
     rollback-failed: after the rollback, the old version does not start on n1: it ended (exit code 1)
-    deploy-failed: the new version ended on n1 (exit code 1), 2.900 s after it was ready
+    deploy-failed: the new version ended on n1 (exit code 1), 2.90 s after it was ready
     rollback-failed: after the rollback, the old version ended on n1 (exit code 1), 900 ms after it was ready
     cause-unknown: the new version does not start on n1: it ended (exit code 1); fault 2: kill n1 may be the cause, so repeat the deploy without it
     ");

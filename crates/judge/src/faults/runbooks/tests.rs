@@ -65,11 +65,11 @@ pub(crate) fn all() -> Vec<Finding> {
 fn findings_are_described() {
     let lines = all().into_iter().map(|finding| format!("{}: {}\n", finding.code, finding.summary));
     insta::assert_snapshot!(lines.into_iter().collect::<String>(), @r"
-    ok: failback step `rejoin` succeeded in 2.000 s
-    runbook-failed: failback step `rejoin` failed after 2.000 s: no quorum
+    ok: failback step `rejoin` succeeded in 2.00 s
+    runbook-failed: failback step `rejoin` failed after 2.00 s: no quorum
     not-applicable: failback step `rejoin` did not run
     two-primaries: group db began with one primary, and ends with 2 primaries: n1, n2
-    lost-in-failback: lost 200 writes that the surviving side acknowledged during fault 1: kill n1; the first is `insert 12000 into k0` at 12.002 s, and `at_most` allows none of them
+    lost-in-failback: lost 200 writes that the surviving side acknowledged during fault 1: kill n1; the first is `insert 12000 into k0` at 12.00 s, and `at_most` allows none of them
     ");
 }
 

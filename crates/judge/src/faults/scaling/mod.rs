@@ -20,7 +20,7 @@ use crate::claims::requirement::Drill;
 use crate::claims::return_time::{Period, Seen};
 use crate::{Code, Measurement};
 use firedrill_record::history::scaling::{ALL_NODES, GroupSize, Obstacle, SizeSample};
-use firedrill_record::history::{FaultKind, RateCurve, Record, Time};
+use firedrill_record::history::{FaultKind, LoadClock, RateCurve, Record, Time};
 use firedrill_text::quantity::Span;
 
 pub use demand::Demand;
@@ -90,6 +90,7 @@ impl ScalingCheck {
     }
 
     fn judge(&self, record: &Record) -> Measurement {
+        let clock = record.clock();
         let curve = record.planned_rate();
         let Some(demand) = Demand::find(curve.as_ref(), record.faults.iter()) else {
             return Measurement::new(Code::Undecided, text::NO_DEMAND);
@@ -102,12 +103,12 @@ impl ScalingCheck {
         if course.was_large() {
             return Measurement::new(Code::Undecided, text::was_large(&course));
         }
-        let mut measured = course.judge_growth();
+        let mut measured = course.judge_growth(clock);
         if !measured.evaluation.is_violation()
             && let Some(relapse) = course.relapse(curve.as_ref())
         {
             measured.evaluation = Code::NotScaled.into();
-            measured.summary += &text::relapse(self, relapse);
+            measured.summary += &text::relapse(clock, self, relapse);
         }
         if let Some(limit) = self.back_within
             && course.grown().is_some()
@@ -123,7 +124,7 @@ impl ScalingCheck {
             measured.evaluation = code.into();
             measured.summary += reason;
         }
-        removals::add(course.describe(measured), record, &course.samples)
+        removals::add(course.describe(clock, measured), record, &course.samples)
     }
 
     pub(crate) fn measure(&self, drill: Drill) -> Measurement {
@@ -221,7 +222,7 @@ impl Course<'_> {
         self.samples.last().map_or(self.demand.from, |sample| sample.at)
     }
 
-    fn judge_growth(&self) -> Measurement {
+    fn judge_growth(&self, clock: LoadClock) -> Measurement {
         let from = self.demand.from;
         let within = self.check.within;
         let evaluation = self.evaluate(self.grown(), from, within, Code::NotScaled);
@@ -240,7 +241,11 @@ impl Course<'_> {
             ("scheduled", self.first(|size| size.scheduled)),
             ("ready", self.grown()),
         ];
-        measured.evidence.push(text::steps(self, steps.map(|(_, sample)| sample.map(|s| s.at))));
+        measured.evidence.push(text::steps(
+            clock,
+            self,
+            steps.map(|(_, sample)| sample.map(|s| s.at)),
+        ));
         for (name, sample) in steps.into_iter().filter_map(|(name, sample)| Some((name, sample?))) {
             measured =
                 measured.with_figure(format!("scaling_{name}_ms"), millis(sample.at.since(from)));
@@ -321,7 +326,7 @@ impl Course<'_> {
             .unwrap_or_default()
     }
 
-    fn describe(&self, measured: Measurement) -> Measurement {
+    fn describe(&self, clock: LoadClock, measured: Measurement) -> Measurement {
         let mut obstacles: Vec<_> =
             self.samples.iter().flat_map(|s| s.size.obstacles.iter().map(|o| (o, s.at))).collect();
         obstacles.sort_by_key(|((kind, _), at)| (*kind, *at));
@@ -329,8 +334,10 @@ impl Course<'_> {
         obstacles.retain(|((kind, _), _)| {
             !measured.evaluation.is_met() && *kind != Obstacle::MinReplicas
         });
-        let obstacles: Vec<_> =
-            obstacles.into_iter().map(|(obstacle, at)| text::obstacle_at(obstacle, at)).collect();
+        let obstacles: Vec<_> = obstacles
+            .into_iter()
+            .map(|(obstacle, at)| text::obstacle_at(clock, obstacle, at))
+            .collect();
         measured
             .with_evidence([text::course(self)])
             .with_evidence(obstacles)

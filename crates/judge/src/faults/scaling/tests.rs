@@ -72,8 +72,8 @@ fn growth_is_split_into_its_steps() {
         .map(|name| finding.figures[&format!("scaling_{name}_ms")]);
     assert_eq!((finding.code, figures), (Code::Ok, [30e3, 35e3, 50e3, 30e3, 1e3]));
     insta::assert_snapshot!([vec![finding.summary], finding.evidence].concat().join("\n"), @r"
-    web had 4 ready nodes 50.000 s after the rate rose, allowed 1m 30s; back at 2 nodes 30.000 s after the rate returned, allowed 1m
-    after the rate rose at 30.000 s: 30.000 s until the autoscaler asked for 4 nodes, then 5.000 s until they were scheduled, then 15.000 s until they were ready
+    web had 4 ready nodes 50.00 s after the rate rose, allowed 1m 30s; back at 2 nodes 30.00 s after the rate returned, allowed 1m
+    after the rate rose at 30.000 s: 30.00 s until the autoscaler asked for 4 nodes, then 5.00 s until they were scheduled, then 15.00 s until they were ready
     ready nodes: 2 before, at most 4; 0 reversals
     ");
 }
@@ -120,7 +120,7 @@ fn failure_names_the_obstacle_at_its_limit() {
         .for_each(|s| s.size.obstacles.push((Obstacle::MaxReplicas, "maxReplicas is 3".into())));
     let finding = judge(check(), &limited);
     insta::assert_snapshot!([vec![finding.summary], finding.evidence].concat().join("\n"), @r"
-    web had at most 3 ready nodes in the 100.000 s after the rate rose, required 4 within 1m 30s: the autoscaler is at its maximum (maxReplicas is 3)
+    web had at most 3 ready nodes in the 100.00 s after the rate rose, required 4 within 1m 30s: the autoscaler is at its maximum (maxReplicas is 3)
     after the rate rose at 30.000 s: the drill ended before the autoscaler asked for 4 nodes
     ready nodes: 2 before, at most 3; 0 reversals
     first seen at 61.000 s: the autoscaler is at its maximum (maxReplicas is 3)
@@ -154,9 +154,9 @@ pub(crate) fn all() -> [Finding; 3] {
 #[test]
 fn failures_are_described() {
     insta::assert_snapshot!(all().map(|finding| finding.summary).join("\n"), @r"
-    web had at most 2 ready nodes in the 100.000 s after the rate rose, required 4 within 1m 30s
-    web had 4 ready nodes 30.000 s after the rate rose, allowed 1m 30s; not back at 2 nodes in the 70.000 s after the rate returned, allowed 1m
-    web had 4 ready nodes 95.000 s after the rate rose, allowed 1m 30s; back at 2 nodes 10.000 s after the rate returned, allowed 1m
+    web had at most 2 ready nodes in the 100.00 s after the rate rose, required 4 within 1m 30s
+    web had 4 ready nodes 30.00 s after the rate rose, allowed 1m 30s; not back at 2 nodes in the 70.00 s after the rate returned, allowed 1m
+    web had 4 ready nodes 95.00 s after the rate rose, allowed 1m 30s; back at 2 nodes 10.00 s after the rate returned, allowed 1m
     ");
 }
 

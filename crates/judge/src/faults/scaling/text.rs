@@ -5,8 +5,8 @@ use std::time::Duration;
 use super::{Course, ScalingCheck};
 use crate::Code;
 use crate::describe::{self, count};
-use firedrill_record::history::Time;
 use firedrill_record::history::scaling::{ALL_NODES, Obstacle};
+use firedrill_record::history::{LoadClock, Time};
 use firedrill_text::quantity::Span;
 
 pub const NO_DEMAND: &str = "the rate did not rise, and no fault was injected";
@@ -52,8 +52,8 @@ fn obstacle((kind, message): &(Obstacle, String)) -> String {
     format!("{cause} ({message})")
 }
 
-pub fn obstacle_at(found: &(Obstacle, String), at: Time) -> String {
-    format!("first seen at {at}: {}", obstacle(found))
+pub fn obstacle_at(clock: LoadClock, found: &(Obstacle, String), at: Time) -> String {
+    format!("first seen at {at}: {}", obstacle(found), at = clock.at(at))
 }
 
 fn reason(code: Code, found: Option<&(Obstacle, String)>) -> String {
@@ -91,7 +91,7 @@ pub fn growth(course: &Course, code: Code, found: Option<&(Obstacle, String)>) -
 }
 
 /// `times`: when enough nodes were requested, scheduled and ready.
-pub fn steps(course: &Course, times: [Option<Time>; 3]) -> String {
+pub fn steps(clock: LoadClock, course: &Course, times: [Option<Time>; 3]) -> String {
     let at_least = course.check.at_least;
     let decision = match course.before.desired {
         Some(_) => format!("the autoscaler asked for {at_least} nodes"),
@@ -109,7 +109,12 @@ pub fn steps(course: &Course, times: [Option<Time>; 3]) -> String {
         parts.push(format!("{} until {step}", length(at.since(before))));
         before = at;
     }
-    format!("after {} at {}: {}", start(course), course.demand.from, parts.join(", then "))
+    format!(
+        "after {} at {}: {}",
+        start(course),
+        clock.at(course.demand.from),
+        parts.join(", then ")
+    )
 }
 
 pub fn no_return(course: &Course) -> String {
@@ -159,8 +164,13 @@ pub fn addition(sentence: &str) -> String {
     format!("; {sentence}")
 }
 
-pub fn relapse(check: &ScalingCheck, (from, to): (Time, Time)) -> String {
-    format!("; but fewer than {} from {from} to {to}, at the peak of the load", check.at_least)
+pub fn relapse(clock: LoadClock, check: &ScalingCheck, (from, to): (Time, Time)) -> String {
+    format!(
+        "; but fewer than {} from {from} to {to}, at the peak of the load",
+        check.at_least,
+        from = clock.at(from),
+        to = clock.at(to)
+    )
 }
 
 pub fn after_plan(failed: usize) -> String {

@@ -68,16 +68,16 @@ fn drill_findings() -> Vec<Finding> {
 #[test]
 fn drill_is_described() {
     insta::assert_snapshot!(summaries(&drill_findings()), @r"
-    ok: 100% of the operations succeeded, 100.0 returned a second, from 0.000 s to 1.000 s
-    steady-state-not-held: the steady state did not hold: 100% of the operations succeeded, 100.0 returned a second, from 0.000 s to 1.000 s
+    ok: 100% of the operations succeeded, 100.0 returned a second, from 0.00 s to 1.00 s
+    steady-state-not-held: the steady state did not hold: 100% of the operations succeeded, 100.0 returned a second, from 0.00 s to 1.00 s
     steady-state-not-measured: the steady state was not measured: the drill ended before the first fault
     not-applicable: not measured, since the plan has no fault
-    ok: ended at 11.000 s
+    ok: ended at 11.00 s
     no-end: the record has no end: the runner died during the drill
-    aborted: aborted at 11.000 s: SIGTERM
+    aborted: aborted at 11.00 s: SIGTERM
     not-restored: 1 change could not be restored
     ok: no node died unexpectedly
-    node-died: node n2 died (signal 6) at 4.000 s, during fault 1: kill n1
+    node-died: node n2 died (signal 6) at 4.00 s, during fault 1: kill n1
     ok: 1 node death, which the check `node-deaths` judges
     ok: 1000 of 1000 operations succeeded
     no-operations: the clients invoked no operation
@@ -179,14 +179,14 @@ fn recoveries() -> Vec<Finding> {
 #[test]
 fn recovery_is_described() {
     insta::assert_snapshot!(summaries(&recoveries()), @r"
-ok: outage 1.000 s (990 ms to 1.002 s), allowed 5s
-recovery-too-slow: fault 1: kill n1: outage 1.500 s (1.490 s to 1.502 s), allowed 1s
-too-uncertain: fault 1: kill n1: outage 1.000 s (990 ms to 1.002 s), allowed 1s; that is too uncertain for a verdict, because too few operations show its end: raise `rate`, or lower `timeout`
-too-uncertain: fault 1: kill n1: outage 400 ms (390 ms to 2.402 s), allowed 1s; that is too uncertain for a verdict, because the injection took 2.000 s
-not-recovered: fault 1: kill n1: not back after 7.000 s, when the load ended, allowed 1s
-too-short: fault 1: kill n1: not back after 1.000 s, when the load ended, allowed 5s; that is too short for a verdict
+ok: outage 1.00 s (990 ms to 1.00 s), allowed 5s
+recovery-too-slow: fault 1: kill n1: outage 1.50 s (1.49 s to 1.50 s), allowed 1s
+too-uncertain: fault 1: kill n1: outage 1.00 s (990 ms to 1.00 s), allowed 1s; that is too uncertain for a verdict, because too few operations show its end: raise `rate`, or lower `timeout`
+too-uncertain: fault 1: kill n1: outage 400 ms (390 ms to 2.40 s), allowed 1s; that is too uncertain for a verdict, because the injection took 2.00 s
+not-recovered: fault 1: kill n1: not back after 7.00 s, when the load ended, allowed 1s
+too-short: fault 1: kill n1: not back after 1.00 s, when the load ended, allowed 5s; that is too short for a verdict
 no-fault: no fault in the plan: nothing to recover from
-ended-by-heal: fault 1: kill n1: still down after 2.000 s, when firedrill restarted n1; back 1.500 s later, allowed 5s; the system may never recover by itself: let that fault last longer than 5s, or use `from: heal`
+ended-by-heal: fault 1: kill n1: still down after 2.00 s, when firedrill restarted n1; back 1.50 s later, allowed 5s; the system may never recover by itself: let that fault last longer than 5s, or use `from: heal`
 ");
 }
 
@@ -230,46 +230,46 @@ fn redundancy_findings() -> Vec<Finding> {
 #[test]
 fn redundancy_is_described() {
     insta::assert_snapshot!(summaries(&redundancy_findings()), @r#"
-    ok: all members caught up 1.500 s (900 ms to 2.100 s) after the heal, allowed 5s
-    redundancy-too-slow: fault 1: kill n1: all members caught up 5.700 s (5.100 s to 6.300 s) after the heal, allowed 5s; the last was n1, absent: no connection: Connection refused
-    member-not-restored: fault 1: kill n1: n1 is not back 5.500 s after the heal, allowed 5s: absent (no connection: Connection refused), not full since 4.500 s
-    already-degraded: fault 1: kill n1: n1 is not back 5.500 s after the heal, allowed 5s: absent (no connection: Connection refused), not full since 4.500 s; not full before the first fault either
+    ok: all members caught up 1.50 s (900 ms to 2.10 s) after the heal, allowed 5s
+    redundancy-too-slow: fault 1: kill n1: all members caught up 5.70 s (5.10 s to 6.30 s) after the heal, allowed 5s; the last was n1, absent: no connection: Connection refused
+    member-not-restored: fault 1: kill n1: n1 is not back 5.50 s after the heal, allowed 5s: absent (no connection: Connection refused), not full since 4.50 s
+    already-degraded: fault 1: kill n1: n1 is not back 5.50 s after the heal, allowed 5s: absent (no connection: Connection refused), not full since 4.50 s; not full before the first fault either
     members-not-polled: the states of the members were not recorded: the drill had no check `redundancy`, or ended before the load
     member-state-unknown: fault 1: kill n1: the state of n3 is unknown: it was not polled; use a client that can poll members (docs/checks.md#redundancy)
     faults-overlap: fault 1: kill n1: another fault was active until the end
-    too-short: fault 1: kill n1: no figure, with only 2.000 s until the last poll of the members
-    member-not-restored: fault 1: kill n1: n1 is not back 5.500 s after the heal, allowed 5s: absent (no connection: Connection refused), not full since 4.500 s, its process died at 8.400 s: exit code 1
+    too-short: fault 1: kill n1: no figure, with only 2.00 s until the last poll of the members
+    member-not-restored: fault 1: kill n1: n1 is not back 5.50 s after the heal, allowed 5s: absent (no connection: Connection refused), not full since 4.50 s, its process died at 8.40 s: exit code 1
     member-state-unknown: fault 1: kill n1: the state of n3 is unknown: it was not polled; let your client answer the question `standings` (docs/exec-client.md)
     member-state-unknown: fault 1: kill n1: the state of n3 is unknown: it was not polled; this client cannot poll members, so name their `group` (docs/groups.md#check-a-group)
-    fault-not-proven: fault 1: kill n1: n1 is not back 5.500 s after the heal, allowed 5s: absent (no connection: Connection refused), not full since 4.500 s; the heal is not proven: the fault may still affect it
-    ok: all members caught up 1.000 s (400 ms to 1.600 s) after the heal, allowed 5s
+    fault-not-proven: fault 1: kill n1: n1 is not back 5.50 s after the heal, allowed 5s: absent (no connection: Connection refused), not full since 4.50 s; the heal is not proven: the fault may still affect it
+    ok: all members caught up 1.00 s (400 ms to 1.60 s) after the heal, allowed 5s
     "#);
 }
 
 #[test]
 fn evidence_of_redundancy() {
     insta::assert_snapshot!(evidence_lines(&redundancy_findings()), @r#"
-    fault 1: kill n1: all members caught up 1.500 s (900 ms to 2.100 s) after the heal, allowed 5s; the last was n1, absent: no connection: Connection refused
-    0.100 s  n1: full
-    4.500 s  n1: absent: no connection: Connection refused
-    13.700 s  n1: full
-    14.000 s  n1: last poll: unchanged
-    0.100 s  n1: full
-    4.500 s  n1: absent: no connection: Connection refused
-    13.500 s  n1: last poll: unchanged
-    4.500 s  n1: absent: no connection: Connection refused
-    13.500 s  n1: last poll: unchanged
+    fault 1: kill n1: all members caught up 1.50 s (900 ms to 2.10 s) after the heal, allowed 5s; the last was n1, absent: no connection: Connection refused
+    0.10 s  n1: full
+    4.50 s  n1: absent: no connection: Connection refused
+    13.70 s  n1: full
+    14.00 s  n1: last poll: unchanged
+    0.10 s  n1: full
+    4.50 s  n1: absent: no connection: Connection refused
+    13.50 s  n1: last poll: unchanged
+    4.50 s  n1: absent: no connection: Connection refused
+    13.50 s  n1: last poll: unchanged
     fault 2: kill n1: it was not healed
-    0.100 s  n1: full
-    4.500 s  n1: absent: no connection: Connection refused
-    8.100 s  n1: its process is started
-    8.400 s  n1: its process died: exit code 1
-    13.500 s  n1: last poll: unchanged
-    0.100 s  n1: full
-    4.500 s  n1: absent: no connection: Connection refused
-    13.500 s  n1: last poll: unchanged
-    fault 1: kill n1: all members caught up at most 3.000 s after the heal
-    fault 2: kill n1: all members caught up 1.000 s (400 ms to 1.600 s) after the heal, allowed 5s; the last was n1, absent: no connection: Connection refused
+    0.10 s  n1: full
+    4.50 s  n1: absent: no connection: Connection refused
+    8.10 s  n1: its process is started
+    8.40 s  n1: its process died: exit code 1
+    13.50 s  n1: last poll: unchanged
+    0.10 s  n1: full
+    4.50 s  n1: absent: no connection: Connection refused
+    13.50 s  n1: last poll: unchanged
+    fault 1: kill n1: all members caught up at most 3.00 s after the heal
+    fault 2: kill n1: all members caught up 1.00 s (400 ms to 1.60 s) after the heal, allowed 5s; the last was n1, absent: no connection: Connection refused
     "#);
 }
 
@@ -305,10 +305,10 @@ fn probe_findings() -> Vec<Finding> {
 fn probes_are_described() {
     insta::assert_snapshot!(summaries(&probe_findings()), @r#"
     ok: errors: 0.2% in 100 samples, resolution 95 ms; required at most 1%
-    probe-failed: errors: 20% at 3.200 s, during fault 1: kill n1, resolution 95 ms; required at most 1%
-    probe-without-data: errors: 100 of 100 samples have no result, the first at 0.000 s: no data; required at most 1%
-    ok: errors: back after 1.505 s (1.400 s to 1.610 s); required at most 1% within 3s of the injection
-    probe-too-slow: fault 1: kill n1: errors back after 1.505 s (1.400 s to 1.610 s); the last bad sample was 20% at 4.400 s; required at most 1% within 1s of the injection
+    probe-failed: errors: 20% at 3.20 s, during fault 1: kill n1, resolution 95 ms; required at most 1%
+    probe-without-data: errors: 100 of 100 samples have no result, the first at 0.00 s: no data; required at most 1%
+    ok: errors: back after 1.50 s (1.40 s to 1.61 s); required at most 1% within 3s of the injection
+    probe-too-slow: fault 1: kill n1: errors back after 1.50 s (1.40 s to 1.61 s); the last bad sample was 20% at 4.40 s; required at most 1% within 1s of the injection
     "#);
 }
 
@@ -357,13 +357,13 @@ fn alert_findings() -> Vec<Finding> {
 #[test]
 fn alerts_are_described() {
     insta::assert_snapshot!(summaries(&alert_findings()), @r#"
-    ok: Down fired 505 ms (400 ms to 610 ms) after the injection, allowed 1s; was resolved 1.005 s (900 ms to 1.110 s) after the heal, allowed 9s
+    ok: Down fired 505 ms (400 ms to 610 ms) after the injection, allowed 1s; was resolved 1.00 s (900 ms to 1.11 s) after the heal, allowed 9s
     ok: Down fired 505 ms (400 ms to 610 ms) after the injection, allowed 1s; was not firing at the heal
     alert-cleared-early: Down fired 505 ms (400 ms to 610 ms) after the injection, allowed 1s; was not firing at the heal; but it gave the all-clear 995 ms before the heal of fault 1: kill n1
-    alert-too-slow: fault 1: kill n1: Down was resolved 3.005 s (2.900 s to 3.110 s) after the heal, allowed 1s
-    alert-missing: fault 1: kill n1: Down did not fire within 2.000 s of the injection, allowed 1s
+    alert-too-slow: fault 1: kill n1: Down was resolved 3.00 s (2.90 s to 3.11 s) after the heal, allowed 1s
+    alert-missing: fault 1: kill n1: Down did not fire within 2.00 s of the injection, allowed 1s
     alert-already-firing: fault 1: kill n1: Down was already firing before the fault
-    other-alert: DiskFull fired at 4.100 s, during fault 1: kill n1; allowed only Down
+    other-alert: DiskFull fired at 4.10 s, during fault 1: kill n1; allowed only Down
     alert-unknown: fault 1: kill n1: Down has an unknown state: no sample
     "#);
 }

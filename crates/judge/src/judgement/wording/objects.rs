@@ -188,14 +188,14 @@ fn counters_and_sets_are_described() {
     ok: 1 read within bounds
     total-out-of-bounds: counter k0 was 3, allowed 2 to 2 (1 read of 1 out of bounds)
     no-reads: no counter was ever read
-    not-linearizable: counter k0: no order of its operations explains their results, since the one of process 2 at 0.015 s returned
+    not-linearizable: counter k0: no order of its operations explains their results, since the one of process 2 at 0.02 s returned
     ok: 1 insertion and 1 read agree
-    lost-write: 1 element acknowledged and lost; the first: element 1 of k0, inserted at 0.000 s
-    vanished-write: 1 element not acknowledged, but read, and lost; the first: element 1 of k0, inserted at 0.000 s
-    aborted-read: 1 element read although the insertion was reported as failed; the first: element 1 of k0, inserted at 0.000 s, with no fault injected
-    phantom: 1 element read and never inserted; the first: element 1 of k0, read at 0.000 s, with no fault injected
-    duplicate: 1 element twice in one read; the first: element 1 of k0, inserted at 0.000 s
-    stale-read: 1 element missed by a later read, and there again (stale); the first: element 1 of k0, inserted at 0.000 s, with no fault injected
+    lost-write: 1 element acknowledged and lost; the first: element 1 of k0, inserted at 0.00 s
+    vanished-write: 1 element not acknowledged, but read, and lost; the first: element 1 of k0, inserted at 0.00 s
+    aborted-read: 1 element read although the insertion was reported as failed; the first: element 1 of k0, inserted at 0.00 s, with no fault injected
+    phantom: 1 element read and never inserted; the first: element 1 of k0, read at 0.00 s, with no fault injected
+    duplicate: 1 element twice in one read; the first: element 1 of k0, inserted at 0.00 s
+    stale-read: 1 element missed by a later read, and there again (stale); the first: element 1 of k0, inserted at 0.00 s, with no fault injected
     not-read-at-end: set k0 was never read after its insertions
     no-reads: no set was ever read
     ");
@@ -319,9 +319,9 @@ fn banks() -> Vec<Finding> {
 fn banks_are_described() {
     insta::assert_snapshot!(summaries(&banks()), @r#"
     ok: 1 reading of the balances all total 200
-    wrong-total: total 190, expected 200: 10 missing, read at 0.000 s (1 of 1 reading wrong)
-    account-missing: 1 account found, expected a0 to a1, read at 0.000 s (1 of 1 reading wrong)
-    overdrawn: account a0 is overdrawn: -10, read at 0.000 s (1 of 1 reading wrong)
+    wrong-total: total 190, expected 200: 10 missing, read at 0.00 s (1 of 1 reading wrong)
+    account-missing: 1 account found, expected a0 to a1, read at 0.00 s (1 of 1 reading wrong)
+    overdrawn: account a0 is overdrawn: -10, read at 0.00 s (1 of 1 reading wrong)
     no-reads: the balances were never read
     "#);
 }

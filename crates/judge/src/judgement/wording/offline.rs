@@ -214,20 +214,20 @@ fn findings_are_described() {
     };
     insta::assert_snapshot!(all().into_iter().map(describe).collect::<String>(), @r"
     missed-message: 2 messages missed by 1 offline subscriber; in all 32 acknowledged messages for 4 subscribers
-        offline subscriber 4 (went away at 1.000 s, back at 5.000 s) never received message 0-0-2; publisher 0 sent it via n2 at 1.100 s, acknowledged at 1.110 s (900 ms before fault 1: kill n1)
+        offline subscriber 4 (went away at 1.00 s, back at 5.00 s) never received message 0-0-2; publisher 0 sent it via n2 at 1.10 s, acknowledged at 1.11 s (900 ms before fault 1: kill n1)
     ok: 32 acknowledged messages delivered to 4 subscribers at least once, in each publisher's order, within 1s, except as allowed: 1 announced gap for offline or new subscribers; lag p99: steady 20 ms, faulted 410 ms, recovered 20 ms
     lost-message: 1 message in gaps that the history did not fill; in all 32 acknowledged messages for 4 subscribers; allowed: 1 announced gap for offline or new subscribers
-        offline subscriber 4 (went away at 1.000 s, back at 5.000 s) missed message 0-0-2 in an announced gap, and the history lacked it; publisher 0 sent it via n2 at 1.100 s, acknowledged at 1.110 s (900 ms before fault 1: kill n1)
+        offline subscriber 4 (went away at 1.00 s, back at 5.00 s) missed message 0-0-2 in an announced gap, and the history lacked it; publisher 0 sent it via n2 at 1.10 s, acknowledged at 1.11 s (900 ms before fault 1: kill n1)
     lost-message: 3 messages missing from the server's history; in all 32 acknowledged messages for 4 subscribers
-        the history of channel 0 lacks message 0-0-0; publisher 0 sent it via n2 at 0.100 s, acknowledged at 0.110 s (1.900 s before fault 1: kill n1)
+        the history of channel 0 lacks message 0-0-0; publisher 0 sent it via n2 at 0.10 s, acknowledged at 0.11 s (1.90 s before fault 1: kill n1)
     history-unread: the history of channel 0 lacks messages, but it seems cut at 10, because a further one does not make it longer; add or correct `next`, or raise the limit in the request
     history-unread: the history of channel 0 could not be read: status 500
     not-reconnected: new subscribers could not join 1 channel; in all 32 acknowledged messages for 4 subscribers
-        new subscriber 4 could not join channel 0 after 5.000 s; last error: status 500 (1.000 s after the heal of fault 1: kill n1)
+        new subscriber 4 could not join channel 0 after 5.00 s; last error: status 500 (1.00 s after the heal of fault 1: kill n1)
     cursor-reused: 1 message with the cursor of an earlier one; in all 32 acknowledged messages for 4 subscribers
-        subscriber 1 (connected to n2) received message 0-0-9 with the cursor 1, which had named message 0-0-1; publisher 0 sent it via n2 at 4.600 s, acknowledged at 4.610 s (600 ms after the heal of fault 1: kill n1)
+        subscriber 1 (connected to n2) received message 0-0-9 with the cursor 1, which had named message 0-0-1; publisher 0 sent it via n2 at 4.60 s, acknowledged at 4.61 s (600 ms after the heal of fault 1: kill n1)
     orders-differ: 1 message of unknown outcome received by only some subscribers; in all 31 acknowledged messages for 4 subscribers
-        subscriber 0 (connected to n2) never received message 0-0-10, which others did; publisher 0 sent it via n2 at 5.100 s, outcome unknown (1.100 s after the heal of fault 1: kill n1)
+        subscriber 0 (connected to n2) never received message 0-0-10, which others did; publisher 0 sent it via n2 at 5.10 s, outcome unknown (1.10 s after the heal of fault 1: kill n1)
     resume-untested: subscribers were disconnected, but no message was acknowledged while one was away, so resuming is untested; raise `rate` or `reconnect.backoff`, set `offline`, or allow losses with `guarantee: at-most-once`
     ");
 }

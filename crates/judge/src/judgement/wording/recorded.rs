@@ -27,7 +27,7 @@ fn recorded_histories_are_described() {
     lines.sort();
     insta::assert_snapshot!(lines.join("\n"), @r#"
     alert--fires-too-late
-        fault 1: kill e1 (a): EtcdMemberDown{cluster="im"} fired 3.858 s (2.853 s to 4.864 s) after the injection, allowed 1s
+        fault 1: kill e1 (a): EtcdMemberDown{cluster="im"} fired 3.86 s (2.85 s to 4.86 s) after the injection, allowed 1s
     availability--dropped-operations-count
         availability 90.09% (500 of 555), required 99%
     availability--refused-operations-count
@@ -109,7 +109,7 @@ fn recorded_histories_are_described() {
     node-deaths--none-allowed
         1 node death that firedrill did not cause, allowed 0
     probe--member-is-back-too-late
-        fault 1: kill e1 (a): up back after 1.886 s (873 ms to 2.899 s); the last bad sample was 0 at 19.565 s; required at least 1 within 500ms of the heal
+        fault 1: kill e1 (a): up back after 1.89 s (873 ms to 2.90 s); the last bad sample was 0 at 19.03 s; required at least 1 within 500ms of the heal
     queue--acknowledged-element-lost
         1 element of k0 acknowledged and lost
     queue--element-delivered-twice
@@ -123,15 +123,15 @@ fn recorded_histories_are_described() {
     queue--taken-from-where-nothing-was-put
         element 7 of k0 was taken, and never enqueued
     recovery--back-too-late
-        fault 1: kill n1: outage 1.240 s (1.220 s to 1.242 s), allowed 1s
+        fault 1: kill n1: outage 1.24 s (1.22 s to 1.24 s), allowed 1s
     recovery--flapping-does-not-count-as-back
-        fault 1: kill n1: outage 3.020 s (3.000 s to 3.022 s; half of the operations failed), allowed 2s
+        fault 1: kill n1: outage 3.02 s (3.00 s to 3.02 s; half of the operations failed), allowed 2s
     recovery--the-heal-disturbs-longer-than-the-fault
-        fault 1: kill n1: after the heal, from 7.000 s: outage 2.500 s (2.480 s to 2.520 s), allowed 2s
+        fault 1: kill n1: after the heal, from 7.00 s: outage 2.50 s (2.48 s to 2.52 s), allowed 2s
     redundancy--back-too-late-after-the-second-heal
-        fault 2: isolate n3 (dc3) | n1, n2: all members caught up 2.788 s (2.278 s to 3.299 s) after the heal, allowed 2s; the last was n1, behind: it reports etcdserver: no leader
+        fault 2: isolate n3 (dc3) | n1, n2: all members caught up 2.79 s (2.28 s to 3.30 s) after the heal, allowed 2s; the last was n1, behind: it reports etcdserver: no leader
     redundancy--member-without-its-data-never-joins-again
-        fault 1: kill n3 (dc3): n3 is not back 3.061 s after the heal, allowed 3s: absent (connection lost: Connection reset by peer (os error 104)), not full since 4.322 s, its process died at 5.363 s: exit code 1
+        fault 1: kill n3 (dc3): n3 is not back 3.06 s after the heal, allowed 3s: absent (connection lost: Connection reset by peer (os error 104)), not full since 2.03 s, its process died at 3.07 s: exit code 1
     sessions--answer-before-its-question
         causal does not hold: process 3 read nothing from k0 although it had read k1 = 2 before, which process 2 wrote after it read k0 = 1, during fault 1: kill n1
     sessions--own-write-unseen

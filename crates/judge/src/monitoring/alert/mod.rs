@@ -158,7 +158,10 @@ impl Alert {
             None if !after.is_empty() && after.iter().all(has_result) => None,
             _ => {
                 let unknown = samples.iter().rfind(|sample| !has_result(sample));
-                Some(Measurement::new(Code::AlertUnknown, text::others_unknown(unknown.copied())))
+                Some(Measurement::new(
+                    Code::AlertUnknown,
+                    text::others_unknown(record.clock(), unknown.copied()),
+                ))
             }
         }
     }

@@ -12,7 +12,7 @@ use crate::claims::return_time::{Period, Seen};
 use crate::spec::Since;
 use crate::times::window;
 use firedrill_record::history::{
-    Detail, FaultSpan, NodeEventKind, Record, Sample, SampleValue, Time,
+    Detail, FaultSpan, LoadClock, NodeEventKind, Record, Sample, SampleValue, Time,
 };
 use firedrill_record::inventory::NodeId;
 
@@ -62,6 +62,7 @@ pub struct States<'a> {
     /// For the start of a sample: when the newest firing instance became active. Earlier releases did not record it.
     active_since: HashMap<Time, Time>,
     is_polled: bool,
+    clock: LoadClock,
 }
 
 /// The time in which a step has to happen.
@@ -92,7 +93,7 @@ impl<'a> States<'a> {
         let ages = record.details(name, Detail::Age);
         let active_since = ages.map(|age| (age.at, age.returned - age.length)).collect();
         let samples = record.samples.iter().filter(|sample| sample.probe == name).collect();
-        States { samples, active_since, is_polled }
+        States { samples, active_since, is_polled, clock: record.clock() }
     }
 
     fn between(&self, from: Time, to: Time) -> impl DoubleEndedIterator<Item = &'a Sample> {
@@ -156,7 +157,10 @@ impl<'a> States<'a> {
             _ => None,
         });
         let last = self.samples.last()?.returned;
-        reason.or_else(|| (last + TOLERANCE < to).then(|| format!("no answer after {last}")))
+        reason.or_else(|| {
+            (last + TOLERANCE < to)
+                .then(|| format!("no answer after {last}", last = self.clock.at(last)))
+        })
     }
 }
 

@@ -4,16 +4,19 @@ use super::StepResult;
 use super::step::{EarlyEnd, Outcome, Step};
 use crate::spec::Alert;
 use crate::{Code, describe};
-use firedrill_record::history::{Record, Sample, SampleValue, Time};
+use firedrill_record::history::{LoadClock, Record, Sample, SampleValue, Time};
 use firedrill_text::quantity::Span;
 
 pub const NO_FAULT: &str = "no fault in the plan: no alert is expected";
 
 /// Says that other alerts may have fired. `sample`: one without a result.
-pub fn others_unknown(sample: Option<&Sample>) -> String {
+pub fn others_unknown(clock: LoadClock, sample: Option<&Sample>) -> String {
     match sample {
         Some(Sample { at, value: SampleValue::Unknown(reason), .. }) => {
-            format!("the state of the other alerts is unknown at {at}: {reason}")
+            format!(
+                "the state of the other alerts is unknown at {at}: {reason}",
+                at = clock.at(*at)
+            )
         }
         _ => "the state of the other alerts is unknown".into(),
     }
@@ -66,7 +69,11 @@ pub fn early_end(EarlyEnd { fault, lead, doubt, .. }: &EarlyEnd) -> String {
 /// Describes another alert that fired.
 pub fn other(spec: &Alert, name: &str, record: &Record, at: Time) -> String {
     let place = describe::place(record, at);
-    format!("{name} fired at {at}, {place}; allowed only {}", spec.selector())
+    format!(
+        "{name} fired at {at}, {place}; allowed only {}",
+        spec.selector(),
+        at = record.clock().at(at)
+    )
 }
 
 fn outcome(result: &StepResult) -> String {

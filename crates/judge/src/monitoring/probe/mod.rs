@@ -44,7 +44,12 @@ impl Probe {
             }
             Some(within) => {
                 let recoveries = recovery_time::measure(spec, record, &readings, within.0);
-                recoveries.add_figures(text::recoveries(spec, &readings, &recoveries))
+                recoveries.add_figures(text::recoveries(
+                    record.clock(),
+                    spec,
+                    &readings,
+                    &recoveries,
+                ))
             }
         };
         let lag = readings.timing.lag;

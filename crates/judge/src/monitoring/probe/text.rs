@@ -8,7 +8,7 @@ use super::share::Share;
 use crate::service_levels::phases;
 use crate::spec::{Probe, Since};
 use crate::{Code, Measurement, describe};
-use firedrill_record::history::{Record, SampleValue};
+use firedrill_record::history::{LoadClock, Record, SampleValue};
 use firedrill_text::quantity::{Level, Ratio};
 
 /// The maximum number of samples in the evidence.
@@ -29,7 +29,7 @@ pub fn share(spec: &Probe, record: &Record, readings: &Readings, share: &Share) 
     let not_good = share.inside.iter().filter(|reading| reading.is_good != Some(true));
     let evidence = not_good.take(EVIDENCE).map(|reading| {
         let place = describe::place(record, reading.at);
-        format!("{}: {}, {place}", reading.at, value(spec, reading))
+        format!("{}: {}, {place}", record.clock().at(reading.at), value(spec, reading))
     });
     let active = match share.worst {
         Some(worst) if share.evaluation == Code::ProbeFailed => {
@@ -44,6 +44,7 @@ pub fn share(spec: &Probe, record: &Record, readings: &Readings, share: &Share) 
 }
 
 fn phase_summary(spec: &Probe, record: &Record, readings: &Readings, share: &Share) -> String {
+    let clock = record.clock();
     let phase = phases::within(spec.when.unwrap_or_default());
     let lag = ms(readings.timing.lag);
     let resolution = ms(share.resolution);
@@ -70,14 +71,14 @@ fn phase_summary(spec: &Probe, record: &Record, readings: &Readings, share: &Sha
         (Code::ProbeWithoutData, _, Some(first)) => format!(
             "{} of {samples}{phase} have no result, the first at {}: {}; required {required}",
             unknown.count() + 1,
-            first.at,
+            clock.at(first.at),
             value(spec, first)
         ),
         (code, ..) => {
             let measured = match (share.worst, share.range) {
                 (Some(worst), _) => {
                     let place = describe::place(record, worst.at);
-                    format!("{} at {}, {place}", value(spec, &worst), worst.at)
+                    format!("{} at {}, {place}", value(spec, &worst), clock.at(worst.at))
                 }
                 (None, Some((low, high))) if low == high => {
                     format!("{} in {samples}{phase}", figure(spec, low))
@@ -115,7 +116,12 @@ fn lag_remark(readings: &Readings) -> String {
 }
 
 /// Describes the time until the probe returned to its limits.
-pub fn recoveries(spec: &Probe, readings: &Readings, recoveries: &Recoveries) -> Measurement {
+pub fn recoveries(
+    clock: LoadClock,
+    spec: &Probe,
+    readings: &Readings,
+    recoveries: &Recoveries,
+) -> Measurement {
     if recoveries.0.is_empty() {
         return Measurement::new(Code::NoFault, "no fault in the plan: nothing to return from");
     }
@@ -133,7 +139,7 @@ pub fn recoveries(spec: &Probe, readings: &Readings, recoveries: &Recoveries) ->
         crate::claims::claim::combine(&recoveries.0, |recovery| recovery.evaluation);
     let has_left = |recovery: &Recovery| matches!(recovery.outcome, Outcome::Back(..));
     let measured = match (deciding, recoveries.longest()) {
-        (Some(deciding), _) => after_fault(spec, deciding),
+        (Some(deciding), _) => after_fault(clock, spec, deciding),
         (None, Some((elapsed, resolution))) if recoveries.0.iter().any(has_left) => {
             format!("{name}: back after {}", describe::range(elapsed, resolution))
         }
@@ -153,27 +159,27 @@ pub fn recoveries(spec: &Probe, readings: &Readings, recoveries: &Recoveries) ->
         format!("{measured}{lag}; required {limits}within {within} of the {since}{remedy}");
     Measurement::new(evaluation, summary)
         .during(deciding.map(|recovery| recovery.fault))
-        .with_evidence(recoveries.0.iter().map(|recovery| after_fault(spec, recovery)))
+        .with_evidence(recoveries.0.iter().map(|recovery| after_fault(clock, spec, recovery)))
 }
 
-fn after_fault(spec: &Probe, recovery: &Recovery) -> String {
+fn after_fault(clock: LoadClock, spec: &Probe, recovery: &Recovery) -> String {
     format!(
         "{}: {} {}",
         describe::fault(recovery.fault),
         spec.name,
-        outcome(spec, &recovery.outcome)
+        outcome(clock, spec, &recovery.outcome)
     )
 }
 
-fn outcome(spec: &Probe, found: &Outcome) -> String {
+fn outcome(clock: LoadClock, spec: &Probe, found: &Outcome) -> String {
     match found {
         Outcome::AfterHeal(found) => {
-            format!("was back in time, but after the heal {}", outcome(spec, found))
+            format!("was back in time, but after the heal {}", outcome(clock, spec, found))
         }
         Outcome::NoStart(reason) => reason.to_string(),
         Outcome::NoData(None) => "no sample: take samples more often (`every`)".into(),
         Outcome::NoData(Some(reading)) => {
-            format!("no result at {}: {}", reading.at, value(spec, reading))
+            format!("no result at {}: {}", clock.at(reading.at), value(spec, reading))
         }
         Outcome::Stale(observed) => format!(
             "was observed for {}, so its samples may still show the time before",
@@ -192,10 +198,15 @@ fn outcome(spec: &Probe, found: &Outcome) -> String {
             "back after {}; the last bad sample was {} at {}",
             describe::range(*elapsed, *resolution),
             value(spec, last),
-            last.at
+            clock.at(last.at)
         ),
         Outcome::NotBack(waited, last) => {
-            format!("not back after {}: {} at {}", ms(*waited), value(spec, last), last.at)
+            format!(
+                "not back after {}: {} at {}",
+                ms(*waited),
+                value(spec, last),
+                clock.at(last.at)
+            )
         }
     }
 }

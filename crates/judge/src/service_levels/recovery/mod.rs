@@ -44,7 +44,8 @@ impl Recovery {
             return Measurement::new(Code::NoFault, text::no_fault(self.0.fault.as_deref()));
         }
 
-        let writer = text::Writer { check: &self.0, load: service.outages.load, context };
+        let clock = analysis.record.clock();
+        let writer = text::Writer { clock, check: &self.0, load: service.outages.load, context };
         let (evaluation, deciding) = claim::combine(&results, |one| one.evaluate(self.0.within.0));
         let summary = match deciding {
             Some(result) => writer.problem(result),

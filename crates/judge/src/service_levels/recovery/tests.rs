@@ -43,7 +43,7 @@ pub(super) fn judge(record: &Record, seconds: u64) -> Finding {
 fn service_is_back_when_its_rare_request_is() {
     let record = mix(200, 6000.0..16_000.0);
     insta::assert_snapshot!(judge(&record, 5).summary, @r"
-    fault 1: kill n1: still down after 10.000 s for request 2 of the mix (1% of the operations failed), when firedrill restarted n1; back 5.0 ms later, allowed 5s
+    fault 1: kill n1: still down after 10.00 s for request 2 of the mix (1% of the operations failed), when firedrill restarted n1; back 5.0 ms later, allowed 5s
     ");
     let record = mix(200, 6000.0..14_000.0);
     let codes = [5, 8, 10].map(|limit| judge(&record, limit).code);
@@ -55,7 +55,7 @@ fn rare_writes_that_never_return_fail() {
     let record = drill("register", &Call::Write { key: 0, value: 1 }, 200, 6000.0..30_000.0);
     let finding = judge(&record, 5);
     assert_eq!(finding.code, Code::NotRecovered);
-    assert!(finding.summary.contains("not back after 24.000 s for writes"), "{}", finding.summary);
+    assert!(finding.summary.contains("not back after 24.00 s for writes"), "{}", finding.summary);
 }
 
 #[test]
@@ -148,7 +148,7 @@ fn late_outage_after_a_heal_fails_only_beyond_the_limit() {
     assert_eq!(codes([29_500.0, 30_000.0]), [Code::TooShort; 2]);
     assert_eq!(codes([23_000.0, 29_200.0]), [Code::NotRecovered; 2]);
     insta::assert_snapshot!(judge(&mix(2, 28_000.0..30_000.0), 5).summary, @r"
-    fault 1: kill n1: after the heal, from 28.005 s: not back after 1.995 s for request 2 of the mix (half of the operations failed), when the load ended, allowed 5s; that is too short for a verdict
+    fault 1: kill n1: after the heal, from 28.01 s: not back after 2.00 s for request 2 of the mix (half of the operations failed), when the load ended, allowed 5s; that is too short for a verdict
     ");
 }
 
@@ -407,19 +407,19 @@ fn rows_of_the_manual_have_their_figures() {
     let findings = records.map(|record| judge(&record, 10));
     let lines = findings.map(|finding| format!("{}: {}", finding.code, finding.summary));
     insta::assert_snapshot!(lines.join("\n"), @r"
-ok: outage 2.000 s (1.950 s to 2.002 s), allowed 10s
-ok: down for 3.000 s in 3 outages (2.850 s to 3.102 s), allowed 10s
-recovery-too-slow: fault 1: kill n1: down for 14.000 s in 2 outages (13.900 s to 14.052 s), allowed 10s
-recovery-too-slow: fault 1: kill n1: down for 16.000 s in 2 outages (15.900 s to 16.052 s), allowed 10s
-not-recovered: fault 1: kill n1: not stable: 8 outages in 30.000 s (19% of the operations failed), allowed 10s
-not-recovered: fault 1: kill n1: still down after 30.000 s (6% of the operations failed), when firedrill restarted n1; back 0 ms later, allowed 10s
+ok: outage 2.00 s (1.95 s to 2.00 s), allowed 10s
+ok: down for 3.00 s in 3 outages (2.85 s to 3.10 s), allowed 10s
+recovery-too-slow: fault 1: kill n1: down for 14.00 s in 2 outages (13.90 s to 14.05 s), allowed 10s
+recovery-too-slow: fault 1: kill n1: down for 16.00 s in 2 outages (15.90 s to 16.05 s), allowed 10s
+not-recovered: fault 1: kill n1: not stable: 8 outages in 30.00 s (19% of the operations failed), allowed 10s
+not-recovered: fault 1: kill n1: still down after 30.00 s (6% of the operations failed), when firedrill restarted n1; back 0 ms later, allowed 10s
 ok: outage 0 ms (0 ms to 2.0 ms), allowed 10s
-ok: no errors; the longest wait was 1.502 s, allowed 10s
-recovery-too-slow: fault 1: kill n1: outage 12.000 s (11.950 s to 12.002 s), allowed 10s
-ok: no errors; the longest wait was 8.002 s, allowed 10s
-not-recovered: fault 1: kill n1: still down after 30.000 s (a third of the operations failed), when firedrill restarted n1; back 0 ms later, allowed 10s
-not-recovered: fault 1: kill n1: still down after 30.000 s, when firedrill restarted n1; back 2.400 s later, allowed 10s
-too-short: fault 1: kill n1: after the heal, from 48.300 s: not back after 1.700 s, when the load ended, allowed 10s; that is too short for a verdict
+ok: no errors; the longest wait was 1.50 s, allowed 10s
+recovery-too-slow: fault 1: kill n1: outage 12.00 s (11.95 s to 12.00 s), allowed 10s
+ok: no errors; the longest wait was 8.00 s, allowed 10s
+not-recovered: fault 1: kill n1: still down after 30.00 s (a third of the operations failed), when firedrill restarted n1; back 0 ms later, allowed 10s
+not-recovered: fault 1: kill n1: still down after 30.00 s, when firedrill restarted n1; back 2.40 s later, allowed 10s
+too-short: fault 1: kill n1: after the heal, from 48.30 s: not back after 1.70 s, when the load ended, allowed 10s; that is too short for a verdict
 ");
 }
 

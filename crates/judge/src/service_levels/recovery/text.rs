@@ -8,7 +8,7 @@ use crate::spec::{self, Since};
 use crate::times::load::Load;
 use crate::times::outages::{NEW_USERS, Role, Symptom, UNSTABLE};
 use crate::{Code, describe};
-use firedrill_record::history::{FaultSpan, Record};
+use firedrill_record::history::{FaultSpan, LoadClock, Record};
 
 pub const NO_OPERATION: &str = "the clients invoked no operation: no figure";
 
@@ -55,6 +55,7 @@ pub fn failed_share(record: &Record, served_percent: u8, is_wait: bool) -> Strin
 
 /// Describes the results of a check.
 pub struct Writer<'a> {
+    pub clock: LoadClock,
     pub check: &'a spec::Recovery,
     pub load: &'a Load<'a>,
     pub context: &'a Context<'a>,
@@ -142,7 +143,12 @@ impl Writer<'_> {
             let when = if time.since == Since::Heal { " after the heal" } else { "" };
             return format!("{errors}{}{when}", longest_wait(time));
         }
-        format!("{}, from {}: {}", occasion(time), time.start.at, self.figure("outage", time))
+        format!(
+            "{}, from {}: {}",
+            occasion(time),
+            self.clock.at(time.start.at),
+            self.figure("outage", time)
+        )
     }
 
     fn figure(&self, name: &str, time: &Downtime) -> String {
@@ -202,7 +208,7 @@ impl Writer<'_> {
                 "; but {:.0}% of the operations still failed until {}, and too few succeeded in \
                  time to show that this has ended: raise `rate`, or {}",
                 100.0 * partial.share,
-                partial.last_failure,
+                self.clock.at(partial.last_failure),
                 if help.is_some() { "let the fault last longer" } else { "`recover`" }
             ),
             (Code::EndedByHeal, Some(help), _) if help.down_for.is_some() => format!(

@@ -287,12 +287,13 @@ impl<'a> Evaluator<'a> {
 
     /// Combines the results of all faults. The deciding one gives the summary, and the others are evidence.
     fn summarize(&self, results: &[FaultResult]) -> Measurement {
+        let clock = self.record.clock();
         let slowest = results.iter().filter_map(FaultResult::elapsed).max();
         let (evaluation, deciding) = claim::combine(results, |result| result.evaluation);
         let lacks_states = evaluation.rank() == Verdict::Inconclusive && self.has_unknown_member();
         let client =
             if lacks_states { Some(self.record.header.workload.client.as_str()) } else { None };
-        let summary = text::summary(deciding, slowest, self.within, client);
+        let summary = text::summary(clock, deciding, slowest, self.within, client);
         let mut measured =
             Measurement::new(evaluation, summary).during(deciding.map(|result| result.fault));
         measured.object = deciding.and_then(FaultResult::object).map(NodeId::to_string);
@@ -310,7 +311,7 @@ impl<'a> Evaluator<'a> {
         let other_faults = results
             .iter()
             .filter(|result| deciding.is_none_or(|deciding| deciding.fault.id != result.fault.id))
-            .map(|result| text::line(result, self.within));
+            .map(|result| text::line(clock, result, self.within));
         let lost: BTreeSet<&NodeId> = results.iter().flat_map(FaultResult::lost).collect();
         let events_of_lost = lost
             .into_iter()

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{FaultResult, MissingMember, RedundancyOutcome};
 use crate::times::member_status::MemberStatuses;
 use crate::{Code, describe};
-use firedrill_record::history::{MemberStatus, Membership, NodeEventKind, Record};
+use firedrill_record::history::{LoadClock, MemberStatus, Membership, NodeEventKind, Record};
 use firedrill_record::inventory::NodeId;
 use firedrill_text::quantity::Span;
 
@@ -20,6 +20,7 @@ const MAX_EVENTS: usize = 8;
 /// Summarizes all faults. `deciding`: the one that decides; `slowest`: the longest time and its resolution; `client`:
 /// the name of the client, if it cannot determine the state of some member.
 pub fn summary(
+    clock: LoadClock,
     deciding: Option<&FaultResult>,
     slowest: Option<(Duration, Duration)>,
     within: Duration,
@@ -36,14 +37,14 @@ pub fn summary(
     };
     let allowed = Span(within);
     match (deciding, slowest) {
-        (Some(result), _) => line(result, within) + remedy,
+        (Some(result), _) => line(clock, result, within) + remedy,
         (None, Some((elapsed, margin))) => format!("{}, allowed {allowed}", back(elapsed, margin)),
         (None, None) => format!("all members caught up within {allowed} of each heal"),
     }
 }
 
 /// Describes a fault and the return of the members after it.
-pub fn line(result: &FaultResult, within: Duration) -> String {
+pub fn line(clock: LoadClock, result: &FaultResult, within: Duration) -> String {
     let outcome = match &result.outcome {
         RedundancyOutcome::NotInjected => "it was not injected".into(),
         RedundancyOutcome::NotHealed => "it was not healed".into(),
@@ -69,13 +70,18 @@ pub fn line(result: &FaultResult, within: Duration) -> String {
             format!("no figure, with only {} until {until}", ms(*left))
         }
         RedundancyOutcome::NotBack { members, waited } => {
-            not_back(members, *waited, within) + responsibility_note(result)
+            not_back(clock, members, *waited, within) + responsibility_note(result)
         }
     };
     format!("{}: {outcome}", describe::fault(result.fault))
 }
 
-fn not_back(members: &[MissingMember], waited: Duration, within: Duration) -> String {
+fn not_back(
+    clock: LoadClock,
+    members: &[MissingMember],
+    waited: Duration,
+    within: Duration,
+) -> String {
     let names: Vec<&str> = members.iter().map(|lost| lost.member.as_str()).collect();
     let are = if names.len() == 1 { "is" } else { "are" };
     let each = members.iter().map(|lost| {
@@ -85,8 +91,14 @@ fn not_back(members: &[MissingMember], waited: Duration, within: Duration) -> St
             MemberStatus::Behind(reason) => format!("behind ({reason})"),
             other => other.describe(),
         };
-        let died = lost.died.map(|(at, cause)| format!(", its process died at {at}: {cause}"));
-        format!("{name}{state}, not full since {}{}", lost.since, died.unwrap_or_default())
+        let died = lost
+            .died
+            .map(|(at, cause)| format!(", its process died at {at}: {cause}", at = clock.at(at)));
+        format!(
+            "{name}{state}, not full since {}{}",
+            clock.at(lost.since),
+            died.unwrap_or_default()
+        )
     });
     let names = names.join(", ");
     let each = each.collect::<Vec<_>>().join("; ");
@@ -108,6 +120,7 @@ fn responsibility_note(result: &FaultResult) -> &'static str {
 
 /// Lists the events of a member and its process in order.
 pub fn member_events(record: &Record, statuses: &MemberStatuses, member: &NodeId) -> Vec<String> {
+    let clock = record.clock();
     let mut lines = vec![];
     let mut last_status: Option<&MemberStatus> = None;
     let until = statuses.until;
@@ -130,14 +143,14 @@ pub fn member_events(record: &Record, statuses: &MemberStatuses, member: &NodeId
                 status.describe()
             }
         };
-        lines.push(format!("{}  {member}: {what}", event.at));
+        lines.push(format!("{}  {member}: {what}", clock.at(event.at)));
     }
     let last = statuses.polls(member).last();
     lines.extend(last.map(|f| {
         if last_status.is_some_and(|last_status| last_status.eq_ignoring_digits(f.status)) {
-            format!("{until}  {member}: last poll: unchanged")
+            format!("{until}  {member}: last poll: unchanged", until = clock.at(until))
         } else {
-            format!("{until}  {member}: {}", f.status.describe())
+            format!("{until}  {member}: {}", f.status.describe(), until = clock.at(until))
         }
     }));
     let skipped = lines.len().saturating_sub(MAX_EVENTS);

@@ -11,7 +11,7 @@ use crate::html::nodes::{Span, states};
 use crate::traffic::{per_second, rate_of};
 use firedrill_record::history::run::NodeState;
 use firedrill_record::history::traffic::{FaultedLink, Period, Route, Volume};
-use firedrill_record::history::{FaultSpan, LoadClock, NodeEvent, NodeEventKind, Record, Time};
+use firedrill_record::history::{FaultSpan, NodeEvent, NodeEventKind, Record, Time};
 use firedrill_record::inventory::NodeId;
 
 const ARROWS_MAX: usize = 60;
@@ -135,10 +135,11 @@ impl<'a> Painter<'a> {
         links: &BTreeMap<(usize, usize), Link>,
         baseline: Baseline,
     ) -> Picture {
+        let clock = self.run.clock();
         let name = phase.name;
         let period = self.period(phase);
-        let from = LoadClock::seconds(phase.from.as_secs_f64());
-        let to = LoadClock::seconds(phase.to.as_secs_f64());
+        let from = clock.seconds(phase.from.as_secs_f64());
+        let to = clock.seconds(phase.to.as_secs_f64());
         let time = format!("{from:.1} to {:.1} s", to.max(from));
         if period.0.is_empty() {
             return Picture { name, time, boxes: vec![], arrows: vec![], omitted: 0 };

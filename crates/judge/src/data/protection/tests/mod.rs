@@ -326,37 +326,37 @@ fn each_history_has_its_verdict() {
         lines += &format!("{code}: {}\n", finding.summary);
     }
     insta::assert_snapshot!(lines, @r"
-    ok: 9.490 s of data lost (10 acknowledged writes, resolution 1.000 s), allowed 30s, by fault 1: disaster
-    data-loss-too-high: 39.490 s of data lost (40 acknowledged writes, resolution 1.000 s), allowed 30s, by fault 1: disaster
-    too-uncertain: 29.490 s of data lost (30 acknowledged writes, resolution 1.000 s), allowed 30s, by fault 1: disaster
+    ok: 9.49 s of data lost (10 acknowledged writes, resolution 1.00 s), allowed 30s, by fault 1: disaster
+    data-loss-too-high: 39.49 s of data lost (40 acknowledged writes, resolution 1.00 s), allowed 30s, by fault 1: disaster
+    too-uncertain: 29.49 s of data lost (30 acknowledged writes, resolution 1.00 s), allowed 30s, by fault 1: disaster
     hole-in-data: a hole: `insert 68 into k0` is missing, but the later `insert 70 into k0` outlasted fault 1: disaster; 1 acknowledged write lost
-    nothing-restored: all 70 acknowledged writes lost, of at least 69.490 s, allowed 30s, by fault 1: disaster
-    too-short: all 10 acknowledged writes lost, of at least 9.490 s, allowed 30s, by fault 1: disaster
-    ok: 20.490 s of data lost (21 acknowledged writes, resolution 1.000 s), allowed 30s, by fault 1: kill
-    too-uncertain: 24.490 s of data lost (25 acknowledged writes, resolution 1.000 s), allowed 30s, by fault 2: disaster
-    data-loss-too-high: 45.490 s of data lost (46 acknowledged writes, resolution 1.000 s), allowed 30s, by fault 2: disaster
+    nothing-restored: all 70 acknowledged writes lost, of at least 69.49 s, allowed 30s, by fault 1: disaster
+    too-short: all 10 acknowledged writes lost, of at least 9.49 s, allowed 30s, by fault 1: disaster
+    ok: 20.49 s of data lost (21 acknowledged writes, resolution 1.00 s), allowed 30s, by fault 1: kill
+    too-uncertain: 24.49 s of data lost (25 acknowledged writes, resolution 1.00 s), allowed 30s, by fault 2: disaster
+    data-loss-too-high: 45.49 s of data lost (46 acknowledged writes, resolution 1.00 s), allowed 30s, by fault 2: disaster
     data-not-destroyed: writes that are newer than every backup outlasted fault 1: disaster, so the restore may be untested: do other nodes or other storage keep the data?
     ok: no acknowledged write lost, allowed 30s, by fault 1: disaster
     restore-failed: no operation succeeded after the restore of fault 1: disaster; the last error: no table
     not-read-at-end: k0 was not read after fault 1: disaster
-    ok: 9.490 s of data lost (10 acknowledged writes, resolution 1.000 s), allowed 30s, by fault 1: restore-copy
-    data-loss-too-high: 49.490 s of data lost (50 acknowledged writes, resolution 1.000 s), allowed 30s, by fault 1: restore-copy
+    ok: 9.49 s of data lost (10 acknowledged writes, resolution 1.00 s), allowed 30s, by fault 1: restore-copy
+    data-loss-too-high: 49.49 s of data lost (50 acknowledged writes, resolution 1.00 s), allowed 30s, by fault 1: restore-copy
     not-read-at-end: the copy of fault 1: restore-copy was never read
-    lost-write: `insert 3 into k0` was acknowledged at 3.010 s, and lost without any fault
+    lost-write: `insert 3 into k0` was acknowledged at 3.01 s, and lost without any fault
     ok: no acknowledged write lost, allowed 30s, by fault 1: disaster
     ok: none of 1 erased element was read later than 5s after its removal; only the API was asked, so storage and backups may still have them, as after a soft delete: `in: [data, backups]` searches those
-    erased-data-found: 1 of 1 erased element read later than 5s: element 3 of k0, erased at 65.000 s, was read 36.000 s later, after fault 1: disaster
+    erased-data-found: 1 of 1 erased element read later than 5s: element 3 of k0, erased at 65.00 s, was read 36.00 s later, after fault 1: disaster
     no-success: no removal was acknowledged; the last error: timed out
     ok: none of 1 erased element was read later than 5s after its removal; only the API was asked, so storage and backups may still have them, as after a soft delete: `in: [data, backups]` searches those
-    erased-data-found: 1 of 1 erased element read later than 5s: element 3 of k0, erased at 65.000 s, was read on n2 5.100 s later, before any fault
+    erased-data-found: 1 of 1 erased element read later than 5s: element 3 of k0, erased at 65.00 s, was read on n2 5.10 s later, before any fault
     too-short: no earlier removal was tested after fault 1: disaster; start it later, or shorten `within`
     not-read-at-end: k0 was not read after the time limit of its last removal
     too-uncertain: an answer has one of the drill's values in another form, or under another key; it may be an erased one
     no-success: the restore brought back no element, so it does not show that erased ones stay erased
     no-success: no removal succeeded after the last heal; the last error: timed out
     ok: refused 1 request later than 5s after 1 revocation, and 1 request without a credential; accepted all 1 granted credential at the end
-    anonymous-access: the system accepted a request without a credential at 101.000 s, after fault 1: kill
-    revoked-access: 1 revoked credential accepted later than 5s: the system accepted credential 2, revoked at 10.010 s, 90.990 s later, after fault 1: kill
+    anonymous-access: the system accepted a request without a credential at 101.00 s, after fault 1: kill
+    revoked-access: 1 revoked credential accepted later than 5s: the system accepted credential 2, revoked at 10.01 s, 90.99 s later, after fault 1: kill
     access-lost: 1 of 1 granted credential still refused at the end: the system refused credential 1, after fault 1: kill
     no-success: no revocation succeeded; the last error: timed out
     no-success: no revoked credential was accepted or refused after the time limit
@@ -364,7 +364,7 @@ fn each_history_has_its_verdict() {
     plaintext-found: the drill's values are in clear text in backups (dump.gz)
     not-examined: there was nothing to examine in backups
     not-examined: not all backups could be examined: dump.gz: permission denied
-    backup-failed: the backup at 40.000 s failed: disk full
+    backup-failed: the backup at 40.00 s failed: disk full
     restore-failed: step `unpack` failed: `restore.sh` exited with 1
     ");
 }

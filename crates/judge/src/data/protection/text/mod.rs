@@ -11,7 +11,7 @@ use super::{Injected, injected};
 use crate::describe::{self, count};
 use crate::names::Names;
 use firedrill_record::history::protection::Source;
-use firedrill_record::history::{FaultSpan, Key, Outcome, Record, Time};
+use firedrill_record::history::{FaultSpan, Key, LoadClock, Outcome, Record, Time};
 use firedrill_text::quantity::Span;
 pub(super) use searches::*;
 
@@ -61,22 +61,27 @@ fn relative(at: Time, fault: Option<Injected>) -> String {
     }
 }
 
-pub(super) fn lost_without_fault(write: &Write) -> String {
+pub(super) fn lost_without_fault(clock: LoadClock, write: &Write) -> String {
     format!(
         "`{}` was acknowledged at {}, and lost without any fault",
         call(write),
-        write.acknowledged_at
+        clock.at(write.acknowledged_at)
     )
 }
 
-pub(super) fn lost_in_failback(fault: Injected, lost: usize, first: &Write) -> String {
+pub(super) fn lost_in_failback(
+    clock: LoadClock,
+    fault: Injected,
+    lost: usize,
+    first: &Write,
+) -> String {
     format!(
         "lost {} that the surviving side acknowledged during {}; the first is `{}` at {}, and \
          `at_most` allows none of them",
         count(lost, "write"),
         name(fault),
         call(first),
-        first.acknowledged_at
+        clock.at(first.acknowledged_at)
     )
 }
 
@@ -222,10 +227,15 @@ fn first_line(error: &str) -> &str {
     error.lines().next().unwrap_or_default()
 }
 
-pub(super) fn backup_failed(at: Time, fault: Option<&FaultSpan>, error: &str) -> String {
+pub(super) fn backup_failed(
+    clock: LoadClock,
+    at: Time,
+    fault: Option<&FaultSpan>,
+    error: &str,
+) -> String {
     let during =
         fault.map(|fault| format!(", during {},", describe::fault(fault))).unwrap_or_default();
-    format!("the backup at {at}{during} failed: {}", first_line(error))
+    format!("the backup at {at}{during} failed: {}", first_line(error), at = clock.at(at))
 }
 
 pub(super) fn backups(number: usize) -> String {
@@ -256,7 +266,7 @@ pub(super) fn restore_time(fault: Injected, taken: Option<Duration>, limit: Span
     }
 }
 
-pub(super) fn sighting(seen: &Sighting) -> String {
+pub(super) fn sighting(clock: LoadClock, seen: &Sighting) -> String {
     let Sighting { key, element, erased_at, seen_at, source, fault } = seen;
     let node = match source {
         Source::Replica(node) => format!(" on {node}"),
@@ -265,15 +275,22 @@ pub(super) fn sighting(seen: &Sighting) -> String {
     let later = time(seen_at.since(*erased_at));
     let when = relative(*seen_at, *fault);
     format!(
-        "element {element} of k{key}, erased at {erased_at}, was read{node} {later} later, {when}"
+        "element {element} of k{key}, erased at {erased_at}, was read{node} {later} later, {when}",
+        erased_at = clock.at(*erased_at)
     )
 }
 
-pub(super) fn erased_found(first: &Sighting, found: usize, all: usize, within: Span) -> String {
+pub(super) fn erased_found(
+    clock: LoadClock,
+    first: &Sighting,
+    found: usize,
+    all: usize,
+    within: Span,
+) -> String {
     format!(
         "{found} of {} read later than {within}: {}",
         count(all, "erased element"),
-        sighting(first)
+        sighting(clock, first)
     )
 }
 
@@ -297,16 +314,18 @@ fn server(used: &Use) -> String {
     used.operation.node.as_ref().map_or("the system".into(), ToString::to_string)
 }
 
-pub(super) fn anonymous(used: &Use, fault: Option<Injected>) -> String {
+pub(super) fn anonymous(clock: LoadClock, used: &Use, fault: Option<Injected>) -> String {
     let at = used.operation.invoked;
     format!(
         "{} accepted a request without a credential at {at}, {}",
         server(used),
-        relative(at, fault)
+        relative(at, fault),
+        at = clock.at(at)
     )
 }
 
 pub(super) fn revoked_accepted(
+    clock: LoadClock,
     used: &Use,
     revoked_at: Time,
     fault: Option<Injected>,
@@ -321,7 +340,8 @@ pub(super) fn revoked_accepted(
     format!(
         "{all} accepted later than {within}: {server} accepted credential {}, revoked at \
          {revoked_at}, {later} later, {when}",
-        used.credential
+        used.credential,
+        revoked_at = clock.at(revoked_at)
     )
 }
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{size, time};
 use crate::describe::count;
 use firedrill_record::history::protection::Place;
-use firedrill_record::history::{Key, Time};
+use firedrill_record::history::{Key, LoadClock, Time};
 
 pub fn plaintext(found: &BTreeSet<(Place, &str)>) -> String {
     let mut first: Vec<_> = found.iter().collect();
@@ -62,6 +62,7 @@ pub fn erased_from(places: &BTreeSet<Place>) -> String {
 }
 
 pub fn remain(
+    clock: LoadClock,
     place: Place,
     (key, element): (Key, i64),
     file: &str,
@@ -70,7 +71,10 @@ pub fn remain(
 ) -> String {
     let later = time(from.since(erased_at));
     let when = if place == Place::Backups { "of a backup that began " } else { "" };
-    format!("element {element} of k{key}, erased at {erased_at}, was in {file} {when}{later} later")
+    format!(
+        "element {element} of k{key}, erased at {erased_at}, was in {file} {when}{later} later",
+        erased_at = clock.at(erased_at)
+    )
 }
 
 pub fn remains(place: Place, found: usize, all: usize, first: &str) -> String {
