@@ -64,13 +64,12 @@ fn released_runs_get_a_page_with_their_figures() {
         let checked = home.run(&format!("check reports/{name}"));
         let page = page(&folder);
         let result = result(&folder);
-        assert_eq!(checked.code == Some(0), result["verdict"] == "pass", "{name}");
-        assert!(
-            page.contains(&format!(
-                "<title>{}: ",
-                result["verdict"].as_str().unwrap().to_uppercase()
-            ))
-        );
+        let verdict = match name {
+            "released-known" => "known failure",
+            _ => result["verdict"].as_str().unwrap(),
+        };
+        assert_eq!(checked.code == Some(0), ["pass", "known failure"].contains(&verdict), "{name}");
+        assert!(page.contains(&format!("<title>{}: ", verdict.to_uppercase())), "{name}");
         let Some(operations) = result.get("operations") else { continue };
         let count = |name: &str| operations[name].as_f64().unwrap();
         assert_eq!(charted(&page, "Successful operations"), count("ok"), "{name}");

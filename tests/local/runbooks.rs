@@ -169,7 +169,8 @@ initialize:
           '{nodes.n1.client.port}']
 workload: {client: redis, model: set, rate: 20/s}
 recover: 1s
-checks: [{availability: {at_least: 10%}}]
+# Redis replicates asynchronously, so the kill may lose the last writes.
+checks: [{availability: {at_least: 10%}}, {lost-writes: null}]
 faults:
   - at: 4s
     for: 1s
