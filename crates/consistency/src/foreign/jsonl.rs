@@ -9,7 +9,7 @@
 //!   another value.
 //! - `process`, `key` and `value` are accepted for `c`, `k` and `v`, and the whole words for the values of `f`.
 
-use std::io::{self, BufRead, Read};
+use std::io::{self, BufRead};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -22,7 +22,7 @@ use rayon::iter::{
 };
 
 /// The block size in bytes. One block is read while the previous one is parsed.
-const BLOCK_BYTES: u64 = 2 << 20;
+const BLOCK_BYTES: usize = 2 << 20;
 
 /// Reads a history. Needs a few MiB and the longest line in addition to the result.
 pub fn read(mut text: impl BufRead + Send) -> Result<Foreign, LineError> {
@@ -74,19 +74,10 @@ struct Block {
 
 impl Block {
     /// Reads the next block. `partial_line` is the incomplete line at the end of the previous one.
-    fn fill(&mut self, partial_line: &[u8], text: &mut impl Read) {
+    fn fill(&mut self, partial_line: &[u8], text: &mut impl BufRead) {
         self.text.clear();
         self.text.extend_from_slice(partial_line);
-        // A long line makes this block grow, so that it is never copied to the next one.
-        self.ended = loop {
-            let from = self.text.len();
-            match text.by_ref().take(BLOCK_BYTES).read_to_end(&mut self.text) {
-                Err(error) => break Some(Err(error)),
-                Ok(read) if (read as u64) < BLOCK_BYTES => break Some(Ok(())),
-                Ok(_) if memchr::memchr(b'\n', &self.text[from..]).is_some() => break None,
-                Ok(_) => {}
-            }
-        };
+        self.ended = self.read_lines(text).map(|is_at_end| is_at_end.then_some(())).transpose();
         self.lines.clear();
         self.lines.reserve(self.text.len() / ESTIMATED_LINE_BYTES);
         self.complete_len = 0;
@@ -99,6 +90,23 @@ impl Block {
             }
             self.complete_len = self.text.len().min(end + 1);
         }
+    }
+
+    /// Appends text until the block is full and has a complete line, so that a long line is never copied to the next
+    /// block. Returns whether the text has ended.
+    fn read_lines(&mut self, text: &mut impl BufRead) -> io::Result<bool> {
+        let mut has_line = false;
+        while !has_line || self.text.len() < BLOCK_BYTES {
+            let available = text.fill_buf()?;
+            if available.is_empty() {
+                return Ok(true);
+            }
+            let length = available.len().min(BLOCK_BYTES);
+            has_line |= memchr::memchr(b'\n', &available[..length]).is_some();
+            self.text.extend_from_slice(&available[..length]);
+            text.consume(length);
+        }
+        Ok(false)
     }
 
     /// Parses the lines in parallel and appends the operations in order. An invalid line takes a placeholder, and the
@@ -248,7 +256,7 @@ mod tests {
         };
         let blank = |v: u64| if v.is_multiple_of(1000) { "\n" } else { "" };
         let mut text: String = (0..90_000).map(|v| line(v) + blank(v)).collect();
-        assert!(text.len() as u64 > 2 * BLOCK_BYTES);
+        assert!(text.len() > 2 * BLOCK_BYTES);
         let all = read(text.as_bytes()).unwrap().operations;
         let is = |(v, o): (u64, &Operation)| {
             o.id == v && o.call == Call::Write { key: 2, value: v as i64 }
