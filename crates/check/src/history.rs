@@ -11,3 +11,8 @@ pub use firedrill_record::history::{
     NodeEventKind, Operation, Outcome, Process, Record, Reply, Sample, SampleValue, Stage, Steady,
     Step, Time, WorkloadFacts, file,
 };
+// The manual refers to these for the entries of `run.jsonl`.
+#[doc(inline)]
+pub use firedrill_record::history::{
+    cluster, deploys, disks, geography, protection, runbook, test_programs,
+};

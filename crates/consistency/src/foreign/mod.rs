@@ -2,9 +2,8 @@
 //!
 //! Does no I/O except for reading the file. The result contains neither the other facts of a drill nor any verdict.
 //!
-//! Readers do not know checks, and checks do not know formats. The readers here return the operations of a drill; those
-//! of `objects` return the calls of a model. The EDN reader also reads JSON, which is nearly a
-//! subset.
+//! Readers do not know checks, and checks do not know formats. The readers here return the operations of a drill or
+//! transactions; those of `objects` and `messages` return their own calls. All read EDN and JSON with one tokenizer.
 
 mod calls;
 #[doc(hidden)]
