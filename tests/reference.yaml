@@ -220,6 +220,10 @@ ntfy/killed:
   drills:                   # ntfy's own client
     healthy: {}
     no-cache-file: {set: [target.local.command.3=--cache-file=], fails: [missed-message, lost-message]}
+centrifugo/gateway-killed:
+  drills:
+    healthy: {}
+    one-gateway: {set: [target.local.groups.gateway.count=1], fails: [not-recovered]}
 centrifugo/node-killed:
   drills:
     healthy: {}

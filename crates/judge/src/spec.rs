@@ -57,7 +57,7 @@ pub struct LostWrites {
 pub struct Recovery {
     /// The maximum recovery time.
     pub within: Span,
-    /// When recovery time starts: at the confirmed injection, or at the heal if the system cannot survive the fault.
+    /// When recovery time starts: at the injection, or at the heal if the system cannot survive the fault.
     #[serde(default)]
     pub from: Since,
     /// How long the service must stay up before it counts as recovered.
@@ -72,7 +72,8 @@ pub struct Recovery {
     /// Check only the faults with this name (`kill`) or this number in the plan, from 1 (`2`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fault: Option<String>,
-    /// Check only one kind of operation: a call such as "insert", or the name of a request.
+    /// Check only one kind of operation: a call such as "insert", or the name of a request. For messages, one side:
+    /// "publish" or "receive".
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub of: Option<String>,
     /// Check only the users of this region. Default: each region by itself.

@@ -167,25 +167,21 @@ fn outage_of_clients(
         return OutageText::new(format!("at least {}", time(worst.figure.value)), note);
     };
 
-    // The subscribers or a restore may have taken longer than the clients.
-    let mut other_note = None;
-    for case in cases {
-        let Some(other) = key_figures::other_recovery(case) else { continue };
-        figure.at_least |= other.at_least;
-        if other.value >= figure.value {
-            figure.value = other.value;
-            figure.resolution = other.resolution;
-            other_note = Some(match case.kind {
-                CaseKind::Check => "until the last subscriber received again",
-                _ => "the time of the restore",
-            });
+    // A restore may have taken longer than the clients.
+    let mut is_restore = false;
+    for restore in cases.iter().filter_map(key_figures::restore_time) {
+        figure.at_least |= restore.at_least;
+        if restore.value >= figure.value {
+            figure.value = restore.value;
+            figure.resolution = restore.resolution;
+            is_restore = true;
         }
     }
-    if let Some(note) = other_note {
+    if is_restore {
         if figure.at_least {
             return OutageText::over(figure.value, NOT_BACK);
         }
-        return OutageText::measured(figure, note, record);
+        return OutageText::measured(figure, "the time of the restore", record);
     }
 
     let text = if figure.at_least {
@@ -211,6 +207,9 @@ fn first_clause(opening: Option<&str>, recovery: &RecoveryTime, record: &Record)
     let mut parts = vec![];
     if let Some(opening) = opening {
         parts.push(opening.to_string());
+    }
+    if recovery.subscribers {
+        parts.push("for subscribers".into());
     }
     if let Some(outages) = recovery.outages {
         parts.push(format!("in {outages} outages"));
@@ -291,8 +290,13 @@ fn describe_loss_limit(record: &Record, check: &RunCheck, case: &Case) -> Option
 }
 
 fn loss(record: &Record, figures: &KeyFigures, judged: &[Judged]) -> Headline {
+    let has_time_limit = judged.iter().any(|(check, _)| matches!(check.spec, Spec::DataLoss(_)));
+    let is_replaced = |check: &RunCheck| {
+        has_time_limit && matches!(&check.spec, Spec::Delivery(check) if check.is_implied)
+    };
     let limits: Vec<Limit> = judged
         .iter()
+        .filter(|(check, _)| !is_replaced(check))
         .filter_map(|(check, case)| describe_loss_limit(record, check, case))
         .collect();
     let is_delivery = record.header.workload.model == "messages";

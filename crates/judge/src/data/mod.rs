@@ -1,6 +1,6 @@
 //! The checks of data that need a drill, and the evidence for those of `firedrill-consistency`.
 //!
-//! May use `spec`, `times`, `claims` and `service_levels`.
+//! May use `spec`, `times`, `claims`, `service_levels` and `delivery`.
 
 pub(crate) mod api_reads;
 pub(crate) mod duplicates;

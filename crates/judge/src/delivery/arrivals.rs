@@ -9,6 +9,7 @@ use super::interruptions::UNINTERRUPTED;
 use super::publications::Publication;
 use super::{DeliveryCheck, DeliveryGuarantee, Facts, Order, gaps};
 use crate::spec::Since;
+use crate::times::intervals::length;
 use crate::times::window::Window;
 use firedrill_record::history::deliveries::{Delivery, Role, Stored, Subscriber};
 use firedrill_record::history::{FaultKind, Key, Message, Outcome, Time};
@@ -29,6 +30,8 @@ pub enum Kind {
     Disconnected,
     /// The subscriber received none of the messages after the last fault, or none for `within` at the end.
     Silent,
+    /// The subscriber has kept missing messages after the last heal, for `within` and until the end.
+    KeepsMissing,
     /// No late joiner of the channel got a subscription that works.
     LockedOut,
     /// No subscriber received the message.
@@ -50,6 +53,8 @@ pub enum Kind {
     Duplicate,
     OutOfOrder,
     Late,
+    /// The message is missing, and the check `data-loss` judges that.
+    DataLoss,
     /// The message took longer than `within`, but only because the subscriber was disconnected.
     AfterReconnection,
     /// The message is missing within an announced gap.
@@ -60,6 +65,8 @@ pub enum Kind {
     Pending,
     /// Too few messages were sent after the last fault, or at the end, to show that the subscriber is back.
     Untested,
+    /// The subscriber still missed messages at the end, but not yet for `within`.
+    StillMissing,
 }
 
 /// A problem of one subscriber.
@@ -423,6 +430,27 @@ impl Inspection<'_> {
             return None;
         }
         self.check_presence_after_faults(arrivals, newest_sent, first_fault)
+            .or_else(|| self.check_lasting_losses(arrivals, last_connection.from))
+    }
+
+    /// Reports losses that go on after the last heal, although the subscriber receives again. `at-most-once` excuses
+    /// only those of a fault.
+    fn check_lasting_losses(&self, arrivals: &Arrivals, subscribed_at: Time) -> Option<Problem> {
+        if self.spec.guarantee != DeliveryGuarantee::AtMostOnce {
+            return None;
+        }
+        let from =
+            Window::all(self.facts.record).map(|fault| fault.end()).max()?.max(subscribed_at);
+        let received = arrivals.order.iter().map(|position| self.channel()[*position].sent);
+        let resumed_at = received.filter(|sent| *sent >= from).min()?;
+        let losses = self.facts.lasting_losses();
+        let series = losses.at_end(self.number, resumed_at)?;
+        if length(&series.sent) >= self.spec.within.0 {
+            return Some(self.problem(Kind::KeepsMissing, None, series.sent.start));
+        }
+        // A short series counts only if it has lasted since the fault.
+        let first = losses.following(self.number, resumed_at).filter(|first| first.is_open)?;
+        Some(self.problem(Kind::StillMissing, None, first.sent.start))
     }
 
     /// Whether the subscriber received the last message, and was disconnected only after the load. It need not come
@@ -494,13 +522,18 @@ impl Kind {
         self <= Kind::Refused || matches!(self, Kind::Duplicate | Kind::OutOfOrder)
     }
 
+    /// Whether an acknowledged message is missing somewhere.
+    pub fn is_loss(self) -> bool {
+        (Kind::Lost..=Kind::MissedOffline).contains(&self)
+    }
+
     /// Whether this problem violates the check.
     pub fn violates(self, spec: &DeliveryCheck) -> bool {
         let may_lose = spec.guarantee == DeliveryGuarantee::AtMostOnce;
         match self {
             Kind::Partial => !may_lose && spec.order == Order::Total,
             Kind::Duplicate => spec.guarantee != DeliveryGuarantee::AtLeastOnce,
-            kind if (Kind::Lost..=Kind::MissedOffline).contains(&kind) => !may_lose,
+            kind if kind.is_loss() => !may_lose,
             kind => kind <= Kind::Late,
         }
     }

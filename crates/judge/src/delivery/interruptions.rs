@@ -2,8 +2,8 @@
 //!
 //! A subscriber receives again when a message arrives that was sent after the injection (or the heal), and after the
 //! subscriber came back from the disconnections before that one. A replay does not count, because new messages may
-//! still not arrive. A later disconnection or silence is an interruption of its own, from when messages stopped
-//! arriving.
+//! still not arrive. Nor does a message after which the subscriber keeps missing others. A later disconnection or
+//! silence is an interruption of its own, from when messages stopped arriving.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -117,7 +117,7 @@ impl<'a> Observer<'a> {
             }
             None => from,
         };
-        let to = self.first_new_delivery(subscriber, subscribed_at);
+        let to = self.time_of_return(number, subscriber, subscribed_at);
         let end = to.or(self.facts.subscriptions.drained).unwrap_or(self.load_end);
         let least = self.earliest_end(subscriber, connections, from..end, to.is_some()).since(from);
 
@@ -127,17 +127,29 @@ impl<'a> Observer<'a> {
         Interruption { subscriber: number, from, to, length: end.since(from), least, is_local }
     }
 
-    /// When the first message of its channel that was sent at `from` or later arrived at a subscriber.
-    fn first_new_delivery(&self, subscriber: &Subscriber, from: Time) -> Option<Time> {
+    /// When a subscriber received the first message that was sent at `from` or later, and stopped missing others.
+    fn time_of_return(&self, number: usize, subscriber: &Subscriber, from: Time) -> Option<Time> {
+        let (sent, arrived) = self.first_new_delivery(subscriber, from)?;
+        let Some(series) = self.facts.lasting_losses().following(number, sent) else {
+            return Some(arrived);
+        };
+        if series.is_open {
+            return None;
+        }
+        self.first_new_delivery(subscriber, series.sent.end).map(|(_, arrived)| arrived)
+    }
+
+    /// Of the messages of its channel that were sent at `from` or later, the first to arrive at a subscriber: when it
+    /// was sent, and when it arrived.
+    fn first_new_delivery(&self, subscriber: &Subscriber, from: Time) -> Option<(Time, Time)> {
         let first_later = subscriber.deliveries.partition_point(|delivery| delivery.at < from);
         subscriber.deliveries[first_later..]
             .iter()
             .filter(|delivery| delivery.key == subscriber.key)
-            .find(|delivery| {
-                let publication = self.facts.publications.get(delivery.key, delivery.message);
-                publication.is_some_and(|publication| publication.sent >= from)
+            .find_map(|delivery| {
+                let sent = self.facts.publications.get(delivery.key, delivery.message)?.sent;
+                (sent >= from).then_some((sent, delivery.at))
             })
-            .map(|delivery| delivery.at)
     }
 
     /// When an interruption might have ended if publishers had sent without pauses. While no message is on its way to a
@@ -245,7 +257,7 @@ impl<'a> Observer<'a> {
         let (_, subscriber, connections) = observed;
         // The disconnections until the first new message, or until the heal, belong to the first interruption.
         let healed = window.fault.healed.as_ref().map_or(next, |healed| healed.effective);
-        let first_message = self.interruption(observed, origin, None).to;
+        let first_message = self.first_new_delivery(subscriber, origin).map(|(_, at)| at);
         let back = first_message.map_or(healed, |at| at.min(healed));
         let (first_ends, later_ends): (Vec<Time>, Vec<Time>) = connections
             .ends()

@@ -18,6 +18,9 @@
 //! | `total_order` | whether the subscribers of a channel agree |
 //! | `totals` | the problems of all subscribers, and the lag |
 //! | `interruptions` | how long each subscriber received nothing new |
+//! | `reception` | the load with the subscribers' side, for `recovery` |
+//! | `lasting_losses` | the losses that go on after a fault |
+//! | `lost` | the messages that count for `data-loss` |
 //! | `verdict`, `reconnect` | the findings of the two checks |
 //!
 //! Time and memory are linear in the number of deliveries that are due.
@@ -30,8 +33,11 @@ mod cursors;
 mod devices;
 mod gaps;
 mod interruptions;
+mod lasting_losses;
+pub(crate) mod lost;
 mod newcomers;
 mod publications;
+pub(crate) mod reception;
 mod reconnect;
 pub(crate) mod resuming;
 mod stored;
@@ -42,6 +48,7 @@ mod total_order;
 mod totals;
 mod verdict;
 
+use std::cell::OnceCell;
 use std::time::Duration;
 
 use schemars::JsonSchema;
@@ -51,13 +58,17 @@ use crate::claims::requirement::Drill;
 use crate::spec::Since;
 use crate::times::heals::Heals;
 use crate::times::intervals::Intervals;
+use crate::times::timeline::Timeline;
 use crate::times::window::first_injection;
 use crate::{Code, MISSED_START, Measurement};
 use firedrill_record::history::deliveries::{Role, Subscriber, Subscriptions};
 use firedrill_record::history::deploys::DeployFact;
 use firedrill_record::history::{DelaySource, Record, Time};
 use firedrill_text::quantity::{Rate, Span};
+use lasting_losses::LastingLosses;
 use publications::Publications;
+pub use reception::RECEIVE;
+pub(crate) use text::MAY_BE_LOCAL;
 
 /// The name of the model that these checks judge.
 pub const MODEL: &str = "messages";
@@ -88,6 +99,9 @@ pub struct DeliveryCheck {
     /// Default: `any-device`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub to: Option<Devices>,
+    /// Whether it is a default, or comes from `check_data`. A check `data-loss` then takes over the lost messages.
+    #[serde(skip)]
+    pub is_implied: bool,
 }
 
 /// The devices of its recipient that a direct message must reach.
@@ -110,6 +124,7 @@ impl Default for DeliveryCheck {
             from: None,
             announced_gaps: None,
             to: None,
+            is_implied: false,
         }
     }
 }
@@ -158,10 +173,32 @@ pub struct ReconnectCheck {
 }
 
 impl DeliveryCheck {
-    pub(crate) fn measure(&self, Drill { run, whole, .. }: Drill) -> Measurement {
-        let judge = |facts: &Facts| verdict::judge(facts, whole.extended().phases(), self);
-        measure(run, "delivery", self.within, judge)
+    pub(crate) fn measure(&self, drill: Drill) -> Measurement {
+        let phases = drill.whole.extended().phases();
+        let allows_data_loss = self.is_implied && drill.has_data_loss_check;
+        let judge = |facts: &Facts| verdict::judge(facts, phases, self, allows_data_loss);
+        measure(drill.run, "delivery", self.within, judge)
     }
+
+    /// Whether the subscribers of a running drill lack messages whose time is not over. If the drain ended `now`, the
+    /// check would overlook their loss, or have no verdict.
+    pub fn awaits_messages(&self, record: &Record, now: Time) -> bool {
+        let Some(subscriptions) = &record.subscriptions else { return false };
+        let mut subscriptions = Subscriptions::clone(subscriptions);
+        let phases = Timeline::without_load(record);
+        let mut violations_at = |end: Time| {
+            subscriptions.drained = Some(end);
+            totals::count(&Facts::new(record, &subscriptions), &phases, self, false)
+                .violations(self)
+        };
+        let at_worst = violations_at(now + self.within.0 * 2);
+        at_worst > 0 && at_worst > violations_at(now)
+    }
+}
+
+/// Whether the runner or the client program was so slow that the subscribers say little about the system.
+pub(crate) fn has_slow_subscribers(record: &Record) -> bool {
+    record.subscriptions.as_ref().is_some_and(|all| Facts::new(record, all).is_overloaded())
 }
 
 impl ReconnectCheck {
@@ -203,6 +240,7 @@ struct Facts<'a> {
     publications: Publications<'a>,
     /// The times in which the runner or the client program was slow.
     stalls: Intervals,
+    lasting_losses: OnceCell<LastingLosses>,
 }
 
 /// The restored and added nodes at which no new subscriber has received a message.
@@ -237,7 +275,18 @@ impl<'a> Facts<'a> {
             users: devices::users(subscriptions),
             publications: Publications::new(record),
             stalls,
+            lasting_losses: OnceCell::new(),
         }
+    }
+
+    fn lasting_losses(&self) -> &LastingLosses {
+        self.lasting_losses.get_or_init(|| LastingLosses::find(self))
+    }
+
+    /// The time after which no message was sent.
+    fn load_end(&self) -> Time {
+        let last_sent = self.record.operations.last().map(|operation| operation.invoked);
+        self.record.load.and_then(|load| load.ended).or(last_sent).unwrap_or_default()
     }
 
     /// All subscribers with their numbers, including the additional ones.

@@ -31,8 +31,7 @@ fn peak(facts: &Facts, from: Time) -> (usize, Time) {
 /// Judges a run.
 pub fn judge(facts: &Facts, spec: &ReconnectCheck) -> Measurement {
     let record = facts.record;
-    let last_sent = record.operations.last().map(|operation| operation.invoked);
-    let load_end = record.load.and_then(|load| load.ended).or(last_sent).unwrap_or_default();
+    let load_end = facts.load_end();
     let online: Vec<_> = facts
         .online()
         .into_iter()

@@ -111,6 +111,21 @@ pub fn in_use<'a>(facts: &Facts<'a>) -> Vec<(usize, &'a Listing)> {
         .collect()
 }
 
+/// The messages that some history has, and that no complete one lacks.
+pub fn messages(facts: &Facts) -> HashSet<(Key, Message)> {
+    let listings = in_use(facts);
+    let mut all = HashSet::default();
+    for (_, listing) in &listings {
+        all.extend(listing.stored.messages().iter().map(|message| (listing.key, *message)));
+    }
+    for (_, listing) in listings.iter().filter(|(_, listing)| is_complete(facts, listing)) {
+        for publication in missing(facts, listing) {
+            all.remove(&(publication.key, publication.message));
+        }
+    }
+    all
+}
+
 /// A history that lacks messages, and that may not be complete.
 pub fn incomplete<'a>(facts: &Facts<'a>) -> Option<&'a Listing> {
     let mut all = in_use(facts).into_iter().map(|(_, listing)| listing);

@@ -212,7 +212,7 @@ proptest! {
         let random = &mut ChaCha8Rng::seed_from_u64(seed);
         let mut run = correct_run(random);
         plant(&mut run, fault, random);
-        let spec = DeliveryCheck {
+        let spec = DeliveryCheck { is_implied: false,
             from: None,
             to: None,
             guarantee: [AtLeastOnce, AtMostOnce, ExactlyOnce][guarantee],

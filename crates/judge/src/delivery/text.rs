@@ -99,6 +99,9 @@ pub fn fault_of<'a>(facts: &Facts<'a>, problem: &Problem) -> Option<&'a FaultSpa
     let from = sent.map_or(problem.at, |publication| publication.sent);
     let distance = |fault: &'a FaultSpan| {
         let start = fault.injected.as_ref()?.issued;
+        if problem.kind == Kind::Duplicate && problem.listing.is_none() && problem.at < start {
+            return None;
+        }
         let end = fault.healed.as_ref();
         let after = end.map_or(Duration::ZERO, |end| from.since(end.effective));
         Some((start.since(problem.at) + after, fault))
@@ -186,6 +189,13 @@ pub fn problem(facts: &Facts, spec: &DeliveryCheck, problem: &Problem) -> String
                  acknowledged on {own} to tell whether it is back"
             );
         }
+        Kind::StillMissing => {
+            return format!(
+                "{subscriber} missed messages of {own} from {at} until the load ended; let it run \
+                 longer, to show whether that stops"
+            );
+        }
+        Kind::KeepsMissing => format!("kept missing messages of {own} from {at} until the end"),
         Kind::Disconnected => format!("never got back{last_error}"),
         Kind::LockedOut => format!("could not join {own} after {at}{last_error}"),
         Kind::Silent => format!("received none of the messages of {own} after {at}"),
@@ -200,7 +210,7 @@ pub fn problem(facts: &Facts, spec: &DeliveryCheck, problem: &Problem) -> String
         Kind::WrongChannel => format!("of {own} received {name} of another channel at {at}"),
         Kind::Refused => format!("received the refused {name} at {at}"),
         Kind::Lost => format!("and all others never received {name}"),
-        Kind::Missed | Kind::MissedOffline => format!("never received {name}"),
+        Kind::Missed | Kind::MissedOffline | Kind::DataLoss => format!("never received {name}"),
         Kind::Unstored => format!("lacks {name}"),
         Kind::Unfilled => {
             let why = connections.history_error.map(|error| format!("could not be read: {error}"));
@@ -271,6 +281,8 @@ fn tally(facts: &Facts, spec: &DeliveryCheck, kind: Kind, tally: &Tally) -> Opti
         Kind::Refused => format!("{messages} received although refused"),
         Kind::Disconnected => format!("{subscribers} never got back"),
         Kind::Silent => format!("{subscribers} stopped receiving"),
+        Kind::KeepsMissing => format!("{subscribers} kept missing messages after the last heal"),
+        Kind::DataLoss => format!("{messages} lost, which `data-loss` judges"),
         Kind::Lost => format!("{messages} lost for all subscribers"),
         Kind::LockedOut => {
             format!("new subscribers could not join {}", count(tally.count, "channel"))
@@ -292,7 +304,9 @@ fn tally(facts: &Facts, spec: &DeliveryCheck, kind: Kind, tally: &Tally) -> Opti
         Kind::OutOfOrder => format!("{messages} out of the publisher's order at {subscribers}"),
         Kind::Late => format!("{messages} later than {} at {subscribers}", spec.within),
         Kind::AfterReconnection => format!("{messages} delayed by reconnections"),
-        Kind::InGap | Kind::NeverReceived | Kind::Pending | Kind::Untested => return None,
+        Kind::InGap | Kind::NeverReceived | Kind::Pending | Kind::Untested | Kind::StillMissing => {
+            return None;
+        }
     })
 }
 
@@ -462,7 +476,7 @@ pub fn reconnection(
         }
         None => {
             let open = recovery.interruptions.iter().filter(|i| i.to.is_none()).count();
-            format!("{} never received again after {origin}", count(open, noun))
+            format!("{} did not receive all messages again after {origin}", count(open, noun))
         }
     };
     format!("{result}, limit {}; at most {attempts} connections/s", spec.within)
@@ -533,8 +547,8 @@ pub fn recovery(facts: &Facts, recovery: &Recovery) -> Option<String> {
     let connections = Connections::of(facts.subscriber(number));
     let result = match (to, connections.last_error) {
         (Some(_), _) => format!("received again last, after {}", span(length)),
-        (None, Some(error)) => format!("did not receive again; last error: {error}"),
-        (None, None) => "did not receive again".into(),
+        (None, Some(error)) => format!("was not back; last error: {error}"),
+        (None, None) => "was not back".into(),
     };
     let fault = describe::fault(recovery.fault);
     let slowest = subscriber(facts, number, from);

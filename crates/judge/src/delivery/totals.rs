@@ -9,7 +9,7 @@ use super::arrivals::{Arrivals, Inspection, Kind, Problem};
 use super::connections::Connections;
 use super::publications::Publication;
 use super::total_order::{Edge, Graph};
-use super::{DeliveryCheck, Facts, Order, cursors, stored};
+use super::{DeliveryCheck, DeliveryGuarantee, Facts, Order, cursors, stored};
 use crate::spec::When;
 use crate::times::timeline::Timeline;
 use crate::times::window::first_injection;
@@ -64,11 +64,26 @@ pub struct Totals {
     pub cycles: Vec<(Key, Vec<Edge>)>,
     /// The times from the start of a publication to its first arrivals, in microseconds, for each of [`PHASES`].
     pub lags: Vec<Histogram<u64>>,
+    /// If `data-loss` judges the lost messages: those that the servers have stored, and that are not lost.
+    stored: Option<HashSet<(Key, Message)>>,
 }
 
 impl Totals {
-    pub fn add(&mut self, problem: Problem) {
+    pub fn add(&mut self, mut problem: Problem) {
+        if let Some((stored, message)) = self.stored.as_ref().zip(problem.message)
+            && problem.kind.is_loss()
+            && !problem.is_local
+            && !stored.contains(&message)
+        {
+            problem.kind = Kind::DataLoss;
+        }
         self.problems.entry(problem.kind).or_default().add(problem);
+    }
+
+    /// The number of problems that violate a check.
+    pub fn violations(&self, spec: &DeliveryCheck) -> usize {
+        let violating = self.problems.iter().filter(|(kind, _)| kind.violates(spec));
+        violating.map(|(_, tally)| tally.count).sum()
     }
 
     /// Adds the gaps that were announced to one subscriber.
@@ -105,10 +120,18 @@ pub fn is_member(facts: &Facts, subscriber: &Subscriber) -> bool {
         || first.is_some_and(|first| first_fault.is_none_or(|at| first.at <= at))
 }
 
-/// Inspects the subscribers and the histories of each channel, and adds up the results.
-pub fn count(facts: &Facts, timeline: &Timeline, spec: &DeliveryCheck) -> Totals {
+/// Inspects the subscribers and the histories of each channel, and adds up the results. With `allows_data_loss`, the
+/// missing messages that are not stored count as [`Kind::DataLoss`].
+pub fn count(
+    facts: &Facts,
+    timeline: &Timeline,
+    spec: &DeliveryCheck,
+    allows_data_loss: bool,
+) -> Totals {
     let lags = PHASES.iter().filter_map(|_| Histogram::new(3).ok()).collect();
-    let mut totals = Totals { lags, ..Totals::default() };
+    let may_lose = spec.guarantee == DeliveryGuarantee::AtMostOnce;
+    let stored = (allows_data_loss && !may_lose).then(|| stored::messages(facts));
+    let mut totals = Totals { lags, stored, ..Totals::default() };
     let listings = stored::in_use(facts);
     let mut all: Vec<_> = facts.subscribers().collect();
     all.sort_by_key(|(_, subscriber)| subscriber.key);

@@ -10,9 +10,14 @@ use crate::service_levels::phases::phase_name;
 use crate::times::timeline::Timeline;
 use crate::{Code, Measurement, describe};
 
-/// Judges a run.
-pub fn judge(facts: &Facts, phases: &Timeline, spec: &DeliveryCheck) -> Measurement {
-    let mut totals = count(facts, phases, spec);
+/// Judges a run. `allows_data_loss`: whether another check judges the lost messages.
+pub fn judge(
+    facts: &Facts,
+    phases: &Timeline,
+    spec: &DeliveryCheck,
+    allows_data_loss: bool,
+) -> Measurement {
+    let mut totals = count(facts, phases, spec, allows_data_loss);
     for problem in newcomers::locked_out(facts, spec) {
         totals.add(problem);
     }
@@ -106,7 +111,7 @@ fn find_doubt(facts: &Facts, spec: &DeliveryCheck, totals: &Totals) -> Option<Me
     if !may_lose && let Some(problem) = first_problem(Kind::Pending) {
         return Some(Measurement::new(Code::NotDrained, text::problem(facts, spec, problem)));
     }
-    if let Some(problem) = first_problem(Kind::Untested) {
+    if let Some(problem) = first_problem(Kind::Untested).or(first_problem(Kind::StillMissing)) {
         return Some(Measurement::new(Code::TooShort, text::problem(facts, spec, problem)));
     }
     if !may_lose && let Some(listing) = stored::incomplete(facts) {
@@ -163,13 +168,15 @@ fn code(kind: Kind) -> Code {
         Kind::Refused => Code::AbortedRead,
         Kind::Disconnected | Kind::Silent | Kind::LockedOut => Code::NotReconnected,
         Kind::Lost | Kind::Unstored | Kind::Unfilled | Kind::Unfetched => Code::LostMessage,
-        Kind::Missed | Kind::MissedOffline => Code::MissedMessage,
+        Kind::Missed | Kind::MissedOffline | Kind::KeepsMissing => Code::MissedMessage,
         Kind::CursorReused => Code::CursorReused,
         Kind::Partial => Code::OrdersDiffer,
         Kind::Duplicate => Code::Duplicate,
         Kind::OutOfOrder => Code::OutOfOrder,
         Kind::Late => Code::LateMessage,
-        Kind::AfterReconnection
+        Kind::DataLoss
+        | Kind::StillMissing
+        | Kind::AfterReconnection
         | Kind::InGap
         | Kind::NeverReceived
         | Kind::Pending
@@ -211,7 +218,10 @@ fn with_figures(
     let (lost, missed): (&[_], &[_]) = if may_lose {
         (&[Kind::Lost], &[Kind::Missed])
     } else {
-        (&[Kind::Lost, Kind::Unstored, Kind::Unfilled], &[Kind::Missed, Kind::MissedOffline])
+        (
+            &[Kind::Lost, Kind::Unstored, Kind::Unfilled, Kind::DataLoss],
+            &[Kind::Missed, Kind::MissedOffline],
+        )
     };
     let missing = [lost, missed].concat();
     for (name, value) in [

@@ -9,8 +9,9 @@ use crate::data::entries;
 use crate::data::evidence;
 use crate::data::exec;
 use crate::data::lookups;
-use crate::data::protection::restores;
+use crate::data::protection::{self, restores};
 use crate::data::short_wait;
+use crate::delivery::{self, DeliveryCheck, DeliveryGuarantee, reception};
 use crate::drill::node_deaths;
 use crate::faults::deploys;
 use crate::monitoring::alert;
@@ -97,7 +98,7 @@ impl Spec {
             Spec::Recovery(spec) => {
                 let measured =
                     recovery::Recovery(spec.clone()).measure(analysis, &Context::of(run));
-                restores::add_times(run, spec, measured)
+                restores::add_times(run, spec, doubt_slow_subscribers(run, spec, measured))
             }
             Spec::Redundancy(spec) => {
                 redundancy::Redundancy(spec.clone()).measure(record, &Heals::of(run))
@@ -112,7 +113,7 @@ impl Spec {
             Spec::Alert(spec) => alert::Alert(spec.clone()).measure(analysis),
             Spec::Exec(spec) => by(&exec::Exec(spec.clone())),
             Spec::NodeDeaths(spec) => node_deaths::NodeDeaths(spec.clone()).measure(record),
-            Spec::Delivery(check) => check.measure(drill),
+            Spec::Delivery(check) => with_proposal(drill, check, check.measure(drill)),
             Spec::Reconnect(check) => check.measure(drill),
             Spec::Regression(check) => check.measure(drill),
             Spec::Scaling(check) => check.measure(drill),
@@ -155,6 +156,35 @@ fn with_lookups(run: &Record, part: &Record, measured: Measurement) -> Measureme
     if run.reads_by_id() { lookups::explain(part, measured) } else { measured }
 }
 
+/// Servers disconnect slow subscribers, so an outage may be firedrill's own.
+fn doubt_slow_subscribers(
+    run: &Record,
+    rule: &spec::Recovery,
+    mut measured: Measurement,
+) -> Measurement {
+    let has_subscribers = rule.of.as_deref().is_none_or(|side| side == delivery::RECEIVE);
+    if has_subscribers && measured.evaluation.is_violation() && delivery::has_slow_subscribers(run)
+    {
+        measured.evaluation = Code::RunnerBusy.into();
+        measured.summary += delivery::MAY_BE_LOCAL;
+    }
+    measured
+}
+
+/// If a check of delivery that the scenario has not written fails for lost messages, says how to allow those.
+fn with_proposal(drill: Drill, check: &DeliveryCheck, mut measured: Measurement) -> Measurement {
+    let is_loss = matches!(measured.evaluation.code(), Code::LostMessage | Code::MissedMessage);
+    if is_loss
+        && check.is_implied
+        && check.guarantee != DeliveryGuarantee::AtMostOnce
+        && !drill.has_data_loss_check
+        && let Some(proposal) = protection::proposal(drill.run)
+    {
+        measured.evidence.insert(0, proposal);
+    }
+    measured
+}
+
 /// A check that judges a record alone.
 struct OfRecord(Spec, Budget);
 
@@ -168,8 +198,10 @@ impl Check for OfRecord {
     }
 
     fn check_named(&self, record: &Record, names: &Names) -> Finding {
-        let analysis = Analysis::new(record);
-        let drill = Drill { budget: self.1, ..Drill::of(record, &analysis) };
+        let is_end_to_end = matches!(self.0, Spec::Recovery(spec::Recovery { of: None, .. }));
+        let end_to_end = if is_end_to_end { reception::end_to_end(record) } else { None };
+        let analysis = Analysis::new(end_to_end.as_ref().unwrap_or(record));
+        let drill = Drill { budget: self.1, ..Drill::of(record, &analysis).with_part(&analysis) };
         evidence::require(self.0.subject(), record, self.0.measure(drill, names)).into_finding()
     }
 }
@@ -225,6 +257,9 @@ impl Requirement for RunCheck {
         };
 
         if let Spec::Recovery(rule) = &self.spec {
+            if self.scope == Scope::All {
+                part.record = reception::end_to_end(run);
+            }
             let record = part.record.as_ref().unwrap_or(run);
             if let Some(in_steps) = deploys::in_steps(run, record, rule.from) {
                 part.record = Some(in_steps);

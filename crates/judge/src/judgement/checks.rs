@@ -241,7 +241,7 @@ impl Spec {
             Spec::ListAppend => &["list-append"],
             Spec::Convergence(_) => &["register", "counter", "set", "log", "bank", "list-append"],
             Spec::LostWrites(_) => &["register", "counter", "set", "queue", "log", "list-append"],
-            Spec::DataLoss(_) => &["set", "log", "list-append"],
+            Spec::DataLoss(_) => &["set", "log", "list-append", "messages"],
             Spec::Revocation(_) => &["access"],
             Spec::NoPlaintext(_) => {
                 &["register", "counter", "set", "queue", "log", "bank", "list-append", "messages"]

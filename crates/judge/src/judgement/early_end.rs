@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crate::claims::claim::Doubt;
 use crate::claims::requirement::{Requirement, Subject};
+use crate::delivery::reception;
 use crate::drill::actions::{find, text};
 use crate::judgement::key_figures::recovery_rule;
 use crate::service_levels::recovery::Recovery;
@@ -41,7 +42,9 @@ pub fn loss_by_heal(
         return None;
     }
     let has_clients = record.header.workload.has_clients();
-    if has_clients && !Recovery(recovery_rule(checks)).has_survived(record, fault, at) {
+    let end_to_end = reception::end_to_end(record);
+    let service = end_to_end.as_ref().unwrap_or(record);
+    if has_clients && !Recovery(recovery_rule(checks)).has_survived(service, fault, at) {
         return Some(text::NOT_BACK.into());
     }
     let open = checks.iter().filter(|check| {

@@ -3,10 +3,11 @@
 //!
 //! The history, comparisons and baselines use only these figures of each result.
 
-use super::recoveries::{analyzed_recoveries, slowest};
+use super::recoveries::{Entry, analyzed_recoveries, slowest};
 pub use super::recoveries::{longest, recoveries, recoveries_in};
 use crate::claims::figures::FAULTS;
 pub use crate::claims::figures::{Figure, KeyFigures, Metric, RecoveryFigures};
+use crate::delivery::reception;
 use crate::service_levels::recovery::Context;
 pub use crate::service_levels::recovery::{ListedOutage, Recoveries, RecoveryTime};
 use crate::spec::{self, Since};
@@ -33,8 +34,7 @@ impl KeyFigures {
     /// Measures the figures. `cases` is the judgement of `checks`.
     pub fn measure(record: &Record, checks: &[RunCheck], cases: &[Case]) -> KeyFigures {
         let analysis = Analysis::new(record);
-        let recoveries =
-            Recoveries::measure(&analysis, &Context::default(), &recovery_rule(checks));
+        let recoveries = of_record(record, &Context::default(), &recovery_rule(checks));
         KeyFigures::with_times(&analysis, checks, cases, &recoveries)
     }
 
@@ -92,12 +92,14 @@ impl KeyFigures {
             {
                 figures.set_condition("peak rate", format!("{peak}/s"));
             }
-            figures.measure_service(analysis, &recovery_rule(checks));
-            let current = RecoveryFigures::of(record, cases, &recoveries.times);
-            figures.set(Metric::Recovery, current.longest);
-            figures.recovery_by_fault = current.by_fault;
-            let earlier = RecoveryFigures::of(record, cases, &recoveries.by_earlier_rule);
-            figures.recovery_by_earlier_rule = current.longest.map(|_| earlier);
+            let rule = recovery_rule(checks);
+            if record.subscriptions.is_some() {
+                figures.measure_messaging(record, cases, recoveries, &rule);
+            } else {
+                figures.set_condition("recovery", describe(&rule));
+                figures.set_recovery(record, cases, &recoveries.times, &recoveries.by_earlier_rule);
+            }
+            figures.measure_service(analysis);
         } else {
             figures.set(Metric::Recovery, slowest(judged().filter_map(probe_return)));
             figures.measure_probes(record, checks);
@@ -112,13 +114,40 @@ impl KeyFigures {
         figures
     }
 
-    /// Sets the definition of the recovery, the availability and the latency.
-    fn measure_service(&mut self, analysis: &Analysis, rule: &spec::Recovery) {
-        let from = if rule.from == Since::Heal { "the heal" } else { "the injection" };
-        let spec::Recovery { window, success, rate, .. } = rule;
-        let definition = format!("from {from}, window {window}, success {success}, rate {rate}");
-        self.set_condition("recovery", definition);
+    fn set_recovery(
+        &mut self,
+        record: &Record,
+        cases: &[Case],
+        times: &[Entry],
+        earlier: &[Entry],
+    ) {
+        let current = RecoveryFigures::of(record, cases, times);
+        self.set(Metric::Recovery, current.longest);
+        self.recovery_by_fault = current.by_fault;
+        let earlier = RecoveryFigures::of(record, cases, earlier);
+        self.recovery_by_earlier_rule = current.longest.map(|_| earlier);
+    }
 
+    /// Sets the recovery of a messaging service. It is the whole outage, even if its limit counts from the heal.
+    fn measure_messaging(
+        &mut self,
+        record: &Record,
+        cases: &[Case],
+        recoveries: &Recoveries,
+        rule: &spec::Recovery,
+    ) {
+        let whole = spec::Recovery { from: Since::Injection, ..rule.clone() };
+        self.set_condition("recovery", describe(&whole) + ", with subscribers");
+        let mut times = recoveries.from_injection.clone();
+        // Such a limit allows an outage that only the heal ends, so comparisons do too.
+        if rule.from == Since::Heal {
+            times.iter_mut().flatten().for_each(|time| time.figure.ended_by_heal = false);
+        }
+        self.set_recovery(record, cases, &times, &times);
+    }
+
+    /// Sets the availability and the latency.
+    fn measure_service(&mut self, analysis: &Analysis) {
         let Some(load) = &analysis.load else { return };
         let percent_per_operation = 100.0 / load.points.len().max(1) as f64;
         if !load.points.is_empty() {
@@ -190,9 +219,16 @@ impl KeyFigures {
     }
 }
 
+/// The definition of the recovery time, as a condition of the figures.
+fn describe(rule: &spec::Recovery) -> String {
+    let from = if rule.from == Since::Heal { "the heal" } else { "the injection" };
+    let spec::Recovery { window, success, rate, .. } = rule;
+    format!("from {from}, window {window}, success {success}, rate {rate}")
+}
+
 impl RecoveryFigures {
-    fn of(record: &Record, cases: &[Case], times: &[Result<RecoveryTime, u64>]) -> RecoveryFigures {
-        let others = cases.iter().filter_map(|case| other_recovery(case).map(Some));
+    fn of(record: &Record, cases: &[Case], times: &[Entry]) -> RecoveryFigures {
+        let others = cases.iter().filter_map(|case| restore_time(case).map(Some));
         let longest = slowest([longest(times)].into_iter().chain(others));
         let mut by_fault = vec![];
         if record.faults.len() > 1 {
@@ -239,7 +275,8 @@ pub fn recovery_rule(checks: &[RunCheck]) -> spec::Recovery {
 }
 
 fn of_record(record: &Record, context: &Context, rule: &spec::Recovery) -> Recoveries {
-    Recoveries::measure(&Analysis::new(record), context, rule)
+    let end_to_end = if rule.of.is_none() { reception::end_to_end(record) } else { None };
+    Recoveries::measure(&Analysis::new(end_to_end.as_ref().unwrap_or(record)), context, rule)
 }
 
 /// The recovery times by this rule, in the order of the faults. Leaves out those that the record does not show.
@@ -274,16 +311,13 @@ pub fn outages(record: &Record) -> Vec<(Time, Time)> {
     all.iter().map(|gap| (gap.from, gap.answered)).collect()
 }
 
-/// A recovery time that the workload's operations do not show: that of a restore, or of subscribers.
-pub fn other_recovery(case: &Case) -> Option<Figure> {
-    let figure = |name| case.finding.figures.get(name).copied();
-    let unfinished = figure("not_reconnected_ms");
-    let value = unfinished.or(figure("interruption_ms")).or(figure("restore_ms"))?;
-    let at_least = unfinished.is_some()
-        || matches!(case.finding.code, Code::RestoreFailed | Code::NotReconnected);
-    let resolution = figure("interruption_resolution_ms").unwrap_or_default();
-    let ended_by_heal = case.finding.code == Code::EndedByHeal;
-    Some(Figure { value, resolution, at_least, ended_by_heal })
+/// The time of a restore, which the workload's operations do not show.
+pub fn restore_time(case: &Case) -> Option<Figure> {
+    Some(Figure {
+        at_least: case.finding.code == Code::RestoreFailed,
+        ended_by_heal: case.finding.code == Code::EndedByHeal,
+        ..Figure::new(*case.finding.figures.get("restore_ms")?, 0.0)
+    })
 }
 
 /// The time until a probe was good again, if the check measures that.

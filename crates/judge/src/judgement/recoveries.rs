@@ -1,8 +1,9 @@
-//! The outages and the recovery times of a run, as the check `recovery` sees them: with the steps of deploys, and for
-//! each region.
+//! The outages and the recovery times of a run, as the check `recovery` sees them: with the subscribers, with the steps
+//! of deploys, and for each region.
 
 use super::regions;
 use crate::claims::figures::Figure;
+use crate::delivery::reception;
 use crate::faults::deploys::in_steps;
 use crate::service_levels::recovery::Context;
 use crate::service_levels::recovery::{Recoveries, RecoveryTime};
@@ -11,7 +12,7 @@ use crate::times::analysis::Analysis;
 use firedrill_record::history::Record;
 
 /// A recovery time, or the number of a fault whose time is unknown.
-type Entry = Result<RecoveryTime, u64>;
+pub(super) type Entry = Result<RecoveryTime, u64>;
 
 /// Measures a run. With regions, it lists the outages of each, and a fault has the times of its slowest region.
 pub fn recoveries(record: &Record, rule: &spec::Recovery) -> Recoveries {
@@ -54,6 +55,9 @@ pub(crate) fn of_one_load(
     analysis: &Analysis,
     rule: &spec::Recovery,
 ) -> Recoveries {
+    let end_to_end = if rule.of.is_none() { reception::end_to_end(analysis.record) } else { None };
+    let with_subscribers = end_to_end.as_ref().map(Analysis::new);
+    let analysis = with_subscribers.as_ref().unwrap_or(analysis);
     let context = Context::of(record);
     let in_steps = |since| {
         let steps = in_steps(record, analysis.record, since)?;

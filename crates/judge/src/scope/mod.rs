@@ -1,10 +1,11 @@
 //! Limits a check to one group of nodes or to one kind of operation, by giving it only that part of the record.
 //!
-//! May use `times`, `service_levels`, `traffic` and `data`.
+//! May use `times`, `service_levels`, `traffic`, `delivery` and `data`.
 
 use std::time::Duration;
 
 use crate::data::api_reads;
+use crate::delivery::{RECEIVE, reception};
 use crate::times::window::first_injection;
 use crate::traffic::{self, Share};
 use firedrill_record::history::run::{GroupOperation, GroupRecord};
@@ -52,6 +53,9 @@ impl Scope {
                 Some(group) => Ok(Some(of_group(record, group))),
                 None => Err(unknown_group(name)),
             },
+            Scope::Operation(name) if name == RECEIVE && record.subscriptions.is_some() => {
+                Ok(reception::of_subscribers(record))
+            }
             Scope::Operation(name) => Ok(Some(of_operation(record, name))),
         }
     }

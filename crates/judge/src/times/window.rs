@@ -66,12 +66,6 @@ impl<'a> Window<'a> {
             || kind == FaultKind::Crash && self.was_restarted_before_heal()
     }
 
-    /// Whether its injection evicts pods. They go one by one, as budgets and grace periods allow, so each outage in
-    /// that time counts from its own start.
-    pub fn is_gradual(&self) -> bool {
-        matches!(self.fault.kind(), FaultKind::Drain | FaultKind::Evict)
-    }
-
     /// Whether the fault has filled the memory of its nodes so that they ended.
     fn is_oom_kill(&self) -> bool {
         // A parent may end some time after the kernel has killed its child.

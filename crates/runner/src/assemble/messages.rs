@@ -4,10 +4,13 @@ use std::time::Duration;
 
 use crate::drill::subscribers::Messaging;
 use firedrill_judge::Spec;
-use firedrill_judge::delivery::DeliveryCheck;
+use firedrill_judge::delivery::{DeliveryCheck, DeliveryGuarantee};
 use firedrill_scenario::{self as scenario, Scenario};
 use firedrill_workload::client::{Recipients, Users};
 use firedrill_workload::{Model, messages};
+
+/// How long subscribers that have all their messages still listen, if duplicates are allowed.
+const LATE_COPIES: Duration = Duration::from_secs(1);
 
 /// The options of the subscribers. `None`: the model has none.
 pub(super) fn options(scenario: &Scenario, seed: u64) -> Option<Messaging> {
@@ -30,18 +33,25 @@ pub(super) fn options(scenario: &Scenario, seed: u64) -> Option<Messaging> {
         offline: offline(workload),
         is_direct: workload.is_direct(),
     };
-    let default_check = scenario.default_checks.iter().find_map(|check| match check {
+    let within = within.unwrap_or(DeliveryCheck::default().within.0);
+    let deliveries = scenario.all_checks().filter_map(|check| match check {
         Spec::Delivery(check) => Some(check.clone()),
         _ => None,
     });
-    let extension = longest(|_| true).max(default_check.as_ref().map(|check| check.within.0));
+    let mut checks: Vec<DeliveryCheck> = deliveries.collect();
+    let extension = longest(|_| true).max(checks.iter().map(|check| check.within.0).max());
+    // Brokers redeliver late. Without a check of delivery, nothing tells whether messages are missing.
+    let allows_copies = !checks.is_empty()
+        && checks.iter().all(|check| check.guarantee == DeliveryGuarantee::AtLeastOnce);
+    checks.retain(|check| check.guarantee != DeliveryGuarantee::AtMostOnce);
     let is_direct = matches!(workload.client.value, scenario::ClientSpec::Exec(_))
         || workload.http().is_some_and(|client| client.node_access().is_none());
     Some(Messaging {
-        within: within.unwrap_or(DeliveryCheck::default().within.0),
+        drain_min: if allows_copies { within.min(LATE_COPIES) } else { within },
+        within,
         // An explicit `duration` is not extended.
         extension: if scenario.duration.is_none() { extension } else { None },
-        default_check,
+        checks,
         is_proxied: !scenario.target.abilities().has_containers && !is_direct,
         subscribers,
     })

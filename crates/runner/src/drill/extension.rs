@@ -78,14 +78,15 @@ impl Extension<'_> {
         let now = self.context.now();
         self.state.observed_at = now;
         let recent = monitor.over_last(now, OutageWatch::REACH);
-        let is_calm =
-            recent.ok == recent.all() && !monitor.has_in_flight(Time::ZERO..now - HANGING);
+        let is_calm = recent.ok == recent.all()
+            && !monitor.has_in_flight(Time::ZERO..now - HANGING)
+            && monitor.receipts.lock().objection(OutageWatch::REACH, now).is_none();
         if self.state.watches.is_empty() || is_calm && !self.state.is_watching {
             return;
         }
         let tail = monitor.tail(now);
         for watch in &mut self.state.watches {
-            watch.observe(&tail, options.steady.success.fraction());
+            watch.observe(&tail, monitor.steady_share(options.steady.success));
         }
     }
 
@@ -158,8 +159,11 @@ impl Extension<'_> {
         let faults = timeline.spans_to_recover();
         let now = self.context.now();
         let left = self.readiness.time_to_recover(&faults, Some(timeline.end()), now);
-        let left =
-            left.max(timeline.last_heal().and_then(|at| self.audience.time_to_reconnect(at)));
+        let for_subscribers = timeline.last_heal().and_then(|at| {
+            let are_served = self.readiness.unserved_subscribers(now).is_none();
+            self.audience.time_to_reconnect(at, are_served)
+        });
+        let left = left.max(for_subscribers);
         if timeline.end_of_plan().is_some() {
             return false;
         }

@@ -93,7 +93,7 @@ impl Gates<'_> {
                     (true, true) => "it is still being measured".into(),
                     (true, false) => self
                         .readiness
-                        .unsteady_probe(changed, now)
+                        .unsteady(changed, now)
                         .or_else(|| self.bad_checked_probe(changed?, now))?,
                 };
                 Some(format!("no steady state: {why}"))

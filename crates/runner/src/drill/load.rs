@@ -153,12 +153,9 @@ impl<'a> Load<'a> {
         generators.iter().for_each(|remote| context.emit(EventKind::Note(remote.note())));
         let resends = options.pace.as_ref().is_some_and(|pace| pace.retries.resend);
         if let (Ok(Some(summary)), true) = (&ended, resends) {
-            context.emit(EventKind::Note(match summary.resent {
-                0 => "no write of unknown outcome was sent again, so the system got no copy to \
-                    drop; `pause` or `latency` causes such writes"
-                    .into(),
-                count => format!("writes of unknown outcome that were sent again: {count}"),
-            }));
+            let count = summary.resent;
+            context
+                .emit(EventKind::Note(format!("writes that were sent again as copies: {count}")));
         }
         // A generator may have been lost while the last operations were in flight.
         let is_complete = options.generators.iter().try_for_each(|all| all.check());

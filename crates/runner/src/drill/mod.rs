@@ -59,6 +59,7 @@ pub mod probing;
 pub mod protection;
 mod reach;
 pub mod readiness;
+mod receipts;
 mod reconcile;
 mod recovery;
 mod repairs;

@@ -9,6 +9,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 use super::live_checker::Sender;
+use super::receipts::Receipts;
 use super::tail::{Attempt, Tail};
 use crate::events::Bus;
 use crate::exchanges::Exchanges;
@@ -44,6 +45,8 @@ pub struct Monitor {
     /// Where the texts of the operations go.
     pub(super) exchanges: Exchanges,
     figures: Mutex<Figures>,
+    /// It is never locked before `figures`.
+    pub(super) receipts: Mutex<Receipts>,
     /// The figures of each region, with its name.
     regions: Vec<(String, Mutex<Figures>)>,
     /// When the write that was sent last was due.
@@ -132,6 +135,7 @@ impl Monitor {
             bus,
             checker,
             figures: Mutex::default(),
+            receipts: Mutex::default(),
             regions: vec![],
             sent_write: watch::Sender::new(Time::ZERO),
             last_write: watch::Sender::new(Time::ZERO),
@@ -213,7 +217,12 @@ impl Monitor {
             is_new_user: figures.new_users.contains(id),
             ..Attempt::unserved(Some(call.kind()), *at, now)
         });
-        figures.tail.to_record(in_flight, now)
+        figures.tail.to_record(in_flight, &self.receipts.lock(), now)
+    }
+
+    /// The share of successes in the steady state of a [tail](Monitor::tail), if the clients had this one.
+    pub(super) fn steady_share(&self, of_clients: Ratio) -> f64 {
+        of_clients.fraction() * self.receipts.lock().usual_share()
     }
 
     /// Whether an operation that started in this time is still in flight.
@@ -330,6 +339,7 @@ fn bucket_of(at: Time) -> u64 {
 
 impl Sink for Monitor {
     fn observed(&self, entry: deliveries::Entry) {
+        self.receipts.lock().observe(&entry);
         self.bus.emit(EventKind::Observed(entry));
     }
 
@@ -354,6 +364,9 @@ impl Sink for Monitor {
         let call = load.then(|| start.call.clone());
         if call.as_ref().is_some_and(|call| !call.is_read()) {
             self.sent_write.send_replace(start.intended);
+        }
+        if let Some(Call::Append { key, message }) = call {
+            self.receipts.lock().add_sent(key, message, start.invoked);
         }
         let missed = Some(start.invoked).filter(|at| at.since(start.intended) > MISSED_START);
         let process = start.process;
@@ -393,7 +406,15 @@ impl Sink for Monitor {
         let Some((call, process, node, invoked)) = figures.in_flight.remove(&id) else { return };
         let kind = call.kind();
         let is_new_user = figures.new_users.remove(&id);
+        let message = match call {
+            Call::Append { message, .. } if is_ok => Some(message),
+            _ => None,
+        };
+        if let Some(message) = message {
+            self.receipts.lock().add_acknowledgement(message, at);
+        }
         figures.tail.add(Attempt {
+            message,
             kind: Some(kind),
             due: intended,
             invoked,

@@ -1,7 +1,8 @@
 //! Decides whether the system is ready for the next fault: by the steady state, and by the guards.
 //!
-//! The *steady state* is the system's normal service: enough operations succeed, and chosen probes meet their limits. A
-//! *guard* is a limit of harm. It holds faults back, and aborts the drill if it is exceeded for too long.
+//! The *steady state* is the system's normal service: enough operations succeed, subscribers get their messages, and
+//! chosen probes meet their limits. A *guard* is a limit of harm. It holds faults back, and aborts the drill if it is
+//! exceeded for too long.
 
 use std::time::Duration;
 
@@ -134,11 +135,17 @@ impl Readiness<'_> {
         })
     }
 
-    /// Returns why the load or a probe has no steady state. `changed`: the last injection or heal.
+    /// Returns why the subscribers are not served as they were before the first fault.
+    pub fn unserved_subscribers(&self, now: Time) -> Option<String> {
+        self.monitor.receipts.lock().objection(self.options.steady.window, now)
+    }
+
+    /// Returns why the load, the subscribers or a probe have no steady state. `changed`: the last injection or heal.
     pub fn unsteady(&self, changed: Option<Time>, now: Time) -> Option<String> {
         let steady = self.steady_load(now);
         let load = (!steady.held).then(|| self.describe_unsteady(&steady));
-        load.or_else(|| self.unsteady_probe(changed, now))
+        load.or_else(|| self.unserved_subscribers(now))
+            .or_else(|| self.unsteady_probe(changed, now))
     }
 
     /// Returns the first guard whose condition holds now, or which has no result.

@@ -26,7 +26,8 @@ pub(super) fn remaining(
     let deadlines = checks.iter().filter_map(|check| {
         let origin = last_origin(check, spans)?;
         let tail = monitor.tail(now);
-        let counts_from = match (ongoing_outage(&tail, check, steady.success.fraction()), end) {
+        let outage = ongoing_outage(&tail, check, monitor.steady_share(steady.success));
+        let counts_from = match (outage, end) {
             // An outage that begins after the planned end must not prolong the load for ever.
             (Some(start), Some(end)) => origin.max(start.min(end + check.window.0)),
             (None, _) if monitor.has_each_kind_succeeded(origin) => return None,

@@ -127,6 +127,7 @@ impl SteadyGate<'_> {
             self.context.emit(EventKind::Steady(steady));
         }
         if steady.held && all_alive {
+            self.readiness.monitor.receipts.lock().end_steady_state(now);
             return Ok(true);
         }
         let why = if steady.held {

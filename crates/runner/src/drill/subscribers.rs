@@ -15,7 +15,6 @@ use crate::error::Abort;
 use firedrill_core::event::EventKind;
 use firedrill_host::open_files;
 use firedrill_judge::delivery::DeliveryCheck;
-use firedrill_judge::{Code, Spec};
 use firedrill_record::history::run::Stage;
 use firedrill_record::history::{Record, Time};
 use firedrill_record::inventory::NodeId;
@@ -26,8 +25,8 @@ use firedrill_workload::remote::RemoteLoad;
 /// The files that a drill needs in addition to those of its clients.
 const OTHER_FILES: u64 = 256;
 
-/// How often the record is judged while messages are missing.
-const PENDING_PERIOD: Duration = Duration::from_secs(2);
+/// The shortest pause before the record is judged again, while messages are missing.
+const PENDING_PAUSE: Duration = Duration::from_secs(1);
 
 /// The options for the model `messages`.
 #[derive(Debug, Clone)]
@@ -35,11 +34,13 @@ pub struct Messaging {
     /// How the subscribers behave.
     pub subscribers: messages::Options,
     /// The minimum duration of the drain.
+    pub drain_min: Duration,
+    /// The time that the scenario allows for a message.
     pub within: Duration,
     /// The longest limit of a check, for which the load may continue after the last heal. `None`: it does not.
     pub extension: Option<Duration>,
-    /// The default check `delivery`. The drain lasts beyond `within` only while it misses messages.
-    pub default_check: Option<DeliveryCheck>,
+    /// The checks `delivery` that allow no loss. The drain continues while one of them misses messages.
+    pub checks: Vec<DeliveryCheck>,
     /// Whether the connections pass through a proxy in this process, which needs two more files for each.
     pub is_proxied: bool,
 }
@@ -141,9 +142,10 @@ impl<'a> Audience<'a> {
     }
 
     /// Returns how much longer the load may have to continue after the last heal, for the subscribers.
-    pub fn time_to_reconnect(&self, healed: Time) -> Option<Duration> {
+    /// `are_served`: whether they have stopped missing messages.
+    pub fn time_to_reconnect(&self, healed: Time, are_served: bool) -> Option<Duration> {
         let within = self.messaging?.extension?;
-        self.subscribers.lock().as_ref()?.time_to_recover(healed, within)
+        self.subscribers.lock().as_ref()?.time_to_recover(healed, within, are_served)
     }
 
     /// Disconnects the subscribers. After a complete load, they first receive the last messages.
@@ -157,12 +159,13 @@ impl<'a> Audience<'a> {
             let _ = self.context.stop.hard.run_until_cancelled(subscribers.disconnect()).await;
             return Ok(());
         }
-        let within = messaging.within;
+        let Messaging { drain_min, within, .. } = *messaging;
+        let limit = subscribers.drain_limit(within);
         self.context.emit(EventKind::Stage(Stage::Drain));
-        self.context.emit(EventKind::Draining { within, limit: subscribers.drain_limit(within) });
+        self.context.emit(EventKind::Draining { within: drain_min, limit });
         let drain = async {
-            subscribers.listen(within).await;
-            if let Some(check) = &messaging.default_check {
+            subscribers.listen(drain_min, within).await;
+            for check in &messaging.checks {
                 self.await_missing_messages(check).await;
             }
             subscribers.finish().await
@@ -174,25 +177,28 @@ impl<'a> Audience<'a> {
     async fn await_missing_messages(&self, check: &DeliveryCheck) {
         // The time of a message pauses while its subscriber is disconnected.
         let deadline = self.context.now() + check.within.0 * 2;
-        if self.has_pending_messages(check).await {
-            let what = "acknowledged messages are missing".into();
-            self.context.emit(EventKind::NotBackYet { what, remaining: check.within.0 });
-            while self.context.now() < deadline && self.has_pending_messages(check).await {
-                tokio::time::sleep(PENDING_PERIOD).await;
+        let mut is_announced = false;
+        loop {
+            let started_at = self.context.now();
+            if started_at >= deadline || !self.has_pending_messages(check).await {
+                return;
             }
+            if !is_announced {
+                is_announced = true;
+                let what = "acknowledged messages are missing".into();
+                self.context.emit(EventKind::NotBackYet { what, remaining: check.within.0 });
+            }
+            // A large record must leave the subscribers time to receive.
+            tokio::time::sleep(PENDING_PAUSE.max(self.context.now().since(started_at))).await;
         }
     }
 
-    /// Whether a check would lack its verdict if the drain ended now, because messages may still arrive.
+    /// Whether messages may still arrive that a check misses. A record that cannot be read may have some.
     async fn has_pending_messages(&self, check: &DeliveryCheck) -> bool {
         let history = self.context.history();
-        let check = Spec::Delivery(check.clone());
+        let check = check.clone();
         let now = self.context.now();
-        let judge = move || {
-            let mut run = Record::read(&history).ok()?;
-            run.subscriptions.as_mut().map(Arc::make_mut)?.drained = Some(now);
-            Some(check.check(&run).code)
-        };
-        tokio::task::spawn_blocking(judge).await.ok().flatten() == Some(Code::NotDrained)
+        let judge = move || Some(check.awaits_messages(&Record::read(&history).ok()?, now));
+        tokio::task::spawn_blocking(judge).await.ok().flatten().unwrap_or(true)
     }
 }

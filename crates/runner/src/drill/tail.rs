@@ -3,7 +3,10 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use firedrill_record::history::{Call, LoadSpan, Operation, Outcome, Process, Record, Reply, Time};
+use super::receipts::{Progress, Receipts};
+use firedrill_record::history::{
+    Call, LoadSpan, Message, Operation, Outcome, Process, Record, Reply, Time,
+};
 use firedrill_text::quantity::Rate;
 
 /// An operation that has waited for this long may be hanging.
@@ -27,6 +30,8 @@ pub(super) struct Attempt {
     pub returned: Time,
     pub is_ok: bool,
     pub is_new_user: bool,
+    /// The message that it has published, if any.
+    pub message: Option<Message>,
 }
 
 /// The attempts in the order of their outcomes.
@@ -43,9 +48,15 @@ impl Tail {
 
     /// Returns a sample as a record that ends `now`. An attempt that is still in flight counts as a failure if it has
     /// taken twice as long as nearly all successes.
-    pub fn to_record(&self, in_flight: impl Iterator<Item = Attempt>, now: Time) -> Record {
+    pub fn to_record(
+        &self,
+        in_flight: impl Iterator<Item = Attempt>,
+        receipts: &Receipts,
+        now: Time,
+    ) -> Record {
         let step = self.0.len().div_ceil(OPERATIONS).max(1);
         let mut attempts = sample(self.0.iter().copied(), step);
+        attempts.retain_mut(|attempt| attempt.include_subscribers(receipts, now));
         let began = attempts.first().map_or(Time::ZERO, |first| first.invoked);
 
         let successes = attempts.iter().filter(|attempt| attempt.is_ok);
@@ -77,7 +88,26 @@ fn sample(attempts: impl Iterator<Item = Attempt>, step: usize) -> Vec<Attempt> 
 impl Attempt {
     /// An attempt that had no success at this time.
     pub fn unserved(kind: Option<u32>, due: Time, now: Time) -> Attempt {
-        Attempt { kind, due, invoked: due, returned: now, is_ok: false, is_new_user: false }
+        Attempt {
+            kind,
+            due,
+            invoked: due,
+            returned: now,
+            is_ok: false,
+            is_new_user: false,
+            message: None,
+        }
+    }
+
+    /// Lets a message fail if its subscribers have missed it. Returns whether its outcome is known.
+    fn include_subscribers(&mut self, receipts: &Receipts, now: Time) -> bool {
+        match self.message.and_then(|message| receipts.progress(message, now)) {
+            Some(Progress::Pending) => return false,
+            Some(Progress::Missed) => self.is_ok = false,
+            Some(Progress::Received(at)) => self.returned = at,
+            None => {}
+        }
+        true
     }
 
     fn to_operation(self) -> Option<Operation> {

@@ -16,7 +16,7 @@ use firedrill_text::quantity::Span;
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// The checks that say how much data may be lost.
-const OF_LOSSES: [&str; 5] = ["lost-writes", "data-loss", "queue", "bank", "delivery"];
+const OF_LOSSES: [&str; 4] = ["lost-writes", "data-loss", "queue", "bank"];
 /// The other checks that fail for a lost write.
 const OF_MODELS: [&str; 5] = ["linearizable", "set", "log", "counter", "list-append"];
 
@@ -39,7 +39,7 @@ impl Scenario {
     /// scenario sets to `null`.
     pub(crate) fn add_default_checks(&mut self, removed: &[String]) {
         let is_kept = |check: &Spec| !removed.iter().any(|name| name == check.name());
-        if !self.has_any_check(&OF_LOSSES) {
+        if !self.has_check_of_losses() {
             self.add_data_check(is_kept);
         }
         if self.inject_only {
@@ -48,11 +48,6 @@ impl Scenario {
         let all = self.applicable_defaults().into_iter();
         let mut all: Vec<Spec> = all.filter_map(parse).filter(is_kept).collect();
         all.retain(|check| !self.has_check(check.name()));
-        for check in &mut all {
-            if let Spec::BackToNormal(check) = check {
-                check.is_lenient = true;
-            }
-        }
         self.default_checks = all;
     }
 
@@ -90,7 +85,7 @@ impl Scenario {
             // A disaster destroys data on purpose.
             if self.check_data.is_none()
                 && !self.has_disaster()
-                && !self.has_any_check(&OF_LOSSES)
+                && !self.has_check_of_losses()
                 && !self.has_any_check(&OF_MODELS)
             {
                 all.extend(data_check(workload));
@@ -121,6 +116,14 @@ impl Scenario {
         all
     }
 
+    /// Whether a check says how much data may be lost. For messages, `data-loss` leaves the rest to `delivery`.
+    fn has_check_of_losses(&self) -> bool {
+        if self.workload.as_ref().is_some_and(|workload| workload.model == Model::Messages) {
+            return self.has_check("delivery");
+        }
+        self.has_any_check(&OF_LOSSES)
+    }
+
     fn has_any_check(&self, names: &[&str]) -> bool {
         names.iter().any(|name| self.has_check(name))
     }
@@ -147,8 +150,15 @@ impl Scenario {
     }
 }
 
+/// Reads a check that the scenario has not written.
 fn parse(check: Json) -> Option<Spec> {
-    serde_json::from_value(check).ok()
+    let mut check = serde_json::from_value(check).ok()?;
+    match &mut check {
+        Spec::BackToNormal(check) => check.is_lenient = true,
+        Spec::Delivery(check) => check.is_implied = true,
+        _ => {}
+    }
+    Some(check)
 }
 
 /// The mildest check that finds lost data. `None`: the model has no data.

@@ -10,6 +10,8 @@ use crate::fault::{At, Place};
 use crate::values::placeholders::Variable;
 use crate::{ClientSpec, Local, Target, Template};
 use firedrill_core::condition::Port;
+use firedrill_core::model::Model;
+use firedrill_judge::delivery::RECEIVE;
 use firedrill_judge::{Scope, Spec};
 
 impl Rules<'_> {
@@ -218,7 +220,7 @@ impl Rules<'_> {
                 Scope::Group(group) if !with_client.contains(group) => {
                     self.clientless_group_scope(spec, group, place, &with_client);
                 }
-                Scope::Operation(name) => self.operation_scope(name, place),
+                Scope::Operation(name) => self.operation_scope(spec, name, place),
                 _ => {}
             }
         }
@@ -272,9 +274,12 @@ impl Rules<'_> {
     }
 
     /// Checks that the workload, if there is one, has operations of this name.
-    fn operation_scope(&mut self, name: &str, place: Place) {
+    fn operation_scope(&mut self, spec: &Spec, name: &str, place: Place) {
         let Some(workload) = &self.scenario.workload else { return };
-        let known = workload.operations();
+        let mut known = workload.operations();
+        if workload.model == Model::Messages && matches!(spec, Spec::Recovery(_)) {
+            known.push(RECEIVE.into());
+        }
         let name = name.to_string();
         if !known.contains(&name) {
             self.refuse_group(place, GroupError::UnknownOperation { name, known });

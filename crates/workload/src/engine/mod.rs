@@ -21,9 +21,10 @@
 //! judge results.
 //!
 //! A write that is sent again stays one operation, so no check knows of its attempts. Its `{id}` is a hash of its
-//! value, and so is the same in each load generator.
+//! value, and so is the same in each load generator. A copy of an acknowledged write is no part of the record.
 
 mod backlog;
+mod copies;
 mod new_users;
 mod pace;
 mod reserve;
@@ -48,6 +49,7 @@ use super::client::idle_time::Turns;
 use super::generate::{Generator, Mix};
 use super::session::{Session, Sessions};
 use super::{Clock, Model, Share, Sink};
+use copies::{Choice, Copies};
 use firedrill_core::exchange::{self, Exchange};
 use firedrill_record::history::file::Invocation;
 use firedrill_record::history::{Call, Outcome, Process, Stage, Time};
@@ -96,7 +98,7 @@ pub struct Summary {
     pub failed: u64,
     /// Operations that may have taken effect. Each of them retired a process number.
     pub unknown: u64,
-    /// Writes that were sent again after an attempt of unknown outcome.
+    /// Writes that were sent again after an attempt of unknown outcome, or as if their acknowledgement had been lost.
     pub resent: u64,
     /// Starts that were dropped because no worker was free.
     pub dropped: u64,
@@ -219,6 +221,7 @@ struct Shared {
     /// The idle clients, if workers do not keep their own.
     turns: Option<Mutex<Turns<Session>>>,
     reserve: Arc<Reserve>,
+    copies: Copies,
     pace: Option<Arc<Pace>>,
     /// With a pace, idle workers wait here, so that only the first of them watches the rate.
     turn: tokio::sync::Mutex<()>,
@@ -259,6 +262,7 @@ impl Shared {
             closed: CancellationToken::new(),
             counts: Counts::default(),
             reserve: Arc::default(),
+            copies: Copies::new(workers),
             pace: None,
             turn: Default::default(),
             region: None,
@@ -417,6 +421,35 @@ impl Shared {
         }
     }
 
+    /// Sends some acknowledged writes again, as a client does that has lost the answer. Returns the copy's outcome.
+    async fn send_copy(
+        &self,
+        session: &mut Session,
+        call: &Call,
+        first: &Outcome,
+    ) -> Option<Outcome> {
+        if !self.retries().resend || call.is_read() || !first.is_ok() {
+            return None;
+        }
+        let choice = self.copies.choose(self.clock.now(), self.reserve.is_injecting())?;
+        if let Choice::Wait(number) = choice {
+            let wait = self.copies.wait(number, self.reserve.injections.subscribe());
+            if !self.closed.run_until_cancelled(wait).await? {
+                return None;
+            }
+        }
+        if self.copies.may_wait {
+            self.back_off().await?;
+        }
+        self.counts.resent.fetch_add(1, Ordering::Relaxed);
+        session.prepare_resend(first);
+        if self.copies.may_wait {
+            Some(self.invoke(session, call).await)
+        } else {
+            Some(session.invoke(call).await)
+        }
+    }
+
     /// Waits until a new client has started. Other workers make the starts in the meantime.
     async fn await_client(&self, session: &mut Session) {
         self.counts.starting.fetch_add(1, Ordering::Relaxed);
@@ -460,11 +493,15 @@ impl Shared {
             self.sink.exchanged(id, exchange, &outcome, returned.since(intended));
         }
 
-        if outcome.is_ok() && self.sessions.driver().retire_publisher(&call) {
+        // The client sends nothing else before the copy, and is replaced if the outcome of that is unknown.
+        let copy = self.send_copy(session, &call, &outcome).await;
+        let lost_copy = copy.filter(|copy| matches!(copy, Outcome::Unknown(_)));
+        let last = lost_copy.as_ref().unwrap_or(&outcome);
+        if last.is_ok() && self.sessions.driver().retire_publisher(&call) {
             // The generator replaces a publisher after an unknown outcome.
             self.generator().observe(&call, &Outcome::Unknown("retired".into()));
         } else {
-            self.generator().observe(&call, &outcome);
+            self.generator().observe(&call, last);
         }
         self.reserve.finish(&call, number, &outcome);
         let count = match outcome {
@@ -473,7 +510,7 @@ impl Shared {
             Outcome::Unknown(_) => &self.counts.unknown,
         };
         count.fetch_add(1, Ordering::Relaxed);
-        if session.renew(&outcome) && session.is_starting() {
+        if session.renew(last) && session.is_starting() {
             self.await_client(session).await;
         }
         if outcome.is_ok() { None } else { Some(call) }

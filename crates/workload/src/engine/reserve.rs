@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use tokio::sync::watch;
 
 use crate::Share;
 use crate::generate::Spared;
@@ -19,7 +20,18 @@ use firedrill_record::history::{Call, Key, Outcome, Reply};
 
 /// Chooses and releases the reserved objects.
 #[derive(Debug, Default)]
-pub struct Reserve(Mutex<State>);
+pub struct Reserve {
+    state: Mutex<State>,
+    pub(super) injections: watch::Sender<Injections>,
+}
+
+/// Counts the injections.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Injections {
+    pub begun: u32,
+    /// Those in progress.
+    pub active: u32,
+}
 
 #[derive(Debug, Default)]
 struct State {
@@ -31,10 +43,6 @@ struct State {
     reserved: [Option<Key>; 2],
     /// Whether a call has not succeeded since the injection began. Later writes are newer than the fault.
     is_disturbed: bool,
-    /// The number of injections in progress.
-    injections: u32,
-    /// The number of injections that have begun.
-    begun: u32,
     /// The number of calls so far.
     calls: u64,
     /// That number at the end of the latest injection.
@@ -64,7 +72,7 @@ fn classify(call: &Call) -> Option<(Key, bool)> {
 impl Reserve {
     /// The reserve of a load generator.
     pub(crate) fn new(share: Share) -> Reserve {
-        Reserve(Mutex::new(State { share, ..State::default() }))
+        Reserve { state: Mutex::new(State { share, ..State::default() }), ..Reserve::default() }
     }
 
     /// Runs an injection. Reserves the idle object with the latest write, which a fault is most likely to lose.
@@ -76,7 +84,7 @@ impl Reserve {
     }
 
     pub(crate) fn begin_injection(&self) {
-        let mut state = self.0.lock();
+        let mut state = self.state.lock();
         let written = state
             .objects
             .iter()
@@ -84,27 +92,33 @@ impl Reserve {
         let best = written.max_by_key(|(_, object)| (object.in_flight == 0, object.written_at));
         state.reserved[0] = state.reserved[0].or(best.map(|(key, _)| *key));
         state.released = (state.share.count > 1).then(Arc::default);
-        state.injections += 1;
-        state.begun += 1;
+        self.injections.send_modify(|all| {
+            all.begun += 1;
+            all.active += 1;
+        });
         state.is_disturbed = false;
     }
 
     pub(crate) fn end_injection(&self) {
-        let mut state = self.0.lock();
-        state.injections -= 1;
+        let mut state = self.state.lock();
+        self.injections.send_modify(|all| all.active -= 1);
         state.injected_at = state.calls;
+    }
+
+    pub(super) fn is_injecting(&self) -> bool {
+        self.injections.borrow().active > 0
     }
 
     /// Returns the call that `generate` chooses, with its number.
     pub(super) fn start(&self, generate: impl FnOnce(Spared) -> Call) -> (Call, u64) {
-        let mut state = self.0.lock();
+        let mut state = self.state.lock();
         let mut spared = Spared {
             reserved: state.reserved,
             busy: vec![],
             released: state.released.clone(),
-            injections: state.begun,
+            injections: self.injections.borrow().begun,
         };
-        if state.injections > 0 {
+        if self.is_injecting() {
             let busy = state.objects.iter().filter(|(_, object)| object.in_flight > 0);
             spared.busy = busy.map(|(key, _)| *key).collect();
         }
@@ -119,8 +133,8 @@ impl Reserve {
     /// Notes the outcome of the call with this number.
     pub(super) fn finish(&self, call: &Call, number: u64, outcome: &Outcome) {
         let Some((key, can_hide_loss)) = classify(call) else { return };
-        let mut state = self.0.lock();
-        if outcome.is_ok() && state.injections == 0 && number > state.injected_at {
+        let mut state = self.state.lock();
+        if outcome.is_ok() && !self.is_injecting() && number > state.injected_at {
             state.reserved = state.reserved.map(|reserved| reserved.filter(|other| *other != key));
             state.released.iter_mut().for_each(|all| _ = Arc::make_mut(all).insert(key));
         }
@@ -136,7 +150,7 @@ impl Reserve {
             _ => {}
         }
         let is_witness = object.written_at == number && object.in_flight == 0;
-        if is_witness && state.share.has(key) && state.injections > 0 && !state.is_disturbed {
+        if is_witness && state.share.has(key) && self.is_injecting() && !state.is_disturbed {
             state.reserved[1] = Some(key);
         }
     }
@@ -163,8 +177,8 @@ mod tests {
         finish(early, &ok);
         finish(start(Call::Read { key: 1 }), &refused);
         finish(start(Call::Read { key: 0 }), &ok);
-        assert_eq!(reserve.0.lock().reserved, [Some(1), Some(3)]);
+        assert_eq!(reserve.state.lock().reserved, [Some(1), Some(3)]);
         finish(start(Call::Read { key: 1 }), &ok);
-        assert_eq!(reserve.0.lock().reserved, [None, Some(3)]);
+        assert_eq!(reserve.state.lock().reserved, [None, Some(3)]);
     }
 }

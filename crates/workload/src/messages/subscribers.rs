@@ -193,14 +193,21 @@ impl Subscribers {
 
     /// Returns how much longer the load may have to continue after a heal: until the subscribers are back, the offline
     /// ones have returned, and new ones have tested the channels and the restored nodes. `None`: it need not.
-    pub fn time_to_recover(&self, healed_at: Time, within: Duration) -> Option<Duration> {
+    /// `are_served`: whether they have stopped missing messages.
+    pub fn time_to_recover(
+        &self,
+        healed_at: Time,
+        within: Duration,
+        are_served: bool,
+    ) -> Option<Duration> {
         let recovered_at = self.absences.borrow().recovered_at;
         let recovered_at = match recovered_at {
             Some(at) if at >= healed_at => at,
             // The offline subscribers return only after the others have recovered from this heal.
             _ => return self.time_left(healed_at, within),
         };
-        let are_others_done = self.are_back(healed_at) && self.have_tested_nodes(within);
+        let are_others_done =
+            are_served && self.are_back(healed_at) && self.have_tested_nodes(within);
         let returned_at = recovered_at + self.options.offline.length.unwrap_or_default();
         let mut for_additional = self.time_left(returned_at, within);
         if for_additional.is_some() && self.are_additional_done(within) {
@@ -338,14 +345,14 @@ impl Subscribers {
         self.options.longest_reconnection() + within * 2
     }
 
-    /// Waits until each subscriber has had `within` for the last messages, both after now and after its reconnection.
-    /// Waits longer for those that lack the last message, to tell a late message from a lost one.
-    pub async fn listen(&self, within: Duration) {
+    /// Waits until each subscriber has had the time `least` for the last messages, both after now and after its
+    /// reconnection. Those that lack the last message get more than `within`, to tell a late message from a lost one.
+    pub async fn listen(&self, least: Duration, within: Duration) {
         let clock = self.recording.clock;
         let limit = clock.now() + self.drain_limit(within);
         self.absences.send_modify(|absence| *absence = absence.cancel());
-        sleep(within).await;
-        while clock.now() < limit && (!self.are_drained(within) || self.is_newcomer_waiting()) {
+        sleep(least).await;
+        while clock.now() < limit && (!self.are_drained(least) || self.is_newcomer_waiting()) {
             sleep(POLL).await;
         }
     }

@@ -171,7 +171,7 @@ async fn jitter_spreads_the_attempts() {
 async fn drain_lasts_for_the_limit_after_the_last_reconnection() {
     for (script, seconds) in [(&[][..], 5), (&[Step::Refuse; 2], 8), (&[Step::Refuse; 99], 20)] {
         let (server, subscribers) = Server::start(script, 1, 0.0);
-        subscribers.listen(5 * SECOND).await;
+        subscribers.listen(5 * SECOND, 5 * SECOND).await;
         subscribers.finish().await.unwrap();
         assert_eq!(server.drained_after(), seconds, "{script:?}");
     }

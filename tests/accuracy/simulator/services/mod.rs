@@ -14,11 +14,13 @@ pub mod gateways;
 pub mod monitoring;
 pub mod outages;
 mod platform;
+mod receivers;
 pub mod regions;
 pub mod releases;
 pub mod runbooks;
 pub mod sessions;
 pub mod shops;
+mod slow_injections;
 mod suites;
 pub mod workers;
 

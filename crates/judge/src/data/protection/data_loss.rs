@@ -12,7 +12,7 @@ use super::writes::{self, Missing, Write, Writes};
 use super::{DataLoss, Injected, injected, text};
 use super::{failback, restores};
 use crate::claims::claim::Claim;
-use crate::{Code, Measurement, Verdict};
+use crate::{Code, Measurement, Verdict, delivery};
 use firedrill_record::history::protection::Observation;
 use firedrill_record::history::{Key, Outcome, Record, Stage, Time};
 use firedrill_text::quantity::Span;
@@ -25,10 +25,40 @@ const IDLE_MAX: Duration = Duration::from_secs(5);
 /// noise.
 const HANG_MARGIN: Duration = Duration::from_secs(1);
 
+/// A fault can destroy a message that is on its way for this long, whatever the limit is.
+const IN_FLIGHT: Duration = Duration::from_secs(1);
+
+/// The limit that a failed check of delivery proposes is a multiple of this.
+const PROPOSAL_STEP: Duration = Duration::from_secs(5);
+
+/// Proposes the check that allows the lost messages of a run. `None`: it has none, or no fault explains them.
+pub(crate) fn proposal(record: &Record) -> Option<String> {
+    let faults = injected(record);
+    let lost = delivery::lost::messages(record).ok().filter(|lost| !lost.is_empty())?;
+    let writes = writes::follow_messages(record, &faults, &lost, PROPOSAL_STEP);
+    if writes.missing.iter().any(|missing| missing.faults.is_none()) {
+        return None;
+    }
+    let losses = faults.iter().map(|fault| measure(&writes, *fault, Attribution::FirstFault));
+    let longest = losses.map(|loss| loss.time + loss.resolution).max()?;
+    // The next run may lose a little more.
+    let steps = (longest + IN_FLIGHT).div_duration_f64(PROPOSAL_STEP).ceil();
+    Some(text::proposal(Span(PROPOSAL_STEP.mul_f64(steps))))
+}
+
 /// Judges each fault, and returns the worst result, with the lost writes of all faults as a figure.
 pub(super) fn check(record: &Record, spec: &DataLoss) -> Measurement {
     let faults = injected(record);
-    let of_system = writes::follow(record, &faults, None);
+    let of_system = if record.header.workload.model == delivery::MODEL {
+        match delivery::lost::messages(record) {
+            Ok(lost) => {
+                writes::follow_messages(record, &faults, &lost, spec.at_most.0.max(IN_FLIGHT))
+            }
+            Err(unknown) => return *unknown,
+        }
+    } else {
+        writes::follow(record, &faults, None)
+    };
     if let Some(Missing { write, .. }) = of_system.missing.iter().find(|m| m.faults.is_none()) {
         let measured =
             Measurement::new(Code::LostWrite, text::lost_without_fault(record.clock(), write));
@@ -73,6 +103,10 @@ fn judge_with_failback(
     spec: &DataLoss,
 ) -> Measurement {
     let measured = judge(record, writes, fault, spec);
+    // The other nodes may acknowledge messages that they cannot pass on.
+    if writes.are_messages {
+        return measured;
+    }
     let lost = failback::lost_writes(record, faults, writes, fault);
     let Some(first) = lost.first() else { return measured };
     let summary = text::lost_in_failback(record.clock(), fault, lost.len(), first);
@@ -128,7 +162,9 @@ fn measure<'a>(writes: &Writes<'a>, fault: Injected<'a>, attribution: Attributio
         time: end.since(start),
         resolution: start.since(earliest_start) + latest_end.since(end),
         newest_kept: kept.iter().max_by_key(|write| write.acknowledged_at).copied(),
-        hole: find_hole(&lost, &kept),
+        // The messages of a channel take different paths, so a fault may lose any of them.
+        hole: if writes.are_messages { None } else { find_hole(&lost, &kept) },
+        is_of_messages: writes.are_messages,
     }
 }
 

@@ -19,6 +19,8 @@ pub(super) struct Loss<'a> {
     pub newest_kept: Option<Write<'a>>,
     /// A missing write, and a later one to the same key that outlasted the fault.
     pub hole: Option<[Write<'a>; 2]>,
+    /// See [`Writes::are_messages`](super::writes::Writes::are_messages).
+    pub is_of_messages: bool,
 }
 
 /// What a fault at the worst moment between two backups would lose.

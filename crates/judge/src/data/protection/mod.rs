@@ -26,6 +26,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 use crate::Measurement;
+pub(crate) use data_loss::proposal;
 use firedrill_record::history::protection::Place;
 use firedrill_record::history::{FaultKind, FaultSpan, Record, Time};
 use firedrill_text::quantity::Span;

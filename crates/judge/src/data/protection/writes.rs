@@ -1,11 +1,12 @@
-//! Follows each acknowledged write of a set, a log or a list: whether it is still there, and when it went missing.
+//! Follows each acknowledged write of a set, a log or a list, and each message: whether it is still there, and when
+//! it went missing.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;
 
 use super::{Injected, last_before};
 use crate::data::entries;
-use crate::operations::{client_operations, latest_effect, reply};
+use crate::operations::{NEVER, client_operations, latest_effect, reply};
 use firedrill_consistency::legend;
 use firedrill_record::history::protection::{Observation, Source};
 use firedrill_record::history::{
@@ -43,6 +44,8 @@ pub(super) struct Writes<'a> {
     pub replaced: HashMap<Key, Key>,
     /// The keys without a last read.
     pub unread: Vec<Key>,
+    /// Whether the writes are messages to subscribers.
+    pub are_messages: bool,
 }
 
 struct Read {
@@ -149,6 +152,35 @@ pub(super) fn follow<'a>(
             all.missing.push(Missing { write, faults: suspects, vanished });
         }
     }
+    all
+}
+
+/// Follows the messages of a run, of which these are `lost`. No read shows when one went missing. So its cause may be
+/// any fault until a later message of its channel has survived, and at least those in the time of the `limit`.
+pub(super) fn follow_messages<'a>(
+    record: &'a Record,
+    faults: &[Injected<'a>],
+    lost: &foldhash::HashSet<(Key, Message)>,
+    limit: Duration,
+) -> Writes<'a> {
+    let mut all = Writes { are_messages: true, ..Writes::default() };
+    for mut channel in writes_by_key(record, None).into_values() {
+        channel.sort_by_key(|write| write.acknowledged_at);
+        let mut next_survivor = NEVER;
+        for write in channel.into_iter().rev() {
+            let Call::Append { key, message } = write.operation.call else { continue };
+            if !lost.contains(&(key, message)) {
+                next_survivor = write.acknowledged_at;
+                all.surviving.push(write);
+                continue;
+            }
+            let seen_at = write.acknowledged_at;
+            let missed_at = next_survivor.max(seen_at + limit);
+            let suspects = causes(faults, seen_at, missed_at);
+            all.missing.push(Missing { write, faults: suspects, vanished: [seen_at, missed_at] });
+        }
+    }
+    all.missing.sort_by_key(|missing| missing.write.acknowledged_at);
     all
 }
 

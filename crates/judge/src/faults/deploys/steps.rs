@@ -2,14 +2,12 @@
 
 use super::{Deploy, text};
 use crate::spec::Since;
-use crate::times::analysis::Analysis;
-use crate::times::outages::{NOTICEABLE, Rule, Symptom};
 use firedrill_record::history::deploys::DeployStep;
 use firedrill_record::history::{Change, FaultSpan, Record};
 
 /// Returns a record in which each further replacement is a fault with the number of its deploy, so that a recovery time
 /// includes no pause. The start of the rollback is the heal of those of the rollout. `record` is that of the run, or a
-/// part of it. A slow `command` starts when it takes effect. `None`: the record needs no change.
+/// part of it. `None`: the record needs no change.
 pub fn in_steps(run: &Record, record: &Record, since: Since) -> Option<Record> {
     let mut faults = record.faults.clone();
     if since == Since::Injection {
@@ -17,7 +15,6 @@ pub fn in_steps(run: &Record, record: &Record, since: Since) -> Option<Record> {
             add_replacements(&mut faults, &deploy);
         }
     }
-    start_commands_at_their_effect(&mut faults, record);
     faults.sort_by_key(|fault| fault.id);
     (faults != record.faults).then(|| Record { faults, ..record.clone() })
 }
@@ -65,25 +62,6 @@ fn heal_of_rollout(deploy: &Deploy) -> Option<Change> {
         heal.effective = first.to;
     }
     Some(heal)
-}
-
-/// Moves the slow injection of each fault `command` to the start of the first outage meanwhile, or else to its end.
-fn start_commands_at_their_effect(faults: &mut [FaultSpan], record: &Record) {
-    let commands = faults.iter_mut().filter(|fault| fault.kind().is_command());
-    let mut slow: Vec<_> = commands.filter_map(|fault| fault.injected.as_mut()).collect();
-    slow.retain(|change| change.effective.since(change.issued) > NOTICEABLE);
-    if slow.is_empty() {
-        return;
-    }
-    let analysis = Analysis::new(record);
-    let Some(outages) = analysis.outages(Rule::default()) else { return };
-    for change in slow {
-        let mut later = outages.noticeable().filter(|outage| outage.end.at > change.issued);
-        if let Some(outage) = later.find(|outage| outage.symptom != Symptom::StrayErrors) {
-            change.effective = outage.start.at.clamp(change.issued, change.effective);
-        }
-        change.issued = change.effective;
-    }
 }
 
 /// Returns a record in which a deploy without a rollback lasts until the end of the load, because the new version does.

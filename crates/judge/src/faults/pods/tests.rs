@@ -174,12 +174,12 @@ fn pod_that_kept_running_matters_only_for_data() {
 }
 
 #[test]
-fn time_in_which_a_drain_waits_for_a_budget_is_no_outage() {
+fn time_of_a_slow_injection_is_no_outage() {
     for (fault, errors_until, code) in [
         ("drain", 0, Code::Ok),
         ("drain", 7, Code::Ok),
         ("drain", 30, Code::RecoveryTooSlow),
-        ("kill", 0, Code::TooUncertain),
+        ("kill", 0, Code::Ok),
     ] {
         let mut run = run(errors_until, &[]);
         run.faults[0].fault = fault.into();

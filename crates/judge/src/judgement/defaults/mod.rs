@@ -6,8 +6,9 @@ mod text;
 
 use super::regions;
 use crate::claims::requirement::{Drill, Requirement, Subject};
+use crate::delivery::reception;
 use crate::times::outages::{Outage, Rule};
-use crate::{Code, Finding, RunCheck, Verdict};
+use crate::{Analysis, Code, Finding, RunCheck, Verdict};
 
 /// Judges a drill by a default check.
 pub(super) fn decide(check: &RunCheck, drill: Drill) -> Finding {
@@ -34,7 +35,10 @@ pub(super) fn decide(check: &RunCheck, drill: Drill) -> Finding {
 
 /// Whether the load has ended before the service was back.
 fn ends_in_outage(drill: Drill) -> bool {
-    let outages = drill.whole.extended().outages(Rule::default());
+    let end_to_end = reception::end_to_end(drill.run);
+    let with_subscribers = end_to_end.as_ref().map(Analysis::new);
+    let analysis = with_subscribers.as_ref().unwrap_or(drill.whole);
+    let outages = analysis.extended().outages(Rule::default());
     outages.is_some_and(|outages| outages.noticeable().any(Outage::is_open))
 }
 

@@ -204,22 +204,22 @@ fn recorded_runs_are_described() {
           inject a fault into the nodes that serve them
         fault 1: kill n1: 0 of 4 subscribers disconnected; subscriber 3 (connected to n2) received again last, after 370 ms
     not-reconnected--never-back
-        1 subscriber never received again after fault 1, limit 2s;
+        1 subscriber did not receive all messages again after fault 1, limit 2s;
           at most 2 connections/s
-        fault 1: kill n1: 2 of 4 subscribers disconnected; subscriber 0 (disconnected from n1 at 2.00 s) did not receive again; last error: n2: status 503
+        fault 1: kill n1: 2 of 4 subscribers disconnected; subscriber 0 (disconnected from n1 at 2.00 s) was not back; last error: n2: status 503
     not-reconnected--no-subscription-at-the-end
         1 subscriber never got back;
           in all 32 acknowledged messages for 4 subscribers;
           allowed: 12 messages missed by some: 12 deliveries to 1 subscriber
         subscriber 0 (disconnected from n1 at 2.00 s) never got back; last error: n2: status 503 (during fault 1: kill n1)
     not-reconnected--only-the-replay
-        1 subscriber never received again after fault 1, limit 2s;
+        1 subscriber did not receive all messages again after fault 1, limit 2s;
           at most 2 connections/s
-        fault 1: kill n1: 2 of 4 subscribers disconnected; subscriber 0 (disconnected from n1 at 2.00 s, back on n2 at 2.50 s) did not receive again; last error: n1: the server closed the connection
+        fault 1: kill n1: 2 of 4 subscribers disconnected; subscriber 0 (disconnected from n1 at 2.00 s, back on n2 at 2.50 s) was not back; last error: n1: the server closed the connection
     not-reconnected--silent-after-a-few-messages
-        1 subscriber never received again after an interruption at 4.10 s, limit 2s;
+        1 subscriber did not receive all messages again after fault 1, limit 2s;
           at most 2 connections/s
-        fault 1: kill n1: 2 of 4 subscribers disconnected; subscriber 0 (connected to n2) did not receive again; last error: n1: the server closed the connection
+        fault 1: kill n1: 2 of 4 subscribers disconnected; subscriber 0 (disconnected from n1 at 2.00 s, back on n2 at 2.50 s) was not back; last error: n1: the server closed the connection
     not-reconnected--stops-receiving-later
         1 subscriber stopped receiving;
           in all 32 acknowledged messages for 4 subscribers;

@@ -76,7 +76,7 @@ pub struct Doubts<'a> {
     pub late_answer: Option<LateAnswer>,
     /// How much later than the end of the range that was.
     pub confirmation: Duration,
-    /// How long the injection took.
+    /// The part of the injection in which nothing shows whether users were served.
     pub injection_time: Duration,
     /// The time since an earlier heal, from which it may have to count.
     pub earlier_heal: Duration,

@@ -112,29 +112,15 @@ impl<'a> Service<'a> {
         let (period, earlier_heal) = period.past_overlapping_faults(|at, next| self.seen(at, next));
         let origin = period.origin();
         let next = period.first_end();
-        // An outage that was over earlier in a gradual injection is one of the later times.
-        let reach = if window.is_gradual() { self.check.window.0 } else { injection_time };
-        let back = self.observe(origin, next, injection_time.min(reach))?;
-
-        // A slow stop fails requests long before it is confirmed.
-        let began = back.outage.map_or(origin, |owned| owned.outage.start.at);
-        let lead = origin.since(began).min(injection_time);
-        let at = if lead > self.check.window.0 / 2 { origin - lead } else { origin };
-        let mut start = Edge { earliest: origin - injection_time, at, latest: origin };
-        if window.is_gradual() {
-            let issued = start.earliest;
-            start.earliest = self.last_service(&back, issued, origin);
-            if let Some(OwnedOutage { outage, .. }) = back.outage {
-                start.at = outage.start.at.clamp(issued, origin);
-                start.latest = outage.start.latest.clamp(issued, origin);
-            }
-        }
+        // An outage that was over earlier in the injection is one of the later times.
+        let back = self.observe(origin, next, injection_time.min(self.check.window.0))?;
+        let start = self.start_in_injection(&back, origin - injection_time, origin);
         let mut time = self.downtime(window.fault, since, start, &back, next, since);
 
         let last_answer = self.outages.first_answers(back.end.at.max(origin));
         let last_answer = last_answer.max_by_key(|answer| answer.at);
         time.doubts.late_answer = last_answer.filter(|answer| answer.at > back.end.latest);
-        time.doubts.injection_time = injection_time;
+        time.doubts.injection_time = start.latest.since(start.earliest);
         time.doubts.earlier_heal = origin.since(earlier_heal.unwrap_or(origin));
         if !window.has_witness(self.load) {
             time.doubts.objection = Some(Code::NoWitness);
@@ -153,18 +139,23 @@ impl<'a> Service<'a> {
             let until = if back.end.at < next { next } else { self.load.ended_at };
             time.doubts.partial = self.partial_outage(origin, back.end, until);
             if since == Since::Injection {
-                self.add_help(&mut time.doubts, window, origin, &back);
+                self.add_help(&mut time, window, origin, &back);
             }
         }
         Ok(time)
     }
 
-    /// Until when the service certainly worked during an injection.
-    fn last_service(&self, back: &Return, issued: Time, effective: Time) -> Time {
-        let mut sent = self.load.between(issued, effective).iter();
-        let last_success = sent.rfind(|point| point.is_ok() && point.returned() < effective);
-        let outage_start = back.outage.map(|owned| owned.outage.start.earliest);
-        outage_start.or(last_success.map(Point::at)).unwrap_or(issued).clamp(issued, effective)
+    /// When users stopped being served during an injection, which they may feel long before it is `confirmed`. Without
+    /// an outage, only the time after the last success is unknown.
+    fn start_in_injection(&self, back: &Return, issued: Time, confirmed: Time) -> Edge {
+        let clamp = |at: Time| at.clamp(issued, confirmed);
+        if let Some(OwnedOutage { outage, .. }) = back.outage {
+            let Edge { earliest, at, latest } = outage.start;
+            return Edge { earliest: clamp(earliest), at: clamp(at), latest: clamp(latest) };
+        }
+        let mut sent = self.load.between(issued, confirmed).iter();
+        let last_success = sent.rfind(|point| point.is_ok() && point.returned() < confirmed);
+        Edge { earliest: last_success.map_or(issued, Point::at), ..Edge::exactly(confirmed) }
     }
 
     /// Measures an outage from its own start.
@@ -188,7 +179,7 @@ impl<'a> Service<'a> {
         if time.most().is_some() && !is_slight {
             time.doubts.partial = self.partial_outage(outage.start.at, outage.end, next);
             if let Some(window) = last_active(self.load.record, outage.noticed_at) {
-                self.add_help(&mut time.doubts, window, outage.start.at, &back);
+                self.add_help(&mut time, window, outage.start.at, &back);
             }
         }
         time
@@ -363,7 +354,7 @@ impl<'a> Service<'a> {
     }
 
     /// Adds the heal that may have ended an outage during a fault.
-    fn add_help(&self, doubts: &mut Doubts<'a>, window: Window<'a>, from: Time, back: &Return) {
+    fn add_help(&self, time: &mut Downtime<'a>, window: Window<'a>, from: Time, back: &Return) {
         let helper = window.helped_by(
             &self.context.heals,
             |heal| self.was_back(from, back, heal),
@@ -378,9 +369,10 @@ impl<'a> Service<'a> {
         let was_down = back.end.latest >= healed
             && back.outage.is_some_and(|owned| owned.outage.last_sign >= recent);
         if !was_down {
-            doubts.partial = self.partial_outage(from, back.end, healed);
+            time.doubts.partial = self.partial_outage(from, back.end, healed);
         }
-        doubts.help = Some(Help { fault, down_for: was_down.then(|| healed.since(from)) });
+        let down_for = was_down.then(|| healed.since(time.start.at));
+        time.doubts.help = Some(Help { fault, down_for });
     }
 
     /// Whether the service may have been down from `origin` until a heal: an operation failed or waited until it was

@@ -33,7 +33,7 @@ pub fn add_up<'a>(singles: &FaultResult<'a>, outages: &Outages) -> FaultResult<'
     result
 }
 
-/// Whether the service was up at the end of a gradual injection, and had these outages during it.
+/// Whether the service was up at the end of a slow injection, and had these outages during it.
 fn is_preceded_by(first: &Downtime, total: &Downtime) -> bool {
     let is_up = first.outage.is_none() && first.most().is_some();
     let are_of_injection = first.since == Since::Injection && total.since == Since::Injection;

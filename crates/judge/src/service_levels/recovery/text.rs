@@ -6,7 +6,7 @@ use super::context::Context;
 use super::result::{Downtime, Ending, FaultResult, NoFigure};
 use crate::spec::{self, Since};
 use crate::times::load::Load;
-use crate::times::outages::{NEW_USERS, Role, Symptom, UNSTABLE};
+use crate::times::outages::{NEW_USERS, Role, SUBSCRIBERS, Symptom, UNSTABLE};
 use crate::{Code, describe};
 use firedrill_record::history::{FaultSpan, LoadClock, Record};
 
@@ -24,6 +24,7 @@ pub fn no_fault(name: Option<&str>) -> String {
 pub fn kind(record: &Record, context: &Context, kind: u32) -> String {
     match (record.header.workload.model.as_str(), kind) {
         (_, NEW_USERS) => "new connections".into(),
+        (_, SUBSCRIBERS) => "subscribers".into(),
         ("requests", _) => match context.requests.get(kind as usize) {
             Some(name) => format!("`{name}`"),
             None => format!("request {} of the mix", kind + 1),
@@ -49,7 +50,12 @@ pub fn failed_share(record: &Record, served_percent: u8, is_wait: bool) -> Strin
         Some((_, words)) => words.to_string(),
         None => format!("{percent}%"),
     };
-    let noun = if record.header.workload.client == "http" { "requests" } else { "operations" };
+    let workload = &record.header.workload;
+    let noun = match (workload.model.as_str(), workload.client.as_str()) {
+        ("messages", _) => "messages",
+        (_, "http") => "requests",
+        _ => "operations",
+    };
     format!("{share} of the {noun} {}", if is_wait { "waited" } else { "failed" })
 }
 
@@ -237,7 +243,10 @@ impl Writer<'_> {
             return format!("there was no later success for {}", self.kind(number));
         }
         if Some(2 * time.doubts.injection_time) > time.resolution() {
-            return format!("the injection took {}", ms(time.doubts.injection_time));
+            return format!(
+                "no operation shows what happened in {} of the injection",
+                ms(time.doubts.injection_time)
+            );
         }
         let is_range_met = time.most().is_some_and(|most| most <= self.check.within.0);
         let late_answer = time.doubts.late_answer.filter(|answer| !answer.agrees || is_range_met);
@@ -246,6 +255,7 @@ impl Writer<'_> {
         }
         let lagging = time.outage.and_then(|owned| owned.outage.lagging_kind());
         match late_answer.map(|answer| answer.kind).or(lagging) {
+            Some(SUBSCRIBERS) => "too few messages show its end: raise `rate`".into(),
             Some(number) => format!(
                 "there are too few samples for {}: raise `rate`, or the `weight` of a request",
                 self.kind(number)

@@ -12,7 +12,7 @@ use crate::claims::figures::Figure;
 use crate::spec::{self, Since};
 use crate::times::analysis::Analysis;
 use crate::times::load::Load;
-use crate::times::outages::{Edge, Outage, Outages, Role, Symptom};
+use crate::times::outages::{Edge, Outage, Outages, Role, SUBSCRIBERS, Symptom};
 use firedrill_record::history::Time;
 
 /// How long service took to come back after an injection or a heal.
@@ -43,6 +43,9 @@ pub struct RecoveryTime {
     /// Whether its operations only waited, and then succeeded.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub wait: bool,
+    /// Whether subscribers were the last to be served again.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub subscribers: bool,
 }
 
 /// An outage in the list of a run. Its times are seconds since the start of the drill.
@@ -188,6 +191,7 @@ fn recovery_time(fault: u64, time: &Downtime) -> RecoveryTime {
         outages: has_parts.then_some(time.parts),
         to_s: has_parts.then(|| time.end.as_secs_f64()),
         wait: time.outage.is_some_and(|owned| owned.outage.is_wait()),
+        subscribers: time.outage.and_then(|owned| owned.outage.lagging_kind()) == Some(SUBSCRIBERS),
     }
 }
 

@@ -155,13 +155,14 @@ fn has_several_overdue(points: &[Point], to: Time, max_wait: Duration) -> bool {
 }
 
 /// Whether the operation with this answer was invoked before service started again, at `late`. This is not the case
-/// if others received errors faster than it received its answer: then service may have started right after the last
-/// error, with a slow first answer. Nor is it the case if no other operation waited.
+/// if no other operation waited. If others received errors faster than it received its answer, service may have started
+/// right after the last error, with a slow first answer. Then it takes several that waited noticeably.
 fn waited_for_service(load: &Load, last: Success, answer: Success, late: Time) -> bool {
     let inside = load.between(last.returned, late);
     let is_error = |p: &&Point| !p.is_ok() && !p.is_dropped() && p.duration() < answer.waited();
     if let Some(error) = inside.iter().rev().find(is_error) {
-        return error.at() >= answer.invoked;
+        let later = load.between(error.at(), late);
+        return error.at() >= answer.invoked || has_several_overdue(later, late, NOTICEABLE);
     }
     let waits = |p: &&Point| p.is_dropped() || (p.at() != answer.invoked && p.returned() >= late);
     inside.iter().any(|p| waits(&p))

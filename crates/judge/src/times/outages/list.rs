@@ -6,8 +6,8 @@ use std::time::Duration;
 use super::errors::{self, Allowance};
 use super::gaps::{self, Gap};
 use super::kinds::{Kinds, LateAnswer};
-use super::outage::{Outage, Source, Symptom, join_overlapping};
-use super::rule::{Rule, STRAGGLERS_MAX};
+use super::outage::{Outage, SUBSCRIBERS, Source, Symptom, join_overlapping};
+use super::rule::{NOTICEABLE, Rule, STRAGGLERS_MAX};
 use super::{hangs, partial};
 use crate::operations::NEVER;
 use crate::times::intervals::Intervals;
@@ -63,9 +63,19 @@ impl OutageList {
             if !outage.is_wait() && outage.end.at + rule.window > load.ended_at {
                 outage.end.latest = NEVER;
             }
+            if ends_with_subscribers(load, outage) {
+                outage.source = Source::Kind(SUBSCRIBERS);
+            }
         }
         OutageList { rule, all: all.into(), gaps: gaps.into(), slow_latency }
     }
+}
+
+/// Whether the last operation of an outage that was not served is a message that its subscribers lacked.
+fn ends_with_subscribers(load: &Load, outage: &Outage) -> bool {
+    let mut sent = load.between(outage.start.at, outage.end.at).iter();
+    let last = sent.rfind(|point| !point.is_ok() || point.duration() > NOTICEABLE);
+    last.and_then(Point::operation).is_some_and(|operation| operation.process == SUBSCRIBERS)
 }
 
 impl<'a> Outages<'a> {

@@ -21,8 +21,8 @@ mod watch;
 
 pub use kinds::{Kinds, LateAnswer};
 pub use list::{OutageList, Outages};
-pub use outage::{Edge, NEW_USERS, Outage, Symptom};
+pub use outage::{Edge, NEW_USERS, Outage, SUBSCRIBERS, Symptom};
 pub use owned::{OwnedOutage, Role};
 pub use partial::PartialOutage;
-pub use rule::{NOTICEABLE, Rule, UNSTABLE};
+pub use rule::{NOTICEABLE, QUIET, Rule, STRAGGLERS_MAX, UNSTABLE};
 pub use watch::{OutageWatch, ongoing_outage};

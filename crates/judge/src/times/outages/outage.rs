@@ -10,6 +10,9 @@ use firedrill_record::history::Time;
 /// The number that stands for new users, where one of a kind of operation is expected.
 pub const NEW_USERS: u32 = u32::MAX;
 
+/// The same for subscribers. It is also the process of the messages that failed or waited on their side.
+pub const SUBSCRIBERS: u32 = u32::MAX - 1;
+
 /// The start or the end of an outage. A drill does not see the time between two operations, so each has a range.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Edge {

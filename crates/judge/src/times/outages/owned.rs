@@ -14,10 +14,8 @@ pub struct Owner {
     pub change: Since,
     /// When it began.
     pub issued: Time,
-    /// From when the outage that it causes counts.
+    /// When an injection was confirmed, or a heal began.
     pub(super) origin: Time,
-    /// See [`Window::is_gradual`](crate::times::window::Window::is_gradual).
-    pub(super) is_gradual: bool,
     /// The end of the `failback` that follows a heal.
     pub failback_end: Option<Time>,
 }
@@ -27,7 +25,7 @@ pub struct Owner {
 pub enum Role {
     /// It began with its owner, and counts from there.
     Direct,
-    /// It began later, or ended during a gradual injection. Its length is added to the other outages of its owner.
+    /// It began later, or ended during a slow injection. Its length is added to the other outages of its owner.
     Further,
     /// It lies in a failback, and counts alone.
     Planned,

@@ -61,7 +61,6 @@ fn owners(record: &Record, heals: &Heals) -> Vec<Owner> {
             change: Since::Injection,
             issued: window.injected.issued,
             origin: window.injected.effective,
-            is_gradual: window.is_gradual(),
             failback_end: None,
         });
         owners.extend(fault.healed.as_ref().map(|heal| Owner {
@@ -69,7 +68,6 @@ fn owners(record: &Record, heals: &Heals) -> Vec<Owner> {
             change: Since::Heal,
             issued: heal.issued,
             origin: heal.issued,
-            is_gradual: false,
             failback_end: heals.failback_end(fault),
         }));
     }
@@ -97,7 +95,8 @@ fn own(outage: &Outage, owners: &[Owner], window: Duration, since: Since) -> Opt
 
     // A short fault may be healed before the clients notice its outage.
     let injection = earlier.iter().rfind(|owner| owner.change == Since::Injection)?;
-    let is_over_early = injection.is_gradual && outage.end.at + window <= injection.origin;
+    // A slow injection may have several effects, between which users are served.
+    let is_over_early = outage.end.at + window <= injection.origin;
     if !is_over_early && begins_by(outage, injection.origin, window) {
         return owned(*injection, Role::Direct);
     }

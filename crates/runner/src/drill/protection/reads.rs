@@ -15,7 +15,7 @@ use crate::drill::groups::System;
 use crate::drill::monitor::Monitor;
 use firedrill_core::address_book::AddressBook;
 use firedrill_core::event::EventKind;
-use firedrill_judge::Spec;
+use firedrill_judge::{Spec, delivery};
 use firedrill_platform::provider::Prepared;
 use firedrill_record::history::WorkloadFacts;
 use firedrill_record::history::protection::{Observation, Source};
@@ -47,7 +47,8 @@ impl<'a> Reads<'a> {
     ) -> Reads<'a> {
         let prepared = options.map(|options| &*options.prepared);
         let needs_ledger = |scenario: &Scenario| {
-            scenario.has_check("data-loss")
+            // Subscribers show which messages are lost.
+            scenario.has_check("data-loss") && workload.model != delivery::MODEL
                 || scenario.has_check("erasure")
                 || scenario.has_backups()
         };
@@ -97,6 +98,9 @@ impl<'a> Reads<'a> {
 
     /// Reads all data after each heal, which shows the fault that has lost a write.
     pub(super) async fn read_after_heals(&self) {
+        if self.workload.model == delivery::MODEL {
+            return;
+        }
         let prepared = self.prepared.filter(|prepared| prepared.scenario.has_check("data-loss"));
         let Some(ledger) = prepared.and(self.ledger.as_ref()) else { return };
         let reader = self.reader();

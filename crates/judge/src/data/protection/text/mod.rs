@@ -87,10 +87,11 @@ pub(super) fn lost_in_failback(
 
 pub(super) fn loss(loss: &Loss, limit: Span) -> String {
     let fault = name(loss.fault);
-    let writes = count(loss.missing.len(), "acknowledged write");
+    let noun = if loss.is_of_messages { "acknowledged message" } else { "acknowledged write" };
+    let writes = count(loss.missing.len(), noun);
     match loss.newest_kept {
         _ if loss.missing.is_empty() => {
-            format!("no acknowledged write lost, allowed {limit}, by {fault}")
+            format!("no {noun} lost, allowed {limit}, by {fault}")
         }
         None => format!(
             "all {writes} lost, of at least {}, allowed {limit}, by {fault}",
@@ -105,6 +106,10 @@ pub(super) fn loss(loss: &Loss, limit: Span) -> String {
             )
         }
     }
+}
+
+pub(super) fn proposal(limit: Span) -> String {
+    format!("if a fault may lose messages, add to `checks`: data-loss: {{at_most: {limit}}}")
 }
 
 pub(super) fn hole(loss: &Loss, [missing, later]: [Write; 2]) -> String {
