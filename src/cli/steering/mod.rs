@@ -3,7 +3,7 @@
 //! | module | content |
 //! |---|---|
 //! | `session` | the actions, which the page, the API and the keys share |
-//! | `server`, `access`, `nodes`, `view` | the HTTP API, who may use it, its nodes, and the page |
+//! | `server`, `access`, `nodes`, `view` | the HTTP API, its access rules, its nodes, and the page |
 //! | `improvisation` | the form for a fault that people make up |
 //! | `keys` | the keys of the terminal view |
 //!

@@ -155,7 +155,7 @@ const CALLS: &[(&str, &str)] = &[
     ("[1] call deq\n# said\n[1] call deq", "3: 1 calls before its last call has returned"),
     ("[1] call deq\n[x] return", "2: expected `[NUMBER] call NAME` or `[NUMBER] return`"),
     ("[4294967296] call deq", "1: expected `[NUMBER] call NAME` or `[NUMBER] return`"),
-    ("# @object atomic-stack", "1: a history of `atomic-stack`, which is no queue"),
+    ("# @object atomic-stack", "1: a history of `atomic-stack`, which is not a queue"),
 ];
 
 const TXN_JSON_LINES: &[(&str, &str)] = &[
@@ -239,7 +239,7 @@ const SESSIONS: &[(&str, &str)] = &[
 
 const TXN_CALLS: &[(&str, &str)] = &[
     ("w(0,1,0,0)\nw(0,2,0,1)\nw(0,3,0,0)", "3: transaction 0 of session 0 goes on after another"),
-    ("w(0,1,-1,0)", "1: session -1 is no number from 0 on"),
+    ("w(0,1,-1,0)", "1: session -1 is not a number of 0 or more"),
     ("w(0,1,0,0)\nx(0,1,0,0)", "2: expected `w` or `r`"),
     ("w(0,1,0)", "1: expected `w(KEY,VALUE,SESSION,TRANSACTION)` or the same with `r`"),
 ];
@@ -267,8 +267,8 @@ const INTERVALS: &[(&str, &str)] = &[
         "1: expected `# OBJECT` first: stack, queue, priorityqueue, set, semaphore, rmw",
     ),
     ("# stack\n# set\n", "2: the object is named a second time"),
-    ("# stack\npush x 8 9\n", "2: `x` is no whole number"),
-    ("# stack\npush 1 -8 9\n", "2: `-8` is no number from 0 on"),
+    ("# stack\npush x 8 9\n", "2: `x` is not a whole number"),
+    ("# stack\npush 1 -8 9\n", "2: `-8` is not a number of 0 or more"),
     ("# stack\npush -1 8 9\n", "2: -1 cannot be put in: it stands for nothing"),
     (
         "# stack\nsing 1 8 9\n",

@@ -98,7 +98,7 @@ mod tests {
     #[test]
     fn history_of_another_object_is_rejected() {
         let text = "\n# @object atomic-stack\n[1] call push(1)\n[1] return\n";
-        assert_eq!(error_of(text), "2: a history of `atomic-stack`, which is no queue");
+        assert_eq!(error_of(text), "2: a history of `atomic-stack`, which is not a queue");
     }
 
     #[test]

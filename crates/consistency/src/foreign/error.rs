@@ -78,7 +78,7 @@ pub enum Malformed {
     Io(io::Error),
     #[error("it is empty")]
     Empty,
-    #[error("it is no UTF-8")]
+    #[error("it is not UTF-8")]
     NotUtf8,
     #[error("neither JSON lines, nor EDN, nor calls and returns: say which with --format")]
     UnknownOperationFormat,
@@ -104,9 +104,9 @@ pub enum Malformed {
     UnterminatedString,
     #[error("a character that begins nothing")]
     UnexpectedCharacter,
-    #[error("a text that is no UTF-8")]
+    #[error("a text that is not UTF-8")]
     StringNotUtf8,
-    #[error("a word that is no UTF-8")]
+    #[error("a word that is not UTF-8")]
     AtomNotUtf8,
     #[error("`#_` before a tag")]
     DiscardedTag,
@@ -130,7 +130,7 @@ pub enum Malformed {
     UnsortedEvents { index: i64, previous: i64 },
 
     // Calls and returns.
-    #[error("a history of `{object}`, which is no queue")]
+    #[error("a history of `{object}`, which is not a queue")]
     NotAQueue { object: String },
     #[error("expected `[NUMBER] call NAME` or `[NUMBER] return`")]
     ExpectedCallOrReturn,
@@ -163,7 +163,7 @@ pub enum Malformed {
     InvalidCas,
     #[error("expected {{:from :to :amount}} as the value of a :transfer")]
     InvalidTransfer,
-    #[error("a balance that is no whole number")]
+    #[error("a balance that is not a whole number")]
     InvalidBalance,
 
     // Operations as JSON lines.
@@ -245,7 +245,7 @@ pub enum Malformed {
     ExpectedWriteOrRead,
     #[error("transaction {id} of session {session} goes on after another")]
     InterleavedTransaction { id: i64, session: i64 },
-    #[error("session {0} is no number from 0 on")]
+    #[error("session {0} is not a number of 0 or more")]
     InvalidSession(i64),
 }
 

@@ -13,7 +13,7 @@ pub(super) enum ReadError {
     TextTooLong { limit: u64 },
     #[error("a line of more than {limit} bytes")]
     LineTooLong { limit: u64 },
-    #[error("it is no UTF-8")]
+    #[error("it is not UTF-8")]
     NotUtf8,
 
     // Calls and returns.
@@ -53,9 +53,9 @@ pub(super) enum ReadError {
     IncompleteInterval,
     #[error("it returns at {returned}, before its call at {invoked}")]
     ReturnBeforeCall { invoked: u64, returned: u64 },
-    #[error("`{field}` is no whole number")]
+    #[error("`{field}` is not a whole number")]
     NotInteger { field: String },
-    #[error("`{field}` is no number from 0 on")]
+    #[error("`{field}` is not a number of 0 or more")]
     NotUnsigned { field: String },
     #[error("-1 cannot be put in: it stands for nothing")]
     PutOfReservedValue,

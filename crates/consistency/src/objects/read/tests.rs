@@ -104,7 +104,7 @@ fn reads_all_variants_of_intervals() {
 #[test]
 fn errors_in_intervals_name_the_line() {
     assert_eq!(error_of("# stack\npush 1 7 3"), "2: it returns at 3, before its call at 7");
-    assert_eq!(error_of("# stack\n\npush x 7 9"), "3: `x` is no whole number");
+    assert_eq!(error_of("# stack\n\npush x 7 9"), "3: `x` is not a whole number");
     assert_eq!(error_of("# stack\n0 1 2 PUSH -1"), "2: -1 cannot be put in: it stands for nothing");
     assert!(error_of("# stack\n0 1 2 POLL 1").starts_with("2: unknown call `poll`"));
     assert!(error_of("# set\n0 1 2 INSERT 1 2").starts_with("2: unknown call `insert`, or not"));

@@ -183,7 +183,7 @@ fn recovery_is_described() {
 ok: outage 1.00 s (990 ms to 1.00 s), allowed 5s
 recovery-too-slow: fault 1: kill n1: outage 1.50 s (1.49 s to 1.50 s), allowed 1s
 too-uncertain: fault 1: kill n1: outage 1.00 s (990 ms to 1.00 s), allowed 1s; that is too uncertain for a verdict, because too few operations show its end: raise `rate`, or lower `timeout`
-ok: outage 400 ms (390 ms to 410 ms), allowed 1s
+too-uncertain: fault 1: kill n1: outage 400 ms (390 ms to 2.40 s), allowed 1s; that is too uncertain for a verdict, because no operation shows what happened in 2.00 s of the injection
 not-recovered: fault 1: kill n1: not back after 7.00 s, when the load ended, allowed 1s
 too-short: fault 1: kill n1: not back after 1.00 s, when the load ended, allowed 5s; that is too short for a verdict
 no-fault: no fault in the plan: nothing to recover from
