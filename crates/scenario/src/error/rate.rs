@@ -30,7 +30,10 @@ pub enum RateError {
         "its values look like a counter; export their `rate()`, or set `per: 1s` if they are rates"
     )]
     Counter,
-    #[error("no row has a time and a rate, with a comma, a semicolon or a tab between them")]
+    #[error(
+        "no row has a time and a rate, with a comma, a semicolon or a tab between them; a file \
+         without a byte-order mark must be UTF-8"
+    )]
     NoRows,
     #[error("its heading counts events, but names no period; set `per`, such as `per: 1m`")]
     Period,

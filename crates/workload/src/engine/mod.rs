@@ -431,19 +431,21 @@ impl Shared {
         if !self.retries().resend || call.is_read() || !first.is_ok() {
             return None;
         }
-        let choice = self.copies.choose(self.clock.now(), self.reserve.is_injecting())?;
-        if let Choice::Wait(number) = choice {
-            let wait = self.copies.wait(number, self.reserve.injections.subscribe());
+        if self.reserve.is_injecting() {
+            return None;
+        }
+        if let Choice::Wait(waiting) = self.copies.choose(session.node(call), self.clock.now())? {
+            let wait = waiting.wait(self.reserve.injections.subscribe());
             if !self.closed.run_until_cancelled(wait).await? {
                 return None;
             }
         }
-        if self.copies.may_wait {
+        if self.copies.may_wait() {
             self.back_off().await?;
         }
         self.counts.resent.fetch_add(1, Ordering::Relaxed);
         session.prepare_resend(first);
-        if self.copies.may_wait {
+        if self.copies.may_wait() {
             Some(self.invoke(session, call).await)
         } else {
             Some(session.invoke(call).await)

@@ -346,6 +346,9 @@ fn data_loss_limits_the_lost_messages_and_delivery_allows_them() {
             drilled.expect("delivery", Code::Ok);
         }
     }
+    for drilled in drills(Split(NEVER), "", "duration: 40s\nchecks: [data-loss: {at_most: 60s}]") {
+        drilled.expect("data-loss", Code::TooShort);
+    }
     for drilled in drills(DropsStored(3_000.0), "", rest) {
         drilled.expect("data-loss", Code::Ok);
         drilled.expect("delivery", Code::LostMessage);

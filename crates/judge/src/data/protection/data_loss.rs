@@ -28,6 +28,9 @@ const HANG_MARGIN: Duration = Duration::from_secs(1);
 /// A fault can destroy a message that is on its way for this long, whatever the limit is.
 const IN_FLIGHT: Duration = Duration::from_secs(1);
 
+/// If messages are lost at random, a pause of this many mean distances between them has a chance below 1 %.
+const DISTANCES_MAX: u32 = 5;
+
 /// The limit that a failed check of delivery proposes is a multiple of this.
 const PROPOSAL_STEP: Duration = Duration::from_secs(5);
 
@@ -280,6 +283,9 @@ fn judge_within_limit(record: &Record, loss: &Loss, worst: &Loss, spec: &DataLos
         }
         return Measurement::new(Code::TooShort, summary).with_evidence([text::too_early(limit)]);
     };
+    if loss.is_of_messages && may_go_on(record, loss) {
+        return Measurement::new(Code::TooShort, summary + text::GOES_ON);
+    }
     if !worst.missing.is_empty() && worst.time + worst.resolution > limit.0 {
         return Measurement::new(Code::TooUncertain, summary).with_evidence([text::at_most(worst)]);
     }
@@ -308,6 +314,16 @@ fn judge_within_limit(record: &Record, loss: &Loss, worst: &Loss, spec: &DataLos
     };
     Measurement::new(claim.judge(Code::DataLossTooHigh), summary)
         .with_evidence(copy_age.map(|age| text::newer_copy(fault, age)))
+}
+
+/// Whether messages were still lost after the heal, and the load ended too soon to show that this has stopped.
+fn may_go_on(record: &Record, loss: &Loss) -> bool {
+    let times = loss.missing.iter().map(|write| write.acknowledged_at);
+    let later: Vec<Time> = times.filter(|at| *at > loss.fault.to).collect();
+    let [first, _, .., last] = later[..] else { return false };
+    let mean_distance = last.since(first) / (later.len() as u32 - 1);
+    let load_end = record.load.and_then(|load| load.ended).unwrap_or(last);
+    load_end.since(last) <= mean_distance * DISTANCES_MAX
 }
 
 /// The loss if the fault had come just before the end of a backup. `None`: the drill has no schedule, or the restore

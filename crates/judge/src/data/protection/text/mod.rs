@@ -27,6 +27,8 @@ pub(super) const INTERRUPTED: &str = "a backup was still running when it was int
 pub(super) const NO_BACKUP: &str = "no backup finished; let the drill run longer";
 pub(super) const NO_GRANT_RESTORED: &str = "the restore brought back no credential, so it does \
  not show that revoked ones stay revoked; make the backup later";
+pub(super) const GOES_ON: &str =
+    "; but messages were lost until the load ended: raise `recover`, to show whether that stops";
 pub(super) const NO_FAULT: &str = "no fault was injected";
 pub(super) const NO_WRITE: &str = "no write was acknowledged, so there was nothing to find";
 pub(super) const LEFT_OUT: &str = "removed, or lost in a restore";
