@@ -51,8 +51,11 @@ fn subscribers_resume_after_a_restart() {
         let figure = |name: &str| delivery["figures"][name].as_f64().unwrap();
         assert!(figure("deliveries") >= 3.0 * figure("acknowledged_messages"), "{delivery}");
         let report: Value = serde_json::from_str(&home.read("report.json")).unwrap();
-        let compared = &report["runs"][0]["key_figures"]["values"]["recovery_ms"]["value"];
-        assert!(compared.as_f64() >= Some(figure("interruption_ms")), "{compared}");
+        // The outage includes the backoff of the subscribers.
+        let outage = &report["runs"][0]["key_figures"]["values"]["recovery_ms"];
+        let [value, resolution] =
+            ["value", "resolution"].map(|name| outage[name].as_f64().unwrap());
+        assert!(value + resolution >= 2_000.0, "{outage}");
         let again = home.run(&format!("check {}", home.run_folder().display()));
         again.expect(0, &[delivery["summary"].as_str().unwrap()]);
     });

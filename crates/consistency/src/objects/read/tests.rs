@@ -110,7 +110,7 @@ fn errors_in_intervals_name_the_line() {
     assert!(error_of("# set\n0 1 2 INSERT 1 2").starts_with("2: unknown call `insert`, or not"));
     assert_eq!(error_of("# stack\n# set\n"), "2: the object is named a second time");
     assert!(error_of("# stack\n7").starts_with("2: expected a client"));
-    assert!(error_of("# stack\npush 1 -3 9").starts_with("2: `-3` is no number"));
+    assert!(error_of("# stack\npush 1 -3 9").starts_with("2: `-3` is not a number"));
     let unnamed = read("push 1 2 3".as_bytes(), Some(Format::Intervals), None).unwrap_err();
     assert!(unnamed.to_string().starts_with("1: expected `# OBJECT` first"));
 }
