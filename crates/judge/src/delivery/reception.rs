@@ -1,7 +1,7 @@
 //! The load as publishers and subscribers get it together, so that the rules for outages apply to both.
 //!
 //! A message is served if it is acknowledged, and each subscriber that is online receives it. It has failed if one
-//! never does, or only after a reconnection. The usual lag of a delivery is no part of its time.
+//! never does, or only after a reconnection. Its time does not include the usual lag of a delivery.
 
 use std::time::Duration;
 

@@ -15,7 +15,7 @@ const USUAL_LAGS: u32 = 4;
 /// How long a message is followed. That is longer than any usual window of the steady state.
 const KEPT: Duration = Duration::from_secs(60);
 
-/// What is known of an acknowledged message.
+/// The state of an acknowledged message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Progress {
     /// Its subscribers had it in time, the last one at this time.

@@ -21,7 +21,7 @@
 //! judge results.
 //!
 //! A write that is sent again stays one operation, so no check knows of its attempts. Its `{id}` is a hash of its
-//! value, and so is the same in each load generator. A copy of an acknowledged write is no part of the record.
+//! value, and so is the same in each load generator. The record has no copies of acknowledged writes.
 
 mod backlog;
 mod copies;

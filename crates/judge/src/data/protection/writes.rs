@@ -155,8 +155,8 @@ pub(super) fn follow<'a>(
     all
 }
 
-/// Follows the messages of a run, of which these are `lost`. No read shows when one went missing. So its cause may be
-/// any fault until a later message of its channel has survived, and at least those in the time of the `limit`.
+/// Splits the messages of a run into the `lost` ones and the others. No read shows when a message went missing. So any
+/// fault may be the cause that began within `limit`, or before a later message of the channel survived.
 pub(super) fn follow_messages<'a>(
     record: &'a Record,
     faults: &[Injected<'a>],
