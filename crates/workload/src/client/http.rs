@@ -26,6 +26,7 @@ mod exchange;
 mod first_message;
 mod frames;
 mod history;
+mod interruptions;
 mod landing;
 mod lines;
 mod logins;
@@ -584,6 +585,9 @@ impl Driver for Http {
     }
 
     fn note_fault(&self) {
+        if let Some(data) = &self.service.data {
+            data.interruptions.lock().note_fault();
+        }
         if !self.service.has_had_fault.swap(true, Ordering::Relaxed)
             && let Some(balancer) = self.balancer.get()
         {

@@ -15,6 +15,7 @@ use tokio::time::Instant;
 use super::User;
 use super::answer::{Answer, Capture, Selector};
 use super::connection::RequestError;
+use super::interruptions::Interruptions;
 use super::next_page::{NextPage, Page};
 use super::request::Request;
 use super::session::Session;
@@ -94,6 +95,7 @@ pub(super) struct Data {
     pub(super) start_totals: Mutex<HashMap<Key, i64>>,
     /// The acknowledged values of each list.
     pub(super) acknowledged: Mutex<HashMap<Key, Vec<Item>>>,
+    pub(super) interruptions: Mutex<Interruptions>,
     /// Whether the load is running, as opposed to the trial before it and the final reads.
     pub(super) is_measuring: AtomicBool,
     /// Whether all keys have been found without data of others.
@@ -178,6 +180,7 @@ impl Data {
             values,
             start_totals: Mutex::default(),
             acknowledged: Mutex::default(),
+            interruptions: Mutex::default(),
             is_measuring: false.into(),
             is_unused: false.into(),
             is_tested: false.into(),
@@ -435,13 +438,15 @@ impl User {
         let key = data.request_key(key);
         let is_by_id = data.operations.is_by_id;
         let value = Value::from(note_value(data.values.text(key, item)));
-        let offset = match item {
+        let written = match item {
             Item::Number(element) if is_by_id || !data.operations.captures.is_empty() => {
-                self.create(data, key, element, &[("value", value)]).await.map(|()| None)?
+                self.create(data, key, element, &[("value", value)]).await.map(|()| None)
             }
-            _ => self.write(data, key, value).await?,
+            _ => self.write(data, key, value).await,
         };
+        let offset = written.inspect_err(|_| data.interruptions.lock().note_failed_write())?;
         if data.operations.has_lists() {
+            data.interruptions.lock().note_acknowledged(key, item);
             data.acknowledged.lock().entry(key).or_default().push(item);
             let due = Instant::now() + data.operations.visible_within + GRACE;
             data.first_writes.lock().entry(key).or_insert((item, due));

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::Http;
+use super::interruptions::Interruptions;
 use super::logins::LoginLog;
 use super::operations::Written;
 use super::reach::Reach;
@@ -42,6 +43,7 @@ pub(super) struct State {
 struct Load {
     start_totals: HashMap<Key, i64>,
     acknowledged: HashMap<Key, Vec<Item>>,
+    interruptions: Interruptions,
     #[serde(default)]
     written: HashMap<i64, Written>,
     has_pages: bool,
@@ -70,6 +72,7 @@ impl Http {
         let load = self.service.data.as_ref().map(|data| Load {
             start_totals: data.start_totals.lock().clone(),
             acknowledged: data.acknowledged.lock().clone(),
+            interruptions: data.interruptions.lock().clone(),
             written: data.written.0.lock().clone(),
             has_pages: data.has_pages.load(Relaxed),
             has_batches: data.flaw.get().is_some(),
@@ -110,6 +113,7 @@ impl Http {
         for (key, items) in load.acknowledged {
             data.acknowledged.lock().entry(key).or_default().extend(items);
         }
+        data.interruptions.lock().merge(load.interruptions);
         data.written.0.lock().extend(load.written);
         data.has_pages.fetch_or(load.has_pages, Relaxed);
         if load.has_batches {

@@ -47,6 +47,8 @@ struct MeasuredList {
     length: usize,
     /// Whether it lacks an acknowledged value.
     is_short: bool,
+    /// Whether it had all values until a fault interrupted its writes.
+    grew_until_fault: bool,
 }
 
 /// Repeats a request of a trial while the service is not ready.
@@ -412,8 +414,13 @@ impl Trial<'_> {
         let own = |found| if let Found::Own(item) = found { Some(item) } else { None };
         let items: HashSet<Item> = listing.found.into_iter().filter_map(own).collect();
         let acknowledged = self.data.acknowledged.lock();
-        let is_short = acknowledged.get(&self.key)?.iter().any(|item| !items.contains(item));
-        Some(MeasuredList { key: self.key, length, is_short })
+        let acknowledged = acknowledged.get(&self.key)?;
+        let first_missing = acknowledged.iter().position(|item| !items.contains(item));
+        let interruptions = self.data.interruptions.lock();
+        let grew_until_fault =
+            first_missing.is_some_and(|at| interruptions.is_at(self.key, acknowledged, at));
+        let is_short = first_missing.is_some();
+        Some(MeasuredList { key: self.key, length, is_short, grew_until_fault })
     }
 
     /// Adds values to a list. Returns the list and the new values.
@@ -556,8 +563,12 @@ impl Http {
     }
 }
 
-/// Whether all lists that lack values have this length. For a single list, it must also be a round number.
+/// Whether all lists that lack values have this length, and no fault explains it. For a single list, it must also be a
+/// round number.
 fn looks_like_limit(length: usize, short: &[MeasuredList]) -> bool {
+    if short.iter().all(|list| list.grew_until_fault) {
+        return false;
+    }
     let is_round = length.is_multiple_of(5) || length.is_power_of_two();
     short.iter().all(|list| list.length == length) && (short.len() > 1 || is_round)
 }
