@@ -19,6 +19,9 @@ use firedrill_runner::{check_unread_rules, read_scenario};
 use firedrill_scenario::{Scenario, Target};
 use firedrill_text::shell::shell_quote;
 
+/// How many runs of each drill a workflow keeps. A trend needs eight, and more if they are noisy.
+const RUNS_KEPT: u32 = 30;
+
 /// The name and the text of a file.
 pub type File = (String, String);
 
@@ -277,7 +280,9 @@ impl Job<'_> {
         let cron = &times.cron;
         let zone = zone(times);
         let due = json!(shell("firedrill", &self.due("1h")));
-        let run = self.github_step(&self.run);
+        let options = ["--retries=1", "--junit=junit.xml"].map(String::from);
+        let run = self.github_step(&[&self.run[..], &options].concat());
+        let cache_key = format!("{name}/${{{{ github.run_id }}}}-${{{{ github.run_attempt }}}}");
         let mut heals = String::new();
         for words in &self.heals {
             heals += &format!("      - if: always()\n        {}", self.github_step(words));
@@ -298,15 +303,34 @@ jobs:
     runs-on: self-hosted
     steps:
       - uses: actions/checkout@v5
+      - name: Restore the earlier runs, for trends
+        id: earlier
+        uses: actions/cache/restore@v5
+        with:
+          path: reports
+          key: {cache_key}
+          restore-keys: {name}/
       - name: Do not make up a missed drill
         if: github.event_name == 'schedule'
         run: {due}
       # A cancellation signals only the step's shell, so firedrill replaces it.
       - {run}{heals}      - if: always()
+        run: firedrill prune --keep {RUNS_KEPT}
+      - if: always() && steps.earlier.outcome == 'success'
+        uses: actions/cache/save@v5
+        with:
+          path: reports
+          key: {cache_key}
+      - if: always()
         uses: actions/upload-artifact@v6
         with:
           name: reports
           path: reports
+      - if: always()
+        uses: actions/upload-artifact@v6
+        with:
+          name: junit
+          path: junit.xml
 "
         );
         Ok(vec![(format!("{name}.yml"), text)])

@@ -47,7 +47,18 @@ fn schedulers_accept_their_jobs() {
     schedule(&home, "0 3 1,15 * 5-7", "systemd -o units").expect(0, &[]);
     schedule(&home, "0 3 * * *", "systemd -o units").expect(2, &["is not overwritten"]);
     schedule(&home, "0 3 * * 1-5", "github -o .").expect(0, &[]);
-    assert!(home.read("firedrill-short.yml").contains("SLACK_URL: ${{ secrets.SLACK_URL }}"));
+    let workflow = home.read("firedrill-short.yml");
+    let mut rest = workflow.as_str();
+    for part in [
+        "uses: actions/cache/restore@",
+        "--yes --retries=1 --junit=junit.xml",
+        "SLACK_URL: ${{ secrets.SLACK_URL }}",
+        "firedrill prune --keep 30",
+        "uses: actions/cache/save@",
+        "path: junit.xml",
+    ] {
+        rest = rest.split_once(part).unwrap_or_else(|| panic!("no {part} in order: {workflow}")).1;
+    }
     if std::env::var_os("CI").is_none()
         && !std::path::Path::new("/usr/bin/systemd-analyze").exists()
     {

@@ -64,6 +64,7 @@ fn messages_name_only_fields_that_exist() {
     known.extend(["insert", "elements", "lookup", "openapi", "swagger"].map(String::from));
     // Commands of firedrill, and words of GitHub Actions.
     known.extend(["due", "remove", "serve", "event_name", "workflow_dispatch"].map(String::from));
+    known.extend(["run_id", "run_attempt"].map(String::from));
     let field = Regex::new(r"^([a-z][a-z_-]*)(: .*)?$").unwrap();
     let snake_case = Regex::new(r"\b[a-z]+_[a-z_]+\b").unwrap();
     let placeholder = Regex::new(r"\{[^{}]*\}").unwrap();
