@@ -48,8 +48,8 @@ lint: ## check formatting, lints, the types of Python and JavaScript, licences a
 
 check: lint test ## run `make lint` and `make test`
 
-bench: ## measure the cost of recording, load, HTTP requests, lookups, generators, subscribers, checks and reports, the delay of faults, and the overhead on Docker and Kubernetes
-	$(CARGO) bench --locked --bench workload --bench check --bench report --bench drill --bench http --bench lookups --bench generators --bench messages --bench docker --bench kubernetes
+bench: ## measure the cost of recording, load, HTTP requests, lookups, generators, subscribers, checks and reports, the delay of faults, the overhead on Docker and Kubernetes, and a whole suite
+	$(CARGO) bench --locked --bench workload --bench check --bench report --bench drill --bench http --bench lookups --bench generators --bench messages --bench docker --bench suite --bench kubernetes
 	$(CARGO) bench --locked --package firedrill-agent --bench calls
 
 dist: ## build the static release binary and its packages in target/packages (slow)

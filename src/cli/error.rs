@@ -74,6 +74,8 @@ pub enum UsageError {
     NobodyConfirms(String, &'static str),
     #[error("{name} contains {defect}, which the job cannot contain")]
     NotInJob { name: &'static str, defect: &'static str },
+    #[error("--seeds needs one seed for each scenario: expected {drills}, found {seeds}")]
+    SeedCount { seeds: usize, drills: usize },
     #[error("--force requires a run: firedrill heal RUN --force")]
     ForceWithoutRun,
     #[error("--in-cluster accepts only one scenario")]

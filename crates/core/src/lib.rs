@@ -9,6 +9,7 @@
 //! | [`secret`] | references to secrets, and their redaction |
 //! | [`runtime`] | starts async runtimes and tasks; use it instead of `tokio::spawn` |
 //! | [`wait`], [`transcript`] | show the user a long wait, and what clients send and receive |
+//! | [`shared_copy`] | a started system that the drills of a suite use in turn |
 //! | [`image_reference`] | parses the names of container images |
 //! | [`model`], [`notification`], [`ssl_mode`] | enums that scenarios share with clients and receivers |
 
@@ -22,6 +23,7 @@ pub mod model;
 pub mod notification;
 pub mod runtime;
 pub mod secret;
+pub mod shared_copy;
 pub mod ssl_mode;
 pub mod status;
 pub mod store_bug;

@@ -87,8 +87,8 @@ pub struct Options {
     pub scaling: Option<Scaling>,
     /// The engine's address, if it differs from the one that the environment sets.
     pub engine: Option<String>,
-    /// The Compose project to create, and whether to keep it after the drill.
-    pub compose: Option<(Compose, bool)>,
+    /// The Compose project of the drill, and how long that exists.
+    pub compose: Option<(Compose, Lifetime)>,
     /// Selects the containers that are nodes.
     pub selector: Selector,
     /// Sets the nodes' zones.
@@ -116,6 +116,17 @@ pub struct Options {
     pub relayed: std::collections::BTreeSet<NodeId>,
     /// The cold standbys that a step `start` names. `None`: the drill has no runbook, so all nodes must run.
     pub standbys: Option<std::collections::BTreeSet<NodeId>>,
+}
+
+/// When the Compose project of a drill starts and ends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Lifetime {
+    /// The drill starts it, and removes it.
+    Temporary,
+    /// The drill starts it, and leaves it running.
+    Kept,
+    /// An earlier drill has started it, and this one leaves it running.
+    Reused,
 }
 
 impl Options {

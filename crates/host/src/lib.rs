@@ -2,7 +2,7 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | [`process`] | starts, finds and signals the processes of local nodes |
+//! | [`process`] | starts, finds, signals and measures the processes of nodes |
 //! | [`command`] | runs the user's commands, and ends them with all their children |
 //! | [`mysql`] | ends port checks so that MySQL does not block their address |
 //! | [`open_files`] | raises the limit of open files, and keeps a reserve for heals |

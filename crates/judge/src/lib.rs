@@ -72,7 +72,7 @@ pub use service_levels::recovery::failed_share;
 pub use spec::{AlertUntil, Timeouts};
 pub use times::analysis::Analysis;
 pub use times::heals::heal_takes_effect;
-pub use times::outages::{OutageWatch, ongoing_outage};
+pub use times::outages::{OutageWatch, RecoveryWatch, lacks_successes, ongoing_outage};
 pub use times::saturation::INJECTION_WAIT_MAX;
 pub use times::stalls::MISSED_START;
 pub use times::window::ends_by_itself;

@@ -40,6 +40,7 @@ use firedrill_core::address_book::AddressBook;
 use firedrill_core::condition::decryption::Decryption;
 use firedrill_core::condition::{Calls, Condition, Drive, Life, Links, Peer, Replaced};
 use firedrill_core::secret::files;
+use firedrill_host::process::starvation;
 use firedrill_host::process::{self, Launch, Roster, Spawner};
 use firedrill_platform::handle::Handle;
 use firedrill_platform::versions::RunningVersion;
@@ -137,6 +138,8 @@ struct RunningTarget {
     silent: Mutex<BTreeSet<Peer>>,
     /// The nodes whose syncs are delayed or fail.
     stalled: Mutex<BTreeSet<NodeId>>,
+    roster: Arc<Roster>,
+    starvation: Mutex<starvation::Meter>,
     #[cfg(feature = "agents")]
     disk_agent: std::sync::OnceLock<Arc<firedrill_agent::control::DiskAgent>>,
 }
@@ -211,6 +214,8 @@ impl Local {
             replaced: Mutex::default(),
             silent: Mutex::default(),
             stalled: Mutex::default(),
+            roster: roster.clone(),
+            starvation: Mutex::default(),
             #[cfg(feature = "agents")]
             disk_agent: Default::default(),
         };
@@ -391,6 +396,18 @@ impl Target for Local {
 
     fn failure<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<String>> {
         async { self.handle.up().ok()?.node(node).ok()?.failure().await }.boxed()
+    }
+
+    fn starvation(&self) -> BoxFuture<'_, Option<Duration>> {
+        Box::pin(async {
+            let target = self.handle.up().ok()?;
+            let measure = move || {
+                let members = target.roster.members();
+                let parts = members.iter().flat_map(starvation::Usage::of_process).collect();
+                target.starvation.lock().measure(parts)
+            };
+            tokio::task::spawn_blocking(measure).await.ok()
+        })
     }
 
     fn notices(&self) -> mpsc::UnboundedReceiver<Notice> {

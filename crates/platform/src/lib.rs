@@ -29,6 +29,7 @@ mod storage;
 pub mod versions;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use futures::future::{BoxFuture, FutureExt};
 use tokio::sync::mpsc;
@@ -187,6 +188,11 @@ pub trait Target: Send + Sync {
     }
     /// If a node that firedrill has started has ended by itself or is not ready: how, and the end of its log.
     fn failure<'a>(&'a self, _node: &'a NodeId) -> BoxFuture<'a, Option<String>> {
+        async { None }.boxed()
+    }
+    /// The longest time that a node has waited for a processor because of other programs, since the previous call.
+    /// `None`: the target cannot measure that.
+    fn starvation(&self) -> BoxFuture<'_, Option<Duration>> {
         async { None }.boxed()
     }
     /// Heals all faults, and removes everything that `start` created. Returns the changes that could not be reverted,

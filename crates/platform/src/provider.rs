@@ -7,8 +7,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::state_store::{Fenced, Scope, StateStore};
-use crate::{PlatformChange, Refused, Target, TargetError, ZoneLoss};
+use crate::{PlatformChange, Refused, Restore, Target, TargetError, ZoneLoss};
 use firedrill_core::condition::{Condition, Port};
+use firedrill_core::shared_copy::SharedCopy;
 use firedrill_record::history::protection::Place;
 use firedrill_record::history::spared::Spared;
 use firedrill_record::inventory::{Groups, Inventory, NodeId};
@@ -67,6 +68,8 @@ pub struct Request<'a> {
     pub run: &'a str,
     /// Decides whether login programs may run.
     pub login: &'a dyn LoginPolicy,
+    /// The copy of the system that the drill's suite has for it.
+    pub copy: Option<&'a SharedCopy>,
 }
 
 /// What a scenario selects on its platform.
@@ -180,6 +183,10 @@ pub trait Platform: Any + Debug + Send + Sync {
     /// Declares that the system of an earlier version of the scenario is running. [`Platform::accept`] then keeps the
     /// addresses that it has chosen for that one.
     fn continue_from(&self, _running: &dyn Platform) {}
+    /// What the drills of a suite can share on it. `None`: nothing.
+    fn sharing(&self) -> Option<&dyn Sharing> {
+        None
+    }
     /// The value of the reference `{compose: SETTING}`.
     fn compose_setting(&self, _setting: &str) -> Result<String, Refused> {
         Err(Refused::for_want("the target has no Compose file", "write {env: NAME} instead"))
@@ -204,6 +211,21 @@ pub trait Platform: Any + Debug + Send + Sync {
     fn check_reachable(&self, _prepared: &Prepared) -> Result<(), Vec<Diagnostic>> {
         Ok(())
     }
+}
+
+/// What outlasts a drill for the next ones of its suite: the program of the agents, and copies of the system. Each has
+/// an `owner`, whose name has the form of a run's. All methods may block.
+pub trait Sharing {
+    /// Loads the program of the agents, so that the drills need not.
+    fn load_agents(&self, owner: &str) -> Result<(), TargetError>;
+    /// How to remove that program.
+    fn agents_restore(&self, owner: &str) -> Restore;
+    /// Whether this drill asks for a shared copy, and needs nothing of it that other drills must not have.
+    fn can_share_copy(&self, prepared: &Prepared) -> bool;
+    /// Removes a copy, if it exists.
+    fn remove_copy(&self, owner: &str) -> Result<(), TargetError>;
+    /// How another process does that.
+    fn copy_restore(&self, owner: &str) -> Restore;
 }
 
 /// A scenario that is ready to run.
@@ -233,6 +255,8 @@ pub struct Prepared {
     pub is_trial: bool,
     /// The placeholders such as `folder:./data` in its commands, each with the absolute path of the original.
     pub folders: BTreeMap<String, PathBuf>,
+    /// The copy of the system that its suite has for it. `None`: it starts and removes its own, or needs none.
+    pub copy: Option<SharedCopy>,
 }
 
 impl Prepared {

@@ -1,5 +1,6 @@
 //! The commands with which a reader continues after a run.
 
+use super::Status;
 use super::plain::one_line;
 use super::run::RunReport;
 use firedrill_core::secret::{REDACTED, variable};
@@ -19,6 +20,10 @@ pub(super) fn next_steps(run: &RunReport) -> Vec<String> {
     for (at, line) in repeat(run).iter().enumerate() {
         lines.push(format!("  {:<8}{line}", if at == 0 { "repeat" } else { "" }));
     }
+    if let Some(earlier) = earlier_drills(run) {
+        lines.push(format!("  copy    {}", earlier.sentence));
+        lines.push(format!("          {}", earlier.command));
+    }
     let links = run.published.iter();
     lines.extend(links.map(|link| format!("  {:<7} {}", link.receiver, one_line(&link.url))));
     lines.extend(run.page.iter().map(|page| format!("  report  {}", one_line(page))));
@@ -34,18 +39,46 @@ pub(super) fn repeat(run: &RunReport) -> Vec<String> {
         return vec![];
     }
     let Some(seed) = run.seed else { return vec![] };
-    let file = shell_quote(&one_line(&run.file));
+    let command = run_command(run, &[&run.file], &format!("--seed {seed}"));
+    let (_, missing) = repeat_options(&run.set);
+    [command].into_iter().chain(missing).collect()
+}
+
+/// The drills that may have prepared the failure of a run on their copy of the system.
+pub(super) struct EarlierDrills {
+    /// Names them.
+    pub sentence: String,
+    /// Repeats them in their order, and then the run.
+    pub command: String,
+}
+
+/// `None`: the run has passed, or has started its own copy.
+pub(super) fn earlier_drills(run: &RunReport) -> Option<EarlierDrills> {
+    let earlier = &run.earlier_on_copy;
+    if earlier.is_empty() || run.verdict == Status::Pass {
+        return None;
+    }
+    let names: Vec<_> = earlier.iter().map(|drill| one_line(&drill.scenario)).collect();
+    let files: Vec<_> = earlier.iter().map(|drill| &drill.file).chain([&run.file]).collect();
+    let seeds = earlier.iter().map(|drill| drill.seed).chain([run.seed?]);
+    let seeds: Vec<_> = seeds.map(|seed| seed.to_string()).collect();
+    Some(EarlierDrills {
+        sentence: format!("used before by {}; to repeat all in this order:", names.join(", ")),
+        command: run_command(run, &files, &format!("--seeds {}", seeds.join(","))),
+    })
+}
+
+/// The command that runs these files with the options of a run.
+fn run_command(run: &RunReport, files: &[&String], seeds: &str) -> String {
+    let files: Vec<_> = files.iter().map(|file| shell_quote(&one_line(file))).collect();
     let config = run.config.iter().map(|config| shell_quote(&one_line(config)));
     let config = config.map(|config| format!(" --config {config}")).collect::<String>();
-    let (set, missing) = repeat_options(&run.set);
+    let (set, _) = repeat_options(&run.set);
     let environment = match &run.environment {
         Some(name) => format!(" --environment {}", shell_quote(&one_line(name))),
         None => String::new(),
     };
-    [format!("firedrill run {file}{config}{environment} --seed {seed}{set}")]
-        .into_iter()
-        .chain(missing)
-        .collect()
+    format!("firedrill run {}{config}{environment} {seeds}{set}", files.join(" "))
 }
 
 /// The overrides as command-line options, and the secrets that the user has to provide again, because the record does

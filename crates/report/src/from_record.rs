@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::time_spent::TimeSpent;
 use firedrill_judge::{Analysis, Spec, analyze, crashes, normal};
 use firedrill_judge::{Case, CaseKind, Finding, Judgement};
 use firedrill_record::history::{
@@ -86,6 +87,7 @@ impl RunReport {
     /// Like [`RunReport::from_record`], with the events of groups and the figures of each kind of operation.
     pub fn from_run(record: &Record, judgement: &Judgement, folder: Option<String>) -> RunReport {
         let mut report = RunReport::from_record(record, judgement, folder);
+        report.time_spent = TimeSpent::of(record);
         if let Some((operations, load)) = report.operations.as_mut().zip(record.load) {
             operations.kinds = kinds(record, load.began);
         }

@@ -61,6 +61,7 @@ mod sentences;
 mod status;
 pub mod suite;
 pub mod text;
+mod time_spent;
 pub mod traffic;
 pub mod write_up;
 
@@ -77,6 +78,7 @@ pub use run::{
     Applied, CaseReport, EventReport, FaultReport, LatencyMs, NodeReport, NotTestedReport,
     Operations, RunReport, Status, WorkloadReport,
 };
+pub use time_spent::TimeSpent;
 
 /// Names for several runs in one report: the scenario's name, followed by `#2`, `#3` and so on for repetitions.
 pub fn suite_names(runs: &[RunReport]) -> Vec<String> {

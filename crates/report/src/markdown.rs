@@ -19,6 +19,9 @@ pub fn render(runs: &[RunReport]) -> String {
         out += &format!("| {} |\n", cells.join(" | "));
     }
     out += &format!("\n{}\n", escape_cell(&summary.totals));
+    if let Some(time) = &summary.time {
+        out += &format!("\n{time}\n");
+    }
     if !summary.causes.is_empty() {
         out.push('\n');
     }

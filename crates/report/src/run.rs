@@ -12,7 +12,9 @@ use super::context::{Headline, KnownFailureReport, Link, Origin};
 use super::coverage::Coverage;
 pub use super::regions::RegionReport;
 pub use super::status::Status;
+use crate::time_spent::TimeSpent;
 use firedrill_consistency::explanation::Explanation;
+use firedrill_core::shared_copy::EarlierDrill;
 use firedrill_judge::key_figures::{KeyFigures, ListedOutage, RecoveryTime};
 use firedrill_judge::regions::Side;
 use firedrill_judge::{CaseKind, Code};
@@ -49,6 +51,9 @@ pub struct RunReport {
     /// The runs of the earlier attempts that `--retries` has replaced by this one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub replaces: Vec<String>,
+    /// The drills that ran on its copy of the system before it, in order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub earlier_on_copy: Vec<EarlierDrill>,
     /// The run's folder, as a path that the reader can open. `None`: there is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub folder: Option<String>,
@@ -81,6 +86,9 @@ pub struct RunReport {
     pub began: Option<String>,
     /// Duration of the run in seconds, up to the last event in the record.
     pub seconds: f64,
+    /// How it spent that time. `None`: it has no record, or the report is from a version without these figures.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_spent: Option<TimeSpent>,
     /// The user's labels.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
@@ -508,6 +516,8 @@ impl RunReport {
             is_skip_allowed: false,
             run: None,
             replaces: vec![],
+            earlier_on_copy: vec![],
+            time_spent: None,
             folder: None,
             attachment: None,
             seed: None,

@@ -88,7 +88,7 @@ pub fn channel() -> (Controller, Commands) {
 /// The sending end of the channel. Dropping it does not stop the drill.
 #[derive(Debug, Clone)]
 pub struct Controller {
-    stop: Stop,
+    pub(crate) stop: Stop,
     injections: mpsc::UnboundedSender<Injection>,
     requests: mpsc::UnboundedSender<Request>,
 }

@@ -10,6 +10,7 @@ use crate::error::Error;
 use crate::optional_file::{read_json, read_or_warn};
 use crate::{baseline, operator};
 use firedrill_core::secret::{files, scrub};
+use firedrill_core::shared_copy::EarlierDrill;
 use firedrill_platform::provider::{Prepared, RunPaths};
 use firedrill_report::{Origin, RunReport, json};
 
@@ -48,6 +49,9 @@ pub(crate) struct OriginFile {
     /// Whether the drill knew default checks, and waited for their evidence. Runs up to 0.1.5 did not.
     #[serde(default)]
     pub has_defaults: bool,
+    /// See [`RunReport::earlier_on_copy`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub earlier_on_copy: Vec<EarlierDrill>,
 }
 
 impl OriginFile {
@@ -87,6 +91,7 @@ pub(crate) fn create(
         is_merged: prepared.scenario.sources.is_merged(),
         is_trial: prepared.is_trial,
         has_defaults: true,
+        earlier_on_copy: prepared.copy.iter().flat_map(|copy| copy.earlier.clone()).collect(),
     };
     write(ORIGIN_FILE, &serde_json::to_string_pretty(&origin).map_err(not_json)?)?;
     let baselines = baseline::copies(&prepared.scenario);

@@ -192,6 +192,7 @@ pub(crate) fn judge(
     let mut report = RunReport {
         environment: origin.environment,
         source_folder: origin.source_folder,
+        earlier_on_copy: origin.earlier_on_copy,
         notes: record.notes.clone(),
         description: checked.map(|scenario| scenario.description.clone()).unwrap_or_default(),
         origin: folder::origin(folder),

@@ -14,6 +14,7 @@
 //! | `diagnosis`, `node_logs`, [`exchanges`] | the logs and answers that show the cause of a failure |
 //! | [`runs`], [`source_folder`], [`baseline`] | several runs: their list and projects, and figures to compare with |
 //! | [`shared`] | whether a drill may run: stop switch, windows, locks, preflight; what dead drills have left |
+//! | [`reuse`], [`owner`] | what outlasts a drill for the next ones of its suite |
 //! | [`tryout`] | the stages before the first fault, without a run |
 //! | [`drill`] | stages, schedule, reconciler, guards |
 //! | `control`, `events`, [`record`], [`notify`] | commands, events, and two subscribers |
@@ -61,6 +62,7 @@ pub mod notify;
 pub mod operator;
 mod optional_file;
 mod other_target;
+pub mod owner;
 mod prepare;
 mod private_folder;
 pub mod programs;
@@ -70,6 +72,7 @@ pub mod record;
 pub mod refused;
 pub mod reports;
 mod restore_nodes;
+pub mod reuse;
 mod run;
 mod runbook_notes;
 pub mod runs;

@@ -48,6 +48,7 @@ impl OtherTarget {
                     binary: &runner.binary,
                     run: &run,
                     login: &Programs::allowed(false),
+                    copy: None,
                 },
             )
         });
@@ -93,6 +94,7 @@ impl OtherTarget {
             keeps_data,
             folders: Default::default(),
             is_trial: false,
+            copy: None,
         })
     }
 }

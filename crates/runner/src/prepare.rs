@@ -75,8 +75,14 @@ impl Runner {
             .try_for_each(|(_, c)| check_client(&scenario, c))
             .map_err(invalid)?;
         check_queue(&scenario).map_err(invalid)?;
-        let request =
-            Request { scenario: &scenario, file, binary: &self.binary, run: "", login: programs };
+        let request = Request {
+            scenario: &scenario,
+            file,
+            binary: &self.binary,
+            run: "",
+            login: programs,
+            copy: overrides.copy.as_ref(),
+        };
         let provider = self.providers.get(scenario.target.kind()).map_err(Refused::from);
         let Inspection { inventory, groups, platform, mut notes, keeps_data } = provider
             .and_then(|provider| provider.inspect(&request))
@@ -105,6 +111,7 @@ impl Runner {
             generators: vec![],
             folders: Default::default(),
             is_trial: false,
+            copy: overrides.copy.clone(),
         })
     }
 }

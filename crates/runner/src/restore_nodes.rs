@@ -18,8 +18,14 @@ impl Runner {
         rules: HandoverRules,
     ) -> Result<(), InvalidScenario> {
         let Ok(scenario) = prepare::read_for_drill(file, overrides) else { return Ok(()) };
-        let request =
-            Request { scenario: &scenario, file, binary: &self.binary, run: "", login: programs };
+        let request = Request {
+            scenario: &scenario,
+            file,
+            binary: &self.binary,
+            run: "",
+            login: programs,
+            copy: None,
+        };
         let provider = self.providers.get(scenario.target.kind()).ok();
         let selection = provider.and_then(|provider| provider.selection(&request).ok()?);
         if selection

@@ -18,7 +18,7 @@ use crate::judge::Drilled;
 use crate::notify::Notifier;
 use crate::shared::{Permit, Registration, Rules};
 use crate::watchdog::Watchdog;
-use crate::{Runner, assemble, folder, judge, node_logs, reports, runs, source_folder};
+use crate::{Runner, assemble, folder, judge, node_logs, reports, reuse, runs, source_folder};
 use firedrill_core::condition::Condition;
 use firedrill_core::event::{Event, EventKind};
 use firedrill_platform::provider::{Prepared, RunPaths};
@@ -152,6 +152,9 @@ impl Runner {
         report_of_run.notes.extend(notes);
         report_of_run.replaces = replaces;
         let contents = save(prepared, &out, &paths, report_of_run, run);
+        if !reuse::leaves_copy_intact(&contents.report) {
+            stop.hard.run_until_cancelled(reuse::remove_copy(prepared)).await;
+        }
         if notifier.publishes() {
             notifier.page = contents.public_page().ok();
             notifier.recent = runs::recent_links(&out, &prepared.scenario.name);
@@ -184,6 +187,7 @@ impl Runner {
                 prepared.plan.certain_load() + prepared.plan.runbook_time()[0]
             },
             takes_any_fault: options.takes_any_fault || !options.agents_for.is_empty(),
+            is_owner: false,
             stop: &commands.stop,
         };
         let permit = Permit::request(self, prepared, rules)
@@ -276,7 +280,18 @@ impl Runner {
         }
         let guard = Some(self.binary.clone());
         let providers = self.providers.clone();
-        Ok(Safety { journal: Some(journal), watchdog: Some(watchdog), guard, providers })
+        let mut copy_removal = None;
+        if let Some((copy, sharing)) = prepared.copy.as_ref().zip(prepared.platform.sharing()) {
+            let removal = sharing.copy_restore(&copy.name).into();
+            copy_removal = journal.record(vec![removal]).await?.pop();
+        }
+        Ok(Safety {
+            journal: Some(journal),
+            watchdog: Some(watchdog),
+            guard,
+            providers,
+            copy_removal,
+        })
     }
 }
 
@@ -293,7 +308,9 @@ fn save(
     report.began.get_or_insert_with(|| jiff::Timestamp::now().to_string());
     report.environment.clone_from(&prepared.scenario.environment);
     report.location = Some(reports::location(&prepared.scenario.target));
-    report.source_folder = folder::OriginFile::read(&paths.folder).source_folder;
+    let origin = folder::OriginFile::read(&paths.folder);
+    report.source_folder = origin.source_folder;
+    report.earlier_on_copy = origin.earlier_on_copy;
     if !prepared.is_trial {
         report = judge::apply_known_failure(report, &prepared.scenario);
         runs::count_passes(out, &mut report);

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use crate::config;
 use crate::error::InvalidScenario;
+use firedrill_core::shared_copy::SharedCopy;
 use firedrill_record::history::encoding;
 use firedrill_scenario::{Files, Input, Outline, TargetKind};
 
@@ -25,6 +26,8 @@ pub struct Overrides {
     pub source: Option<String>,
     /// Whether the drill is only shown, so that the commands which `new` has left to fill in may be missing.
     pub is_preview: bool,
+    /// See [`Prepared::copy`](crate::Prepared::copy).
+    pub copy: Option<SharedCopy>,
 }
 
 /// The file system of this machine.

@@ -52,6 +52,7 @@ pub use error::suggest::{name_hint, nearest};
 pub use error::{GroupError, HeaderError, RuleError, SecretError, TemplateError, ValueError};
 pub use inheritance::extended_file;
 pub use sections::calendar;
+pub use sections::early_heal::HealWhen;
 pub use sections::explore::Explore;
 pub use sections::group::{Group, GroupPort, LeaderQuery, LeaderRequest, clients_mut};
 pub use sections::improvise::{FAULT_FORMS, FaultForm, Improvise};
@@ -246,8 +247,8 @@ pub struct Scenario {
     /// programs of `tests` have ended.
     pub duration: Option<At<Span>>,
     /// How long the load continues after the last fault, if there is no `duration`. A late heal extends it by its
-    /// delay. If a `recovery` check is not decided by then, the load continues until the system has recovered or the
-    /// check's limit has passed. Default: 10s.
+    /// delay. If a `recovery` check is not decided by then, the load continues until enough operations show that
+    /// the system has recovered, or the check's limit has passed. Default: 10s.
     #[serde(default = "recover_default")]
     pub recover: Span,
     /// Faults are healed automatically if firedrill sends no heartbeat for this time. 1s to 1h. Default: 10s.

@@ -6,12 +6,14 @@
 //! | `selection`, `label`, `shard` | which scenarios run |
 //! | `queue`, `failed_starts` | which drill of a suite is next, and which ones are not worth a try |
 //! | `pool`, `capacity` | drills side by side, while the machine has room |
+//! | `copies` | the started systems that drills use in turn |
 //! | [`child`] | a drill as a process of its own |
 //! | [`files`] | the list of drills and results that a suite stores, and its page |
 //! | [`results`], `missing_shards` | what the stored suites and runs say together |
 
 mod capacity;
 pub mod child;
+mod copies;
 mod failed_starts;
 pub mod files;
 mod label;
@@ -23,6 +25,7 @@ mod selection;
 mod shard;
 
 pub use child::{Death, Outcome};
+pub use copies::{Copies, LeftBehind};
 pub use label::LabelFilter;
 pub use pool::{Ended, Pool};
 pub use queue::{NOT_REACHED, Queue, Turn};

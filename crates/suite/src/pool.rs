@@ -69,6 +69,11 @@ impl<T: 'static> Pool<T> {
         self.is_empty() || has_slot && has_capacity
     }
 
+    /// How many further drills the limit allows.
+    pub fn free_slots(&self) -> usize {
+        self.jobs.saturating_sub(self.len())
+    }
+
     /// Whether only the load of the machine has kept a further drill waiting, for several seconds.
     pub fn is_machine_busy(&self) -> bool {
         self.busy_count >= BUSY_TICKS
@@ -76,7 +81,16 @@ impl<T: 'static> Pool<T> {
 
     /// Adds a process that uses [`child`]. It runs only while the caller waits.
     pub fn start(&mut self, tag: T, command: tokio::process::Command) {
-        let outcome = child::supervise(command, self.controller.clone(), self.starting.clone());
+        self.add(tag, command, self.starting.clone());
+    }
+
+    /// Like [`Pool::start`], for a drill whose system runs already, so that other systems may start meanwhile.
+    pub fn start_on_copy(&mut self, tag: T, command: tokio::process::Command) {
+        self.add(tag, command, Rc::new(()));
+    }
+
+    fn add(&mut self, tag: T, command: tokio::process::Command, starting: Rc<()>) {
+        let outcome = child::supervise(command, self.controller.clone(), starting);
         self.running.push(outcome.map(|outcome| Ended { tag, outcome }).boxed_local());
     }
 

@@ -1,8 +1,10 @@
 //! The order of a suite's drills, and their results so far. The caller runs each drill, and reports back.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use crate::LeftBehind;
 use crate::failed_starts::FailedStarts;
 use firedrill_judge::Code;
 use firedrill_report::{RunReport, Status, plural};
@@ -11,11 +13,13 @@ use firedrill_runner::{Prepared, missing_program, not_run, not_tried, skipped};
 /// The reason of a drill that still waits.
 pub const NOT_REACHED: &str = "not run: the suite has not reached this drill";
 
-/// The drills of a suite. They start in their order.
+/// The drills of a suite. They start in their order, except that the longest of those that run side by side starts
+/// first. Otherwise a long one at the end would keep all other jobs idle.
 pub struct Queue<'a> {
     drills: &'a [Prepared],
     states: Vec<State>,
-    is_parallel: bool,
+    /// For each drill, whether it may run next to others.
+    are_independent: Vec<bool>,
     max_fail: Option<u32>,
     failed_starts: FailedStarts<'a>,
     /// The indices of the drills whose nodes have started.
@@ -48,29 +52,35 @@ pub enum Turn {
 impl<'a> Queue<'a> {
     /// `jobs`: how many drills may run at once. `max_fail`: after this many failures, no further drill starts.
     pub fn new(drills: &'a [Prepared], jobs: u32, max_fail: Option<u32>) -> Queue<'a> {
+        let is_parallel = jobs > 1 && drills.len() > 1;
         Queue {
             drills,
             states: drills.iter().map(|_| State::Waiting { is_repeated: false }).collect(),
-            is_parallel: jobs > 1 && drills.len() > 1,
+            are_independent: drills.iter().map(|one| is_parallel && is_independent(one)).collect(),
             max_fail,
             failed_starts: FailedStarts::default(),
             with_nodes: BTreeSet::new(),
         }
     }
 
-    /// The index of the first drill that has not started, and what to do with it.
+    /// The index of the next drill, and what to do with it.
     pub fn next(&self) -> Option<(usize, Turn)> {
-        let index = self.states.iter().position(|state| matches!(state, State::Waiting { .. }))?;
-        let drill = &self.drills[index];
-        let is_repeated = matches!(self.states[index], State::Waiting { is_repeated: true });
-        let turn = if let Some(report) = self.skipped(drill) {
+        let side_by_side = self.waiting().take_while(|index| self.runs_side_by_side(*index));
+        let longest = side_by_side.min_by_key(|index| Reverse(self.drills[*index].plan.load));
+        let index = longest.or_else(|| self.waiting().next())?;
+        let turn = if let Some(report) = self.skipped(&self.drills[index]) {
             Turn::Skip(Box::new(report))
-        } else if self.is_parallel && !is_repeated && is_independent(drill) {
+        } else if longest.is_some() {
             Turn::SideBySide
         } else {
             Turn::Alone
         };
         Some((index, turn))
+    }
+
+    fn runs_side_by_side(&self, index: usize) -> bool {
+        let is_repeated = matches!(self.states[index], State::Waiting { is_repeated: true });
+        !is_repeated && self.are_independent[index]
     }
 
     /// The report of a drill that must not start.
@@ -122,6 +132,18 @@ impl<'a> Queue<'a> {
     pub fn finish(&mut self, index: usize, report: RunReport) {
         self.failed_starts.add(&self.drills[index], &report, self.with_nodes.contains(&index));
         self.states[index] = State::Done(Box::new(report));
+    }
+
+    /// Adds to the result of a drill that something it has shared could not be removed.
+    pub fn add_left_behind(&mut self, LeftBehind { drill, what }: LeftBehind) {
+        if let State::Done(report) = &mut self.states[drill] {
+            report.left_behind.push(what);
+        }
+    }
+
+    /// The indices of the drills that have not started.
+    pub fn waiting(&self) -> impl Iterator<Item = usize> {
+        (0..self.states.len()).filter(|at| matches!(self.states[*at], State::Waiting { .. }))
     }
 
     /// The reports in the order of the drills. Those of running and waiting drills are right if the runner dies now.

@@ -197,6 +197,13 @@ impl Session {
         self.client.as_mut().is_ok_and(|client| client.arrive())
     }
 
+    /// See [`Client::close_idle_connection`].
+    pub(super) fn close_idle_connection(&mut self) {
+        if let Ok(client) = &mut self.client {
+            client.close_idle_connection();
+        }
+    }
+
     /// Whether the client needs time to start, and has not been used yet.
     pub(super) fn is_starting(&self) -> bool {
         self.client.as_ref().is_ok_and(|client| !client.startup_allowance().is_zero())

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../scenario.schema.json
 #
-# What the drills in this folder share. Each of them starts its own copy of the chat application, and needs Docker:
+# What the drills in this folder share. They start their own copies of the chat application, and need Docker:
 #
 #   scenarios/images/build etcd patroni
 #   firedrill run scenarios/chat-api/drills --jobs 2
@@ -9,6 +9,7 @@
 target:
   docker:
     compose: ../compose.yaml
+    reuse: true
     ports: {client: {lb: 80}}
     groups: {api: [api1, api2], db: [pg1, pg2, pg3]}
 groups:

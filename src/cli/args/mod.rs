@@ -325,6 +325,7 @@ impl Variation {
             config,
             source: None,
             is_preview: false,
+            copy: None,
         }
     }
 

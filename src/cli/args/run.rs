@@ -6,6 +6,7 @@ use clap::Args;
 
 use super::{FilterArgs, Variation, generators, resource, steering};
 use firedrill_core::image_reference::Reference;
+use firedrill_core::shared_copy::SharedCopy;
 use firedrill_suite::{Selection, Shard};
 
 /// Arguments of `run`.
@@ -34,12 +35,16 @@ pub struct RunArgs {
     /// Overrides of the scenarios.
     #[command(flatten)]
     pub variation: Variation,
+    /// Give each scenario its own seed, in their order
+    #[arg(long, value_name = "A,B,...", value_delimiter = ',')]
+    #[arg(conflicts_with_all = ["seed", "in_cluster"])]
+    pub seeds: Vec<u64>,
     /// Run each scenario N times, with consecutive seeds, and print the median and the worst of its figures
     #[arg(long, value_name = "N", default_value_t = 1)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub repeat: u32,
-    /// Repeat a drill up to N times if it is inconclusive only because firedrill itself was too slow, or because a
-    /// figure is just beyond its baseline
+    /// Repeat a drill up to N times if it is inconclusive only because firedrill or its machine was too busy, or
+    /// because a figure is just beyond its baseline
     #[arg(long, value_name = "N", default_value_t = 0)]
     #[arg(value_parser = clap::value_parser!(u32).range(0..=100))]
     pub retries: u32,
@@ -119,4 +124,8 @@ pub struct ChildArgs {
     /// Run a trial of a search: notify no receiver, and lock all nodes
     #[arg(long)]
     pub trial: bool,
+    /// Use this copy of the system, which the suite owns
+    #[arg(long, value_name = "JSON")]
+    #[arg(value_parser = |text: &str| serde_json::from_str::<SharedCopy>(text))]
+    pub copy: Option<SharedCopy>,
 }

@@ -1,6 +1,7 @@
 //! `firedrill plan`: prints which faults a drill would inject, where and when, without running it.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use super::selection::select;
 use crate::cli::args::PlanArgs;
@@ -38,6 +39,8 @@ pub fn plan(args: PlanArgs) -> Result<Exit, CliError> {
     }
     if args.json {
         print_json(&plans, is_list)?;
+    } else if is_list && !plans.is_empty() {
+        terminal::data(&sum_of_load(&plans))?;
     }
     Ok(if plans.len() == files.len() { Exit::Pass } else { Exit::Invalid })
 }
@@ -131,10 +134,34 @@ fn rows(prepared: &Prepared) -> Vec<Row> {
         at: fault.at,
         until: fault.end(),
         fault: fault.fault.clone(),
-        what: fault.gate.iter().fold(fault.what().into(), |what, gate| format!("{what} ({gate})")),
+        what: describe(fault),
         line: fault.line,
     };
     prepared.plan.faults.iter().map(row).collect()
+}
+
+fn describe(fault: &PlannedFault) -> String {
+    let mut text = fault.what().to_string();
+    if let Some(gate) = &fault.gate {
+        text += &format!(" ({gate})");
+    }
+    if fault.heals_when_recovered {
+        text += " (or until the service has recovered)";
+    }
+    text
+}
+
+/// The load of all plans together, without the time to start and to remove the systems.
+fn sum_of_load(plans: &[Plan]) -> String {
+    let load: Duration = plans.iter().map(Plan::certain_load).sum();
+    let may_end_early = plans.iter().flat_map(|plan| &plan.faults).any(|f| f.heals_when_recovered);
+    format!(
+        "\n{} {}: {} of load{}\n",
+        plans.len(),
+        if plans.len() == 1 { "drill" } else { "drills" },
+        humantime::format_duration(Duration::from_secs(load.as_secs_f64().round() as u64)),
+        if may_end_early { ", less what early heals save" } else { "" },
+    )
 }
 
 /// Says how many random faults the plan has left out, and why it left out the first.

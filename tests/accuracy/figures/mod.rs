@@ -61,6 +61,7 @@ fn kill(node: &str, at: Duration, length: Duration) -> PlannedFault {
     let after = None;
     PlannedFault {
         allows_repair: false,
+        heals_when_recovered: false,
         text: None,
         by_runner: None,
         has_default_how: false,

@@ -19,7 +19,7 @@ const OTHER_NAMES: [&str; 3] =
     ["gateway.docker.internal", "host.containers.internal", "host.lima.internal"];
 
 /// The machine that an engine runs on.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Host {
     /// Its addresses, without loopback.
     pub addresses: BTreeSet<IpAddr>,

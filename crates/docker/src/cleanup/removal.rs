@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::time::{Duration, Instant};
 
 use bollard::Docker as Api;
+use bollard::models::ContainerSummary;
 use bollard::query_parameters::{ListContainersOptionsBuilder, StopContainerOptionsBuilder};
 use futures::future::join_all;
 
@@ -14,6 +15,8 @@ use firedrill_agent::control::RUN_LABEL;
 
 /// How many seconds a helper has to end by itself. An agent needs little time.
 pub(crate) const HELPER_STOP_SECS: i32 = 1;
+/// How long the engine may take to remove a container.
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// The delay between two polls of the engine.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -62,10 +65,23 @@ pub(crate) async fn remove_labelled(
 
 /// The IDs of all containers with a label.
 pub(crate) async fn find_labelled(api: &Api, label: &str) -> Result<Vec<String>, Error> {
+    Ok(list_labelled(api, label).await?.into_iter().filter_map(|summary| summary.id).collect())
+}
+
+/// All containers with a label.
+pub(crate) async fn list_labelled(api: &Api, label: &str) -> Result<Vec<ContainerSummary>, Error> {
     let filters = HashMap::from([("label", vec![label])]);
     let options = ListContainersOptionsBuilder::default().all(true).filters(&filters).build();
-    let found = engine::containers(api, Some(options)).await?;
-    Ok(found.into_iter().filter_map(|summary| summary.id).collect())
+    Ok(engine::containers(api, Some(options)).await?)
+}
+
+/// Waits for the containers with a label that another process is removing. They still use their networks and volumes.
+pub(crate) async fn wait_until_gone(api: &Api, label: &str) -> Result<(), Error> {
+    let deadline = Instant::now() + REMOVAL_TIMEOUT;
+    while !find_labelled(api, label).await?.is_empty() && Instant::now() < deadline {
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    Ok(())
 }
 
 /// Stops containers at the same time, and kills those that still run after `seconds`. Returns the IDs of those that

@@ -18,6 +18,7 @@ use bollard::query_parameters::{
     ListContainersOptionsBuilder, ListImagesOptions, ListNetworksOptionsBuilder,
     ListVolumesOptionsBuilder, RemoveImageOptions, RemoveVolumeOptions, StartContainerOptions,
 };
+use parking_lot::Mutex;
 
 use crate::agents::agent_container::AgentSpec;
 use crate::agents::agent_image;
@@ -31,7 +32,8 @@ use crate::cleanup::external_changes::Left;
 use crate::cleanup::leftover::project_of;
 use crate::cleanup::mounts;
 use crate::cleanup::removal::{
-    HELPER_STOP_SECS, find_labelled, remove_helpers, remove_labelled, stop_all,
+    HELPER_STOP_SECS, find_labelled, list_labelled, remove_helpers, remove_labelled, stop_all,
+    wait_until_gone,
 };
 use crate::error::{Error, ExternalChange};
 use firedrill_agent::control::RUN_LABEL;
@@ -48,8 +50,8 @@ pub(crate) const PENDING_TIMEOUT: Duration = Duration::from_secs(2);
 /// steps are waiting.
 const RESPONSE_TIME_FACTOR: u32 = 50;
 const PENDING_TIMEOUT_MAX: Duration = Duration::from_secs(8);
-/// How many seconds the containers of the drill's own project have to end. Data that they wrote to a shared folder
-/// remains, so they should end cleanly.
+/// How many seconds the containers of the drill's own project have to end, if they can write to a folder of the host.
+/// That data may remain, so they should end cleanly.
 const PROJECT_STOP_SECS: i32 = 2;
 /// The delay between two polls of the engine.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -238,9 +240,24 @@ fn report_change(
 /// Stops the containers of the drill's own project ahead of its removal. Ignores errors, because the removal stops them
 /// again.
 pub(crate) async fn stop_project(api: &Api, project: &str) {
-    if let Ok(containers) = find_labelled(api, &format!("{PROJECT}={project}")).await {
-        stop_all(api, &containers, PROJECT_STOP_SECS).await;
+    let label = format!("{PROJECT}={project}");
+    if let Ok(containers) = find_labelled(api, &label).await {
+        stop_all(api, &containers, time_to_stop(api, &label).await).await;
     }
+}
+
+/// How many seconds the containers with a label get to end by themselves. Without a writable folder of the host, all
+/// their data is about to be removed.
+async fn time_to_stop(api: &Api, label: &str) -> i32 {
+    let Ok(containers) = list_labelled(api, label).await else { return PROJECT_STOP_SECS };
+    let mut mounts = containers.iter().flat_map(|container| container.mounts.iter().flatten());
+    // Only a volume has a name.
+    let writes_to_host = mounts.any(|mount| {
+        mount.rw != Some(false)
+            && mount.name.as_ref().is_none_or(String::is_empty)
+            && mount.source.as_ref().is_some_and(|source| !source.is_empty())
+    });
+    if writes_to_host { PROJECT_STOP_SECS } else { 0 }
 }
 
 /// Removes the containers that Compose created for a project, then its networks, volumes and images. Objects that
@@ -255,9 +272,11 @@ async fn remove_project(
     }
     let label = format!("{PROJECT}={project}");
     let with_mounts = mounts::volumes_with_mounts(api, project).await?;
-    let mut removed = remove_labelled(api, &label, Some(PROJECT_STOP_SECS), timeout).await?;
+    let stop_timeout = Some(time_to_stop(api, &label).await);
+    let mut removed = remove_labelled(api, &label, stop_timeout, timeout).await?;
     // The helper of a restore step uses the project's network and volumes.
     removed += remove_project_helpers(api, project).await?;
+    wait_until_gone(api, &label).await?;
     mounts::remove_volumes(api, with_mounts).await?;
     removed += remove_networks_and_volumes(api, &label).await?;
     removed += remove_built_images(api, project).await?;
@@ -292,8 +311,8 @@ async fn remove_networks_and_volumes(api: &Api, label: &str) -> Result<usize, Er
     let mut removed = 0;
     let options = ListNetworksOptionsBuilder::default().filters(&filters).build();
     let networks = api.list_networks(Some(options)).await?;
-    for network in networks.iter().filter_map(|network| network.id.as_deref()) {
-        removed += count_removed(api.remove_network(network).await)?;
+    for network in networks.iter().filter_map(|network| network.name.as_deref()) {
+        removed += remove_network(api, network).await?;
     }
     let options = ListVolumesOptionsBuilder::default().filters(&filters).build();
     let volumes = api.list_volumes(Some(options)).await?;
@@ -302,6 +321,30 @@ async fn remove_networks_and_volumes(api: &Api, label: &str) -> Result<usize, Er
             count_removed(api.remove_volume(&volume.name, None::<RemoveVolumeOptions>).await)?;
     }
     Ok(removed)
+}
+
+/// Removes a network, and returns the number of removed objects. An engine may have lost count of its endpoints, and
+/// then keeps it although it is empty. No command can change that, and it affects no other container.
+async fn remove_network(api: &Api, name: &str) -> Result<usize, Error> {
+    /// The journal repeats each removal.
+    static REPORTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+
+    let error = match count_removed(api.remove_network(name).await) {
+        Err(error) if error.to_string().contains("has active endpoints") => error,
+        result => return result,
+    };
+    let filters = HashMap::from([("network", vec![name])]);
+    let options = ListContainersOptionsBuilder::default().all(true).filters(&filters).build();
+    if !engine::containers(api, Some(options)).await?.is_empty() {
+        return Err(error);
+    }
+    if REPORTED.lock().insert(name.into()) {
+        tracing::warn!(
+            "the engine keeps the empty network {name}, and says that it has active endpoints; \
+             after a restart of the engine, remove it with `docker network rm {name}`"
+        );
+    }
+    Ok(0)
 }
 
 /// Removes the images that Compose has built for a project. Returns their number.

@@ -10,6 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, TcpListener};
 use std::ops::{Range, RangeInclusive};
 
+use serde::{Deserialize, Serialize};
+
 use crate::api::host::{self, Host};
 use crate::api::mentions::{keyed_ports, mentions, tokens};
 use crate::api::subnet::contains;
@@ -22,7 +24,7 @@ const SPARE_PORTS: Range<u16> = 10_000..30_000;
 pub type PinnedPorts = BTreeMap<u16, u16>;
 
 /// Ports of the host that a service publishes.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Published {
     pub service: String,
     pub ports: RangeInclusive<u16>,
@@ -31,7 +33,7 @@ pub(crate) struct Published {
 }
 
 /// The differences between the addresses of a Compose file and those of the drill's copy.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AddressChanges {
     pub(crate) host: Host,
     pub(crate) published: Vec<Published>,

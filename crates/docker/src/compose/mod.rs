@@ -8,6 +8,7 @@ pub(crate) mod container_copy;
 pub(crate) mod isolate;
 pub(crate) mod output;
 pub(crate) mod progress;
+mod recent_config;
 mod secrets;
 pub(crate) mod steps;
 
@@ -182,6 +183,11 @@ impl Compose {
         })
     }
 
+    /// The same project, which publishes these ports.
+    pub(crate) fn with_pinned_ports(&self, pinned: &PinnedPorts) -> Compose {
+        Compose { pinned: pinned.clone(), ..self.clone() }
+    }
+
     /// The services of the file, sorted by name.
     pub fn services(&self) -> Result<Vec<Service>, Error> {
         let config = Config::deserialize(self.model()?).map_err(|e| self.invalid_output(e))?;
@@ -214,11 +220,12 @@ impl Compose {
         }
         let files = [&self.file].into_iter().chain(&self.overrides);
         let mut argv = self.installation.program.clone();
-        argv.extend(files.flat_map(|file| ["--file".into(), file.display().to_string()]));
+        argv.extend(files.clone().flat_map(|file| ["--file".into(), file.display().to_string()]));
         argv.extend(self.profiles.iter().map(|profile| format!("--profile={profile}")));
         argv.push("config".into());
-        let output = self.run_command(&mut command(&argv), &argv)?;
-        let text = String::from_utf8_lossy(&output.stdout);
+        let run = || Ok(self.run_command(&mut command(&argv), &argv)?.stdout);
+        let output = recent_config::get_or_run(&argv, files, run)?;
+        let text = String::from_utf8_lossy(&output);
         let mut model = output::parse(&text).map_err(|e| self.project_error(e))?;
         let active = self.installation.is_legacy.then(|| self.active_profiles());
         select(&mut model, active.as_deref(), &self.profiles).map_err(|e| self.project_error(e))?;
@@ -282,17 +289,20 @@ impl Compose {
             Ok(api) => UsedResources::read(&api, engine).await?,
             Err(_) => UsedResources::default(),
         };
+        self.isolated_from(&used_resources, project)
+    }
+
+    /// Like [`Compose::isolated`], next to containers that use these resources.
+    pub(super) fn isolated_from(
+        &self,
+        used_resources: &UsedResources,
+        project: Option<&str>,
+    ) -> Result<Isolated, Error> {
         let identity = Identity { folder: self.folder(), project };
         let model = self.model()?.clone();
-        isolate(
-            model,
-            &used_resources,
-            &self.pinned,
-            &self.sharing,
-            identity,
-            engine::is_local(engine),
-        )
-        .map_err(|e| self.project_error(e))
+        let is_local = engine::is_local(self.engine.as_deref());
+        isolate(model, used_resources, &self.pinned, &self.sharing, identity, is_local)
+            .map_err(|e| self.project_error(e))
     }
 
     /// Names the override files that the scenario has left out.

@@ -15,6 +15,7 @@ use serde_json::json;
 
 use crate::Options;
 use crate::agents::agent_container::AgentSpec;
+use crate::agents::data_helper;
 use crate::agents::helper_container::Helper;
 use crate::compose::isolate::Isolated;
 use crate::discovery::discover::PROJECT;
@@ -81,8 +82,16 @@ pub(super) async fn create(
 }
 
 /// The volume with the copies of a project, if it has one.
-pub(super) async fn find_volume(api: &Api, project: &str) -> Option<String> {
+pub(crate) async fn find_volume(api: &Api, project: &str) -> Option<String> {
     api.inspect_volume(&volume_name(project)).await.ok().map(|volume| volume.name)
+}
+
+/// Empties that volume, after the project has stopped. While the engine deletes the files of a volume, it answers no
+/// request about any volume, which would stall the drills next to this one.
+pub(crate) async fn empty(api: &Api, run: &str, image: &str, volume: &str) {
+    if let Err(error) = data_helper::empty(api, run, image, volume).await {
+        tracing::debug!("the engine must delete the copies: {error}");
+    }
 }
 
 fn volume_name(project: &str) -> String {

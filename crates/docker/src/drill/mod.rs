@@ -3,7 +3,7 @@
 //! May use `error`, `api`, `agents`, `compose`, `discovery`, `cleanup`, `clients`, `nodes` and `faults`.
 
 pub(crate) mod client_agent;
-mod folder_copies;
+pub(crate) mod folder_copies;
 pub(crate) mod prove;
 pub(crate) mod spared;
 pub(crate) mod target;

@@ -12,7 +12,6 @@ use tokio::sync::mpsc;
 use super::folder_copies;
 use super::trust::Trust;
 use crate::agents::agent_image;
-use crate::agents::data_helper;
 use crate::agents::resource_agents::process_faults;
 use crate::api::engine;
 use crate::api::engine::Pin;
@@ -35,8 +34,9 @@ use crate::nodes::logs;
 use crate::nodes::member::{Context, Member, NodeState};
 use crate::nodes::ready;
 use crate::nodes::running::RunningTarget;
+use crate::nodes::starvation::Starvation;
 use crate::nodes::storage::Volumes;
-use crate::{Compose, Error, Options, Selector, revert};
+use crate::{Compose, Error, Lifetime, Options, Selector, revert};
 use firedrill_agent::control::{Agent, ProcessFaults, missing_feature, uses_netem};
 use firedrill_agent::disks::protocol::TracedCalls;
 use firedrill_agent::network::protocol::Shaping;
@@ -65,6 +65,7 @@ pub struct Docker {
     drives: Drives,
     /// Identifies the engine for restore steps, which another process may carry out.
     pin: OnceLock<Pin>,
+    starvation: tokio::sync::Mutex<Starvation>,
 }
 
 impl Docker {
@@ -73,7 +74,8 @@ impl Docker {
         let handle = Arc::new(Handle::new());
         let volumes = Volumes { options: options.clone(), handle: handle.clone() };
         let drives = Drives { handle: handle.clone(), agent: Default::default() };
-        Docker { options, handle, volumes, drives, pin: OnceLock::new() }
+        let starvation = Default::default();
+        Docker { options, handle, volumes, drives, pin: OnceLock::new(), starvation }
     }
 
     async fn bring_up(&self) -> Result<Inventory, TargetError> {
@@ -138,8 +140,10 @@ impl Docker {
     async fn start_project_and_load_image(&self, api: &Api) -> Result<String, TargetError> {
         let options = &self.options;
         let load_image = agent_image::ensure(api, &options.binary, &options.run);
-        let (Some((compose, _)), Selector::Project { project, .. }) =
-            (&options.compose, &options.selector)
+        let (
+            Some((compose, Lifetime::Temporary | Lifetime::Kept)),
+            Selector::Project { project, .. },
+        ) = (&options.compose, &options.selector)
         else {
             return Ok(load_image.await?);
         };
@@ -195,10 +199,7 @@ impl Docker {
     async fn tear_down(&self) -> Vec<String> {
         let Some(target) = self.handle.end() else { return self.compose_down().await };
         target.context.agents.close();
-        let keeps_containers = match &self.options.compose {
-            Some((_, keep)) => *keep,
-            None => true,
-        };
+        let keeps_containers = self.temporary_project().is_none();
         let mut remaining = vec![];
         for member in target.members.values() {
             let mut state = member.state.lock().await;
@@ -258,13 +259,8 @@ impl Docker {
         } else if let Some(project) = project
             && let Some(volume) = folder_copies::find_volume(api, project).await
         {
-            // While the engine deletes the files of a volume, it answers no request about any volume. That would stall
-            // the drills next to this one.
             stop_nodes.await;
-            let image = &target.context.image;
-            if let Err(error) = data_helper::empty(api, &self.options.run, image, &volume).await {
-                tracing::debug!("the engine must delete the copies: {error}");
-            }
+            folder_copies::empty(api, &self.options.run, &target.context.image, &volume).await;
             removal.await
         } else {
             join(removal, stop_nodes).await.0
@@ -276,14 +272,16 @@ impl Docker {
     /// The Compose project that the drill creates and does not keep, with its name.
     fn temporary_project(&self) -> Option<(&Compose, &str)> {
         match (&self.options.compose, &self.options.selector) {
-            (Some((compose, false)), Selector::Project { project, .. }) => Some((compose, project)),
+            (Some((compose, Lifetime::Temporary)), Selector::Project { project, .. }) => {
+                Some((compose, project))
+            }
             _ => None,
         }
     }
 
     async fn compose_down(&self) -> Vec<String> {
-        let Some((compose, project)) = self.temporary_project() else { return vec![] };
-        let compose = compose.clone();
+        let Some((compose, _)) = self.options.compose.clone() else { return vec![] };
+        // The journal may remove a shared copy next.
         let idle = blocking(move || {
             compose.wait_until_idle();
             Ok(())
@@ -291,6 +289,7 @@ impl Docker {
         if let Err(e) = idle.await {
             tracing::warn!("{e}");
         }
+        let Some((_, project)) = self.temporary_project() else { return vec![] };
         let removal = self.restore(self.project_change(project));
         let by_hand = removal.by_hand();
         match blocking(move || revert(&removal)).await {
@@ -470,6 +469,14 @@ impl Target for Docker {
         Box::pin(async {
             let target = self.handle.up().ok()?;
             target.failure(target.member(node).ok()?).await
+        })
+    }
+
+    fn starvation(&self) -> BoxFuture<'_, Option<Duration>> {
+        Box::pin(async {
+            let target = self.handle.up().ok()?;
+            let members = target.members.values().collect();
+            Some(self.starvation.lock().await.measure(&target.context.api, members).await)
         })
     }
 

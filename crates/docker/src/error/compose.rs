@@ -86,7 +86,7 @@ fn selecting_key(container: &str, project: Option<&str>) -> String {
 }
 
 /// A port or address of a Compose file that does not lead to the drill's copy.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, serde::Serialize, serde::Deserialize)]
 #[allow(missing_docs, reason = "the messages describe the variants")]
 pub enum Conflict {
     #[error(
@@ -102,7 +102,7 @@ pub enum Conflict {
 }
 
 /// A [`Conflict`] in the configuration of a service.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, serde::Serialize, serde::Deserialize)]
 #[error("{origin} of service `{service}` names {conflict}")]
 pub struct ServiceConflict {
     /// The key or the file that contains the address.

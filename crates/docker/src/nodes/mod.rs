@@ -15,5 +15,6 @@ pub(crate) mod ready;
 pub(crate) mod replacement;
 pub(crate) mod running;
 pub(crate) mod scaling;
+pub(crate) mod starvation;
 pub(crate) mod storage;
 pub(crate) mod taken_addresses;

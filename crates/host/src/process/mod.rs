@@ -18,6 +18,7 @@ mod reaper;
 mod roster;
 mod signals;
 mod spawner;
+pub mod starvation;
 
 pub use guard::{guard, guarded, guarded_in_terminal};
 pub use procfs::{Stat, pids, stat, stopped_threads, thread_states};

@@ -15,5 +15,6 @@ pub mod key_figures;
 pub mod not_tested;
 pub(crate) mod recoveries;
 pub mod regions;
+mod starved;
 #[cfg(test)]
 pub(crate) mod wording;

@@ -13,6 +13,7 @@ pub(crate) mod outages;
 pub(crate) mod proxy_errors;
 pub(crate) mod saturation;
 pub(crate) mod stalls;
+pub(crate) mod starvation;
 pub(crate) mod timeline;
 pub(crate) mod tracing_cost;
 pub(crate) mod window;

@@ -128,7 +128,7 @@ impl Timing {
     }
 }
 
-/// The part of firedrill that has delayed operations.
+/// The cause of a delay for which the system is not to blame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
@@ -137,6 +137,8 @@ pub enum DelaySource {
     Runner,
     /// The program of an `exec` client, a generator or a relay pod was slow or did not run.
     Client,
+    /// Other programs on the runner's machine kept a node from running.
+    OtherPrograms,
 }
 
 impl DelaySource {
@@ -146,7 +148,7 @@ impl DelaySource {
     }
 }
 
-/// A time in which firedrill itself was slow.
+/// A time in which firedrill itself was slow, or its machine was.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Delay {

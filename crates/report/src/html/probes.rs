@@ -52,7 +52,11 @@ pub(super) fn rows(axis: &Axis, page: Page, record: &Record, limit: usize) -> Ve
             lanes.push(Row::Lane(lane(axis, name, &samples, is_alert)))
         }
     }
-    for (by, text) in [(DelaySource::Runner, "runner busy"), (DelaySource::Client, "client slow")] {
+    for (by, text) in [
+        (DelaySource::Runner, "runner busy"),
+        (DelaySource::Client, "client slow"),
+        (DelaySource::OtherPrograms, "nodes starved"),
+    ] {
         let bars: Vec<Bar> = delay_times(record, by)
             .into_iter()
             .map(|time| Bar::new(axis, time, "degraded", text))

@@ -33,6 +33,8 @@ pub(crate) struct Summary {
     pub rows: Vec<Row>,
     /// For example: `3 drills: 2 passed, 1 failed`.
     pub totals: String,
+    /// How all drills together have spent their time. `None`: no report says that.
+    pub time: Option<String>,
     /// The most urgent one is last, where readers of a terminal look first.
     pub causes: Vec<Cause>,
 }
@@ -55,7 +57,7 @@ impl Summary {
             figures.push(duration(run.seconds));
             rows.push(Row { name, outcome: Outcome::of(run), figures });
         }
-        Summary { rows, totals: totals(runs), causes }
+        Summary { rows, totals: totals(runs), time: time_spent(runs), causes }
     }
 }
 
@@ -103,6 +105,15 @@ fn duration(seconds: f64) -> String {
     } else {
         format!("{} min {} s", whole / 60, whole % 60)
     }
+}
+
+/// For example: `time of all drills: start 41.0 s, load 5 min 2 s, waits 12.3 s, teardown 9.0 s`.
+fn time_spent(runs: &[RunReport]) -> Option<String> {
+    let sum = runs.iter().filter_map(|run| run.time_spent).reduce(|sum, one| sum + one)?;
+    // A part that took no time is still a figure.
+    let parts =
+        sum.parts().map(|(name, seconds)| format!("{name} {}", duration(seconds.max(1e-3))));
+    Some(format!("time of all drills: {}", parts.join(", ")))
 }
 
 fn totals(runs: &[RunReport]) -> String {
@@ -162,6 +173,7 @@ pub fn text(runs: &[RunReport], colour: Colour) -> String {
     }
     lines.extend(repetitions::text(runs).lines().map(String::from));
     lines.push(String::new());
+    lines.extend(summary.time);
     lines.extend(wrap_to(WIDTH, "", &summary.totals));
     let width = summary.causes.iter().map(|cause| cause.label.len()).max().unwrap_or(0);
     for cause in &summary.causes {
@@ -210,6 +222,7 @@ pub fn page(
         "first": starts.clone().min(),
         "last": starts.max(),
         "totals": summary.totals,
+        "time": summary.time,
         "columns": COLUMNS,
         "rows": rows,
         "causes": causes,

@@ -27,6 +27,7 @@ use crate::drill::{self, MakeDriver, SteadyState};
 use crate::error::Error;
 use firedrill_consistency::streaming::Streaming;
 use firedrill_core::address_book::AddressBook;
+use firedrill_core::shared_copy::SharedCopy;
 use firedrill_http::tls::Tls;
 use firedrill_judge::{RunCheck, Scope, Spec, spec};
 use firedrill_platform::provider::Prepared;
@@ -272,6 +273,7 @@ pub(crate) fn options_with(
     let shared = Arc::new(prepared.clone());
     let all_groups = groups::options(prepared, &paths.run);
     let probes = probes::create(prepared, paths, &book, &all_groups)?;
+    let is_initialized = prepared.copy.as_ref().is_some_and(SharedCopy::is_started);
     Ok(drill::Options {
         book,
         protection: Some(drill::protection::Options {
@@ -292,7 +294,7 @@ pub(crate) fn options_with(
         admission: Some(shared),
         hooks: drill::hooks::Options {
             setup: scenario.setup.clone(),
-            initialize: scenario.initialize.clone(),
+            initialize: if is_initialized { vec![] } else { scenario.initialize.clone() },
             invariants: scenario.invariants.clone(),
             teardown: scenario.teardown.clone(),
         },
@@ -370,7 +372,7 @@ fn load_options(prepared: &Prepared) -> drill::load::Options {
             seed: plan.seed,
             rate: workload.rate.first(),
             workers: workload.workers(surge.unwrap_or(1.0)),
-            regular_workers: workload.regular_workers(),
+            regular_workers: workload.regular_workers(plan.inventory.nodes().len()),
             timeout: workload.timeout().0,
             from: Default::default(),
             until: Default::default(),
@@ -401,6 +403,7 @@ fn readiness_options(scenario: &Scenario) -> drill::readiness::Options {
         probe_guards: probes::guards(scenario),
         steady_probes: probes::steady(scenario),
         recovery: recovery(scenario),
+        is_recovery_default: !scenario.has_check("recovery"),
     }
 }
 
@@ -408,12 +411,14 @@ fn final_reads_options(prepared: &Prepared) -> drill::final_reads::Options {
     let Prepared { scenario, .. } = prepared;
     let workload = scenario.workload.as_ref();
     // The final reads must begin after the time limit of the last removal or revocation.
+    let has_reads = workload.is_some_and(|load| load.model != Model::Requests)
+        || !scenario.invariants.is_empty();
     let settle = scenario
         .checks
         .iter()
         .filter_map(|check| check.deadline())
         .map(|within| within.0 + SETTLE / 10)
-        .fold(SETTLE, Duration::max);
+        .fold(if has_reads { SETTLE } else { Duration::ZERO }, Duration::max);
     drill::final_reads::Options {
         settle: workload.map_or(SETTLE, |workload| settle.max(workload.visible_within().0)),
         visible_within: workload.map(|one| one.visible_within().0).unwrap_or_default(),
@@ -427,8 +432,9 @@ fn final_reads_options(prepared: &Prepared) -> drill::final_reads::Options {
 
 /// Whether the clients' data would outlive the drill, although the scenario does not ask to `keep` it.
 fn needs_cleanup(prepared: &Prepared) -> bool {
-    let Some(workload) = &prepared.scenario.workload else { return prepared.keeps_data };
-    !workload.keep && (prepared.keeps_data || has_outside_data(workload))
+    let keeps_data = prepared.keeps_data || prepared.copy.is_some();
+    let Some(workload) = &prepared.scenario.workload else { return keeps_data };
+    !workload.keep && (keeps_data || has_outside_data(workload))
 }
 
 /// Whether the data may outlive any target: that behind a URL, or in a stream that the run did not create.

@@ -90,8 +90,8 @@ impl Extension<'_> {
         }
     }
 
-    /// Whether an outage began after the last heal, and may come again. That time must not improve an average, so the
-    /// plan ends before it.
+    /// Whether an outage began after the last heal and may come again, or too few operations have shown the end of one.
+    /// That time must not improve an average, so the plan ends before it.
     fn waits_for_next_outage(&mut self, timeline: &mut Timeline) -> bool {
         if timeline.end_of_plan().is_some() && !self.state.is_watching {
             return false;
@@ -101,9 +101,12 @@ impl Extension<'_> {
         let faults = timeline.spans_to_recover();
         let deadline = self.state.watches.iter().filter_map(|watch| watch.deadline(&faults)).max();
         let limit = self.readiness.options.recovery.iter().map(|check| check.within.0).max();
-        let latest =
-            timeline.end_of_plan().unwrap_or(now) + limit.unwrap_or_default() * WATCH_LIMITS;
-        let left = deadline.unwrap_or(now).min(latest).since(now);
+        let end = timeline.end_of_plan().unwrap_or(now);
+        let latest = end + limit.unwrap_or_default() * WATCH_LIMITS;
+        let mut left = deadline.unwrap_or(now).min(latest).since(now);
+        if left.is_zero() && !self.state.watches.iter().any(|watch| watch.has_failed(&faults)) {
+            left = self.readiness.time_to_confirm(&faults, end, now).unwrap_or_default();
+        }
         if left.is_zero() {
             return false;
         }

@@ -10,6 +10,7 @@ use super::clients::Clients;
 use super::context::Context;
 use super::deploys::Deploys;
 use super::disks::{DiskFaults, Writes};
+use super::early_heals::EarlyHeals;
 use super::extension::{self, Extension};
 use super::faults::{Faults, Observers};
 use super::groups::{System, Systems};
@@ -317,6 +318,7 @@ impl<'a> LoadStage<'a> {
             tests,
             pause: Default::default(),
             repairs: Repairs::new(context, drill.target, nodes),
+            early_heals: EarlyHeals::new(context, readiness, prepared.map(|one| &one.scenario)),
         };
         schedule.run(commands, drill.alarm).await
     }

@@ -9,11 +9,12 @@
 //!
 //! | concern | parts |
 //! |---|---|
-//! | the plan, and people's changes of it | `timeline`, `actions`, `admission`, `status` |
+//! | the plan, and people's changes of it | `timeline`, `actions`, `admission`, `status`, `early_heals` |
 //! | whether a fault may start | `steady_state`, `readiness`, `gates`, `preflight`, `stalls`, the guards |
 //! | injecting and healing | `faults`, `reconcile`, `deploys`, `disks`, [`protection`], [`pace`] |
 //! | the clients | [`load`], [`subscribers`], `reach`, `monitor`, [`live_checker`], [`final_reads`], `cleanup` |
 //! | observing the system | `nodes`, [`groups`], `members`, [`probing`], [`traffic`], `calls`, [`scaling`] |
+//! | observing the machine | `starvation` |
 //! | waiting for evidence | `extension`, `recovery`, [`observation`], `catch_up` |
 //! | the user's commands | [`hooks`], `commands`, `step`, `runbook` |
 
@@ -28,6 +29,7 @@ mod context;
 mod decryption;
 mod deploys;
 mod disks;
+mod early_heals;
 pub mod entries;
 pub(crate) mod execution;
 mod exit_trap;
@@ -70,6 +72,7 @@ pub mod scaling;
 mod schedule;
 mod stages;
 mod stalls;
+mod starvation;
 mod status;
 mod steady_state;
 mod step;
@@ -177,6 +180,8 @@ pub struct Safety {
     pub guard: Option<PathBuf>,
     /// They revert the changes that remain in the journal.
     pub providers: Providers,
+    /// The change in the journal that removes a shared copy. It is dropped if the drill runs to its end.
+    pub copy_removal: Option<u32>,
 }
 
 /// Creates the driver when the nodes' addresses are known. Clients look up addresses in the book for every new
@@ -201,8 +206,8 @@ pub async fn run(
 /// Reverts the remaining changes in the journal, and stops the watchdog. Returns what could not be reverted. The
 /// watchdog keeps running to retry if a cluster was unavailable, or if a second Ctrl-C interrupted the user's
 /// commands.
-fn close(safety: Safety, hard: &CancellationToken) -> Vec<String> {
-    let Safety { journal, watchdog, guard, providers } = safety;
+pub(crate) fn close(safety: Safety, hard: &CancellationToken) -> Vec<String> {
+    let Safety { journal, watchdog, guard, providers, .. } = safety;
     let finish = |journal: Arc<Journal>| journal.finish(&providers, guard, &|| hard.is_cancelled());
     let replayed = journal.map(finish).unwrap_or_default();
     let retries =

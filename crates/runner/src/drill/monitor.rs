@@ -59,6 +59,8 @@ pub struct Monitor {
 struct Figures {
     total: Counts,
     last_success: Time,
+    /// The share of successes just before the first fault.
+    usual_success: Option<Ratio>,
     /// When an operation of the load last started far too late.
     last_missed_start: Option<Time>,
     /// Until when load generators have reported their operations.
@@ -223,6 +225,18 @@ impl Monitor {
     /// The share of successes in the steady state of a [tail](Monitor::tail), if the clients had this one.
     pub(super) fn steady_share(&self, of_clients: Ratio) -> f64 {
         of_clients.fraction() * self.receipts.lock().usual_share()
+    }
+
+    /// Takes the last `window` for the steady state.
+    pub(super) fn note_usual_share(&self, now: Time, window: Duration) {
+        let success = self.over_last(now, window).success();
+        self.figures().usual_success = success;
+    }
+
+    /// Like [`Monitor::steady_share`], with the share that the clients had before the first fault.
+    pub(super) fn usual_share(&self) -> f64 {
+        let of_clients = self.figures().usual_success;
+        self.steady_share(of_clients.unwrap_or(Ratio::new(1.0)))
     }
 
     /// Whether an operation that started in this time is still in flight.

@@ -39,13 +39,22 @@ pub struct Options {
     pub probe_guards: Vec<ProbeGuard>,
     /// The `recovery` checks that the load waits for, if the system has not recovered by the end of the plan.
     pub recovery: Vec<spec::Recovery>,
+    /// Whether they are defaults, which need no evidence for a pass.
+    pub is_recovery_default: bool,
 }
 
 impl Options {
     /// The options of a drill without guards, which only needs this steady state.
     pub fn new(steady: SteadyState) -> Options {
         let (steady_probes, guards, probe_guards, recovery) = Default::default();
-        Options { steady, steady_probes, guards, probe_guards, recovery }
+        Options {
+            steady,
+            steady_probes,
+            guards,
+            probe_guards,
+            recovery,
+            is_recovery_default: false,
+        }
     }
 
     /// The limits for probes, each with the fields in which a user sets its figures.
@@ -196,6 +205,14 @@ impl Readiness<'_> {
     ) -> Option<Duration> {
         let Options { recovery: checks, steady, .. } = self.options;
         recovery::remaining(checks, self.monitor, steady, faults, end, now)
+    }
+
+    /// Returns for how much longer a `recovery` check can use further successes, if it lacks them for a verdict.
+    pub fn time_to_confirm(&self, faults: &[&FaultSpan], end: Time, now: Time) -> Option<Duration> {
+        if self.options.is_recovery_default {
+            return None;
+        }
+        recovery::time_to_confirm(&self.options.recovery, self.monitor, faults, end, now)
     }
 
     /// Whether a `recovery` check needs the outcome of operations that hang at the planned `end` of the load.

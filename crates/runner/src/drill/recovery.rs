@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::SteadyState;
 use super::monitor::Monitor;
 use super::tail::HANGING;
-use firedrill_judge::{ongoing_outage, spec};
+use firedrill_judge::{lacks_successes, ongoing_outage, spec};
 use firedrill_record::history::{FaultSpan, Time};
 
 /// How much longer than its limit a check waits, so that the limit has certainly passed.
@@ -39,6 +39,28 @@ pub(super) fn remaining(
     });
     let deadline = deadlines.max()?;
     (now < deadline).then(|| deadline.since(now))
+}
+
+/// Returns how much longer the load may have to continue after its planned `end`, because the service seems to be back,
+/// but too few operations have shown that. Each check gets its limit again.
+pub(super) fn time_to_confirm(
+    checks: &[spec::Recovery],
+    monitor: &Monitor,
+    spans: &[&FaultSpan],
+    end: Time,
+    now: Time,
+) -> Option<Duration> {
+    let mut longest = None;
+    for check in checks {
+        let deadline = end + check.within.0;
+        if let Some(origin) = last_origin(check, spans)
+            && now < deadline
+            && lacks_successes(&monitor.tail(now), check, monitor.usual_share(), origin)
+        {
+            longest = longest.max(Some(deadline.since(now)));
+        }
+    }
+    longest
 }
 
 /// Whether operations have been hanging since shortly before the planned `end`. They may be the start of an outage.

@@ -10,6 +10,7 @@ use futures::stream::FuturesUnordered;
 use super::actions::Actions;
 use super::admission::Admission;
 use super::context::Context;
+use super::early_heals::EarlyHeals;
 use super::extension::Extension;
 use super::faults::{CompletedChange, Faults};
 use super::gates::Gates;
@@ -49,6 +50,7 @@ pub(super) struct Schedule<'a> {
     pub tests: &'a TestPrograms<'a>,
     pub pause: Pause,
     pub repairs: Repairs<'a>,
+    pub early_heals: EarlyHeals<'a>,
 }
 
 /// What has to happen before the faults that are due can start.
@@ -178,6 +180,10 @@ impl Schedule<'_> {
         let readiness = self.steady.readiness;
         self.steady.audience.follow(self.timeline);
         self.extension.follow();
+        self.early_heals.follow(self.timeline);
+        if !self.timeline.has_injected() {
+            readiness.monitor.note_usual_share(context.now(), readiness.options.steady.window);
+        }
         let now = context.now();
         if ticks.is_multiple_of(TICKS_PER_PROGRESS) {
             context.emit(readiness.progress(now.since(load_start)));

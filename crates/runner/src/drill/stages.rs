@@ -37,6 +37,7 @@ use super::nodes::{self, NodeStates};
 use super::protection::{self, Credentials, Reads, Search};
 use super::reach::ReachTest;
 use super::reconcile::Reconciler;
+use super::starvation;
 use super::subscribers::Audience;
 use super::test_programs;
 use super::timeline::planned_span;
@@ -159,7 +160,11 @@ impl Drill {
         cleanup.announce_data(systems).await; // an exec client names its data only now
 
         // The data is removed after an error, too.
-        let result = Box::pin(self.load_and_read(&clients, inventory, commands)).await;
+        let result = tokio::select! {
+            biased;
+            result = Box::pin(self.load_and_read(&clients, inventory, commands)) => result,
+            never = starvation::record(context, self.target.as_ref()) => match never {},
+        };
         credentials.remove().await;
         for system in systems.with_clients().filter(|system| system.is_written()) {
             cleanup.remove_data(system.driver.as_ref(), result.as_ref().err()).await;
@@ -430,6 +435,16 @@ impl Drill {
     /// Reverts what the journal still has, and ends the record with the result of [`Drill::run_stages`].
     pub fn end(self, (aborted, mut left_behind): (Option<Abort>, Vec<String>)) -> End {
         let Context { bus, stop, clock, .. } = &self.context;
+        if aborted.is_none()
+            && left_behind.is_empty()
+            && let Some((journal, id)) = self.safety.journal.as_ref().zip(self.safety.copy_removal)
+        {
+            journal.done(id).unwrap_or_else(|error| tracing::warn!("{error}"));
+        }
+        // The journal tries its changes again, and only that result counts.
+        let repeated = self.safety.journal.as_ref().map(|journal| journal.open_steps());
+        let repeated = repeated.unwrap_or_default();
+        left_behind.retain(|left| !repeated.iter().any(|step| left.starts_with(step)));
         left_behind.extend(close(self.safety, &stop.hard));
         let aborted = aborted.map(|abort| stop.describe(&abort));
         let end = End { at: clock.now(), aborted, left_behind };

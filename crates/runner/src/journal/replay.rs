@@ -40,6 +40,11 @@ impl Journal {
         self.undo_all(providers, open.into_iter().rev().collect(), &env, REPLAY_LIMIT, give_up)
     }
 
+    /// The commands with which a user would revert the changes that [`Journal::finish`] reverts.
+    pub(crate) fn open_steps(&self) -> Vec<String> {
+        self.state().open.values().map(Undo::by_hand).collect()
+    }
+
     /// Reverts the changes in this order: the run's processes, then concurrently all that are worth retrying or belong
     /// to different sites, then the rest from last to first. Continues after failures.
     fn undo_all(

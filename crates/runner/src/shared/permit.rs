@@ -44,6 +44,8 @@ pub(crate) struct Rules<'a> {
     pub length: Duration,
     /// Whether faults that the scenario does not list can be requested.
     pub takes_any_fault: bool,
+    /// Whether it only needs its entries, because it is the owner of something that drills share.
+    pub is_owner: bool,
     pub stop: &'a Stop,
 }
 
@@ -92,6 +94,7 @@ impl Permit {
             .into_iter()
             .chain(&scopes)
             .filter_map(|scope| Claim::new(runner, prepared, scope, &scopes, &locked))
+            .map(|claim| if rules.is_owner { claim.without_locks(runner, prepared) } else { claim })
             .collect();
         let entry = new_entry(&scenario.name);
         let validity = VALIDITY + scenario.lease.0;
@@ -294,6 +297,13 @@ impl Claim {
         let handover = Handover::new(&runner.providers, &scenario.name, members.clone());
         let nodes = locked.iter().filter_map(lock_name).chain(own.clone()).collect();
         Some(Claim { store, locks: Locks { nodes, members }, own, has_entry: true, handover })
+    }
+
+    /// The same for a party that has no nodes.
+    fn without_locks(self, runner: &Runner, prepared: &Prepared) -> Claim {
+        let none = BTreeSet::new;
+        let handover = Handover::new(&runner.providers, &prepared.scenario.name, none());
+        Claim { locks: Locks { nodes: none(), members: none() }, own: none(), handover, ..self }
     }
 
     fn is_at_target(&self) -> bool {

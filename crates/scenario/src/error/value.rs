@@ -81,6 +81,8 @@ pub enum ValueError {
     SwitchoverWithLength,
     #[error("a `command` with `once` has no heal, so remove `for`")]
     EventWithLength,
+    #[error("the recovery of the service cannot end a `{0}`, so remove `heal_when`")]
+    HealWhenWithOwnEnd(&'static str),
     #[error("missing field `inject` (or `choose`)")]
     MissingFault,
     #[error("expected either `inject` or `choose`, found both")]

@@ -46,6 +46,8 @@ pub enum Cause {
     LateDetection,
     /// A step of a failover runs in the zone that is lost.
     StepInLostZone,
+    /// A part of the scenario needs the whole time of a fault with `heal_when`.
+    NoEarlyHeal,
 }
 
 /// A reason why a check cannot fail or cannot pass.
@@ -63,6 +65,7 @@ pub struct Warning {
 /// Returns the warnings for a plan of a scenario: at most one for each check and cause, about the worst fault.
 pub fn warnings(scenario: &Scenario, plan: &Plan) -> Vec<Warning> {
     let mut all: Vec<_> = lost_zones::warning(scenario, plan).into_iter().collect();
+    all.extend(no_early_heal(scenario));
     let Some(workload) = scenario.workload.as_ref() else { return all };
     let mut add = |cause, check, place: Place, text: Option<String>| {
         let message = text.map(|text| format!("{}: {text}", scenario.sources.label(place)));
@@ -100,6 +103,13 @@ pub fn warnings(scenario: &Scenario, plan: &Plan) -> Vec<Warning> {
         add(Cause::TooFewOperations, None, workload.client.place, text);
     }
     all
+}
+
+fn no_early_heal(scenario: &Scenario) -> Option<Warning> {
+    let place = scenario.faults.iter().find_map(|step| step.heal_when)?.place;
+    let text = text::no_early_heal(&scenario.obstacle_to_early_heals()?);
+    let message = format!("{}: {text}", scenario.sources.label(place));
+    Some(Warning { cause: Cause::NoEarlyHeal, check: None, message })
 }
 
 /// A check `recovery` that counts from the injection.

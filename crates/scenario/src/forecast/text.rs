@@ -17,6 +17,10 @@ pub fn few_registers(keys: u32) -> String {
     )
 }
 
+pub fn no_early_heal(obstacle: &str) -> String {
+    format!("`heal_when` has no effect, because {obstacle} needs the whole fault; remove it")
+}
+
 /// `kill at 5s`.
 fn describe(fault: &PlannedFault) -> String {
     format!("`{}` at {}", fault.fault, Span(fault.at))

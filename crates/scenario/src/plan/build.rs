@@ -77,6 +77,7 @@ pub fn build(
         open_end,
         watched,
     };
+    keep_overlaps(&mut plan.faults);
     super::watches::add_proxies(scenario, &mut plan);
     Ok(plan)
 }
@@ -89,6 +90,19 @@ fn diagnostics(scenario: &Scenario, mut errors: Vec<(Place, PlanError)>) -> Vec<
         .take(ERRORS_MAX)
         .map(|(place, error)| scenario.sources.diagnose(place, error.to_string(), error.help()))
         .collect()
+}
+
+/// Lets faults that overlap last their whole time, because they are meant to meet. `faults` are sorted by their starts.
+fn keep_overlaps(faults: &mut [PlannedFault]) {
+    let mut earlier_end = Duration::ZERO;
+    for index in 0..faults.len() {
+        let next_start = faults.get(index + 1).map(|next| next.at);
+        let fault = &mut faults[index];
+        if fault.at < earlier_end || next_start.is_some_and(|start| start < fault.end()) {
+            fault.heals_when_recovered = false;
+        }
+        earlier_end = earlier_end.max(fault.end());
+    }
 }
 
 /// Makes each restart of a rolling restart wait for the previous one. The position of a fault is its ID.
@@ -309,10 +323,13 @@ impl<'a> Builder<'a> {
         {
             self.refuse(step.place, error);
         }
+        let heals_when_recovered =
+            step.heal_when.is_some() && self.scenario.obstacle_to_early_heals().is_none();
         let of_step = self.planned.iter_mut().filter(|planned| planned.order.0 == index);
         for (turn, Planned { fault, .. }) in of_step.enumerate() {
             fault.expect.clone_from(&step.expect);
             fault.allows_repair = step.repair.is_some();
+            fault.heals_when_recovered = heals_when_recovered;
             fault.series = is_random.then_some(index);
             if let (0, When::After { condition, timeout }) = (turn, &step.when) {
                 fault.gate = Some(Gate::new(condition, *timeout));
@@ -479,6 +496,7 @@ impl<'a> Builder<'a> {
             expect: None,
             series: None,
             allows_repair: false,
+            heals_when_recovered: false,
             text: None,
             runbook: Default::default(),
             has_default_how: matches!(&spec.value, Spec::DatacenterLoss(it) if it.how.is_none()),

@@ -136,6 +136,9 @@ pub struct PlannedFault {
     /// Whether people may end it, by starting its nodes.
     #[serde(skip)]
     pub allows_repair: bool,
+    /// Whether it ends once the service has recovered. Its step says so, and nothing needs the whole fault.
+    #[serde(skip)]
+    pub heals_when_recovered: bool,
     /// The value of its `inject`, if the scenario takes requests. Only the first restart of a rolling one has it.
     #[serde(skip)]
     pub text: Option<String>,

@@ -7,6 +7,7 @@ pub(crate) mod calls;
 pub(crate) mod check;
 pub(crate) mod commands;
 pub(crate) mod default_checks;
+pub(crate) mod early_heal;
 pub(crate) mod explore;
 pub(crate) mod group;
 pub(crate) mod improvise;

@@ -5,6 +5,7 @@ use serde::Deserialize;
 
 use crate::error::ValueError;
 use crate::fault::{At, Runbook, RunbookSteps, Spec};
+use crate::sections::early_heal::{HealWhen, can_heal_early};
 use crate::sections::steering::{After, Repair};
 use firedrill_text::quantity::{Span, SpanRange};
 
@@ -20,6 +21,8 @@ pub struct Step {
     pub when: When,
     /// Duration from the confirmed injection to the heal. A range gives a random duration for each injection.
     pub length: SpanRange,
+    /// The condition that ends it before that time.
+    pub heal_when: Option<At<HealWhen>>,
     /// The possible faults. Each injection selects one of them randomly. Never empty.
     pub faults: Vec<At<Spec>>,
     /// The hypothesis.
@@ -95,6 +98,9 @@ struct RawStep {
     /// Duration from the confirmed injection to the heal. A range gives a random duration for each injection.
     #[serde(rename = "for")]
     length: Option<SpanRange>,
+    /// With `recovered`, `for` is the longest duration: heal once the fault has caused an outage, and the service has
+    /// then stayed back for as long, and for at least 10 s.
+    heal_when: Option<At<HealWhen>>,
     /// The fault to inject.
     inject: Option<At<Spec>>,
     /// Several possible faults. Each injection selects one of them randomly.
@@ -120,6 +126,7 @@ impl TryFrom<RawStep> for Step {
             until,
             from,
             length,
+            heal_when,
             inject,
             choose,
             failover,
@@ -172,6 +179,12 @@ impl TryFrom<RawStep> for Step {
         if matches!(when, When::Every { every, .. } if every.low < Span::millis(10)) {
             return Err(ValueError::IntervalTooShort);
         }
-        Ok(Step { when, length, faults, expect, repair, runbook: Runbook { failover, failback } })
+        if heal_when.is_some()
+            && let Some(fault) = faults.iter().find(|fault| !can_heal_early(fault))
+        {
+            return Err(ValueError::HealWhenWithOwnEnd(fault.name()));
+        }
+        let runbook = Runbook { failover, failback };
+        Ok(Step { when, length, heal_when, faults, expect, repair, runbook })
     }
 }

@@ -279,7 +279,7 @@ fn consequential_errors_are_not_reported() {
     5 |   - {at: 1s, fro: 2s, inject: {kill: {nodes: n1}}}
       |              ^^^
       |
-      = did you mean `from`? known: at, after, timeout, expect, repair, every, until, from, for, inject, choose, failover, failback
+      = did you mean `from`? known: at, after, timeout, expect, repair, every, until, from, for, heal_when, inject, choose, failover, failback
     ");
 }
 

@@ -162,6 +162,8 @@ fn keys_default() -> At<u32> {
 const USERS_TIMEOUT_SECONDS: f64 = 10.0;
 /// The operations that may hang at once because of that wait. Many servers have only 1024 files.
 const HANGING_MAX: u32 = 1000;
+/// The connections that a load without sessions keeps open. Waitress and PostgreSQL accept 100 by default.
+const REGULAR_WORKERS_MAX: u32 = 32;
 /// The timeout of clients that have to find another server themselves.
 pub(crate) const SHORT_TIMEOUT: Span = Span::secs(1);
 
@@ -183,13 +185,21 @@ impl Workload {
         Span::secs(seconds.clamp(1.0, USERS_TIMEOUT_SECONDS) as u64)
     }
 
-    /// How many workers take turns while the service answers. The others are only for the operations that wait for the
-    /// long default of `timeout`, and must not fill the server with idle connections. `None`: all do.
-    pub fn regular_workers(&self) -> Option<u32> {
-        let has_spares = self.workers.is_none()
-            && self.written_timeout.is_none()
-            && self.timeout() > SHORT_TIMEOUT;
-        has_spares.then(|| self.rate.peak().ceil() as u32)
+    /// How many workers take turns while the service answers: those of one second of load. The others are only for
+    /// operations that have to wait, and must not fill the server with idle connections. `None`: all do.
+    pub fn regular_workers(&self, nodes: usize) -> Option<u32> {
+        if self.workers.is_some() {
+            return None;
+        }
+        let per_second = self.rate.peak().ceil() as u32;
+        let has_users =
+            self.http().is_some_and(|client| !client.login.is_empty() || client.users.is_some());
+        if has_users || self.model == Model::Messages {
+            return (self.timeout() > SHORT_TIMEOUT).then_some(per_second);
+        }
+        // Each node gets the same number of them, in each region.
+        let places = (nodes.max(1) * self.regions.len().max(1)) as u32;
+        Some(per_second.min(REGULAR_WORKERS_MAX).next_multiple_of(places))
     }
 
     /// The number of elements that wait in its queues.

@@ -265,7 +265,7 @@ impl Draft {
         }
         draft.text += "target:\n";
         match origin {
-            Origin::Compose(files) => draft.compose_target(files, &groups, &services, &jobs),
+            Origin::Compose(files) => draft.compose_target(files, form, &groups, &services, &jobs),
             Origin::Namespace(namespace) => draft.kubernetes_target(namespace, components),
         }
         match layout.load {
@@ -341,6 +341,7 @@ impl Draft {
     fn compose_target(
         &mut self,
         files: &[String],
+        form: Form,
         groups: &[DraftGroup],
         all: &[Component],
         jobs: &[Component],
@@ -348,6 +349,9 @@ impl Draft {
         let files = if let [file] = files { quote(file) } else { list(files) };
         self.text += "  docker:\n    # The drill uses a copy of this project, and removes it.\n";
         self.text += &format!("    compose: {files}\n");
+        if matches!(form, Form::Suite) {
+            self.text += "    reuse: true                 # after a pass, the next drill gets it\n";
+        }
         if !jobs.is_empty() {
             let nodes = list(all.iter().map(|node| &node.name));
             let jobs = list(jobs.iter().map(|job| &job.name));

@@ -10,8 +10,9 @@ use crate::{name_of, quote};
 pub(super) const HEAD: &str = "\
 # What the drills in this folder share. Describe your workload here, once.
 #
-#   firedrill try FOLDER/base.yaml    sends each request without a fault, and shows its answer
-#   firedrill run FOLDER --jobs 2     runs all drills, and sums them up
+#   firedrill try FOLDER/base.yaml          sends each request without a fault, and shows its answer
+#   firedrill run FOLDER --jobs 2           runs all drills, and sums them up
+#   firedrill run FOLDER --label tier=pr    runs those that find most in about five minutes
 
 ";
 
@@ -28,6 +29,11 @@ pub const AGENT_FOLDER: &str = "with-agent";
 const MARGIN: u32 = 5;
 /// How many seconds Kubernetes needs, at most, to stop sending requests to the pods of a dead machine.
 const CLUSTER_DELAY: u32 = 60;
+
+/// The seconds of load that the drills with `tier: pr` have together.
+const GATE_SECONDS: u32 = 300;
+/// The seconds of load before a drill's fault and after it.
+const SECONDS_AROUND_FAULT: u32 = 15;
 
 /// What happens to a member.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -62,6 +68,8 @@ struct GroupDrill<'a> {
     group: &'a DraftGroup<'a>,
     event: Event,
     failover: Option<Failover>,
+    /// Whether it runs for each pull request.
+    is_in_gate: bool,
 }
 
 /// What a drill requires.
@@ -91,42 +99,95 @@ impl Draft {
         }
 
         let base = base.file_name().unwrap_or_default().to_string_lossy();
-        for group in layout.by_importance() {
-            if group.importance(layout.entry) == Importance::Tool {
-                continue;
+        let mut drills = group_drills(layout);
+        choose_gate(&mut drills);
+        for drill in drills {
+            let file = format!("{}-{}.yaml", name_of(&drill.group.name), drill.event.file_suffix());
+            if !drill.waits_for_agent() {
+                self.drills.push((file, drill.text(&base)));
+            } else if !layout.is_compose {
+                let text = drill.text(&format!("../{base}"));
+                let advice = "# Runs with the suite as soon as the base has `agent_image`.";
+                self.drills.push((format!("{AGENT_FOLDER}/{file}"), format!("{advice}\n{text}")));
             }
-            for event in [Event::Crash, Event::SilentDeath, Event::Restart] {
-                let drill = GroupDrill { layout, group, event, failover: layout.failover(group) };
-                let file = format!("{}-{}.yaml", name_of(&group.name), event.file_suffix());
-                if event != Event::SilentDeath || group.accepts_agents() {
-                    self.drills.push((file, drill.text(&base)));
-                } else if !layout.is_compose {
-                    let text = drill.text(&format!("../{base}"));
-                    let advice = "# Runs with the suite as soon as the base has `agent_image`.";
-                    self.drills
-                        .push((format!("{AGENT_FOLDER}/{file}"), format!("{advice}\n{text}")));
-                }
-            }
+        }
+    }
+}
+
+/// The drills of all groups, those of the most important group first.
+fn group_drills<'a>(layout: &'a Layout<'a>) -> Vec<GroupDrill<'a>> {
+    let mut drills = vec![];
+    for group in layout.by_importance() {
+        if group.importance(layout.entry) == Importance::Tool {
+            continue;
+        }
+        for event in [Event::Crash, Event::SilentDeath, Event::Restart] {
+            let failover = layout.failover(group);
+            drills.push(GroupDrill { layout, group, event, failover, is_in_gate: false });
+        }
+    }
+    drills
+}
+
+/// Chooses the drills for pull requests: those that find most, as long as they fit into [`GATE_SECONDS`].
+fn choose_gate(drills: &mut [GroupDrill]) {
+    let mut candidates: Vec<_> = drills.iter_mut().filter(|one| !one.waits_for_agent()).collect();
+    candidates.sort_by_key(|drill| drill.rank());
+    let mut total = 0;
+    for drill in candidates {
+        let seconds = drill.demand().seconds + SECONDS_AROUND_FAULT;
+        if total + seconds <= GATE_SECONDS {
+            total += seconds;
+            drill.is_in_gate = true;
         }
     }
 }
 
 impl GroupDrill<'_> {
     fn text(&self, base: &str) -> String {
-        let Demand { outcome, seconds, checks } = match self.failover {
-            Some(failover) => self.demand_with_spare(failover),
-            None => self.demand_without_spare(),
-        };
+        let Demand { outcome, seconds, checks } = self.demand();
         let description = format!("{}. {outcome}.", self.event.describe(&self.member()));
         format!(
-            "extends: {}\ndescription: {}\nfaults: [{{at: 5s, for: {seconds}s, inject: {}}}]\n\
-             checks:\n{checks}{}{}",
+            "extends: {}\ndescription: {}\nlabels: {{tier: {}}}\n\
+             faults: [{{at: 5s, for: {seconds}s, {}inject: {}}}]\nchecks:\n{checks}{}{}",
             quote(base),
             quote(&description),
+            if self.is_in_gate { "pr" } else { "nightly" },
+            if self.replaces_leader() { "heal_when: recovered, " } else { "" },
             self.fault(),
             self.redundancy(),
             self.accept()
         )
+    }
+
+    fn demand(&self) -> Demand {
+        match self.failover {
+            Some(failover) => self.demand_with_spare(failover),
+            None => self.demand_without_spare(),
+        }
+    }
+
+    /// Whether it needs an agent that the base does not have.
+    fn waits_for_agent(&self) -> bool {
+        self.event == Event::SilentDeath && !self.group.accepts_agents()
+    }
+
+    /// Whether its outage is the expected one. After the first errors of another fault, a worse outage may follow.
+    fn replaces_leader(&self) -> bool {
+        let has_leader = self.failover.is_some_and(|failover| failover.handover.is_some());
+        has_leader && self.layout.knows_leader(self.group)
+    }
+
+    /// The lower, the more it finds in its time. A crash shows a missing failover or reconnect. With a spare, a restart
+    /// shows a missing drain, and a silent death a missing timeout. Without one, both mostly repeat the crash.
+    fn rank(&self) -> u8 {
+        match (self.event, self.failover) {
+            (Event::Crash, _) => 0,
+            (Event::Restart, Some(_)) => 1,
+            (Event::SilentDeath, Some(_)) => 2,
+            (Event::SilentDeath, None) => 3,
+            (Event::Restart, None) => 4,
+        }
     }
 
     /// Lets the drill of a group pass that the load need not reach.

@@ -554,13 +554,23 @@ fn suite_asks_more_of_a_group_with_a_spare() {
         ("api-crashes", ["for: 15s, inject: {kill: {nodes: api/one}}", "{within: 10s}"]),
         ("api-machine-dies", ["api/one, silent: true", "{within: 20s}"]),
         ("api-restarts", ["{restart: {nodes: api/one}}", "at_least: 99%"]),
-        ("pg-crashes", ["for: 65s, inject: {kill: {nodes: pg/leader}}", "{within: 60s}"]),
+        ("pg-crashes", ["65s, heal_when: recovered, inject: {kill: {nodes: pg/", "{within: 60s}"]),
         ("legacy-crashes", ["legacy/leader", "{within: 30s, from: heal}"]),
         ("cache-crashes", ["{within: 30s, from: heal}", "# - recovery: {within: 5s}"]),
     ] {
         let text = &drills[&format!("{file}.yaml")];
         assert!(parts.iter().all(|part| text.contains(part)), "{parts:?}\n{text}");
     }
+
+    let having = |part: &str| -> Vec<&str> {
+        let files = drills.iter().filter(|(_, text)| text.contains(part));
+        files.map(|(file, _)| file.trim_end_matches(".yaml")).collect()
+    };
+    assert_eq!(having("heal_when"), ["pg-crashes", "pg-machine-dies", "pg-restarts"]);
+    // The others have 295 s of load.
+    let nightly = ["cache-restarts", "legacy-machine-dies", "legacy-restarts", "pg-machine-dies"];
+    assert_eq!(having("tier: nightly"), nightly);
+    assert_eq!(having("tier: pr").len(), 8);
 }
 
 #[test]

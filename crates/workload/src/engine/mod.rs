@@ -173,8 +173,17 @@ pub async fn run_with(
 
     let mut tasks = JoinSet::new();
     let mut watch = JoinSet::new();
-    for session in workers.ready {
-        tasks.spawn(work(Arc::clone(&shared), session));
+    if shared.sessions.driver().has_idle_timeouts() {
+        let regular = options.regular_workers.map(|count| workers.share.of(count).max(1) as usize);
+        let turns = Arc::new(Mutex::new(Turns::new(regular)));
+        for session in workers.ready {
+            turns.lock().add(session, clock.now());
+            tasks.spawn(work_in_turns(Arc::clone(&shared), Arc::clone(&turns)));
+        }
+    } else {
+        for session in workers.ready {
+            tasks.spawn(work_alone(Arc::clone(&shared), session));
+        }
     }
     // All regions have the same runner.
     if shared.region.is_none_or(|index| index == 0) {
@@ -218,8 +227,6 @@ struct Shared {
     /// Wakes workers that are waiting for a start after the end of the load.
     closed: CancellationToken,
     counts: Counts,
-    /// The idle clients, if workers do not keep their own.
-    turns: Option<Mutex<Turns<Session>>>,
     reserve: Arc<Reserve>,
     copies: Copies,
     pace: Option<Arc<Pace>>,
@@ -250,9 +257,7 @@ impl Shared {
         clock: Clock,
     ) -> Self {
         let Options { model, mix, keys, seed, rate, workers, from, until, .. } = *options;
-        let regular = options.regular_workers.map(|count| share.of(count).max(1) as usize);
         Shared {
-            turns: sessions.driver().has_idle_timeouts().then(|| Mutex::new(Turns::new(regular))),
             sessions,
             sink,
             clock,
@@ -274,13 +279,6 @@ impl Shared {
     }
     fn generator(&self) -> MutexGuard<'_, Generator> {
         self.generator.lock()
-    }
-
-    /// Leaves an idle client to any worker. Returns it if workers keep their own.
-    fn put_aside(&self, session: Session) -> Option<Session> {
-        let Some(turns) = &self.turns else { return Some(session) };
-        turns.lock().push(session, self.clock.now());
-        None
     }
 
     fn report_dropped(&self, dropped: &[Time]) {
@@ -365,6 +363,15 @@ impl Shared {
             tokio::time::sleep(pace::HORIZON / 2).await;
         }
         turn
+    }
+
+    async fn make_start(&self, session: &mut Session, intended: Time) {
+        if let Some(pace) = &self.pace {
+            pace.add_started(1);
+        }
+        self.attempt(session, intended).await;
+        // Yield, so that a client that answers at once does not keep other tasks from running.
+        tokio::task::coop::consume_budget().await;
     }
 
     /// Makes a start, and the retries that its outcome calls for.
@@ -540,20 +547,25 @@ impl Shared {
     }
 }
 
-async fn work(shared: Arc<Shared>, session: Session) {
+/// A worker that keeps its client.
+async fn work_alone(shared: Arc<Shared>, mut session: Session) {
     let mut was_busy = false;
-    let mut kept = shared.put_aside(session);
     while let Some(intended) = shared.next_start(was_busy).await {
         was_busy = true;
-        if let Some(pace) = &shared.pace {
-            pace.add_started(1);
-        }
-        // If workers share their clients, each idle worker has left one.
-        let next = || shared.turns.as_ref()?.lock().pop(shared.clock.now());
-        let Some(mut session) = kept.or_else(next) else { return };
-        shared.attempt(&mut session, intended).await;
-        kept = shared.put_aside(session);
-        // Yield, so that a client that answers at once does not keep other tasks from running.
-        tokio::task::coop::consume_budget().await;
+        shared.make_start(&mut session, intended).await;
+    }
+}
+
+/// A worker that takes a client for each start. Each idle worker has left one in `turns`.
+async fn work_in_turns(shared: Arc<Shared>, turns: Arc<Mutex<Turns<Session>>>) {
+    let mut was_busy = false;
+    while let Some(intended) = shared.next_start(was_busy).await {
+        was_busy = true;
+        let Some(mut turn) = turns.lock().take(shared.clock.now()) else { return };
+        shared.make_start(&mut turn.client, intended).await;
+        let now = shared.clock.now();
+        let mut turns = turns.lock();
+        turns.give_back(turn, now);
+        turns.close_spares(now, Session::close_idle_connection);
     }
 }

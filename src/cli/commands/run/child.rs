@@ -13,7 +13,7 @@ use crate::cli::{CliError, terminal};
 use firedrill_core::runtime::Runtime;
 use firedrill_report::RunReport;
 use firedrill_runner::consent::Programs;
-use firedrill_runner::{Commands, Controller, Prepared, not_run};
+use firedrill_runner::{Commands, Controller, Overrides, Prepared, not_run};
 use firedrill_suite::child;
 
 /// The command that runs a scenario. `variation` must have a seed. The caller may add options of `run`.
@@ -40,7 +40,7 @@ fn as_argument(path: &Path) -> std::path::PathBuf {
 pub fn run(args: &ChildArgs, verbosity: Verbosity, logs: &Logs) -> Result<Exit, CliError> {
     let (controller, mut commands) = firedrill_runner::channel();
     child::obey_parent(controller.clone());
-    let overrides = args.run.variation.overrides();
+    let overrides = Overrides { copy: args.copy.clone(), ..args.run.variation.overrides() };
     let prepared = crate::cli::runner().prepare_repetition(
         &args.run.scenarios[0],
         &overrides,

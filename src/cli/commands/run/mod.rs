@@ -34,7 +34,7 @@ use firedrill_runner::folder::create_out;
 use firedrill_runner::{
     InvalidScenario, Overrides, Prepared, missing_program, not_run, not_tried, notify,
 };
-use firedrill_suite::{NOT_REACHED, Selected};
+use firedrill_suite::{Copies, NOT_REACHED, Selected};
 
 /// Runs all scenarios. The reports list each drill from the start: as not run while it waits, and with a dead runner
 /// until its run ends. If they cannot be written, no further drill starts, but the results so far still count.
@@ -86,6 +86,7 @@ pub fn run(args: RunArgs, verbosity: Verbosity, logs: &Logs) -> Result<Exit, Cli
         args: &args,
         drills: &drills,
         results: &mut results,
+        copies: Copies::new(crate::cli::runner(), controller.clone(), &drills, &args.out),
         controller,
         commands,
         generators,
@@ -101,7 +102,13 @@ pub fn run(args: RunArgs, verbosity: Verbosity, logs: &Logs) -> Result<Exit, Cli
 }
 
 fn select(args: &RunArgs) -> Result<Selected, CliError> {
-    super::selection::select(&args.scenarios, args.selection(), &args.variation.overrides())
+    let overrides = args.variation.overrides();
+    let selected = super::selection::select(&args.scenarios, args.selection(), &overrides)?;
+    if !args.seeds.is_empty() && args.seeds.len() != selected.files.len() {
+        let drills = selected.files.len();
+        return Err(UsageError::SeedCount { seeds: args.seeds.len(), drills }.into());
+    }
+    Ok(selected)
 }
 
 /// Ends a run whose shard is empty, or that has no failed drill to repeat.
@@ -206,9 +213,10 @@ fn prepare_all(files: &[PathBuf], args: &RunArgs) -> (Vec<Prepared>, Vec<Invalid
     let runner = crate::cli::runner();
     let mut drills = vec![];
     let mut invalid = vec![];
-    let overrides = args.variation.overrides();
     let programs = confirm::programs(args.yes);
-    for path in files {
+    for (position, path) in files.iter().enumerate() {
+        let seed = args.seeds.get(position).copied().or(args.variation.seed);
+        let overrides = Overrides { seed, ..args.variation.overrides() };
         let first = prepare(path, &overrides, &programs, &args.permit, args.yes);
         let seed = first.as_ref().map(|drill| drill.plan.seed).ok();
         let seeds = (1..u64::from(args.repeat)).filter_map(|n| Some(seed?.wrapping_add(n)));

@@ -15,12 +15,14 @@ use crate::cli::display::logs::Logs;
 use crate::cli::display::output;
 use crate::cli::error::CliError;
 use crate::cli::terminal;
+use firedrill_core::shared_copy::SharedCopy;
 use firedrill_report::{RunReport, plain};
+use firedrill_runner::consent::Programs;
 use firedrill_runner::{
-    Commands, Controller, Prepared, not_run, not_tried, notify, read_scenario, refused,
+    Commands, Controller, Overrides, Prepared, not_run, not_tried, notify, read_scenario, refused,
 };
 use firedrill_suite::child::on_start;
-use firedrill_suite::{Death, Ended, Pool, Queue, Turn};
+use firedrill_suite::{Copies, Death, Ended, Pool, Queue, Turn};
 use firedrill_workload::remote::Generators;
 
 /// A suite in progress.
@@ -28,6 +30,7 @@ pub struct Suite<'a> {
     pub args: &'a RunArgs,
     pub drills: &'a [Prepared],
     pub results: &'a mut Results,
+    pub copies: Copies<'a>,
     pub controller: Controller,
     pub commands: Commands,
     pub generators: Option<Arc<Generators>>,
@@ -71,15 +74,25 @@ impl Suite<'_> {
                         self.run_here(&mut queue, index).await;
                         continue;
                     }
+                    // Such a drill only takes the place of the one that has ended.
+                    Turn::SideBySide if self.copies.has_idle(index) && pool.free_slots() > 0 => {
+                        self.start_job(&mut queue, &mut pool, index).await;
+                        continue;
+                    }
                     Turn::SideBySide if pool.measure_room() => {
                         self.start_job(&mut queue, &mut pool, index).await;
                     }
                     Turn::Alone | Turn::SideBySide => {}
                 }
             }
+            self.copies.remove_unneeded(queue.waiting()).await;
             if let Some(ended) = pool.wait().await {
                 self.end_job(&mut queue, &mut pool, ended).await;
             }
+        }
+        for left_behind in self.copies.close().await {
+            terminal::say(&format!("not restored: {}", plain(&left_behind.what)));
+            queue.add_left_behind(left_behind);
         }
         (queue.reports(), self.error)
     }
@@ -98,10 +111,17 @@ impl Suite<'_> {
 
     /// Runs a drill in this process, with its live view.
     async fn run_here(&mut self, queue: &mut Queue<'_>, index: usize) {
-        let drill = &self.drills[index];
         if !self.announce_start(queue, index).await {
             return;
         }
+        // No other copy may wait, because the drill has chosen its ports before that one started.
+        let copy = self.copies.take(index, 0).await;
+        let planned = &self.drills[index];
+        let on_copy = match copy.map(|copy| self.plan_for_copy(planned, copy)).transpose() {
+            Ok(on_copy) => on_copy,
+            Err(reason) => return self.give_up(queue, index, &reason).await,
+        };
+        let drill = on_copy.as_ref().unwrap_or(planned);
         let runner = crate::cli::runner();
         let show = terminal::show(self.verbosity);
         let launch = Launch {
@@ -120,6 +140,7 @@ impl Suite<'_> {
         if had_nodes.load(Ordering::Relaxed) {
             queue.confirm_nodes(index);
         }
+        self.copies.give_back(index, result.as_ref().ok()).await;
         match result {
             Ok(report) => self.finish(queue, index, report),
             Err(error) => {
@@ -132,37 +153,71 @@ impl Suite<'_> {
 
     async fn start_job(&mut self, queue: &mut Queue<'_>, pool: &mut Pool<Job>, index: usize) {
         let drill = &self.drills[index];
-        let (command, log) = match self.command(drill) {
-            Ok(prepared) => prepared,
-            Err(reason) => {
-                let report = not_run(drill, &format!("not started: {reason}"));
-                return self.finish_without_run(queue, index, report).await;
-            }
-        };
         if !self.announce_start(queue, index).await {
             return;
         }
+        let copy = self.copies.take(index, pool.free_slots().saturating_sub(1)).await;
+        let (command, log) = match self.command(drill, copy.as_ref()) {
+            Ok(prepared) => prepared,
+            Err(reason) => return self.give_up(queue, index, &reason).await,
+        };
         if !self.verbosity.quiet {
             let name = plain(&drill.scenario.name);
-            terminal::say(&format!("starting {name} ({} of {})", index + 1, self.drills.len()));
+            let number = self.drills.len() - queue.waiting().count();
+            terminal::say(&format!("starting {name} ({number} of {})", self.drills.len()));
         }
-        pool.start(Job { index, log }, command);
+        if copy.is_some_and(|copy| copy.is_started()) {
+            pool.start_on_copy(Job { index, log }, command);
+        } else {
+            pool.start(Job { index, log }, command);
+        }
     }
 
-    /// The command that runs a drill, and the file that gets its standard error. `Err`: why it cannot run.
-    fn command(&self, drill: &Prepared) -> Result<(tokio::process::Command, File), String> {
-        let args = self.args;
+    /// Reports a drill that cannot start.
+    async fn give_up(&mut self, queue: &mut Queue<'_>, index: usize, reason: &str) {
+        self.copies.give_back(index, None).await;
+        let report = not_run(&self.drills[index], &format!("not started: {reason}"));
+        self.finish_without_run(queue, index, report).await;
+    }
+
+    /// Plans a drill again, with the addresses of its copy. `Err`: why it cannot run.
+    fn plan_for_copy(&self, drill: &Prepared, copy: SharedCopy) -> Result<Prepared, String> {
+        self.check_unchanged(drill)?;
+        let overrides = Overrides { copy: Some(copy), ..self.args.variation.overrides() };
+        let programs = Programs::allowed(true);
         let file = Path::new(&drill.file);
-        // The process reads the files again, and the user has confirmed only their earlier contents.
-        let now = read_scenario(file, &args.variation.overrides());
+        let planned =
+            crate::cli::runner().prepare_repetition(file, &overrides, &programs, drill.plan.seed);
+        planned.map_err(|invalid| invalid.to_string())
+    }
+
+    /// Fails if the files of a drill no longer have the contents that the user has confirmed.
+    fn check_unchanged(&self, drill: &Prepared) -> Result<(), String> {
+        let now = read_scenario(Path::new(&drill.file), &self.args.variation.overrides());
         if !now.is_ok_and(|now| now.sources.text() == drill.source) {
             return Err("the scenario's files have changed since the suite began".into());
         }
+        Ok(())
+    }
+
+    /// The command that runs a drill, and the file that gets its standard error. `Err`: why it cannot run.
+    fn command(
+        &self,
+        drill: &Prepared,
+        copy: Option<&SharedCopy>,
+    ) -> Result<(tokio::process::Command, File), String> {
+        let args = self.args;
+        let file = Path::new(&drill.file);
+        // The process reads the files again.
+        self.check_unchanged(drill)?;
         let variation = Variation { seed: Some(drill.plan.seed), ..args.variation.clone() };
         let mut command = child::command(file, &variation, &args.permit, &args.out);
         command.args(self.verbosity.arguments()).arg(format!("--retries={}", args.retries));
         if args.strict {
             command.arg("--strict");
+        }
+        if let Some(copy) = copy {
+            command.arg("--copy").arg(serde_json::to_string(copy).map_err(|e| e.to_string())?);
         }
         if let Some(metrics) = &args.metrics {
             command.arg("--metrics").arg(Path::new(".").join(metrics));
@@ -178,6 +233,8 @@ impl Suite<'_> {
         let Job { index, log } = ended.tag;
         let drill = &self.drills[index];
         print_log(log);
+        let report = ended.outcome.as_ref().ok().map(|outcome| &outcome.report);
+        self.copies.give_back(index, report).await;
         let outcome = match ended.outcome {
             Ok(outcome) => outcome,
             // Its watchdog has informed the receivers.

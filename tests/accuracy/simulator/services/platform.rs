@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use firedrill::agent::calls::Report;
 use firedrill::agent::disks::protocol::{Done, Order, Processes};
@@ -158,6 +159,11 @@ pub trait Behavior: Send + Sync {
         None
     }
 
+    /// The share of the time that its nodes lose to other programs. `None`: that is not measured.
+    fn starved_share(&self, _now: Millis) -> Option<f64> {
+        None
+    }
+
     fn has_disks(&self) -> bool {
         false
     }
@@ -178,6 +184,8 @@ pub struct Platform {
     faults: Arc<Mutex<Vec<Range<Millis>>>>,
     /// The data of a system that has none of its own.
     sets: Arc<Mutex<BTreeMap<Key, Vec<i64>>>>,
+    /// When its starvation was last measured.
+    measured_at: Arc<Mutex<Option<Millis>>>,
     /// Notified after each order and each request.
     pub changed: Arc<Notify>,
 }
@@ -194,6 +202,7 @@ impl Platform {
             home: 0,
             faults: Arc::default(),
             sets: Arc::default(),
+            measured_at: Arc::default(),
             changed: Arc::default(),
         }
     }
@@ -264,6 +273,13 @@ impl Target for Platform {
 
     fn failure<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<String>> {
         Box::pin(async { self.behavior.ready_at(node).is_none().then(|| "it ended".into()) })
+    }
+
+    fn starvation(&self) -> BoxFuture<'_, Option<Duration>> {
+        let now = self.now();
+        let previous = self.measured_at.lock().unwrap().replace(now).unwrap_or(now);
+        let lost = self.behavior.starved_share(now).map(|share| duration((now - previous) * share));
+        Box::pin(async move { lost })
     }
 
     fn storage(&self) -> Option<&dyn Storage> {

@@ -4,6 +4,7 @@ mod client_ports;
 mod engine_machine;
 mod host_folders;
 mod moved_ports;
+mod sharing;
 
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,14 +21,17 @@ use crate::compose::isolate::Isolated;
 use crate::drill::spared;
 use crate::planning::supported_faults;
 use crate::planning::survey::{self, Survey};
-use crate::{self as docker, Compose, Docker, Error, PlannedNode, Selector, Zones, project_of};
+use crate::{
+    self as docker, Compose, Docker, Error, Lifetime, PlannedNode, Selector, Zones, project_of,
+};
 use firedrill_agent::control;
 use firedrill_agent::disks::protocol::Missing;
 use firedrill_core::condition::{Condition, Drive};
+use firedrill_core::shared_copy::SharedCopy;
 use firedrill_platform::managed::{ShapingSupport, describe_shaping};
 use firedrill_platform::provider::{
-    Inspection, Platform, Prepared, Provider, Request, RunPaths, Selection, display_path, locate,
-    undefined_port,
+    Inspection, Platform, Prepared, Provider, Request, RunPaths, Selection, Sharing, display_path,
+    locate, undefined_port,
 };
 use firedrill_platform::state_store::{Fenced, Scope, StateStore};
 use firedrill_platform::{PlatformChange, Refused, Target, TargetError, ZoneLoss, api};
@@ -49,10 +53,8 @@ impl Provider for DockerProvider {
         let scenario::Target::Docker(spec) = &request.scenario.target.value else {
             return Err(TargetError::NotBuilt(request.scenario.target.kind()).into());
         };
-        let scenario = request.scenario;
-        let file = request.file;
-        let binary = request.binary;
-        block_on(|| inspect(scenario, spec, file, binary))?
+        let Request { scenario, file, binary, copy, .. } = *request;
+        block_on(|| inspect(scenario, spec, file, binary, copy))?
     }
 
     fn resources(&self, request: &Request) -> Result<BTreeSet<String>, Refused> {
@@ -113,6 +115,7 @@ async fn inspect(
     spec: &scenario::Docker,
     file: &Path,
     binary: &Path,
+    copy: Option<&SharedCopy>,
 ) -> Result<Inspection, Refused> {
     let compose = compose_with_folders(scenario, spec, file)?;
     let selector = selector(spec, compose.as_ref(), "")?;
@@ -128,7 +131,10 @@ async fn inspect(
         engine_machine::check_temporary_folder(engine.as_deref(), binary, (scenario, &compose))
             .await?;
         host_folders::Paths::new(&compose, file)?.check_shared(spec)?;
-        let isolated = compose.isolated(None).await?;
+        let isolated = match copy {
+            Some(copy) if copy.is_started() => sharing::as_started(&compose, copy)?,
+            _ => compose.isolated(None).await?,
+        };
         check_folders(scenario, spec, &compose, &isolated)?;
         notes.extend(isolated.notes.iter().cloned().chain(compose.unused_overrides()));
         project = Some((compose, isolated));
@@ -215,11 +221,18 @@ fn survey(spec: &scenario::Docker) -> Result<Survey, Error> {
 /// Creates the target of a run, without starting anything.
 fn target(
     spec: &scenario::Docker,
+    planned: Option<&Compose>,
     prepared: &Prepared,
     paths: &RunPaths,
 ) -> Result<Arc<dyn Target>, TargetError> {
-    let compose = compose_with_folders(&prepared.scenario, spec, Path::new(&prepared.file))?;
-    let selector = selector(spec, compose.as_ref(), &paths.run)?;
+    let compose = planned.map(|compose| compose.with_pinned_ports(&spec.pinned_ports));
+    let owner = prepared.copy.as_ref().map_or(&paths.run, |copy| &copy.name);
+    let selector = selector(spec, compose.as_ref(), owner)?;
+    let lifetime = match &prepared.copy {
+        Some(copy) if copy.is_started() => Lifetime::Reused,
+        None if !spec.keep => Lifetime::Temporary,
+        _ => Lifetime::Kept,
+    };
     let nodes = prepared.plan.inventory.nodes().iter().map(|n| (n.id.clone(), n.zone.clone()));
     Ok(Arc::new(Docker::new(docker::Options {
         run: paths.run.clone(),
@@ -232,7 +245,7 @@ fn target(
             .searches(firedrill_record::history::protection::Place::Links),
         scaling: docker::Scaling::of(&prepared.scenario, spec),
         engine: spec.address(),
-        compose: compose.map(|compose| (compose, spec.keep)),
+        compose: compose.map(|compose| (compose, lifetime)),
         selector,
         zones: zones(spec, prepared.scenario.names_in_runbooks()),
         standbys: prepared
@@ -495,10 +508,12 @@ impl Platform for DockerPlatform {
         prepared: &Prepared,
         paths: &RunPaths,
     ) -> Result<Arc<dyn Target>, TargetError> {
+        self.save_addresses(prepared)?;
+        let compose = self.project.as_ref().map(|(compose, _)| compose);
         // Only the prepared scenario has the pinned ports.
         match &prepared.scenario.target.value {
-            scenario::Target::Docker(spec) => target(spec, prepared, paths),
-            _ => target(&self.spec, prepared, paths),
+            scenario::Target::Docker(spec) => target(spec, compose, prepared, paths),
+            _ => target(&self.spec, compose, prepared, paths),
         }
     }
 
@@ -509,6 +524,10 @@ impl Platform for DockerPlatform {
             .map_err(|e| Refused::from(e).diagnose(&prepared.scenario))?;
         prepared.folders = paths.placeholders(&prepared.scenario, &isolated.folders)?;
         follow_moved_ports(prepared, isolated, &self.address_changes)
+    }
+
+    fn sharing(&self) -> Option<&dyn Sharing> {
+        Some(self)
     }
 
     fn compose_setting(&self, setting: &str) -> Result<String, Refused> {

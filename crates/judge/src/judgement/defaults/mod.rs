@@ -1,6 +1,6 @@
 //! Judges the checks that a scenario has not asked for.
 //!
-//! Invariant: such a check fails only on damage that it has seen, and never costs a drill its verdict.
+//! Invariant: such a check fails only on damage that it has seen, and never costs a drill that would pass its verdict.
 
 mod text;
 

@@ -5,7 +5,7 @@ mod text;
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use super::{defaults, regions};
+use super::{defaults, regions, starved};
 use crate::claims::requirement::{Drill, Requirement, Subject};
 use crate::data::protection::restores;
 use crate::drill::actions;
@@ -115,6 +115,7 @@ fn judge_cases(
             }
             finding
         };
+        let finding = starved::review(check, drill, finding);
         let seconds = started_at.elapsed().as_secs_f64();
         cases.push(Case { name, kind: CaseKind::Check, line: check.line, finding, seconds });
     }
@@ -148,6 +149,7 @@ fn cases_of_drill(
         drill_case("steady state", validity::steady(record)),
         drill_case("drill ran to its end", validity::completion(record)),
     ];
+    cases.extend(starved::unsteady(record).map(|finding| drill_case("processor time", finding)));
     cases.extend(regions::link_cases(record).chain(runbooks::cases(record)));
     cases.extend(deploys::cases(record, has_checks, has_deaths_check));
     let nodes = crashes::judge(record).unwrap_or_else(|| validity::nodes(record, has_deaths_check));

@@ -6,9 +6,11 @@ use std::ops::Range;
 use std::time::Duration;
 
 use super::kinds::Kinds;
-use super::list::OutageList;
+use super::list::{OutageList, Outages};
 use super::outage::Symptom;
+use super::partial::PartialOutage;
 use super::rule::{NOTICEABLE, Rule, UNSTABLE};
+use crate::operations::NEVER;
 use crate::spec::{self, Since};
 use crate::times::intervals::{Intervals, length};
 use crate::times::load::Load;
@@ -84,7 +86,7 @@ impl OutageWatch {
     }
 
     /// Whether the outages of some injection or heal clearly exceed the limit.
-    fn has_failed(&self, faults: &[&FaultSpan]) -> bool {
+    pub fn has_failed(&self, faults: &[&FaultSpan]) -> bool {
         let mut changes = vec![];
         for fault in faults {
             changes.extend(fault.injected.iter().map(|one| (one.issued, Since::Injection, fault)));
@@ -127,9 +129,28 @@ fn outages_of_tail(
     steady: f64,
 ) -> Option<(OutageList, Time)> {
     let load = Load::of_tail(tail, steady)?;
-    // The tail does not have the planned rate.
-    let rule = Rule { rate: 0.0, ..Rule::from_spec(check) };
-    Some((OutageList::find(&load, &Kinds::of(&load), rule), load.ended_at))
+    Some((OutageList::find(&load, &Kinds::of(&load), rule_of_tail(check)), load.ended_at))
+}
+
+/// The rule of a check for a tail, which does not have the planned rate.
+pub(super) fn rule_of_tail(check: &spec::Recovery) -> Rule {
+    Rule { rate: 0.0, ..Rule::from_spec(check) }
+}
+
+/// Whether a running load seems to be served again since a change at `origin`, but has too few successes to show it:
+/// after a partial outage, or for one kind of operation. `steady` is the share of successes in its steady state.
+pub fn lacks_successes(tail: &Record, check: &spec::Recovery, steady: f64, origin: Time) -> bool {
+    let Some(load) = Load::of_tail(tail, steady) else { return false };
+    let kinds = Kinds::of(&load);
+    let outages = Outages::new(&load, &kinds, OutageList::find(&load, &kinds, rule_of_tail(check)));
+    let may_continue =
+        |from: Time| PartialOutage::find(&load, &outages.rule, from, load.ended_at).is_some();
+    let last =
+        outages.all.iter().rfind(|one| one.symptom == Symptom::Errors && one.end.at > origin);
+    let Some(last) = last else { return may_continue(origin) };
+    may_continue(origin)
+        || may_continue(last.start.at.max(origin))
+        || outages.first_answers(last.end.at).any(|answer| answer.at == NEVER)
 }
 
 /// Returns the start of an outage that a running load has not shown to be over. `tail` has its latest operations, and

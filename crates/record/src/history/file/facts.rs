@@ -10,9 +10,10 @@ const OUTAGE_WATCH: &str = "watch for further outages";
 const RATE_CORNER: &str = "firedrill: planned rate";
 const RATE_FACTOR: &str = "firedrill: rate factor";
 const NEW_USER: &str = "operation of a new user";
-const DELAYS: [(DelaySource, &str); 2] = [
+const DELAYS: [(DelaySource, &str); 3] = [
     (DelaySource::Runner, "firedrill: saturated"),
     (DelaySource::Client, "firedrill: client delay"),
+    (DelaySource::OtherPrograms, "nodes starved by other programs"),
 ];
 /// The value of these samples is the fault's position in the plan.
 const MARKS: [(FaultMark, &str); 3] = [

@@ -223,6 +223,18 @@ impl Timeline {
         }
     }
 
+    /// Takes the time that an early heal has `saved` off the load. A next step that waits for this heal comes that much
+    /// earlier, with all after it. One with a time of its own keeps that.
+    pub fn save_time(&mut self, saved: Duration) {
+        if self.next_fault().is_some_and(|(_, fault)| fault.gate.is_some()) {
+            for entry in self.entries.values_mut().filter(|entry| entry.state.is_queued()) {
+                entry.fault.at = entry.fault.at.saturating_sub(saved);
+            }
+            self.end = self.end - saved;
+        }
+        self.end_after_last_heal();
+    }
+
     /// Extends the load after a late heal. If the delay would cost more than 10 % of the planned recovery time, the
     /// system gets the full recovery time again. Shortens it if the last fault was a deploy that failed.
     fn extend_recovery(&mut self, id: u32, healed: Time) {

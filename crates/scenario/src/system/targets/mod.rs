@@ -249,6 +249,9 @@ pub struct Docker {
     pub share_folders: At<Vec<String>>,
     /// Keep the project of `compose` after the drill. Default: false.
     pub keep: bool,
+    /// Let the drills of a suite use a started copy of `compose` one after another, as long as each passes and leaves
+    /// it as it was. Default: false, so each drill starts its own.
+    pub reuse: bool,
     /// The name of a running Compose project.
     pub project: Option<At<String>>,
     /// Labels of running containers, such as [app=etcd, tier].
@@ -280,6 +283,15 @@ pub struct Docker {
     #[serde(skip)]
     #[schemars(skip)]
     pub pinned_ports: BTreeMap<u16, u16>,
+}
+
+impl Docker {
+    /// Whether both create the same containers from the same files, and name the same ports of the host.
+    pub fn starts_same_copy(&self, other: &Docker) -> bool {
+        self.address() == other.address()
+            && self.profiles == other.profiles
+            && self.pinned_ports.keys().eq(other.pinned_ports.keys())
+    }
 }
 
 fn optional_stop_timeout<'de, D: Deserializer<'de>>(d: D) -> Result<Option<Span>, D::Error> {
@@ -368,6 +380,7 @@ impl Default for Docker {
             profiles: At::without_place(vec![]),
             share_folders: At::without_place(vec![]),
             keep: false,
+            reuse: false,
             project: None,
             selector: None,
             containers: None,

@@ -277,6 +277,13 @@ impl Client for User {
         is_new_user
     }
 
+    fn close_idle_connection(&mut self) {
+        if self.service.login.is_empty() {
+            self.connection.close();
+            self.position = self.balancer.next_position();
+        }
+    }
+
     fn choose_request(&mut self) -> u32 {
         let index = *self.next_request.insert(self.service.requests.next());
         u32::try_from(index).unwrap_or(u32::MAX)
