@@ -32,14 +32,12 @@ impl EarlyJudgement {
         if let Some(judged) = &*self.0.lock() {
             return Ok(judged.judgement.verdict);
         }
-        let (mut run, bytes) = Record::read_rest(history, Beginning::default())?;
         let was_aborted = end.aborted.is_some();
-        run.end = Some(end);
-        let judgement =
-            analyze(&run, |analysis| judge_analyzed(analysis, checks, Budget::default(), &[]));
-        run.end = None;
+        let (judgement, history) = Record::read_beginning(history, |run| {
+            run.end = Some(end);
+            analyze(run, |analysis| judge_analyzed(analysis, checks, Budget::default(), &[]))
+        })?;
         let verdict = judgement.verdict;
-        let history = Beginning { record: Some(run), bytes };
         *self.0.lock() = Some(Judged { history, was_aborted, judgement });
         Ok(verdict)
     }
@@ -47,7 +45,7 @@ impl EarlyJudgement {
     /// Reads the whole run. Also returns the early judgement, unless the drill was aborted after it.
     pub(crate) fn read(&self, history: &Path) -> Result<(Record, Option<Judgement>), HistoryError> {
         let Some(judged) = self.0.lock().take() else { return Ok((Record::read(history)?, None)) };
-        let (run, _) = Record::read_rest(history, judged.history)?;
+        let run = Record::read_rest(history, judged.history)?;
         let is_aborted = run.end.as_ref().map(|end| end.aborted.is_some());
         let still_holds = is_aborted == Some(judged.was_aborted);
         Ok((run, still_holds.then_some(judged.judgement)))

@@ -277,9 +277,9 @@ pub fn read(path: &Path) -> Result<Record, HistoryError> {
 #[derive(Debug, Default)]
 pub struct Beginning {
     /// `None`: there was no line yet.
-    pub record: Option<Record>,
+    pub(super) record: Option<Record>,
     /// The length of those lines.
-    pub bytes: u64,
+    pub(super) bytes: u64,
 }
 
 /// Like [`read`], but parses only the lines after a beginning. Also returns the length of all lines.

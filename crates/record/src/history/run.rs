@@ -131,16 +131,37 @@ pub enum Entry {
 impl Record {
     /// Reads a history, and the other facts from the same folder. The first runs had only the history.
     pub fn read(history: &Path) -> Result<Record, HistoryError> {
-        Record::read_rest(history, Beginning::default()).map(|(run, _)| run)
+        Record::read_rest(history, Beginning::default())
     }
 
-    /// Like [`Record::read`], for a history whose beginning has been read before. Also returns the length of its lines.
+    /// Reads a run that goes on, and calls `inspect` with it. Also returns what need not be parsed again.
     #[doc(hidden)]
-    pub fn read_rest(history: &Path, beginning: Beginning) -> Result<(Record, u64), HistoryError> {
-        let (mut run, bytes) = file::read_rest(history, beginning)?;
-        run.subscriptions = Subscriptions::read(history)?.map(Arc::new);
-        run.read_entries(history)?;
-        Ok((run, bytes))
+    pub fn read_beginning<T>(
+        history: &Path,
+        inspect: impl FnOnce(&mut Record) -> T,
+    ) -> Result<(T, Beginning), HistoryError> {
+        let (mut run, bytes) = file::read_rest(history, Beginning::default())?;
+        // The other files are read again as a whole, so the beginning lacks them. Operations are too many to copy.
+        let operations = std::mem::take(&mut run.operations);
+        let of_history = run.clone();
+        run.operations = operations;
+        run.read_other_files(history)?;
+        let result = inspect(&mut run);
+        let record = Some(Record { operations: run.operations, ..of_history });
+        Ok((result, Beginning { record, bytes }))
+    }
+
+    /// Like [`Record::read`], for a history whose beginning has been read before.
+    #[doc(hidden)]
+    pub fn read_rest(history: &Path, beginning: Beginning) -> Result<Record, HistoryError> {
+        let (mut run, _) = file::read_rest(history, beginning)?;
+        run.read_other_files(history)?;
+        Ok(run)
+    }
+
+    fn read_other_files(&mut self, history: &Path) -> Result<(), HistoryError> {
+        self.subscriptions = Subscriptions::read(history)?.map(Arc::new);
+        self.read_entries(history)
     }
 
     /// Like [`Record::read`], but keeps the intact part of damaged files. Also returns the first error, if any.
@@ -303,14 +324,13 @@ mod tests {
         let append = |text: &str| {
             File::options().append(true).open(&path).unwrap().write_all(text.as_bytes()).unwrap();
         };
-        let beginning = || {
-            let (run, bytes) = Record::read_rest(&path, Beginning::default()).unwrap();
-            Beginning { record: Some(run), bytes }
-        };
+        let beginning = || Record::read_beginning(&path, |_| ()).unwrap().1;
+        fs::write(folder.path().join(RUN_FILE), "{\"note\": \"once\"}\n").unwrap();
         append("{\"d\":1}\n{\"d");
         let first = beginning();
         append("\":2}\n");
-        assert_eq!(Record::read_rest(&path, first).unwrap().0.dropped, [Time(1), Time(2)]);
+        let run = Record::read_rest(&path, first).unwrap();
+        assert_eq!((run.dropped, run.notes), (vec![Time(1), Time(2)], vec!["once".into()]));
 
         let second = beginning();
         append("damaged\n");
