@@ -47,8 +47,7 @@ impl Starvation {
 
     /// Whether the nodes lost enough of this time to miss a timeout.
     pub fn is_severe(&self, time: &Range<Time>) -> bool {
-        let lost = self.lost_in(time);
-        !lost.is_zero() && lost >= length(time).mul_f64(SEVERE_SHARE)
+        is_severe(self.lost_in(time), time)
     }
 
     /// The most that the nodes lost in these times, while they ran for the time `limit`.
@@ -69,23 +68,57 @@ impl Starvation {
         (0..delays.len()).map(lost_since).max().unwrap_or_default()
     }
 
+    /// For each interval, the longest queue of work that the lost time can have left at its end. The queue grows in
+    /// severe intervals, up to `timeout`, and shrinks by the time in which the nodes run otherwise.
+    fn backlogs(&self, timeout: Duration) -> Vec<Duration> {
+        let mut backlogs = vec![];
+        let (mut backlog, mut previous_end) = (Duration::ZERO, Time::ZERO);
+        for delay in &self.0 {
+            let time = delay.from..delay.to;
+            backlog = backlog.saturating_sub(delay.from.since(previous_end));
+            backlog = if is_severe(delay.length, &time) {
+                (backlog + delay.length).min(timeout)
+            } else {
+                backlog.saturating_sub(length(&time).saturating_sub(delay.length))
+            };
+            backlogs.push(backlog);
+            previous_end = delay.to;
+        }
+        backlogs
+    }
+
+    /// The most that an operation of this time can have waited for the lost time, and for the queue that it left.
+    fn wait_in(&self, time: &Range<Time>, backlogs: &[Duration]) -> Duration {
+        let latest = self.0.partition_point(|delay| delay.from <= time.start).checked_sub(1);
+        let backlog = latest.map_or(Duration::ZERO, |index| {
+            backlogs[index].saturating_sub(time.start.since(self.0[index].to))
+        });
+        (backlog + self.lost_in(time)).min(length(time))
+    }
+
     /// Returns the best record that the nodes could have made on a quiet machine: no operation waits for the lost
-    /// time, and none times out or is dropped in a severe one. An error that the system has returned stays.
+    /// time, and none times out or is dropped if that wait is severe. An error that the system has returned stays.
     pub fn best_case(&self, record: &Record) -> Option<Record> {
         let load = Load::from_record(record)?;
         let timeout = record.header.workload.timeout.0;
+        let backlogs = self.backlogs(timeout);
         let mut best = record.clone();
         for operation in best.operations.iter_mut().filter(|o| o.stage == Stage::Load) {
             let time = operation.invoked..operation.returned.unwrap_or(operation.invoked + timeout);
-            if is_unanswered(&load, &Point::Started(operation)) && self.is_severe(&time) {
+            let wait = self.wait_in(&time, &backlogs);
+            if is_unanswered(&load, &Point::Started(operation)) && is_severe(wait, &time) {
                 operation.outcome = Outcome::Ok(Reply::Done);
                 operation.returned = Some(operation.invoked);
             } else if operation.outcome.is_ok() {
-                operation.returned = Some(time.end - self.lost_in(&time));
+                operation.returned = Some(time.end - wait);
             }
         }
         let dropped = best.dropped.extract_if(.., |due| self.is_severe(&(*due - timeout..*due)));
         best.operations.extend(dropped.map(instant_success));
         Some(best)
     }
+}
+
+fn is_severe(lost: Duration, time: &Range<Time>) -> bool {
+    !lost.is_zero() && lost >= length(time).mul_f64(SEVERE_SHARE)
 }

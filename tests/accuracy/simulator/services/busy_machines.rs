@@ -47,6 +47,15 @@ fn starvation_explains_waits_and_timeouts_but_no_errors() {
 }
 
 #[test]
+fn starvation_explains_the_queue_that_it_has_left() {
+    for (share, code) in [(0.6, Code::RunnerBusy), (0.1, Code::LatencyTooHigh)] {
+        let queue = Trouble::hang(16_000.0..18_000.0);
+        let outcome = drill(queue, 8_000.0..16_000.0, share, "latency: {p99: 300ms}");
+        assert_eq!(outcome.finding("latency").code, code, "{share}");
+    }
+}
+
+#[test]
 fn default_check_that_starvation_has_failed_is_no_pass() {
     for (share, verdict) in [(0.6, Verdict::Inconclusive), (0.06, Verdict::Fail)] {
         let never_back = Trouble::errors(39_000.0..110_000.0);
