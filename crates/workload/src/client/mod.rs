@@ -115,7 +115,7 @@ pub trait Client: Send {
     fn arrive(&mut self) -> bool {
         false
     }
-    /// Closes its connection, because the load does not need this client for now. A user with a session keeps it.
+    /// Closes its connection, because the load does not need this client for now. A user keeps its session.
     fn close_idle_connection(&mut self) {}
     /// Chooses the request that the next call sends, if the client has a mix of them. Returns its index.
     fn choose_request(&mut self) -> u32 {

@@ -278,8 +278,9 @@ impl Client for User {
     }
 
     fn close_idle_connection(&mut self) {
+        self.connection.close();
+        // Only the user's own server may know the session.
         if self.service.login.is_empty() {
-            self.connection.close();
             self.position = self.balancer.next_position();
         }
     }
