@@ -137,6 +137,10 @@ pub trait Platform: Any + Debug + Send + Sync {
     fn machine_locks(&self) -> BTreeSet<String> {
         BTreeSet::new()
     }
+    /// Whether nodes have addresses that a second copy of the system could not get.
+    fn has_fixed_addresses(&self) -> bool {
+        false
+    }
 
     /// The drill as each site sees it, with the site's name. Empty: the platform has no sites.
     fn sites(&self, _prepared: &Prepared) -> Vec<(String, Prepared)> {
@@ -261,8 +265,13 @@ pub struct Prepared {
 
 impl Prepared {
     /// Whether each drill gets a system that shares nothing with those of other drills.
-    pub fn may_run_side_by_side(&self) -> bool {
+    pub fn has_own_system(&self) -> bool {
         !self.keeps_data && self.platform.machine_locks().is_empty()
+    }
+
+    /// Whether several copies of its system can run at once.
+    pub fn may_run_side_by_side(&self) -> bool {
+        self.has_own_system() && !self.platform.has_fixed_addresses()
     }
 
     /// The folder below which the target saves the nodes' logs. Logs that are only searched go to the temporary one.

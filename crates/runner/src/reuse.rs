@@ -13,7 +13,7 @@ use firedrill_scenario::{ClientSpec, Scenario};
 pub fn can_share_copy(drill: &Prepared) -> bool {
     let is_supported = drill.platform.sharing().is_some_and(|all| all.can_share_copy(drill));
     is_supported
-        && drill.may_run_side_by_side()
+        && drill.has_own_system()
         && drill.generators.is_empty()
         && drill.plan.faults.iter().all(|fault| leaves_no_trace(fault.kind()))
         && drill.plan.upcoming().values().all(|condition| !condition.recreate)

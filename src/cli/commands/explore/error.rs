@@ -10,7 +10,10 @@ use firedrill_text::shell::quote_path;
 /// An error in the user's input.
 #[derive(Debug, thiserror::Error)]
 pub enum ExploreError {
-    #[error("--jobs needs a new system for each trial, but this one or its data outlives a trial")]
+    #[error(
+        "--jobs needs a new system for each trial, but this one or its data outlives a trial, or \
+         it has fixed addresses"
+    )]
     SharedSystem,
     #[error(
         "with --jobs, trials would share what `setup` and `teardown` change; use --shard on \

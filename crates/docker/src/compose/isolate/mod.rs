@@ -44,6 +44,8 @@ pub(crate) struct Isolated {
     pub folders: HostFolders,
     /// Whether a service uses the engine, so that no second copy of the project may run.
     pub uses_engine: bool,
+    /// Whether a service has a fixed address, which a second copy of the project could not get.
+    pub has_fixed_addresses: bool,
 }
 
 /// Rewrites a model. `local`: the engine runs on this machine, so the folders that it mounts can be inspected. Fails
@@ -97,6 +99,9 @@ pub(crate) fn isolate(
     for volume in rewriter.new_volumes.values() {
         volumes.insert(volume.clone(), json!({}));
     }
+    let has_fixed_addresses = networks
+        .keys()
+        .any(|network| services.values().any(|service| has_fixed_address(service, network)));
     let names: Vec<String> = services.keys().cloned().collect();
     root.insert("services".into(), services.into());
     root.insert("volumes".into(), volumes.into());
@@ -112,7 +117,7 @@ pub(crate) fn isolate(
     changes.subnets.append(&mut dropped.subnets);
     notes.sort();
     notes.dedup();
-    Ok(Isolated { model, notes, changes, folders, uses_engine })
+    Ok(Isolated { model, notes, changes, folders, uses_engine, has_fixed_addresses })
 }
 
 fn take_mapping(root: &mut Map<String, Value>, key: &str) -> Map<String, Value> {

@@ -240,9 +240,11 @@ fn occupied_subnet_is_dropped_unless_addresses_are_fixed() {
     };
     let free = isolated(model(Value::Null), &used_resources).unwrap().model;
     assert_eq!(free["networks"]["n"], json!({}));
-    let message = isolated(model(json!({"ipv4_address": "10.9.1.2"})), &used_resources)
-        .unwrap_err()
-        .to_string();
+    let fixed = json!({"ipv4_address": "10.9.1.2"});
+    let first_copy = |settings| isolated(model(settings), &UsedResources::default()).unwrap();
+    assert!(first_copy(fixed.clone()).has_fixed_addresses);
+    assert!(!first_copy(Value::Null).has_fixed_addresses);
+    let message = isolated(model(fixed), &used_resources).unwrap_err().to_string();
     assert!(message.contains("im_default") && message.contains("10.9.1.0/24"), "{message}");
 }
 

@@ -542,6 +542,10 @@ impl Platform for DockerPlatform {
             .collect()
     }
 
+    fn has_fixed_addresses(&self) -> bool {
+        self.project.as_ref().is_some_and(|(_, isolated)| isolated.has_fixed_addresses)
+    }
+
     fn continue_from(&self, running: &dyn Platform) {
         let running = (running as &dyn Any).downcast_ref::<DockerPlatform>();
         if let Some(running) = running.filter(|running| running.spec == self.spec) {
