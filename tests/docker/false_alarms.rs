@@ -1,7 +1,7 @@
 //! Neither the load nor the machine of a drill decides its verdict.
 
 use firedrill_testkit::Home;
-use firedrill_testkit::containers::engine;
+use firedrill_testkit::containers::{docker, engine};
 
 /// Stores texts, and answers 503 while it has more than 60 connections. With `DEAF`, it stores nothing after a pause.
 const SERVER: &str = r#"
@@ -72,10 +72,31 @@ checks: [lost-writes: {wait: 1s}]";
     home.run("run s.yaml").expect(1, &["explain lost-write"]);
 }
 
-mod long {
-    use firedrill_testkit::containers::docker;
+#[test]
+fn network_with_a_container_of_others_is_one_leftover() {
+    let label = format!("web-{:08x}", rand::random::<u32>());
+    let rest = "workload: {client: http, model: requests, rate: 10/s}
+faults: [{at: 3s, for: 5s, inject: {pause: {nodes: web}}}]
+recover: 1s
+checks: [availability: {at_least: 1%}]";
+    let Some(home) = project(&format!("labels: [{label}]"), rest) else { return };
+    let mut drill = home.start("run s.yaml --json r.json");
+    drill.wait_for("web is ready");
+    let network = docker(&format!("ps --filter label={label} --format {{{{.Networks}}}}"));
+    let sleep = "--entrypoint sleep firedrill/redis 600";
+    let other = docker(&format!("run --detach --network {network} {sleep}"));
+    let output = drill.end();
+    docker(&format!("rm --force {other}"));
+    home.run("heal --machine").expect(0, &[]);
 
-    use super::project;
+    output.expect(4, &["has active endpoints"]);
+    let report: serde_json::Value = serde_json::from_str(&home.read("r.json")).unwrap();
+    assert_eq!(report["runs"][0]["left_behind"].as_array().unwrap().len(), 1, "{report}");
+    assert!(!docker("network ls --format {{.Name}}").contains(&network));
+}
+
+mod long {
+    use super::{docker, project};
 
     const RESTART: &str = "workload: {client: http, model: requests, rate: 10/s}
 faults: [{at: 5s, for: 1s, inject: {kill: {nodes: web}}}]

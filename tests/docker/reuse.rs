@@ -156,6 +156,21 @@ fn nothing_remains_after_ctrl_c_or_sigkill() {
 }
 
 #[test]
+fn sigkill_during_a_fault_leaves_no_journal() {
+    let long = "faults: [{at: 3s, for: 1m, inject: {pause: {nodes: web}}}]";
+    let Some(suite) = Suite::new(&[("a", PAUSE, PASSES), ("b", long, PASSES)]) else { return };
+    let mut running = suite.start_until_reused("");
+    let (projects, owners) = (suite.projects(), suite.owners());
+    eventually("the node is paused", || {
+        let paused = format!("ps --quiet --filter status=paused --filter label={}", suite.label);
+        if docker(&paused).trim().is_empty() { Err(running.stderr()) } else { Ok(()) }
+    });
+    running.signal(Signal::KILL);
+    running.end();
+    suite.assert_nothing_left(&projects, &owners);
+}
+
+#[test]
 fn heal_removes_the_copy_of_a_cancelled_job() {
     let Some(suite) = Suite::new(&["a", "b"].map(|name| (name, PAUSE, PASSES))) else { return };
     let running = suite.start_until_reused("");

@@ -213,47 +213,13 @@ fn is_refusal(error: &ApiError) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
-    use http_body_util::{BodyExt, Full};
-    use hyper::server::conn::http1;
-    use hyper::service::service_fn;
-    use hyper::{Request, Response};
-    use hyper_util::rt::TokioIo;
-    use parking_lot::Mutex;
-    use tokio::net::TcpListener;
-
     use super::*;
-
-    /// A status and a body.
-    type MockResponse = (u16, &'static str);
+    use crate::api::mock::{MockResponse, mock_engine};
 
     const LOADED: MockResponse = (200, r#"{"stream":"Loaded image: agent:1"}"#);
     const BROKEN: MockResponse = (200, r#"{"errorDetail":{"message":"failed to get digest"}}"#);
     const FOUND: MockResponse = (200, "{}");
     const ABSENT: MockResponse = (404, r#"{"message":"No such image: agent:1"}"#);
-
-    /// Starts an engine that gives these answers in order. Also returns the answers that are left.
-    async fn mock_engine(responses: &[MockResponse]) -> (Api, Arc<Mutex<Vec<MockResponse>>>) {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = format!("http://{}", listener.local_addr().unwrap());
-        let remaining = Arc::new(Mutex::new(responses.to_vec()));
-        let script = remaining.clone();
-        let service = service_fn(move |request: Request<hyper::body::Incoming>| {
-            let (status, body) = script.lock().remove(0);
-            async move {
-                request.into_body().collect().await.unwrap();
-                Response::builder().status(status).body(Full::new(Bytes::from(format!("{body}\n"))))
-            }
-        });
-        tokio::spawn(async move {
-            while let Ok((stream, _)) = listener.accept().await {
-                let server = http1::Builder::new();
-                tokio::spawn(server.serve_connection(TokioIo::new(stream), service.clone()));
-            }
-        });
-        (Api::connect_with_http(&address, 120, bollard::API_DEFAULT_VERSION).unwrap(), remaining)
-    }
 
     #[tokio::test]
     async fn image_that_is_deleted_while_it_loads_is_loaded_again() {

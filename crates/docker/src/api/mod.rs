@@ -6,6 +6,8 @@ pub(crate) mod engine;
 pub(crate) mod engine_info;
 pub(crate) mod host;
 pub(crate) mod mentions;
+#[cfg(test)]
+pub(crate) mod mock;
 pub(crate) mod ssh;
 pub(crate) mod subnet;
 pub(crate) mod used_resources;

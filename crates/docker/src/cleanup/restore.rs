@@ -66,18 +66,44 @@ async fn revert_async(restore: &Restore) -> Result<Option<String>, Error> {
         Some(pin) => engine::connect_pinned(pin).await?,
         None => engine::connect(restore.engine.as_deref()).await?,
     };
-    match &restore.what {
+    let result = revert_change(&api, &restore.what).await;
+    // The watchdog of a suite may remove a shared copy meanwhile, and the changes of its containers with it.
+    if result.is_err()
+        && let What::Start { container, .. }
+        | What::Unpause { container, .. }
+        | What::Limits { container, .. }
+        | What::Devices { container, .. } = &restore.what
+        && disappears(&api, container).await
+    {
+        return Ok(None);
+    }
+    result
+}
+
+/// Whether a container is gone soon.
+async fn disappears(api: &Api, container: &str) -> bool {
+    let gone = async {
+        while engine::inspect(api, container).await?.is_some() {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        Ok::<_, Error>(())
+    };
+    matches!(tokio::time::timeout(2 * PENDING_TIMEOUT, gone).await, Ok(Ok(())))
+}
+
+async fn revert_change(api: &Api, what: &What) -> Result<Option<String>, Error> {
+    match what {
         What::Start { container, name, grace_ms, left } => {
             let timeout = PENDING_TIMEOUT + Duration::from_millis(*grace_ms);
             let is_down = |(runs, _): (bool, bool)| !runs;
-            if !wait_for_state(&api, container, timeout, is_down).await? {
-                let is_lost = engine::inspect(&api, container).await?.is_none()
-                    && engine::inspect(&api, name).await?.is_none();
+            if !wait_for_state(api, container, timeout, is_down).await? {
+                let is_lost = engine::inspect(api, container).await?.is_none()
+                    && engine::inspect(api, name).await?.is_none();
                 return Ok(is_lost.then(|| {
                     format!("could not start {name}: it was removed, and has no replacement")
                 }));
             }
-            if let Some(reason) = external_change(&api, container, name, left.as_ref()).await? {
+            if let Some(reason) = external_change(api, container, name, left.as_ref()).await? {
                 return Ok(Some(format!("left {name} unchanged: {reason}")));
             }
             let started = api.start_container(container, None::<StartContainerOptions>).await;
@@ -85,21 +111,21 @@ async fn revert_async(restore: &Restore) -> Result<Option<String>, Error> {
         }
         What::Unpause { container, name, since_ms } => {
             let is_paused = |(_, paused): (bool, bool)| paused;
-            if !wait_for_state(&api, container, PENDING_TIMEOUT, is_paused).await? {
+            if !wait_for_state(api, container, PENDING_TIMEOUT, is_paused).await? {
                 return Ok(None);
             }
-            if external_changes::was_resumed(&api, container, *since_ms).await {
+            if external_changes::was_resumed(api, container, *since_ms).await {
                 return Ok(Some(format!("left {name} unchanged: {}", ExternalChange::Paused)));
             }
             report_change(api.unpause_container(container).await, format!("unpaused {name}"))
         }
         What::Limits { container, name, own: original, set } => {
-            restore_limits(&api, container, name, original, set.as_ref()).await
+            restore_limits(api, container, name, original, set.as_ref()).await
         }
         What::Devices { container, name, run, .. } => {
             // A container without a process has no network namespace, and therefore no devices.
-            match running_and_paused(&api, container).await? {
-                Some((true, _)) => remove_devices(&api, container, run)
+            match running_and_paused(api, container).await? {
+                Some((true, _)) => remove_devices(api, container, run)
                     .await
                     .map(|output| output.map(|output| format!("{name}: {output}"))),
                 Some((false, _)) | None => Ok(None),
@@ -107,13 +133,13 @@ async fn revert_async(restore: &Restore) -> Result<Option<String>, Error> {
         }
         What::Helpers { run, runner } => {
             let timeout = pending_timeout(*runner);
-            remove_helpers(&api, run, timeout).await
+            remove_helpers(api, run, timeout).await
         }
         What::Backups { folder, run } => {
-            data_helper::empty_run_folder(&api, run, folder).await.map(|()| None)
+            data_helper::empty_run_folder(api, run, folder).await.map(|()| None)
         }
         What::Project { project, runner } => {
-            remove_project(&api, project, pending_timeout(*runner)).await
+            remove_project(api, project, pending_timeout(*runner)).await
         }
     }
 }
@@ -368,5 +394,22 @@ fn count_removed(removal: Result<(), bollard::errors::Error>) -> Result<usize, E
         Ok(()) => Ok(1),
         Err(e) if is_not_found(&e) => Ok(0),
         Err(e) => Err(e.into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::api::mock::{MockResponse, mock_engine};
+
+    const REFUSED: MockResponse =
+        (403, r#"{"message":"error while removing network: network n id 1 has active endpoints"}"#);
+
+    #[tokio::test]
+    async fn network_that_the_engine_keeps_is_an_error_only_if_a_container_uses_it() {
+        let (api, _) = mock_engine(&[REFUSED, (200, "[]")]).await;
+        assert_eq!(remove_network(&api, "n").await.unwrap(), 0);
+        let (api, _) = mock_engine(&[REFUSED, (200, r#"[{"Id":"1"}]"#)]).await;
+        assert!(remove_network(&api, "n").await.is_err());
     }
 }
