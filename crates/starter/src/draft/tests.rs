@@ -567,10 +567,14 @@ fn suite_asks_more_of_a_group_with_a_spare() {
         files.map(|(file, _)| file.trim_end_matches(".yaml")).collect()
     };
     assert_eq!(having("heal_when"), ["pg-crashes", "pg-machine-dies", "pg-restarts"]);
-    // The others have 295 s of load.
-    let nightly = ["cache-restarts", "legacy-machine-dies", "legacy-restarts", "pg-machine-dies"];
+    let nightly = ["cache-machine-dies", "cache-restarts", "legacy-restarts", "pg-machine-dies"];
     assert_eq!(having("tier: nightly"), nightly);
-    assert_eq!(having("tier: pr").len(), 8);
+    let load = |file: &str| -> u32 {
+        let (_, rest) = drills[&format!("{file}.yaml")].split_once("for: ").unwrap();
+        15 + rest.split_once('s').unwrap().0.parse::<u32>().unwrap()
+    };
+    let gate: u32 = having("tier: pr").into_iter().map(load).sum();
+    assert!((270..=300).contains(&gate), "{gate} s");
 }
 
 #[test]
