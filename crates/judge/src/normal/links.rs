@@ -16,6 +16,9 @@ use firedrill_record::inventory::{Inventory, NodeId};
 
 /// A link is in use if it has data in this many samples in a row. A heartbeat or a single login does not reach that.
 const SAMPLES_IN_USE: usize = 3;
+/// The heartbeats of several nodes may fill each second by chance, and coincide later. So a link is also in use if this
+/// many samples have two thirds of its usual messages, in at least [`SAMPLES_IN_USE`] of them.
+const PULSE_SAMPLES: usize = 6;
 /// How many samples before the first fault are the steady state, at most.
 const STEADY_SAMPLES: usize = 10;
 /// A link that was back is missing again after this many samples without data.
@@ -35,6 +38,8 @@ pub struct GroupLink {
     pub is_steady: bool,
     /// Whether it was dying down before the first fault, as while a cache fills.
     pub is_fading: bool,
+    /// Its mean number of messages in [`PULSE_SAMPLES`] samples of the steady state.
+    usual_messages: u64,
     /// The one node whose part in the link is meant.
     pub(super) member: Option<Member>,
 }
@@ -100,6 +105,7 @@ impl NormalTraffic {
                 port: route.port,
                 is_steady: false,
                 is_fading: false,
+                usual_messages: 0,
                 member: None,
             };
             if normal.links.iter().any(|known| normal.is_on(known, route)) {
@@ -108,6 +114,8 @@ impl NormalTraffic {
             let counts: Vec<u64> = samples.iter().map(|one| normal.messages(&link, one)).collect();
             link.is_steady = !counts.contains(&0);
             link.is_fading = is_fading(&counts);
+            link.usual_messages =
+                counts.iter().sum::<u64>() * PULSE_SAMPLES as u64 / counts.len() as u64;
             if link.is_steady || samples.iter().any(|one| normal.has_quiet(&link, one)) {
                 normal.links.push(link);
             }
@@ -286,10 +294,10 @@ impl NormalTraffic {
                 _ => LinkState::Missing(heal.issued, unused_until(samples.len())),
             };
         }
-        let first_use = is_used
-            .windows(SAMPLES_IN_USE)
-            .zip(&samples)
-            .position(|(row, first)| first.to > heal.effective && !row.contains(&false));
+        let first_use = is_used.windows(SAMPLES_IN_USE).enumerate().position(|(index, row)| {
+            samples[index].to > heal.effective
+                && (!row.contains(&false) || row[0] && self.has_pulses(link, &samples[index..]))
+        });
         let Some(first_use) = first_use else {
             return LinkState::Missing(heal.issued, unused_until(samples.len()));
         };
@@ -300,6 +308,16 @@ impl NormalTraffic {
         let from = unused_until(first_use);
         let first = samples.iter().find(|sample| sample.to > from);
         LinkState::Back(from, first.map_or(from, |sample| sample.to))
+    }
+
+    /// Whether the first samples carry about the usual messages of a whole link. See [`PULSE_SAMPLES`].
+    fn has_pulses(&self, link: &GroupLink, samples: &[&TrafficSample]) -> bool {
+        let first = samples.iter().take(PULSE_SAMPLES);
+        let counts: Vec<u64> =
+            first.map(|sample| self.messages(link, sample)).filter(|count| *count > 0).collect();
+        link.member.is_none()
+            && counts.len() >= SAMPLES_IN_USE
+            && 3 * counts.iter().sum::<u64>() >= 2 * link.usual_messages
     }
 
     /// Whether a link that had only an open connection has one again, or had data, from a heal to `end`. `broken_at`:

@@ -95,6 +95,17 @@ fn heartbeats_and_a_brief_return_are_not_normal() {
 }
 
 #[test]
+fn heartbeats_that_filled_each_second_may_coincide_later() {
+    let mut routes = vec![];
+    for beat in 0..20 {
+        let offset = u32::from(beat < 3);
+        routes.push(("db-1", "spare", 2 * beat..2 * beat + 1));
+        routes.push(("db-2", "spare", 2 * beat + offset..2 * beat + offset + 1));
+    }
+    assert_eq!(judge(&run(&routes), 20).code, Code::Ok);
+}
+
+#[test]
 fn later_restart_does_not_hide_a_deaf_worker() {
     let mut run = run(&[("worker", "db-1", 0..5), ("worker", "db-1", 32..40)]);
     add_kill(&mut run, "worker", 30..31);
