@@ -34,7 +34,7 @@ type Outcome<T> = Result<T, Box<dyn Error>>;
 /// One run of the whole suite.
 struct Round {
     seconds: f64,
-    /// The drills that have not passed, each with its verdict.
+    /// The drills that have not passed, each with its verdict and cause.
     problems: Vec<String>,
     drills: usize,
 }
@@ -77,11 +77,13 @@ fn run_suite(binary: &Path) -> Outcome<Round> {
     let result: Value = serde_json::from_slice(&result)?;
     let runs = result["runs"].as_array().ok_or("the result has no runs")?;
     let text = |value: &Value| value.as_str().unwrap_or_default().to_string();
-    let problems = runs
-        .iter()
-        .filter(|run| run["verdict"] != "pass")
-        .map(|run| format!("{} ({})", text(&run["scenario"]), text(&run["verdict"])))
-        .collect();
+    let describe = |run: &Value| {
+        let mut cases = run["cases"].as_array().into_iter().flatten();
+        let cause = cases.find(|case| case["status"] == run["verdict"]).unwrap_or(&Value::Null);
+        let (name, verdict) = (text(&run["scenario"]), text(&run["verdict"]));
+        format!("{name} ({verdict}: {})", text(&cause["summary"]))
+    };
+    let problems = runs.iter().filter(|run| run["verdict"] != "pass").map(describe).collect();
     Ok(Round { seconds, problems, drills: runs.len() })
 }
 
